@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 import { agentProblems, tableProblems } from './agent.mjs';
+import { commentProblems } from './comments.mjs';
 import { checkErasure } from './erasure.mjs';
 import { checkRegexes } from './regexes.mjs';
 
@@ -69,5 +70,9 @@ const wiring = sources.filter((file) => file.startsWith('src/agent/'));
 report('src/agent only wires', agentProblems(new Map(wiring.map((file) => [file, readFileSync(file, 'utf8')]))));
 report('clock and randomness only through base/', sources.flatMap(seamProblems));
 report('only the trash erases volume data', checkErasure(sources));
+report(
+  'comments',
+  sources.flatMap((file) => commentProblems(file, readFileSync(file, 'utf8'))),
+);
 report('regular expressions are linear', checkRegexes(sources));
 process.exit(failed ? 1 : 0);

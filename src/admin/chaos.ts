@@ -1,7 +1,8 @@
 /**
- * What `skein chaos` asks of a peer: to be killed, to stand still or to be cut off from the others for a time, so that people see
- * their own cluster go on. Off unless the agent was started with `--chaos`; only who may POST to `/skein/v1/chaos` (cluster
- * administrators) can ask, every request is in the audit log, and the last living peer refuses unless told that it is meant.
+ * What `skein chaos` asks of a peer: to be killed, to stand still or to be cut off from the others for a time, so that
+ * people see their own cluster go on. Off unless the agent was started with `--chaos`; only who may POST to
+ * `/skein/v1/chaos` (cluster administrators) can ask, every request is in the audit log, and the last living peer
+ * refuses unless told that it is meant.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,7 +13,7 @@ import type { Logger } from '../base/log.js';
 export const CHAOS_ACTIONS = ['kill', 'cut', 'pause'] as const;
 export type ChaosAction = (typeof CHAOS_ACTIONS)[number];
 
-/** A peer is out of action for so long at most, in seconds. */
+/** A peer is out of action for this long at most, in seconds. */
 const MAX_SECONDS = 600;
 /** The answer and the audit record leave before the peer goes, in milliseconds. */
 const DELAY_MS = 300;

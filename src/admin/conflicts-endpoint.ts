@@ -1,7 +1,7 @@
 /**
- * `GET /skein/v1/conflicts`: what merges overrode, with both values. With the path of an object or of a resource behind it, that
- * of those objects; `namespace=`, `since=` and `fieldSelector=metadata.name=` narrow it down. Whoever may get (or list) the objects may ask for theirs; all of
- * it, which may show Secrets, takes the right to the path itself.
+ * `GET /skein/v1/conflicts`: what merges overrode, with both values. With the path of an object or of a resource behind
+ * it, that of those objects; `namespace=`, `since=` and `fieldSelector=metadata.name=` narrow it down. Whoever may get
+ * (or list) the objects may ask for theirs; all of it, which may show Secrets, takes the right to the path itself.
  */
 import { CONFLICTS_PATH } from '../api/conflicts.js';
 import { badRequest, notFoundPath } from '../api/errors.js';

@@ -1,6 +1,6 @@
 /**
- * The dashboard at `/ui/`: files that the build made, the same for everybody, and what its pages need to go on when their peer
- * dies. All it shows comes from the API, with the token of whoever signed in.
+ * The dashboard at `/ui/`: files that the build made, the same for everybody, and what its pages need to go on when
+ * their peer dies. All it shows comes from the API, with the token of whoever signed in.
  */
 import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
@@ -74,8 +74,9 @@ export class Dashboard {
   constructor(private readonly deps: DashboardDeps) {}
 
   /**
-   * Lets the dashboard of another peer use this one's API, as it does when its own is gone. Its requests carry their token
-   * themselves, so nothing that the browser holds for this peer is lent. True: the browser only asked, and has been answered.
+   * Lets the dashboard of another peer use this one's API, as it does when its own is gone. Its requests carry their
+   * token themselves, so nothing that the browser holds for this peer is lent. True: the browser only asked, and has
+   * been answered.
    */
   allowPeerOrigin({ method, headers }: ApiRequest, response: ApiResponse): boolean {
     const { origin } = headers;

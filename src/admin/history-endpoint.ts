@@ -1,7 +1,7 @@
 /**
- * `GET /skein/v1/history/<path of an object>`: its last changes; with `at=` its state at a revision or a time; with `from=` and
- * perhaps `to=` what changed in between. Objects are shown as they are stored. Whoever may get the object may ask; every peer
- * answers from what it has seen itself.
+ * `GET /skein/v1/history/<path of an object>`: its last changes; with `at=` its state at a revision or a time; with
+ * `from=` and perhaps `to=` what changed in between. Objects are shown as they are stored. Whoever may get the object
+ * may ask; every peer answers from what it has seen itself.
  */
 import { badRequest, expired, notFound, notFoundPath } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
@@ -47,7 +47,10 @@ export interface HistoryDeps {
   fresh(): Promise<unknown>;
 }
 
-/** The answer's body. Throws the errors of the API: 404 without such an object then, 410 where the history does not reach. */
+/**
+ * The answer's body. Throws the errors of the API: 404 without such an object then, 410 where the history does not
+ * reach.
+ */
 export async function answerHistory(deps: HistoryDeps, url: URL, start?: NamespaceStart): Promise<unknown> {
   const { searchParams } = url;
   const path = historyTarget(url)?.path;

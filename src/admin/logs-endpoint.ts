@@ -1,9 +1,11 @@
 /**
- * `GET /skein/v1/logs?namespace=…&labelSelector=…`: what all pods with these labels have said, merged by time, from any peer; with
- * `follow=true` also what they say from then on. Pods that are gone are among them for as long as their node keeps their logs. Whoever
- * may read the logs of all pods of the namespace may ask (`get pods/log`; without a namespace: of all).
+ * `GET /skein/v1/logs?namespace=…&labelSelector=…`: what all pods with these labels have said, merged by time, from any
+ * peer; with `follow=true` also what they say from then on. Pods that are gone are among them for as long as their node
+ * keeps their logs. Whoever may read the logs of all pods of the namespace may ask (`get pods/log`; without a
+ * namespace: of all).
  *
- * A line is `TIME NAMESPACE/POD/CONTAINER TEXT`; `TIME !NODE WHY` says that the lines of a node are missing from there on.
+ * A line is `TIME NAMESPACE/POD/CONTAINER TEXT`; `TIME !NODE WHY` says that the lines of a node are missing from there
+ * on.
  */
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';

@@ -1,6 +1,7 @@
 /**
- * History, merge conflicts and logs outlive their namespace, and its name can be reused. A role in a namespace must not reveal what
- * an earlier namespace of the same name held, so such callers see the past only from the creation of the present one.
+ * History, merge conflicts and logs outlive their namespace, and its name can be reused. A role in a namespace must not
+ * reveal what an earlier namespace of the same name held, so such callers see the past only from the creation of the
+ * present one.
  */
 import type { Target } from '../control/apiserver/http/access.js';
 import type { ObjectChange } from '../store/object-change.js';
@@ -23,7 +24,10 @@ interface Deps {
 const TIMESTAMP_PRECISION_MS = 1000;
 const NOW = { revision: Number.MAX_SAFE_INTEGER };
 
-/** Undefined when nothing is to be hidden: the caller is authorized in all namespaces, or the namespace does not exist now. */
+/**
+ * Undefined when nothing is to be hidden: the caller is authorized in all namespaces, or the namespace does not exist
+ * now.
+ */
 export async function namespaceStart(
   deps: Deps,
   { path, verb }: Target,

@@ -1,8 +1,9 @@
 /**
- * Passes the requests of `skein upgrade`, `skein chaos` and `skein peer` on to a worker, or to a peer that the command cannot reach itself.
- * `/skein/v1/via/NAME/skein/v1/upgrade` is `/skein/v1/upgrade` of that peer.
+ * Passes the requests of `skein upgrade`, `skein chaos` and `skein peer` on to a worker, or to a peer that the command
+ * cannot reach itself. `/skein/v1/via/NAME/skein/v1/upgrade` is `/skein/v1/upgrade` of that peer.
  *
- * The caller is authorized here, for the whole path. The other peer sees an administrator's certificate, so only these paths pass.
+ * The caller is authorized here, for the whole path. The other peer sees an administrator's certificate, so only these
+ * paths pass.
  */
 import { request as httpsRequest } from 'node:https';
 import type { Clock } from '../base/clock.js';

@@ -32,7 +32,7 @@ interface TokenReach {
   readonly dial: string | undefined;
 }
 
-/** What a token admits: any machine, unless told. */
+/** What a token admits: any machine, by default. */
 interface TokenRole {
   readonly witness: boolean;
   readonly worker: boolean;
@@ -41,7 +41,7 @@ interface TokenRole {
 }
 
 export interface AdminDeps {
-  /** Of the CA that signs now. */
+  /** The certificate of the CA that signs now. */
   caPem(): string;
   /** `localAddress`: at which of this machine's addresses the request arrived. */
   join(body: Uint8Array, witness: boolean, localAddress: string | undefined): Promise<JoinAnswer>;
@@ -250,7 +250,7 @@ function transferRoutes(deps: AdminDeps): Route[] {
   ];
 }
 
-/** Of a body that {@link ttlOf} has accepted. */
+/** Reads the role out of a body that {@link ttlOf} has accepted. */
 function roleOf(body: Buffer): TokenRole {
   const { witness = false, worker = false, node, dial } = JSON.parse(body.toString()) as Record<string, unknown>;
   if (typeof witness !== 'boolean') throw badRequest('witness must be true or false');
@@ -260,7 +260,7 @@ function roleOf(body: Buffer): TokenRole {
   return { witness, worker, node };
 }
 
-/** Of a body that {@link ttlOf} has accepted. */
+/** Reads the reach out of a body that {@link ttlOf} has accepted. */
 function reachOf(body: Buffer): TokenReach {
   const { address, dial } = JSON.parse(body.toString()) as { address?: unknown; dial?: unknown };
   if (address !== undefined && typeof address !== 'string') throw badRequest('address must be a string');

@@ -1,4 +1,7 @@
-/** What `skein upgrade` asks of this peer: to take an archive, from the caller or from another peer, and to start anew with it. */
+/**
+ * What `skein upgrade` asks of this peer: to take an archive, from the caller or from another peer, and to restart with
+ * it.
+ */
 import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream, existsSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
@@ -38,7 +41,7 @@ export class Upgrades {
     return upgradeState();
   }
 
-  /** Resolves with the build's name when the service is about to start anew with it, or runs it already. */
+  /** Resolves with the build's name when the service is about to restart with it, or runs it already. */
   async take(body: Readable, { hash, from }: UpgradeOrder): Promise<{ readonly build: string }> {
     if (!HASH.test(hash)) throw badRequest('sha256 must be the SHA-256 of the archive');
     const { build: present, onTrial } = await upgradeState();

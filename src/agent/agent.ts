@@ -1,6 +1,6 @@
 /**
- * The composition root: one machine's agent. Configuration in, ordered start, ordered stop; the only place that joins the
- * store to the mesh.
+ * The composition root: one machine's agent. Configuration in, ordered start, ordered stop; the only place that joins
+ * the store to the mesh.
  *
  * ```
  * identity -> mesh (membership, transport) -> replica -> API server -> roles (by the view), node
@@ -43,8 +43,8 @@ import type { NodeSettings } from './node-settings.js';
 import type { RunOptions } from '../host/run-options.js';
 
 /**
- * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line when
- * it cannot start, or when its disk fails while it runs.
+ * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line
+ * when it cannot start, or when its disk fails while it runs.
  */
 export async function runAgent(
   config: AgentConfig,

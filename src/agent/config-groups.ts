@@ -1,4 +1,7 @@
-/** The settings in the order and under the headings in which people look for them: in `skein agent --help` and docs/configuration.md. */
+/**
+ * The settings in the order and under the headings in which people look for them: in `skein agent --help` and
+ * docs/configuration.md.
+ */
 import { agentConfigSchema } from './config.js';
 
 type Key = keyof typeof agentConfigSchema.shape;

@@ -1,4 +1,7 @@
-/** What the agent's thread needs of the configuration at run time. Apart from the schema, so that the thread does not load zod. */
+/**
+ * What the agent's thread needs of the configuration at run time. Apart from the schema, so that the thread does not
+ * load zod.
+ */
 import { join } from 'node:path';
 
 export const DEFAULT_DATA_DIR = '/var/lib/skein';

@@ -44,7 +44,9 @@ const names = z.preprocess(
   (value) => (typeof value === 'string' ? value.split(',').map((part) => part.trim()) : value),
   z.array(tlsName).max(64),
 );
-/** As upstream, each has to say where the host's name begins and ends: `example.org` would allow `example.org.evil.net`. */
+/**
+ * As upstream, each has to say where the host's name begins and ends: `example.org` would allow `example.org.evil.net`.
+ */
 const origins = z.preprocess(
   (value) => (typeof value === 'string' ? value.split(',').filter((part) => part.trim() !== '') : value),
   z

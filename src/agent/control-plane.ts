@@ -44,7 +44,10 @@ import { nativeScript } from '../host/native.js';
 import { dnsNetwork } from '../dns-providers/network.js';
 import { dnsIp, kubernetesIp } from '../api/service-addresses.js';
 
-/** After a start: how long a node that nobody has heard of may take to appear before its pods are replaced, in milliseconds. */
+/**
+ * After a start: how long a node that nobody has heard of may take to appear before its pods are replaced, in
+ * milliseconds.
+ */
 const UNKNOWN_GRACE_MS = 15_000;
 
 /** What the roles must be told of the cluster, and what signs for it. */

@@ -1,4 +1,7 @@
-/** What this machine runs as a node. Each part is created from those above it, and they start in the order listed at the end. */
+/**
+ * What this machine runs as a node. Each part is created from those above it, and they start in the order listed at the
+ * end.
+ */
 import { join } from 'node:path';
 import { createNodeFeatures } from '../feature/node-feature.js';
 import { createNodeFederation } from '../federation/node-feature.js';
@@ -150,7 +153,10 @@ function poolAddresses(deps: NodeDeps, { nodeName, address }: NodeSettings): Ser
   );
 }
 
-/** Leaves nothing of a node on this machine: its pods end, its network goes. To be called while there is no {@link LocalNode}. */
+/**
+ * Leaves nothing of a node on this machine: its pods end, its network goes. To be called while there is no
+ * {@link LocalNode}.
+ */
 export async function vacateNode(deps: NodeDeps, { config, nodeName, clusterCidr }: NodeSettings): Promise<void> {
   await endPods(await createRuntime(deps, config, nodeName, undefined));
   if (!runsPods(config)) return;

@@ -105,7 +105,10 @@ interface DeviceParts {
   readonly onStatusChange: () => void;
 }
 
-/** Undefined where pods are not real containers: such agents share their machine, and must not take its kubelet's sockets. */
+/**
+ * Undefined where pods are not real containers: such agents share their machine, and must not take its kubelet's
+ * sockets.
+ */
 function createDevices(
   deps: NodeDeps,
   { bootId, ...parts }: DeviceParts,

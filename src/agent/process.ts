@@ -1,4 +1,6 @@
-/** What the process of every kind of agent has: its log and metrics, and its handling of errors that no part handles. */
+/**
+ * What the process of every kind of agent has: its log and metrics, and its handling of errors that no part handles.
+ */
 import { systemClock } from '../base/clock.js';
 import { errorText, type Logger } from '../base/log.js';
 import type { ComponentBase } from '../client/component.js';
@@ -30,7 +32,10 @@ export function plainStartError(error: unknown): unknown {
   return new Error(`the address ${address}:${port} is in use: another agent, or give other ports`, { cause: error });
 }
 
-/** From now on, an exception that nothing catches is logged and counted, and ends only the callback or promise it came from. */
+/**
+ * From now on, an exception that nothing catches is logged and counted, and ends only the callback or promise it came
+ * from.
+ */
 export function surviveUncaughtErrors({ log, metrics }: ComponentBase): void {
   const total = metrics.counter('skein_uncaught_errors_total', 'Exceptions and rejections that nothing handled');
   const report = (error: unknown) => {

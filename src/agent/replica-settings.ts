@@ -8,7 +8,10 @@ import type { AgentConfig } from './config.js';
 const LOG_FRAMES = 100_000;
 /** Answers remembered for requests that are tried again. */
 const REPLIES = 10_000;
-/** Changed records wait so long before they are written, in milliseconds: a pod that starts changes several times. The log has them already. */
+/**
+ * Changed records wait this long before they are written, in milliseconds: a pod that starts changes several times. The
+ * log has them already.
+ */
 const FLUSH_DELAY_MS = 500;
 
 export type ReplicaConfig = Pick<

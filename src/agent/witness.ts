@@ -1,6 +1,7 @@
 /**
- * `skein agent --witness`: the agent with fewer parts. It votes and keeps the log as any peer does, so that a cluster of two machines still has
- * a majority when one is gone. It serves no API, runs no pods, and cannot read what is secret.
+ * `skein agent --witness`: the agent with fewer parts. It votes and keeps the log as any peer does, so that a cluster
+ * of two machines still has a majority when one is gone. It serves no API, runs no pods, and cannot read what is
+ * secret.
  */
 import '../base/polyfill.js';
 import { join } from 'node:path';
@@ -34,7 +35,7 @@ import type { RunOptions } from '../host/run-options.js';
 
 /** Nobody asks a witness for the past. */
 const FRUGAL = { historyEvents: 1, changesPerObject: 0, changesMegabytes: 0, logMegabytes: 1 } as const;
-/** Of answers no more go along when peers meet. */
+/** At most this many answers are sent along when peers meet. */
 const REPLIES = 1_000;
 const LOG_FRAMES = 256;
 const DISK_BUFFER_BYTES = 512 * 1024;

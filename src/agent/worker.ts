@@ -1,5 +1,6 @@
 /**
- * The agent of a worker: the node's parts over a peer's API (ADR 44). It loads no store, no API server, no controller and no libp2p.
+ * The agent of a worker: the node's parts over a peer's API (ADR 44). It loads no store, no API server, no controller
+ * and no libp2p.
  *
  * ```
  * identity -> link to a peer -> mirror -> node

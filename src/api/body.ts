@@ -128,8 +128,8 @@ function duplicatesIn(json: string, maxDepth: number): string[] {
 const UNKNOWN_FIELD = /^unknown field "(.*)"$/s;
 
 /**
- * What strict decoding finds, `unknown` being the decoder's part: in the order of a JSON document, as upstream's one pass meets it.
- * The keys of a YAML document are compared before anything is decoded.
+ * What strict decoding finds, `unknown` being the decoder's part: in the order of a JSON document, as upstream's one
+ * pass meets it. The keys of a YAML document are compared before anything is decoded.
  */
 export function strictFindings({ duplicates, json }: ParsedBody, unknown: readonly string[]): readonly string[] {
   if (duplicates.length === 0 || unknown.length === 0) return [...duplicates, ...unknown];

@@ -1,8 +1,8 @@
 /**
  * Kubernetes' bootstrap tokens (`ID.SECRET`), with which upstream kubelets ask for their first certificate. Pure.
  *
- * Join tokens of peers are kept in Secrets of the same type, but only as a hash, which is never a valid SECRET; and a SECRET is never a
- * valid hash. So neither kind of token can be used as the other.
+ * Join tokens of peers are kept in Secrets of the same type, but only as a hash, which is never a valid SECRET; and a
+ * SECRET is never a valid hash. So neither kind of token can be used as the other.
  */
 import { rfc3339 } from '../base/clock.js';
 import type { DeepReadonly } from './object.js';

@@ -20,7 +20,10 @@ export const UNINITIALIZED_TAINT = Object.freeze({
 export const OWN_PROVIDER = 'skein://';
 
 export const EXCLUDED_FROM_BALANCERS = 'node.kubernetes.io/exclude-from-external-load-balancers';
-/** The value of that label on such machines. A provider fails on a node that it does not know; skein's own load balancer uses them. */
+/**
+ * The value of that label on such machines. A provider fails on a node that it does not know; skein's own load balancer
+ * uses them.
+ */
 export const NOT_IN_CLOUD = 'not-in-cloud';
 
 const POWERED_OFF_TAINTS = new Set(['node.cloudprovider.kubernetes.io/shutdown', 'node.kubernetes.io/out-of-service']);

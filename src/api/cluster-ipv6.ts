@@ -1,6 +1,6 @@
 /**
- * The cluster's IPv6 addresses. They come from one prefix, which a ConfigMap holds from the moment the cluster has one: at its founding
- * or years later. Pure.
+ * The cluster's IPv6 addresses. They come from one prefix, which a ConfigMap holds from the moment the cluster has one:
+ * at its founding or years later. Pure.
  *
  * ```
  * fd12:3456:789a::/48
@@ -8,7 +8,8 @@
  *   fd12:3456:789a:ffff::/112   Services
  * ```
  *
- * A node's IPv6 network follows from its IPv4 network, and a pod's address from its other one: what is given once is not given again.
+ * A node's IPv6 network follows from its IPv4 network, and a pod's address from its other one: what is given once is
+ * not given again.
  */
 import { contains, parseCidr, parseIp, sizeOf } from '../base/ipv4.js';
 import { formatCidr6, formatIp6, parseCidr6, type Cidr6 } from '../base/ipv6.js';
@@ -60,7 +61,10 @@ export function ipv6Of(text: string): ClusterIpv6 | undefined {
   };
 }
 
-/** The IPv6 network of a node; undefined when the prefix has no room for its number, or the node's other one is not the cluster's. */
+/**
+ * The IPv6 network of a node; undefined when the prefix has no room for its number, or the node's other one is not the
+ * cluster's.
+ */
 export function nodeNetwork6({ prefix }: ClusterIpv6, clusterCidr: string, podCidr: string): string | undefined {
   const [all, own, cidr] = [parseCidr(clusterCidr), parseCidr(podCidr), parseCidr6(prefix)];
   if (!all || !own || !cidr || !contains(all, own.base)) return undefined;

@@ -8,8 +8,8 @@ interface AnyCondition {
 }
 
 /**
- * The conditions with one set, as upstream's `meta.SetStatusCondition` does: in its place, or last when it is new. The time of a
- * condition is when its status last changed.
+ * The conditions with one set, as upstream's `meta.SetStatusCondition` does: in its place, or last when it is new. The
+ * time of a condition is when its status last changed.
  */
 export function withCondition<T extends AnyCondition>(
   present: readonly T[] | undefined,

@@ -1,6 +1,7 @@
 /**
- * Cron schedules as CronJobs write them: five fields (`minute hour day-of-month month day-of-week`), names of months and
- * days, steps, and the descriptors `@hourly`, `@every 90s` and so on. Error texts are those users of Kubernetes know.
+ * Cron schedules as CronJobs write them: five fields (`minute hour day-of-month month day-of-week`), names of months
+ * and days, steps, and the descriptors `@hourly`, `@every 90s` and so on. Error texts are those users of Kubernetes
+ * know.
  */
 import { durationNanos } from './duration.js';
 

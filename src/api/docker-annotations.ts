@@ -1,25 +1,39 @@
-/** Annotations that ask for behaviour which Docker has and Kubernetes lacks. `skein up` writes them; see docs/compose.md. */
+/**
+ * Annotations that ask for behaviour which Docker has and Kubernetes lacks. `skein up` writes them; see
+ * docs/compose.md.
+ */
 import type { SecurityContext } from './types/core-v1.js';
 import type { ObjectMeta } from './types/meta-v1.js';
 
-/** `true` on a Service: its cluster IP forwards every port and protocol, also to pods that are not ready while none is. */
+/**
+ * `true` on a Service: its cluster IP forwards every port and protocol, also to pods that are not ready while none is.
+ */
 export const ALL_PORTS = 'skein.dev/all-ports';
 /** On a Service: further names for it in its namespace. On a pod: further names for itself in `/etc/hosts`. */
 export const DNS_ALIASES = 'skein.dev/dns-aliases';
 /** On a pod: `USER[:GROUP]` in place of the image's user; unlike `runAsUser` it may be a name. */
 export const IMAGE_USER = 'skein.dev/image-user';
-/** On a pod: volumes that, while empty, get the image's files and owner at their mount path. `NAME:PATH` means one mount. */
+/**
+ * On a pod: volumes that, while empty, get the image's files and owner at their mount path. `NAME:PATH` means one
+ * mount.
+ */
 export const FILLED_VOLUMES = 'skein.dev/fill-from-image';
 /** On a pod: projected volumes that are written once, as plain files which the pod may change. */
 export const COPIED_VOLUMES = 'skein.dev/copy-once';
 /**
- * `true` on a Service: its external addresses lead to the pods of the node that a client asks, which see the client's address. A node
- * without any forwards as usual. While no pod is ready, the others get the traffic.
+ * `true` on a Service: its external addresses lead to the pods of the node that a client asks, which see the client's
+ * address. A node without any forwards as usual. While no pod is ready, the others get the traffic.
  */
 export const PUBLISHED_PORTS = 'skein.dev/published-ports';
-/** `on-failure` on a pod: a container that exits with 0 stays stopped until the machine boots again. The pod does not end. */
+/**
+ * `on-failure` on a pod: a container that exits with 0 stays stopped until the machine boots again. The pod does not
+ * end.
+ */
 export const RESTART = 'skein.dev/restart';
-/** On a pod: a TCP startup probe passes when any of these ports accepts connections, and after {@link AWAIT_PORTS_SECONDS} anyway. */
+/**
+ * On a pod: a TCP startup probe passes when any of these ports accepts connections, and after
+ * {@link AWAIT_PORTS_SECONDS} anyway.
+ */
 export const AWAITED_PORTS = 'skein.dev/await-ports';
 /** On a pod: the signal that asks a container to stop, in place of the image's. */
 export const STOP_SIGNAL = 'skein.dev/stop-signal';
@@ -35,7 +49,9 @@ export const containerAnnotation = ({ annotations }: ObjectMeta, key: string, co
 export const AWAIT_PORTS_SECONDS = 30;
 export const MAX_AWAITED_PORTS = 16;
 
-/** In a volume that is copied once, `FILE.skein-part-1` and so on are appended to `FILE`: an object holds only 1 MiB. */
+/**
+ * In a volume that is copied once, `FILE.skein-part-1` and so on are appended to `FILE`: an object holds only 1 MiB.
+ */
 export const FILE_PART = '.skein-part-';
 
 const SIGNALS =

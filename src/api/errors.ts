@@ -1,6 +1,6 @@
 /**
- * API errors with the reasons, codes and texts of Kubernetes (apimachinery `api/errors`). Thrown by the API pipeline and
- * by every `Client`; matched by `isNotFound` and friends, never by text.
+ * API errors with the reasons, codes and texts of Kubernetes (apimachinery `api/errors`). Thrown by the API pipeline
+ * and by every `Client`; matched by `isNotFound` and friends, never by text.
  */
 
 /** `metav1.StatusReason`. */
@@ -58,7 +58,7 @@ const MAX_MESSAGE = 32 * 1024;
 const MAX_CAUSES = 100;
 const MAX_CAUSE_MESSAGE = 4 * 1024;
 const MAX_NAME = 1024;
-/** Of all causes together. */
+/** The greatest length of all causes together. */
 const MAX_CAUSES_LENGTH = 24 * 1024;
 
 /** Leaves out the middle: a message begins with what is wrong and ends with why. */

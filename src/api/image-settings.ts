@@ -1,15 +1,24 @@
-/** What an image's configuration asks of Docker and Kubernetes ignores, and how a kubelet reports it. Images and reports are untrusted. */
+/**
+ * What an image's configuration asks of Docker and Kubernetes ignores, and how a kubelet reports it. Images and reports
+ * are untrusted.
+ */
 import { posix } from 'node:path';
 import { isRecord } from '../base/is-record.js';
 
-/** `true` on a pod: its containers never start. Each waits with the reason {@link IMAGE_INSPECTED} once its image is on the node. */
+/**
+ * `true` on a pod: its containers never start. Each waits with the reason {@link IMAGE_INSPECTED} once its image is on
+ * the node.
+ */
 export const INSPECT_IMAGE = 'skein.dev/inspect-image';
 /** The message that goes with this reason is an {@link ImageReport} in JSON. */
 export const IMAGE_INSPECTED = 'ImageInspected';
 
 const MAX_REPORT_LENGTH = 16_384;
 
-/** The fields have the names and forms of an image's configuration. Durations are in nanoseconds, and 0 stands for the default. */
+/**
+ * The fields have the names and forms of an image's configuration. Durations are in nanoseconds, and 0 stands for the
+ * default.
+ */
 export interface ImageSettings {
   readonly Volumes: readonly string[];
   /** As `80/tcp`. */

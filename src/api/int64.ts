@@ -1,8 +1,9 @@
 /** 64-bit integers, which a JavaScript number cannot hold beyond 2^53. */
 
 /**
- * The int64 fields of built-in kinds that keep any value, and are typed `number | bigint`. The others stay numbers: validation limits
- * them to 32 bits (user and group ids), or they are set by the server (`generation`) or are options of a request.
+ * The int64 fields of built-in kinds that keep any value, and are typed `number | bigint`. The others stay numbers:
+ * validation limits them to 32 bits (user and group ids), or they are set by the server (`generation`) or are options
+ * of a request.
  */
 export const EXACT_FIELDS: ReadonlySet<string> = new Set([
   ...'activeDeadlineSeconds startingDeadlineSeconds terminationGracePeriodSeconds tolerationSeconds seconds'.split(' '),

@@ -4,12 +4,17 @@ export const ROTATION_PATH = '/skein/v1/rotation';
 
 /** On a Node with a certificate of its own: the hash of the CA that signed it. A rotation waits for it. */
 export const CA_HASH_ANNOTATION = 'skein.dev/ca-hash';
-/** On a token Secret that a rotation filled again: SHA-256 of the token before, which is valid until its key is retired. */
+/**
+ * On a token Secret that a rotation filled again: SHA-256 of the token before, which is valid until its key is retired.
+ */
 export const PREVIOUS_TOKEN_ANNOTATION = 'skein.dev/previous-token-sha256';
 
 export type RotationPhase = 'distribute' | 'switch' | 'retire' | 'done';
 
-/** How far one peer is. `trusting` has both key sets and uses the old, `switched` uses the new, `retired` has only the new. */
+/**
+ * How far one peer is. `trusting` has both key sets and uses the old, `switched` uses the new, `retired` has only the
+ * new.
+ */
 export const STAGES = ['trusting', 'switched', 'retired', 'finished'] as const;
 export type RotationStage = (typeof STAGES)[number];
 
@@ -36,7 +41,7 @@ export interface RotationPeer {
 }
 
 export interface RotationStatus {
-  /** Of the last rotation; absent when there has been none. */
+  /** The phase of the last rotation; absent when there has been none. */
   readonly phase?: RotationPhase;
   /** RFC 3339. */
   readonly started?: string;

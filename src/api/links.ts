@@ -5,7 +5,10 @@ export const LINK_TOKENS_PATH = '/skein/v1/link-tokens';
 /** Where a linked cluster connects, with an HTTP upgrade. */
 export const LINK_UPGRADE_PATH = '/skein/v1/link';
 
-/** Links and their tokens are Secrets of this type and label in this namespace, so only cluster administrators can write them. */
+/**
+ * Links and their tokens are Secrets of this type and label in this namespace, so only cluster administrators can write
+ * them.
+ */
 export const LINK_NAMESPACE = 'kube-system';
 export const LINK_LABEL = 'skein.dev/link';
 export const LINK_SECRET_TYPE = 'skein.dev/link';

@@ -1,4 +1,7 @@
-/** How large a NetworkPolicy may be. Each rule and each named egress port becomes a set in the kernel of every node that enforces it. */
+/**
+ * How large a NetworkPolicy may be. Each rule and each named egress port becomes a set in the kernel of every node that
+ * enforces it.
+ */
 const MAX_RULES = 1_000;
 const MAX_NAMED_EGRESS_PORTS = 100;
 

@@ -1,4 +1,7 @@
-/** What `GET /skein/v1/network` answers: each node's paths to the others. And how the two ends of a path are shown as one row. Pure. */
+/**
+ * What `GET /skein/v1/network` answers: each node's paths to the others. And how the two ends of a path are shown as
+ * one row. Pure.
+ */
 import { compareText } from '../base/text-order.js';
 
 export const NETWORK_PATH = '/skein/v1/network';

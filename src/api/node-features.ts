@@ -1,4 +1,7 @@
-/** What a pod needs of its node beyond Kubernetes 1.32, and whether a node has it. The scheduler, admission and the kubelet ask the same. */
+/**
+ * What a pod needs of its node beyond Kubernetes 1.32, and whether a node has it. The scheduler, admission and the
+ * kubelet ask the same.
+ */
 import { NEWEST_MINOR } from './features/gates.js';
 import type { DeepReadonly } from './object.js';
 import type { Container, NodeStatus, PodSpec } from './types/core-v1.js';
@@ -27,7 +30,7 @@ export const declares = (status: Status | undefined, name: string): boolean =>
 const declaredBySkein = (name: string) => (status: Status) =>
   declares(status, name) || !status.nodeInfo?.kubeletVersion?.includes('skein');
 
-/** Of the node's kubelet; a node that does not say has the newest. */
+/** The minor version of the node's kubelet; a node that does not say has the newest. */
 const minorOf = (status: Status | undefined): number =>
   Number(/^v1\.(\d+)\./.exec(status?.nodeInfo?.kubeletVersion ?? '')?.[1] ?? NEWEST_MINOR);
 

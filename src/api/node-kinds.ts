@@ -3,7 +3,9 @@ import type { DeepReadonly } from './object.js';
 import type { LabelMap } from './selectors/node.js';
 import type { Node, PodSpec } from './types/core-v1.js';
 
-/** On nodes that are not peers, and whose Lease therefore says whether they are alive. The value says what runs them. */
+/**
+ * On nodes that are not peers, and whose Lease therefore says whether they are alive. The value says what runs them.
+ */
 export const KUBELET_LABEL = 'skein.dev/kubelet';
 export const UPSTREAM_KUBELET = 'upstream';
 export const OS_LABEL = 'kubernetes.io/os';
@@ -25,8 +27,8 @@ export const isUpstreamKubelet = (labels: LabelMap | undefined): boolean =>
   labels?.[KUBELET_LABEL] === UPSTREAM_KUBELET;
 
 /**
- * Whether a pod is meant for the operating system of a node. Images do not say what they need, so a pod that names no system is taken
- * for a Linux pod; one that selects nodes by the label is left to its selector.
+ * Whether a pod is meant for the operating system of a node. Images do not say what they need, so a pod that names no
+ * system is taken for a Linux pod; one that selects nodes by the label is left to its selector.
  */
 export function suitsOperatingSystem(spec: DeepReadonly<PodSpec> | undefined, labels: LabelMap): boolean {
   const system = labels[OS_LABEL] ?? 'linux';

@@ -1,4 +1,7 @@
-/** How a Node says which link (LAN) its machine is on. Agents write this only in a cluster that spans several links. Pure. */
+/**
+ * How a Node says which link (LAN) its machine is on. Agents write this only in a cluster that spans several links.
+ * Pure.
+ */
 import { parseNetwork, type IpNetwork } from '../base/ip-address.js';
 import type { Node } from './types/core-v1.js';
 

@@ -6,7 +6,7 @@ let loaded: typeof Re2 | undefined;
 
 /** Compiled patterns that are kept; the same few come again and again. */
 const KEPT = 2000;
-/** Of all that are kept: a few characters can compile to thousands. */
+/** The total instruction count of all that are kept: a few characters can compile to thousands. */
 const KEPT_INSTRUCTIONS = 1_000_000;
 const compiled = new Map<string, Re2.RE2JS>();
 let instructions = 0;

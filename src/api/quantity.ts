@@ -1,6 +1,7 @@
 /**
- * Kubernetes quantities (apimachinery `api/resource`): exact fixed-point numbers with decimal, binary or exponent suffix.
- * Resolution is 10⁻⁹; finer parts are rounded away from zero and magnitudes past 2⁶³−1 are capped, as upstream does.
+ * Kubernetes quantities (apimachinery `api/resource`): exact fixed-point numbers with decimal, binary or exponent
+ * suffix. Resolution is 10⁻⁹; finer parts are rounded away from zero and magnitudes past 2⁶³−1 are capped, as upstream
+ * does.
  */
 
 export type QuantityFormat = 'DecimalSI' | 'BinarySI' | 'DecimalExponent';

@@ -1,7 +1,8 @@
 /**
- * Reads one YAML document as a JSON value by the rules of kubectl: YAML 1.1 booleans and octals; timestamps and sexagesimals stay
- * strings. Time and memory are linear in the text. The `yaml` package only builds the syntax tree: its own check for duplicate keys
- * and its alias resolution are quadratic, so both are done here in one pass over the tree.
+ * Reads one YAML document as a JSON value by the rules of kubectl: YAML 1.1 booleans and octals; timestamps and
+ * sexagesimals stay strings. Time and memory are linear in the text. The `yaml` package only builds the syntax tree:
+ * its own check for duplicate keys and its alias resolution are quadratic, so both are done here in one pass over the
+ * tree.
  */
 import { Composer, isAlias, isMap, isScalar, isSeq, LineCounter, Parser, type Scalar, type YAMLMap } from 'yaml';
 import { isRecord } from '../base/is-record.js';
@@ -24,8 +25,8 @@ export interface YamlDocument {
 export type ReadNumber = (value: number, source: string) => unknown;
 
 /**
- * A syntax tree takes several hundred bytes for each token, so a document may have one token for every so many bytes of the size limit:
- * 262,144 in a request. A line `key: value` is five tokens.
+ * A syntax tree takes several hundred bytes for each token, so a document may have one token for every so many bytes of
+ * the size limit: 262,144 in a request. A line `key: value` is five tokens.
  */
 const BYTES_PER_TOKEN = 12;
 const MAX_DUPLICATES = 100;

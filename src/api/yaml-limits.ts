@@ -1,13 +1,14 @@
 /**
- * How deep a YAML text nests and how many tokens it has, told from its tokens before anything recursive looks at it: the parser of the `yaml` package calls
- * itself for every level, and a regular expression that V8 compiles at the end of the stack ends the whole process.
+ * How deep a YAML text nests and how many tokens it has, told from its tokens before anything recursive looks at it:
+ * the parser of the `yaml` package calls itself for every level, and a regular expression that V8 compiles at the end
+ * of the stack ends the whole process.
  */
 import { Lexer } from 'yaml';
 
 /**
- * The limit that the text exceeds, if any. Its depth is: open brackets, plus levels of indentation, plus the open indicators of one line. A
- * sequence below a key may stand at the key's own indentation, so a text that passes nests less than `2 * depth + 2` deep. Reads no
- * further than it must.
+ * The limit that the text exceeds, if any. Its depth is: open brackets, plus levels of indentation, plus the open
+ * indicators of one line. A sequence below a key may stand at the key's own indentation, so a text that passes nests
+ * less than `2 * depth + 2` deep. Reads no further than it must.
  */
 export function exceededYamlLimit(
   text: string,

@@ -1,6 +1,6 @@
 /**
- * Makes a data directory out of a backup in a restic repository. The objects and the registry's images are restored now. The claims come
- * back unbound, with a BackupRestore that fills them once the new cluster has nodes.
+ * Makes a data directory out of a backup in a restic repository. The objects and the registry's images are restored
+ * now. The claims come back unbound, with a BackupRestore that fills them once the new cluster has nodes.
  */
 import { createReadStream } from 'node:fs';
 import { join, resolve } from 'node:path';

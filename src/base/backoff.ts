@@ -5,9 +5,9 @@ export interface BackoffOptions {
   readonly baseMs: number;
   /** No delay is longer than this, in milliseconds (before jitter). */
   readonly maxMs: number;
-  /** Growth per failure; 2 unless told. */
+  /** Growth per failure; 2 by default. */
   readonly factor?: number;
-  /** Share of the delay that is random on top, 0 to 1; 0 unless told. */
+  /** Share of the delay that is random on top, 0 to 1; 0 by default. */
   readonly jitter?: number;
 }
 

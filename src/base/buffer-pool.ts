@@ -1,4 +1,6 @@
-/** Memory for bytes that are sent or written and then dropped. A buffer of their own costs more than filling it does. */
+/**
+ * Memory for bytes that are sent or written and then dropped. A buffer of their own costs more than filling it does.
+ */
 
 const BLOCK_BYTES = 32 * 1024;
 const MOST_SHARED_BYTES = BLOCK_BYTES / 4;
@@ -6,7 +8,7 @@ const MOST_SHARED_BYTES = BLOCK_BYTES / 4;
 let block = new ArrayBuffer(0);
 let used = 0;
 
-/** So many zero bytes that nobody else gets. Whoever keeps them keeps the block that they are part of. */
+/** This many zero bytes that nobody else gets. Whoever keeps them keeps the block that they are part of. */
 export function pooledBuffer(length: number): Uint8Array {
   if (length > MOST_SHARED_BYTES) return new Uint8Array(length);
   if (used + length > block.byteLength) {

@@ -14,13 +14,19 @@ export interface Clock {
   monotonicMs(): number;
   /** Resolves after `ms`. Rejects with the signal's reason if it aborts first. */
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
-  /** Calls `fn` once after `ms`; 0: as soon as what is waiting has had its turn. Does not keep the process alive by itself. */
+  /**
+   * Calls `fn` once after `ms`; 0: as soon as what is waiting has had its turn. Does not keep the process alive by
+   * itself.
+   */
   timer(ms: number, fn: () => void): Cancel;
-  /** Calls `fn` every `ms`, but some of them a little early or late, so that the process is woken less often. Does not keep the process alive by itself. */
+  /**
+   * Calls `fn` every `ms`, but some of them a little early or late, so that the process is woken less often. Does not
+   * keep the process alive by itself.
+   */
   interval(ms: number, fn: () => void): Cancel;
   /**
-   * Calls `fn` soon after the wall clock was set, or went on while the machine slept: whoever waits for a time of day has to
-   * look at it again. Does not keep the process alive by itself.
+   * Calls `fn` soon after the wall clock was set, or went on while the machine slept: whoever waits for a time of day
+   * has to look at it again. Does not keep the process alive by itself.
    */
   onStep(fn: () => void): Cancel;
 }
@@ -58,7 +64,8 @@ export const systemClock: Clock = {
   },
   timer(ms, fn) {
     if (ms <= 0) {
-      // A timeout of 0 waits a whole millisecond. Not unreferenced: an idle process would sleep on until something else happens.
+      // A timeout of 0 waits a whole millisecond. Not unreferenced: an idle process would sleep on until something else
+      // happens.
       const next = setImmediate(fn);
       return () => clearImmediate(next);
     }
@@ -116,13 +123,19 @@ function lookForSteps(): Cancel {
   });
 }
 
-/** How far ahead a time that a machine of the cluster wrote down may be, in milliseconds, before its clock has been set back since. */
+/**
+ * How far ahead a time that a machine of the cluster wrote down may be, in milliseconds, before its clock has been set
+ * back since.
+ */
 const LARGEST_SKEW_MS = 60_000;
 
 /** Whether a time of day that was written down when it was now lies well ahead: its clock has been set back since. */
 export const isTakenBack = (thenMs: number, nowMs: number): boolean => thenMs - nowMs > LARGEST_SKEW_MS;
 
-/** The milliseconds that are left of `delayMs` counted from `sinceMs`: none from a time that was taken back, for nobody waits for it again. */
+/**
+ * The milliseconds that are left of `delayMs` counted from `sinceMs`: none from a time that was taken back, for nobody
+ * waits for it again.
+ */
 export function remainingMs(sinceMs: number, delayMs: number, nowMs: number): number {
   return isTakenBack(sinceMs, nowMs) ? 0 : Math.max(0, sinceMs + delayMs - nowMs);
 }

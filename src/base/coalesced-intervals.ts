@@ -1,7 +1,8 @@
 /**
- * Intervals that share their wake-ups: what costs an idle process its processor time is to be woken, not what it then does. The most
- * frequent one sets the beat, and the others are called at the beat that is nearest to when they are due. The beat falls on round times of
- * day: what machines whose clocks agree send each other at every beat arrives while all of them are awake.
+ * Intervals that share their wake-ups: what costs an idle process its CPU time is to be woken, not what it then does.
+ * The most frequent one sets the beat, and the others are called at the beat that is nearest to when they are due. The
+ * beat falls on round times of day: what machines whose clocks agree send each other at every beat arrives while all of
+ * them are awake.
  */
 
 /** Where even the most frequent one is rarer than this, each is called when it is due. */

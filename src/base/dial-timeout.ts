@@ -1,11 +1,17 @@
-/** A node behind a closed firewall does not answer at all: whoever asked learns it in half a minute, as upstream, not when the kernel gives up. */
+/**
+ * A node behind a closed firewall does not answer at all: whoever asked learns it in half a minute, as upstream, not
+ * when the kernel gives up.
+ */
 import type { ClientRequest } from 'node:http';
 
 const DIAL_TIMEOUT_MS = 30_000;
 /** A connection that is idle for this long is probed, so that a stream from a machine that has vanished ends. */
 const KEEP_ALIVE_MS = 30_000;
 
-/** Ends the request with an error when its connection, TLS included, takes longer. What follows may take as long as it likes. */
+/**
+ * Ends the request with an error when its connection, TLS included, takes longer. What follows may take as long as it
+ * likes.
+ */
 export function dialWithin(request: ClientRequest, timeoutMs = DIAL_TIMEOUT_MS): ClientRequest {
   return request.once('socket', (socket) => {
     if (!socket.connecting) return;

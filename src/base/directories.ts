@@ -1,6 +1,6 @@
 /**
- * Directories where users say. Node's own `mkdir` with `recursive` never ends, and takes a whole processor, where nothing can be made, as below
- * `/proc`: what a directory is missing for is then not its parent.
+ * Directories where users say. Node's own `mkdir` with `recursive` never ends, and takes a whole CPU, where nothing can
+ * be made, as below `/proc`: what a directory is missing for is then not its parent.
  */
 import { mkdir, open, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -13,7 +13,10 @@ export async function makeDirectories(path: string, mode = 0o777): Promise<void>
   throw Object.assign(new Error(`no directory can be made in ${dirname(path)}`), { code: 'ENOTSUP', path });
 }
 
-/** Renames within a directory, so that a power failure does not undo it. What the name stands for must be on the disk before. */
+/**
+ * Renames within a directory, so that a power failure does not undo it. What the name stands for must be on the disk
+ * before.
+ */
 export async function renameForGood(from: string, to: string): Promise<void> {
   await rename(from, to);
   await syncDirectory(dirname(to));

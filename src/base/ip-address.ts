@@ -1,9 +1,9 @@
 /**
  * IP addresses and networks of both families as canonical text. Pure.
  *
- * Only the functions here make an {@link IpAddress} or {@link IpNetwork}, so such a value means the same to every program and two equal
- * addresses are equal strings. Ambiguous forms are refused: leading zeros (octal to iptables, decimal to Go), fewer than four parts,
- * hexadecimal parts, zones, and IPv4-mapped IPv6.
+ * Only the functions here make an {@link IpAddress} or {@link IpNetwork}, so such a value means the same to every
+ * program and two equal addresses are equal strings. Ambiguous forms are refused: leading zeros (octal to iptables,
+ * decimal to Go), fewer than four parts, hexadecimal parts, zones, and IPv4-mapped IPv6.
  */
 import { contains, formatCidr, parseCidr, parseIp } from './ipv4.js';
 import { contains6, formatCidr6, formatIp6, parseCidr6, parseIp6 } from './ipv6.js';

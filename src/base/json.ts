@@ -1,9 +1,9 @@
 /**
  * JSON that keeps every 64-bit integer exact.
  *
- * An integer is a `bigint` only if it fits in an int64 and a JavaScript number would be written back with other digits. Every other
- * number stays a `number`, so equal texts give equal values, and whatever `JSON.stringify` wrote reads back without any bigint.
- * Values without such integers go through the native parser and serializer alone.
+ * An integer is a `bigint` only if it fits in an int64 and a JavaScript number would be written back with other digits.
+ * Every other number stays a `number`, so equal texts give equal values, and whatever `JSON.stringify` wrote reads back
+ * without any bigint. Values without such integers go through the native parser and serializer alone.
  */
 
 /** The largest number that is still written as an int64. */
@@ -19,7 +19,9 @@ export function jsonInteger(value: bigint): number | bigint {
   return BigInt.asIntN(64, value) !== value || String(rounded) === String(value) ? rounded : value;
 }
 
-/** The integer that a parsed value stands for: beyond 2^53 that is the digits it is written with, not its binary value. */
+/**
+ * The integer that a parsed value stands for: beyond 2^53 that is the digits it is written with, not its binary value.
+ */
 export const exactInteger = (value: number | bigint): bigint =>
   typeof value === 'number' && !Number.isSafeInteger(value) && Math.abs(value) < 1e21
     ? BigInt(String(value))
@@ -76,8 +78,9 @@ export function parseJson(text: string): unknown {
 let bigintsWritten = 0;
 
 /**
- * `JSON.stringify` throws on a bigint, which would let one field of a user's object fail every log line, hash and cache key made from
- * that object. With this it writes the nearest number, and {@link stringifyJson} learns that it has to take the exact path.
+ * `JSON.stringify` throws on a bigint, which would let one field of a user's object fail every log line, hash and cache
+ * key made from that object. With this it writes the nearest number, and {@link stringifyJson} learns that it has to
+ * take the exact path.
  */
 Object.defineProperty(BigInt.prototype, 'toJSON', {
   configurable: true,

@@ -1,11 +1,11 @@
 /** Bounds for maps whose entries go in the order in which they came. */
 
-/** So much of the limit is given up at once. */
+/** This much of the limit is given up at once. */
 const SHARE_AT_ONCE = 1 / 64;
 
 /**
- * Down to where to forget once a limit is passed. A map finds its first entry by going over the places of all that were deleted before it,
- * so forgetting one at a time costs as much as the map is large.
+ * Down to where to forget once a limit is passed. A map finds its first entry by going over the places of all that were
+ * deleted before it, so forgetting one at a time costs as much as the map is large.
  */
 export const lowMark = (limit: number): number => limit - Math.floor(limit * SHARE_AT_ONCE);
 

@@ -1,6 +1,7 @@
 /**
- * Reads text as people save it: UTF-8 with or without a byte-order mark, UTF-16 and UTF-32 (Windows' editors, PowerShell's `>`),
- * with the line ends of Unix, Windows or old Macs. Whatever takes a file or a body from a user reads it here.
+ * Reads text as people save it: UTF-8 with or without a byte-order mark, UTF-16 and UTF-32 (Windows' editors,
+ * PowerShell's `>`), with the line ends of Unix, Windows or old Macs. Whatever takes a file or a body from a user reads
+ * it here.
  *
  * An encoding is recognized where the bytes tell it, never guessed: other bytes are refused, with their line.
  */

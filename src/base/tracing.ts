@@ -1,6 +1,7 @@
 /**
- * What the time of a request goes into, as components tell it. Whatever is awaited within a span finds it by itself; ids, sampling and
- * sending are in `observability/`. Where nothing is traced, all of this costs a look at an empty place.
+ * What the time of a request goes into, as components tell it. Whatever is awaited within a span finds it by itself;
+ * ids, sampling and sending are in `observability/`. Where nothing is traced, all of this costs a look at an empty
+ * place.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
@@ -12,7 +13,7 @@ export type SpanKind = 'server' | 'client' | 'internal';
 export interface SpanOptions {
   readonly kind?: SpanKind;
   readonly attributes?: SpanAttributes;
-  /** On the monotonic clock; now unless told. */
+  /** On the monotonic clock; now by default. */
   readonly beganMs?: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Opens an address that carries a secret in the user's browser. What programs are started with can be seen by everybody on the
- * machine, so the browser is given the address of a redirection that works once.
+ * Opens an address that carries a secret in the user's browser. What programs are started with can be seen by everybody
+ * on the machine, so the browser is given the address of a redirection that works once.
  */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';

@@ -1,4 +1,6 @@
-/** Which server a command talks to, and as whom: flags, then `$KUBECONFIG`, then this node's own, then `~/.kube/config`. */
+/**
+ * Which server a command talks to, and as whom: flags, then `$KUBECONFIG`, then this node's own, then `~/.kube/config`.
+ */
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import type { Command } from 'commander';
@@ -100,7 +102,10 @@ export function credentialsFor(flags: ConnectionFlags, context: CliContext): Cre
   return exec ? { ...cluster, ...runExecPlugin(exec, cluster, context) } : cluster;
 }
 
-/** A client for the cluster that the flags mean. Warnings of the server go to the error output unless the overrides say otherwise. */
+/**
+ * A client for the cluster that the flags mean. Warnings of the server go to the error output unless the overrides say
+ * otherwise.
+ */
 export async function connect(
   flags: ConnectionFlags,
   context: CliContext,

@@ -1,6 +1,6 @@
 /**
- * kubeconfig files: clusters, users and contexts, with certificates inline or in files beside it. Several files merge as
- * kubectl merges `$KUBECONFIG`: the first to define a name wins.
+ * kubeconfig files: clusters, users and contexts, with certificates inline or in files beside it. Several files merge
+ * as kubectl merges `$KUBECONFIG`: the first to define a name wins.
  */
 import { dirname, resolve } from 'node:path';
 import { parse as parseYaml } from 'yaml';

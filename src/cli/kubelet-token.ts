@@ -1,4 +1,6 @@
-/** `skein token create --kubelet`: a bootstrap token, and the commands that join a machine with Kubernetes' own kubelet. */
+/**
+ * `skein token create --kubelet`: a bootstrap token, and the commands that join a machine with Kubernetes' own kubelet.
+ */
 import { createHash, X509Certificate } from 'node:crypto';
 import { rfc3339, type Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
@@ -76,8 +78,8 @@ async function dataOf(client: Client, { namespace, name }: { namespace: string; 
 }
 
 /**
- * With `manage_etc_hosts`, cloud-init writes the file anew from its template at every boot. Without these lines the kubelet could not
- * reach the API to start the pod that puts them back.
+ * With `manage_etc_hosts`, cloud-init writes the file again from its template at every boot. Without these lines the
+ * kubelet could not reach the API to start the pod that puts them back.
  */
 export const hostsCommands = (addresses: readonly string[]): string =>
   [

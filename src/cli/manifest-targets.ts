@@ -16,7 +16,10 @@ export interface NamespaceChoice {
   readonly fallback: string;
 }
 
-/** Finds resources; asks the server anew (once) when a kind is not known, since an earlier manifest may have defined it. */
+/**
+ * Finds resources; asks the server again (once) when a kind is not known, since an earlier manifest may have defined
+ * it.
+ */
 export class ManifestResolver {
   private constructor(
     private readonly connection: HttpConnection,

@@ -1,6 +1,7 @@
 /**
- * Volumes whose machine is gone for good get a home on another one, which has to be told: their data comes from a backup then. Where a volume is
- * cannot be changed, so its PersistentVolume is made anew under the same name; the claim finds it again.
+ * Volumes whose machine is gone for good get a home on another one, which has to be told: their data comes from a
+ * backup then. Where a volume is cannot be changed, so its PersistentVolume is recreated under the same name; the claim
+ * finds it again.
  */
 import { isNotFound } from '../api/errors.js';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../api/resource.js';

@@ -1,4 +1,7 @@
-/** Clients for a given peer. Its address may be a private one of another site, where nothing or a different peer answers. */
+/**
+ * Clients for a given peer. Its address may be a private one of another site, where nothing or a different peer
+ * answers.
+ */
 import { ApiError } from '../api/errors.js';
 import type { HttpClient, HttpClientOptions } from '../client/http-client.js';
 import { connect, credentialsFor, type ConnectionFlags } from './connection.js';
@@ -49,8 +52,9 @@ export const connectDirectly = (peer: PeerAddress, flags: ConnectionFlags, conte
   findPeer(peer, [urlOf(peer)], flags, context, {});
 
 /**
- * At the peer's own address if it answers there; otherwise at, or through, the server that the flags mean. The client serves only for
- * the status, upgrade and chaos routes. When nothing works it is one for the peer's own address, whose errors say why.
+ * At the peer's own address if it answers there; otherwise at, or through, the server that the flags mean. The client
+ * serves only for the status, upgrade and chaos routes. When nothing works it is one for the peer's own address, whose
+ * errors say why.
  */
 export async function connectToPeer(
   peer: PeerAddress,

@@ -1,4 +1,6 @@
-/** What the server serves, by discovery, and how people name it: plural, singular, kind, short name, `resource.group`. */
+/**
+ * What the server serves, by discovery, and how people name it: plural, singular, kind, short name, `resource.group`.
+ */
 import type { ResourceRef } from '../api/resource.js';
 import type { HttpConnection } from '../client/http-connection.js';
 import { CliError } from './failure.js';
@@ -49,8 +51,8 @@ export class ServedResources {
   }
 
   /**
-   * By what a person typed: `deploy`, `Deployments`, `deployments.apps`, `deployments.v1.apps`. The preferred version of
-   * the first group that has it.
+   * By what a person typed: `deploy`, `Deployments`, `deployments.apps`, `deployments.v1.apps`. The preferred version
+   * of the first group that has it.
    */
   find(typed: string): ServedResource | undefined {
     const [name = '', ...suffix] = typed.toLowerCase().split('.');

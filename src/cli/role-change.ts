@@ -1,4 +1,7 @@
-/** `skein peer promote` and `demote`: the machine gets a join token for its own name, restarts its agent, and joins in the other role. */
+/**
+ * `skein peer promote` and `demote`: the machine gets a join token for its own name, restarts its agent, and joins in
+ * the other role.
+ */
 import { ApiError } from '../api/errors.js';
 import { ROLE_PATH } from '../api/workers/protocol.js';
 import type { HttpClient } from '../client/http-client.js';

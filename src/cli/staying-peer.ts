@@ -1,6 +1,6 @@
 /**
- * Through whom a peer is struck off: one that stays. A sequencer that strikes itself off is cut off by the others, perhaps before it
- * hears that it was done.
+ * Through whom a peer is struck off: one that stays. A sequencer that strikes itself off is cut off by the others,
+ * perhaps before it hears that it was done.
  */
 import type { HttpClient } from '../client/http-client.js';
 import type { ClusterStatus } from './commands/status.js';
@@ -18,7 +18,7 @@ export function stayingPeers({ self, peers }: Known, leaving: string): Known['pe
   );
 }
 
-/** So many are tried; those behind a NAT do not answer. */
+/** This many are tried; those behind a NAT do not answer. */
 const MAX_TRIED = 8;
 
 export async function connectToStaying(

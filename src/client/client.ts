@@ -41,8 +41,8 @@ export interface WriteOptions {
   readonly fieldManager?: string;
   readonly subresource?: string;
   /**
-   * What is left out of the object's allocations is allocated anew, though it never changes otherwise (cluster IPs, pod CIDRs).
-   * For repairs by components; a client over HTTP cannot ask for it.
+   * What is left out of the object's allocations is allocated again, though it never changes otherwise (cluster IPs,
+   * pod CIDRs). For repairs by components; a client over HTTP cannot ask for it.
    */
   readonly reallocate?: boolean;
   /** For `create`: validated and admitted, but not stored. */
@@ -55,7 +55,10 @@ export interface DeleteOptions {
   readonly preconditions?: { readonly uid?: string; readonly resourceVersion?: string };
 }
 
-/** Whether the cluster serves a feature now; it does not while a peer has an older build. True where the client cannot tell. */
+/**
+ * Whether the cluster serves a feature now; it does not while a peer has an older build. True where the client cannot
+ * tell.
+ */
 export const servesFeature = (client: Pick<Client, 'features'>, feature: FeatureName): boolean =>
   client.features?.has(feature) ?? true;
 
@@ -84,7 +87,9 @@ export interface Client {
   ): Promise<T>;
   /** Resolves when the deletion is accepted; finalizers and grace may keep the object for a while. */
   delete(resource: ResourceRef, namespace: string, name: string, options?: DeleteOptions): Promise<void>;
-  /** POST to a subresource that is not an object of its own: `binding`, `eviction`, `token`. Resolves with the answer. */
+  /**
+   * POST to a subresource that is not an object of its own: `binding`, `eviction`, `token`. Resolves with the answer.
+   */
   createSubresource(
     resource: ResourceRef,
     namespace: string,

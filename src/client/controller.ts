@@ -2,9 +2,9 @@
  * The controller runner: one owner of queue, back-off, cache-sync wait, metrics and logging for every level-triggered
  * loop. A controller only says what wakes it and what one reconcile does.
  *
- * Guarantees: `reconcile` never runs twice at once for one key; a key added during its own reconcile runs again; an error
- * is retried with exponential back-off, unless it says that the namespace is going; nothing is reconciled before all informers have synced;
- * a quarantined key is skipped.
+ * Guarantees: `reconcile` never runs twice at once for one key; a key added during its own reconcile runs again; an
+ * error is retried with exponential back-off, unless it says that the namespace is going; nothing is reconciled before
+ * all informers have synced; a quarantined key is skipped.
  */
 import type { Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
@@ -18,7 +18,7 @@ import { runQueueWorker } from './queue-worker.js';
 import { unsupervised, type Subject, type Supervisor } from './supervisor.js';
 
 export interface ReconcileResult {
-  /** Run this key again after so many milliseconds even if nothing changes. */
+  /** Run this key again after this many milliseconds even if nothing changes. */
   readonly requeueAfterMs?: number;
 }
 
@@ -31,7 +31,7 @@ export interface ControllerDeps {
 
 export interface ControllerOptions {
   readonly name: string;
-  /** How many different keys may be reconciled at once; 1 unless told. */
+  /** How many different keys may be reconciled at once; 1 by default. */
   readonly workers?: number;
   /** Nothing runs until these resolve. */
   readonly waitFor: readonly { readonly synced: Promise<void>; subject?(key: string): Subject | undefined }[];
@@ -40,7 +40,7 @@ export interface ControllerOptions {
    * the first informer of `waitFor` holds under the key.
    */
   readonly subject?: (key: string) => Subject | undefined;
-  /** Reads everything anew, acts, and returns. Must be idempotent. */
+  /** Reads everything again, acts, and returns. Must be idempotent. */
   reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void>;
 }
 

@@ -1,15 +1,15 @@
 /**
- * When Events that only tell of progress are written. They are half of the writes that a start of pods causes, every peer stores them, and
- * nothing waits for them. So they go together, and the more there are the later: what is told of one pod is there in a moment, what is
- * told of many comes when those have had the processors.
+ * When Events that only tell of progress are written. They are half of the writes that a start of pods causes, every
+ * peer stores them, and nothing waits for them. So they go together, and the more there are the later: what is told of
+ * one pod is there in a moment, what is told of many comes when those have had the CPUs.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 
-/** The first waits so many milliseconds for each that waits, itself included … */
+/** The first waits this many milliseconds for each that waits, itself included … */
 export const EVENT_WAIT_MS = 250;
-/** … and so many at most. */
+/** … and this many at most. */
 export const MAX_EVENT_WAIT_MS = 5_000;
-/** So many are worth their write, whatever else happens. */
+/** This many are worth their write, whatever else happens. */
 export const MAX_GATHERED = 100;
 /** How long who stops waits for the last ones to be written, in milliseconds. */
 export const LAST_EVENTS_MS = 1_000;

@@ -1,6 +1,6 @@
 /**
- * Records Events in the background: never blocks and never fails its caller. Those that wait are written together, so that they
- * share the way to all peers' disks.
+ * Records Events in the background: never blocks and never fails its caller. Those that wait are written together, so
+ * that they share the way to all peers' disks.
  *
  * As client-go's correlator: a repeated event raises the count of the one written before; more than ten events of one
  * object and reason with different messages within ten minutes become one "(combined from similar events)"; an object
@@ -32,11 +32,11 @@ export interface EventRecorderOptions {
   readonly component: string;
   /** The node it reports from, if it is tied to one. */
   readonly host?: string;
-  /** Events waiting to be written; 1 000 unless told. */
+  /** Events waiting to be written; 1 000 by default. */
   readonly queueLimit?: number;
   /** For who tells of each pod: events wait for others ({@link EventGathering}), unless a warning comes. */
   readonly gathers?: boolean;
-  /** Event series and objects remembered; 4 096 unless told. */
+  /** Event series and objects remembered; 4 096 by default. */
   readonly memoryLimit?: number;
 }
 

@@ -23,14 +23,14 @@ import { HttpConnection, isUnreachable, type HttpConnectionOptions } from './htt
 import { jsonLines } from './json-lines.js';
 
 export interface HttpClientOptions extends HttpConnectionOptions {
-  /** Bytes of one watch event; 16 MiB unless told. */
+  /** Bytes of one watch event; 16 MiB by default. */
   readonly maxLineBytes?: number;
   /**
-   * A watch that brought nothing, no bookmark either, for so many milliseconds is taken for dead; 180 000 unless told
+   * A watch that brought nothing, no bookmark either, for this many milliseconds is taken for dead; 180 000 by default
    * (bookmarks come once a minute).
    */
   readonly watchIdleMs?: number;
-  /** Least time between two connections of one watch, in milliseconds; 1 000 unless told. */
+  /** Least time between two connections of one watch, in milliseconds; 1 000 by default. */
   readonly watchPauseMs?: number;
 }
 

@@ -17,12 +17,12 @@ import { ApiError, timeout, type Status, type StatusReason } from '../api/errors
 export interface HttpConnectionOptions {
   /** `https://host:port`, with a path prefix if need be. */
   readonly server: string;
-  /** PEM of the authority the server's certificate must descend from; the system's authorities unless told. */
+  /** PEM of the authority the server's certificate must descend from; the system's authorities by default. */
   readonly ca?: string | undefined;
   /** PEM of the client certificate, with {@link key}. */
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
-  /** Instead of those three, which are parsed anew for each connection. */
+  /** Instead of those three, which are parsed again for each connection. */
   readonly secureContext?: SecureContext;
   /** Bearer token. */
   readonly token?: string | undefined;
@@ -30,15 +30,18 @@ export interface HttpConnectionOptions {
   readonly serverName?: string | undefined;
   /** Takes any certificate. For tests by hand only. */
   readonly insecureSkipTlsVerify?: boolean | undefined;
-  /** Until the connection stands, in milliseconds; 10 000 unless told. */
+  /** Until the connection stands, in milliseconds; 10 000 by default. */
   readonly connectTimeoutMs?: number;
-  /** For a whole answer, in milliseconds; 60 000 unless told. Streams only have it until their headers. */
+  /** For a whole answer, in milliseconds; 60 000 by default. Streams only have it until their headers. */
   readonly requestTimeoutMs?: number;
-  /** Bytes of one answer; 256 MiB unless told. Streams are not counted. */
+  /** Bytes of one answer; 256 MiB by default. Streams are not counted. */
   readonly maxResponseBytes?: number;
-  /** Connections at once; 64 unless told. Watches take one each. */
+  /** Connections at once; 64 by default. Watches take one each. */
   readonly maxSockets?: number;
-  /** Requests at once, not counting streams; any number unless told. Others wait, and their deadline begins with their turn. */
+  /**
+   * Requests at once, not counting streams; any number by default. Others wait, and their deadline begins with their
+   * turn.
+   */
   readonly maxRequests?: number;
   readonly userAgent?: string;
   /** Gets the text of every `Warning:` header. */
@@ -51,7 +54,7 @@ export interface HttpCall {
   readonly path: string;
   readonly query?: Readonly<Record<string, string | number | boolean | undefined>>;
   readonly body?: string | Uint8Array | Readable;
-  /** Of the body; `application/json` unless told. */
+  /** The content type of the body; `application/json` by default. */
   readonly contentType?: string;
   readonly accept?: string;
   readonly headers?: Readonly<Record<string, string>>;
@@ -117,7 +120,7 @@ export class HttpConnection {
   private readonly stale = new WeakSet<UnreachableError>();
   private closings = 0;
   private running = 0;
-  /** Not in the agent's own queue, whose requests would connect anew after {@link close}. */
+  /** Not in the agent's own queue, whose requests would connect again after {@link close}. */
   private readonly waiting: Deferred<void>[] = [];
 
   /** Throws a `TypeError` for a server that is no http(s) URL. Opens nothing. */

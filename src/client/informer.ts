@@ -5,7 +5,8 @@
  * Guarantees: after `synced`, the cache holds everything the first list returned; handlers run in revision order on the
  * event loop's turn in which the change arrived; a lost watch is resumed, or replaced by a new list whose differences
  * are delivered as events. Memory is bounded by the number of objects that match. A handler that throws affects neither
- * the other handlers nor the watch. An object that is quarantined for this informer is in the cache, but handlers do not hear of it.
+ * the other handlers nor the watch. An object that is quarantined for this informer is in the cache, but handlers do
+ * not hear of it.
  */
 import { backoffMs } from '../base/backoff.js';
 import type { Cancel, Clock } from '../base/clock.js';
@@ -135,7 +136,8 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     let revision: string | undefined;
     while (!signal.aborted) {
       let watchingSinceMs: number | undefined;
-      // Until an event, or time, proves otherwise: also a watch that ends well at once must not be asked in a tight loop.
+      // Until an event, or time, proves otherwise: also a watch that ends well at once must not be asked in a tight
+      // loop.
       failures += 1;
       try {
         revision ??= await this.relist();

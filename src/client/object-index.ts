@@ -1,6 +1,6 @@
 /**
- * Objects found by what a function says of them. Made when it is first asked, current from then on: of the indexes that shared
- * informers offer, most are never used.
+ * Objects found by what a function says of them. Made when it is first asked, current from then on: of the indexes that
+ * shared informers offer, most are never used.
  */
 export class ObjectIndex<T> {
   private buckets: Map<string, Map<string, T>> | undefined;

@@ -1,4 +1,7 @@
-/** Turns the standing problems of objects into Warning Events and log lines: one per object, when it appears and then every half hour. */
+/**
+ * Turns the standing problems of objects into Warning Events and log lines: one per object, when it appears and then
+ * every half hour.
+ */
 import type { Clock } from '../base/clock.js';
 import type { Logger } from '../base/log.js';
 import { keyOf, type KubeObject } from '../api/object.js';

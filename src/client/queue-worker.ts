@@ -1,4 +1,6 @@
-/** The loop that takes keys from a work queue. Every queue's workers run it, so that all of them are supervised alike. */
+/**
+ * The loop that takes keys from a work queue. Every queue's workers run it, so that all of them are supervised alike.
+ */
 import { QUARANTINE_RECHECK_MS, type Supervisor, type WorkItem } from './supervisor.js';
 import type { WorkQueue } from './work-queue.js';
 

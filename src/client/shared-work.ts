@@ -1,8 +1,9 @@
 /**
- * For components that turn the objects of all namespaces into one result, such as the rules of a node. Such work has a single queue
- * key, so without this a runaway would be nobody's fault and would suspend the component for everyone.
+ * For components that turn the objects of all namespaces into one result, such as the rules of a node. Such work has a
+ * single queue key, so without this a runaway would be nobody's fault and would suspend the component for everyone.
  *
- * An {@link Admission} decides which objects take part. {@link SharedWork} runs the work in steps, and tells the watchdog whose each is.
+ * An {@link Admission} decides which objects take part. {@link SharedWork} runs the work in steps, and tells the
+ * watchdog whose each is.
  */
 import type { Clock } from '../base/clock.js';
 import { paced, type Steps } from '../base/steps.js';
@@ -42,7 +43,10 @@ export function mainSuspect(suspects: Iterable<Suspect | undefined>): Suspect | 
   return main;
 }
 
-/** One pass over objects, which are to be offered oldest first. One that does not fit leaves its room to newer, smaller ones. */
+/**
+ * One pass over objects, which are to be offered oldest first. One that does not fit leaves its room to newer, smaller
+ * ones.
+ */
 export class Admission {
   private readonly ledger: Ledger;
   private readonly costliest = new Map<string, { readonly subject: Subject; readonly cost: number }>();
@@ -96,14 +100,19 @@ export class SharedWork {
     return skips;
   };
 
-  /** `wantedMs`, or less if an object was skipped since this was last asked: no event tells of the end of a quarantine. */
+  /**
+   * `wantedMs`, or less if an object was skipped since this was last asked: no event tells of the end of a quarantine.
+   */
   nextPassInMs(wantedMs: number): number {
     const { hasSkipped } = this;
     this.hasSkipped = false;
     return hasSkipped ? Math.min(wantedMs, QUARANTINE_RECHECK_MS) : wantedMs;
   }
 
-  /** Runs the steps with pauses for the event loop. One that names no object is charged to whatever the caller's work is. */
+  /**
+   * Runs the steps with pauses for the event loop. One that names no object is charged to whatever the caller's work
+   * is.
+   */
   run<Result>(steps: ObjectSteps<Result>): Promise<Result> {
     return paced(this.deps.clock, steps, (subject, step) => (subject ? this.runSync(subject, step) : step()));
   }

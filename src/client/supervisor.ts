@@ -21,12 +21,18 @@ export interface WorkItem {
   readonly key: string;
   /** Undefined for work that is not about one object. Such work can only be paused for a while. */
   readonly subject: Subject | undefined;
-  /** For work whose result is withdrawn while it is skipped, as a Service's rules are: another peer's suspicion is not enough for that. */
+  /**
+   * For work whose result is withdrawn while it is skipped, as a Service's rules are: another peer's suspicion is not
+   * enough for that.
+   */
   readonly ignoresSuspicion?: boolean;
 }
 
 export interface Supervisor {
-  /** Prefixes the component name of informers, so that a quarantine in the scheduler's handlers does not affect the proxy's. */
+  /**
+   * Prefixes the component name of informers, so that a quarantine in the scheduler's handlers does not affect the
+   * proxy's.
+   */
   readonly scope: string;
   /** Whether the item must be skipped now. Ask again after {@link QUARANTINE_RECHECK_MS}. */
   isQuarantined(item: WorkItem): boolean;

@@ -1,8 +1,9 @@
 /**
  * A work queue with client-go's guarantees: a key is processed by one worker at a time; a key added while it is being
  * processed is processed once more afterwards; adding a waiting key again does nothing; failures are re-added with
- * per-key exponential back-off. Its size is bounded by the number of distinct keys. When the wall clock is set, delayed keys
- * are due at once: most waits are for a time of day, and whoever looks again too early only says anew how long to wait.
+ * per-key exponential back-off. Its size is bounded by the number of distinct keys. When the wall clock is set, delayed
+ * keys are due at once: most waits are for a time of day, and whoever looks again too early only says again how long to
+ * wait.
  */
 import { backoffMs, type BackoffOptions } from '../base/backoff.js';
 import type { Cancel, Clock } from '../base/clock.js';
@@ -20,7 +21,9 @@ const MANY_TAKEN = 1_024;
 export class WorkQueue {
   /** With the time since which they wait. */
   private readonly waiting = new Map<string, number>();
-  /** The keys above in their order, from `next` on: the first key of a Map is found slowly once many before it are gone. */
+  /**
+   * The keys above in their order, from `next` on: the first key of a Map is found slowly once many before it are gone.
+   */
   private order: string[] = [];
   private next = 0;
   private readonly processing = new Set<string>();

@@ -1,6 +1,6 @@
 /**
- * Whether the cluster has IPv6, as every peer sees it, and the setting that gives it to the cluster: one peer with it is enough. The first
- * prefix stays, since pods and Services have addresses of it.
+ * Whether the cluster has IPv6, as every peer sees it, and the setting that gives it to the cluster: one peer with it
+ * is enough. The first prefix stays, since pods and Services have addresses of it.
  */
 import { createHash } from 'node:crypto';
 import type { Cancel, Clock } from '../base/clock.js';

@@ -1,9 +1,10 @@
 /**
- * For every kind, what a merge must not mix: the outcome of a review of references by uid and of immutable fields. A test
- * fails for a built-in kind that has no row. `store/crdt/incarnations.ts` applies the rules.
+ * For every kind, what a merge must not mix: the outcome of a review of references by uid and of immutable fields. A
+ * test fails for a built-in kind that has no row. `store/crdt/incarnations.ts` applies the rules.
  *
- * Whatever the row says, two objects that were created separately are not mixed if they have different owners or only one of
- * them is being deleted. Objects that survive whole come from the same side, so that their references to each other stay valid.
+ * Whatever the row says, two objects that were created separately are not mixed if they have different owners or only
+ * one of them is being deleted. Objects that survive whole come from the same side, so that their references to each
+ * other stay valid.
  */
 import { ownValue } from '../base/own-value.js';
 import type { KubeObject } from '../api/object.js';
@@ -113,8 +114,8 @@ export const IDENTITIES: Readonly<Record<string, IdentityRule | null>> = {
 };
 
 /**
- * The rule for `group/resource`. Nothing is known about a custom resource, so it is treated like a claim: its operator may
- * refer to its uid, make its fields immutable, and delete a database with it.
+ * The rule for `group/resource`. Nothing is known about a custom resource, so it is treated like a claim: its operator
+ * may refer to its uid, make its fields immutable, and delete a database with it.
  */
 export function identityOf(kind: string): IdentityRule | undefined {
   if (kind.startsWith('internal.skein.dev/')) return undefined;

@@ -1,4 +1,6 @@
-/** Keeps a peer away from all others for a time, as a broken cable would. The transport asks, and drops who is denied. */
+/**
+ * Keeps a peer away from all others for a time, as a broken cable would. The transport asks, and drops who is denied.
+ */
 import type { Clock } from '../base/clock.js';
 
 export class Isolation {

@@ -69,7 +69,9 @@ function withoutNodeTaints(node: KubeObject): KubeObject {
   return { ...node, spec: taints.length > 0 ? { ...rest, taints } : rest } as KubeObject;
 }
 
-/** Workers and upstream kubelets report `True` or `False` themselves; `Unknown` is set when their Lease is not renewed. */
+/**
+ * Workers and upstream kubelets report `True` or `False` themselves; `Unknown` is set when their Lease is not renewed.
+ */
 const contactWith: NonNullable<KindPolicies['contactWith']> = (name, get) => {
   const node = get({ group: '', resource: 'nodes', namespace: '', name }) as Node | undefined;
   const ready = readyCondition(node);
@@ -112,8 +114,8 @@ function makePolicy(registry: Pick<KindRegistry, 'all'>, group: string, resource
 }
 
 /**
- * A layout is part of the data format: peers of all builds must lay an object out alike. So it follows the schemas of the first
- * release, in which a later field is a leaf and a later kind has the generic layout.
+ * A layout is part of the data format: peers of all builds must lay an object out alike. So it follows the schemas of
+ * the first release, in which a later field is a leaf and a later kind has the generic layout.
  */
 function layoutFor(registry: Pick<KindRegistry, 'all'>, group: string, resource: string): Layout {
   const info = registry.all().find((one) => one.group === group && one.resource === resource);

@@ -1,9 +1,10 @@
 /**
- * Which Kubernetes release the cluster serves: the newest that the builds of all registered peers have. It rises when the last peer
- * is upgraded, and falls again when a peer is rolled back or an older build joins. The data format does not change with it.
+ * Which Kubernetes release the cluster serves: the newest that the builds of all registered peers have. It rises when
+ * the last peer is upgraded, and falls again when a peer is rolled back or an older build joins. The data format does
+ * not change with it.
  *
- * The peer registry has what each build announced last, so a peer that is switched off still counts. A sequencer of an older build
- * does not keep that up to date, so what members announce now counts as well.
+ * The peer registry has what each build announced last, so a peer that is switched off still counts. A sequencer of an
+ * older build does not keep that up to date, so what members announce now counts as well.
  */
 import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
@@ -144,7 +145,10 @@ export class KubernetesRelease implements Service {
     if (minor < before) queueMicrotask(() => void this.removeNewerStatus());
   }
 
-  /** An older sequencer refuses strict patches of an object whose status has fields it does not know. Writing the status drops them. */
+  /**
+   * An older sequencer refuses strict patches of an object whose status has fields it does not know. Writing the status
+   * drops them.
+   */
   private async removeNewerStatus(): Promise<void> {
     const { kinds, store, client, log } = this.deps;
     for (const info of storedKinds(kinds).filter(({ subresources }) => subresources.has('status'))) {

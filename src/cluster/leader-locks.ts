@@ -1,6 +1,6 @@
 /**
- * Recognises the ConfigMaps and Endpoints in which other programs elect a leader. They rely on compare-and-set across the whole
- * cluster, as Kubernetes gives it, so these objects get the `majority` policy. Pure.
+ * Recognises the ConfigMaps and Endpoints in which other programs elect a leader. They rely on compare-and-set across
+ * the whole cluster, as Kubernetes gives it, so these objects get the `majority` policy. Pure.
  */
 import type { KubeObject } from '../api/object.js';
 

@@ -106,7 +106,10 @@ export function createMachineWatch(
 /** Two missed renewals, and half the time after which the node counts as lost. */
 const OVERDUE_MS = 25_000;
 
-/** Leaves out the nodes that live by their Lease and have renewed it lately, by this machine's clock: there may be a thousand. */
+/**
+ * Leaves out the nodes that live by their Lease and have renewed it lately, by this machine's clock: there may be a
+ * thousand.
+ */
 function nodesWithoutRenewal(clock: Clock, reader: Pick<ObjectReader, 'get'>): (nodes: readonly Node[]) => Node[] {
   let seen = new Map<string, { readonly version: string | undefined; readonly atMs: number }>();
   return (nodes) => {
@@ -133,7 +136,8 @@ function silencedMember(member: Member, node: Node | undefined): Silenced {
   const { name, reachableAt, slackMs = 0, closedWhileHeard = false } = member;
   const { address, apiPort, kubeletPort } = attributesOf(member);
   if (reachableAt) {
-    // From here its own address may be another machine's, and its public one is a router's. The tunnel outlives the agent.
+    // From here its own address may be another machine's, and its public one is a router's. The tunnel outlives the
+    // agent.
     const inside = node && podNetworkAddress(node);
     const tunnel = inside === undefined ? [] : [`${inside}:${kubeletPort}`];
     return { name, addresses: [...tunnel, ...reachableAt], slackMs, presumedUp: closedWhileHeard };

@@ -1,7 +1,7 @@
 /**
- * Shows in metrics and on Node objects whether their part of the cluster holds a majority of the registered peers: the condition
- * `skein.dev/Minority`, written by the sequencer for the nodes of its part when that changes. `True` is the trouble, as with the
- * kubelet's pressures; a cluster that was never without a majority has no such condition.
+ * Shows in metrics and on Node objects whether their part of the cluster holds a majority of the registered peers: the
+ * condition `skein.dev/Minority`, written by the sequencer for the nodes of its part when that changes. `True` is the
+ * trouble, as with the kubelet's pressures; a cluster that was never without a majority has no such condition.
  */
 import { rfc3339 } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';

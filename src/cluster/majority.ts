@@ -1,7 +1,8 @@
 /**
- * Keeps what must never exist twice to the part of the cluster that holds a majority of the registered peers: an executor in
- * front of the write path, which sees what a write would change and refuses the whole of it. Which objects those are says
- * `partitions.ts`; who is registered, and why no two parts hold a majority at once, `store/replication/peer-registry.ts`.
+ * Keeps what must never exist twice to the part of the cluster that holds a majority of the registered peers: an
+ * executor in front of the write path, which sees what a write would change and refuses the whole of it. Which objects
+ * those are says `partitions.ts`; who is registered, and why no two parts hold a majority at once,
+ * `store/replication/peer-registry.ts`.
  */
 import type { Counter, Metrics } from '../base/metrics.js';
 import { ApiError } from '../api/errors.js';
@@ -18,8 +19,8 @@ import { removePeer, type PeerRemoval } from './peer-removal.js';
 const RETRY_AFTER_SECONDS = 5;
 
 /**
- * A request that writes nothing, and is answered with 200 once a majority has the sequencer's whole log. It names a resource
- * that does not exist, so that a sequencer of an earlier release answers 404.
+ * A request that writes nothing, and is answered with 200 once a majority has the sequencer's whole log. It names a
+ * resource that does not exist, so that a sequencer of an earlier release answers 404.
  */
 export const CONFIRM_MAJORITY = {
   confirmMajority: true,
@@ -144,7 +145,10 @@ class Guard implements WriteTransaction {
     this.held = true;
   }
 
-  /** Any partition may report a status. Labels and annotations are no status, although that subresource lets some kinds change them. */
+  /**
+   * Any partition may report a status. Labels and annotations are no status, although that subresource lets some kinds
+   * change them.
+   */
   private isStatus(key: ObjectKey, before: KubeObject | undefined, after: KubeObject | undefined): boolean {
     const { subresource, resource } = this.request;
     // Admission counts the usage of a quota in the transaction of the object that it admits.

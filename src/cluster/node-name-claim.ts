@@ -1,6 +1,7 @@
 /**
- * Lets this machine act as the node of its name, unless another machine of the cluster does: one came under the same name while this
- * one was off. Then nothing of that node's pods runs here, and the agent is a peer like all until the name is its own again.
+ * Lets this machine act as the node of its name, unless another machine of the cluster does: one came under the same
+ * name while this one was off. Then nothing of that node's pods runs here, and the agent is a peer like all until the
+ * name is its own again.
  */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

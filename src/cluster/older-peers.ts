@@ -1,6 +1,7 @@
 /**
- * Holds back 64-bit integers during an upgrade. Builds that do not announce `exactIntegers` round them when they read the log, and would
- * serve, merge and store other values than their peers. While such a peer is a member, writes behave as they do in those builds.
+ * Holds back 64-bit integers during an upgrade. Builds that do not announce `exactIntegers` round them when they read
+ * the log, and would serve, merge and store other values than their peers. While such a peer is a member, writes behave
+ * as they do in those builds.
  */
 import { hasCapability } from '../api/capabilities.js';
 import { parseJson, stringifyJson } from '../base/json.js';

@@ -12,8 +12,8 @@ import type { Metrics } from '../base/metrics.js';
 import type { EventRecorder } from '../client/event-recorder.js';
 
 /**
- * The executor with warnings on the answers to users' successful writes while members are out of reach. `handicap`: what this
- * part of the cluster cannot do meanwhile, if there is something.
+ * The executor with warnings on the answers to users' successful writes while members are out of reach. `handicap`:
+ * what this part of the cluster cannot do meanwhile, if there is something.
  */
 export function warningExecutor(
   executor: WriteExecutor,
@@ -51,7 +51,7 @@ export function createMergeReporter(deps: {
   return ({ key, parts, conflicts }) => {
     const parsed = parseKey(key);
     total.inc({ resource: parsed.resource }, conflicts.length);
-    // Of what is gone, an Event tells too: it names what was there.
+    // An Event also reports a deleted object, and names what it held.
     const values = conflicts.filter(({ path }) => path === '').flatMap(({ kept, dropped }) => [kept, ...dropped]);
     const last = values.find(({ value }) => value !== undefined)?.value as KubeObject | undefined;
     const object = deps.reader.get(parsed) ?? last;

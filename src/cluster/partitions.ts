@@ -1,7 +1,7 @@
 /**
- * What a part of the cluster without a majority of the registered peers may do to each object: by kind, and by the annotation
- * `skein.dev/partition` on the object or on what controls it. The annotation on a Namespace or a CustomResourceDefinition
- * makes the policy of its objects stricter, never weaker.
+ * What a part of the cluster without a majority of the registered peers may do to each object: by kind, and by the
+ * annotation `skein.dev/partition` on the object or on what controls it. The annotation on a Namespace or a
+ * CustomResourceDefinition makes the policy of its objects stricter, never weaker.
  *
  * | objects | policy |
  * |---|---|

@@ -1,7 +1,8 @@
 /**
- * Whom this peer talks to, of those that the cluster's CA has signed for: nobody who was removed (`skein peer remove`), nobody
- * whose build cannot read what is written here, and nobody whose cluster writes what this build cannot read. Both sides judge
- * formats alike, so both say so. Before the store is read nobody is known to be removed; then it is made up for.
+ * Whom this peer talks to, of those that the cluster's CA has signed for: nobody who was removed (`skein peer remove`),
+ * nobody whose build cannot read what is written here, and nobody whose cluster writes what this build cannot read.
+ * Both sides judge formats alike, so both say so. Before the store is read nobody is known to be removed; then it is
+ * made up for.
  */
 import type { Clock } from '../base/clock.js';
 import type { VersionRange } from '../base/version-range.js';
@@ -16,12 +17,16 @@ import type { Replica } from '../store/replication/replica.js';
 import { REGISTRY_OBJECT, type PeerRegistry } from '../store/replication/peer-registry.js';
 import { REVOKED_PEERS } from '../store/replication/revoked-peer.js';
 
-/** How long a peer that finds itself removed goes on, in milliseconds: whoever asked it to do that waits for the answer. */
+/**
+ * How long a peer that finds itself removed goes on, in milliseconds: whoever asked it to do that waits for the answer.
+ */
 const FAREWELL_MS = 1_000;
 
 const REMOVED = 'removed from the cluster; it may join again with an empty data directory';
 
-/** The names of the registered peers. A removed peer may never get the new registry, so it also goes by what it is told. */
+/**
+ * The names of the registered peers. A removed peer may never get the new registry, so it also goes by what it is told.
+ */
 export function registeredNames(
   registry: PeerRegistry | undefined,
   transport: { readonly self: PeerInfo; refusals(): readonly Refusal[] },
@@ -43,7 +48,9 @@ export class PeerAllowlist {
     return { formats: this.formats, level: this.level };
   }
 
-  /** Why that peer is not to be talked to, by its id and, once it has said hello, its formats; undefined when it may. */
+  /**
+   * Why that peer is not to be talked to, by its id and, once it has said hello, its formats; undefined when it may.
+   */
   denied({ id, formats }: Pick<PeerInfo, 'id' | 'formats'>): string | undefined {
     if (this.revoked.has(id)) return REMOVED;
     if (this.only?.has(id) === false)

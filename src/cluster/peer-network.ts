@@ -1,7 +1,7 @@
 /**
- * Joins the store to the mesh: the replica's `PeerNetwork` made of a transport and a membership. Where only the link to a peer is
- * broken, messages take the way over a third one that vouches for it, one hop; their order is kept as long as the way stays the
- * same.
+ * Joins the store to the mesh: the replica's `PeerNetwork` made of a transport and a membership. Where only the link to
+ * a peer is broken, messages take the way over a third one that vouches for it, one hop; their order is kept as long as
+ * the way stays the same.
  */
 import type { VersionRange } from '../base/version-range.js';
 import { minorOf } from '../api/features/version.js';
@@ -18,7 +18,10 @@ const SILENT: VersionRange = Object.freeze({ oldest: FIRST_FORMAT, newest: FIRST
 
 type Detoured = readonly [from: PeerId, to: PeerId, message: Uint8Array];
 
-/** Between a full peer and a witness: what that may see, and what it gives back. Undefined is a message that does not pass. */
+/**
+ * Between a full peer and a witness: what that may see, and what it gives back. Undefined is a message that does not
+ * pass.
+ */
 export interface MessageSeal {
   closed(message: Uint8Array): Uint8Array | undefined;
   opened(message: Uint8Array): Uint8Array | undefined;
@@ -79,7 +82,8 @@ export function createPeerNetwork(
         transport.onMessage(CHANNEL, handler),
         transport.onMessage(DETOUR_CHANNEL, (sender, envelope) => {
           const [from, to, message] = unpack(envelope) as Detoured;
-          // One hop: passed on from who wrote it to whom it is for. A stranger, or who is taken for dead, is not listened to.
+          // One hop: passed on from who wrote it to whom it is for. A stranger, or who is taken for dead, is not
+          // listened to.
           if (to !== self && from === sender) transport.send(to, DETOUR_CHANNEL, envelope);
           else if (to === self && membership.alive().includes(from)) handler(from, message, sender);
         }),

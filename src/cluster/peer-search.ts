@@ -1,7 +1,7 @@
 /**
- * Finds the other machines again when all have new addresses, which no address book can know. While a registered peer is away, this one
- * looks for it on the local link and by its node's name, and is found by those that look for it; a join token of the cluster tells
- * addresses as well. Who is found has to prove itself as ever.
+ * Finds the other machines again when all have new addresses, which no address book can know. While a registered peer
+ * is away, this one looks for it on the local link and by its node's name, and is found by those that look for it; a
+ * join token of the cluster tells addresses as well. Who is found has to prove itself as ever.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
@@ -26,7 +26,7 @@ export interface PeerSearchDeps {
 }
 
 const LOOK_MS = 1_000;
-/** A peer that starts anew is back sooner. */
+/** A peer that restarts is back sooner. */
 const PATIENCE_MS = 3_000;
 /** Between two tries of the same names, and of the token while nobody is in reach, in milliseconds. */
 const AGAIN_MS = 30_000;
@@ -71,7 +71,8 @@ export class PeerSearch implements Service {
     for (const { id, name } of missed) {
       if (name === '' || nowMs - (this.namedMs.get(id) ?? -Infinity) < AGAIN_MS) continue;
       this.namedMs.set(id, nowMs);
-      // One after the other: where no resolver answers, each takes one of the few threads that disks are read by for seconds.
+      // One after the other: where no resolver answers, each takes one of the few threads that disks are read by for
+      // seconds.
       this.naming = this.naming.then(() => this.lookUp(id as PeerId, name));
     }
     // Also of a peer whose store is still empty, or that knows of nobody.

@@ -1,6 +1,6 @@
 /**
- * Asks a pod from here whether it serves, for the time in which its kubelet does not say: by the readiness probes that need no
- * kubelet, else by whether something listens at its ports.
+ * Asks a pod from here whether it serves, for the time in which its kubelet does not say: by the readiness probes that
+ * need no kubelet, else by whether something listens at its ports.
  */
 import type { Clock } from '../base/clock.js';
 import type { Container, Pod } from '../api/types/core-v1.js';
@@ -11,7 +11,7 @@ import { probeTcp } from '../p2p/libp2p/tcp-probe.js';
 
 /** A probe's own time limit may be long; nobody waits for more than this here, in milliseconds. */
 const MAX_TIMEOUT_MS = 2_000;
-/** Of a pod that names no port: whether its address answers at all, be it that nobody listens (discard, RFC 863). */
+/** The port that is probed when a pod names none. A refusal also shows that its address answers. */
 const ANY_PORT = 9;
 
 export function createPodAnswers(clock: Clock): PodAnswers {

@@ -1,6 +1,6 @@
 /**
- * Runs the control-plane roles this peer holds. The view says who holds which; this loop starts what was won and stops what
- * was lost, one step at a time, each term with a new instance.
+ * Runs the control-plane roles this peer holds. The view says who holds which; this loop starts what was won and stops
+ * what was lost, one step at a time, each term with a new instance.
  *
  * While there is no sequencer, held roles go on: their writes wait. A role that was given to another peer meanwhile is
  * fenced: its requests carry the role's epoch, and the sequencer refuses a lower one.

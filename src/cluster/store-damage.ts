@@ -1,7 +1,7 @@
 /**
  * Shows that a machine's store was damaged or is full: in `skein status`, in metrics, and as the condition
- * `skein.dev/StoreDamaged` of its node. What was set aside is the evidence: the trouble is over when the operator has looked at
- * `store.damaged-N` in the data directory and removed it.
+ * `skein.dev/StoreDamaged` of its node. What was set aside is the evidence: the trouble is over when the operator has
+ * looked at `store.damaged-N` in the data directory and removed it.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';

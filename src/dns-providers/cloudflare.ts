@@ -1,8 +1,9 @@
 /**
  * A zone at Cloudflare, through its API with a token that may read the zone and edit its DNS records.
  *
- * Cloudflare allows 1,200 calls in five minutes and then blocks all calls, also those of a failover. So records are read once for all
- * types, a caller that asks for many names gets them from one listing of the zone, and a 429 pauses the provider.
+ * Cloudflare allows 1,200 calls in five minutes and then blocks all calls, also those of a failover. So records are
+ * read once for all types, a caller that asks for many names gets them from one listing of the zone, and a 429 pauses
+ * the provider.
  */
 import { domainToASCII } from 'node:url';
 import type { Clock } from '../base/clock.js';

@@ -55,8 +55,8 @@ export function rfc2136Zone(
   return {
     read,
     async wildcardFor(name) {
-      // An answer does not show whether it came from a wildcard. But this name gets one only if `name` does not exist: otherwise its
-      // closest encloser is `name` without a wildcard, or that wildcard itself (RFC 4592, section 3.3.1).
+      // An answer does not show whether it came from a wildcard. But this name gets one only if `name` does not exist:
+      // otherwise its closest encloser is `name` without a wildcard, or that wildcard itself (RFC 4592, section 3.3.1).
       const probe = `x.*.${name}`;
       if (name === zone || probe.length > MAX_NAME_LENGTH) return [];
       const answers: Answer[] = [];

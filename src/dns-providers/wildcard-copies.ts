@@ -1,10 +1,11 @@
 /**
  * Keeps a host resolvable while a record exists below it.
  *
- * A record at `_acme-challenge.shop.example.com` makes the name `shop.example.com` exist, and `*.example.com` then answers neither for
- * that name nor for those below it (RFC 4592, section 2.2.2). So each name that comes to exist gets copies of the wildcard's records, for
- * itself and as a wildcard of its own. TXT values beside the record list the copies, so that whoever removes the last record there can
- * remove exactly those. If nobody does, the host keeps resolving.
+ * A record at `_acme-challenge.shop.example.com` makes the name `shop.example.com` exist, and `*.example.com` then
+ * answers neither for that name nor for those below it (RFC 4592, section 2.2.2). So each name that comes to exist gets
+ * copies of the wildcard's records, for itself and as a wildcard of its own. TXT values beside the record list the
+ * copies, so that whoever removes the last record there can remove exactly those. If nobody does, the host keeps
+ * resolving.
  */
 import { isWithin, type DnsProvider } from './settings.js';
 import { ANSWER_TYPES, markerOf, type DnsZone, type RecordChange } from './zone.js';
@@ -15,7 +16,10 @@ const MAX_LEVELS = 8;
 
 const ancestorOf = (host: string, level: number) => host.split('.').slice(level).join('.');
 
-/** The changes that keep `host` resolvable when a TXT record is added at `name`, one label below it. None if it needs no wildcard. */
+/**
+ * The changes that keep `host` resolvable when a TXT record is added at `name`, one label below it. None if it needs no
+ * wildcard.
+ */
 export async function planCopies(
   zone: DnsZone,
   { domains }: Pick<DnsProvider, 'domains'>,
@@ -32,7 +36,9 @@ export async function planCopies(
   return notes.length === 0 ? [] : changesOf('add', { host, name }, notes);
 }
 
-/** The changes that remove the copies. None while `name` has other TXT values, which keep the host's name in existence. */
+/**
+ * The changes that remove the copies. None while `name` has other TXT values, which keep the host's name in existence.
+ */
 export async function planCopyRemoval(
   zone: DnsZone,
   { host, name }: { readonly host: string; readonly name: string },

@@ -1,4 +1,6 @@
-/** The parts of the DNS wire format that `dns-packet` lacks: updates (RFC 2136) and TSIG signatures (RFC 8945). Pure. */
+/**
+ * The parts of the DNS wire format that `dns-packet` lacks: updates (RFC 2136) and TSIG signatures (RFC 8945). Pure.
+ */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { encode } from 'dns-packet';
 import { isDnsName, type TsigKey } from './settings.js';

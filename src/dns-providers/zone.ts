@@ -24,11 +24,14 @@ export interface DnsZone {
   /** The values that the provider holds. They may come from a wildcard record. */
   read(name: string, type: RecordType): Promise<string[]>;
   /**
-   * What a wildcard answers for a name that does not exist, and would stop answering once a record is added below that name. Empty at
-   * Cloudflare, whose standard name servers keep applying the wildcard.
+   * What a wildcard answers for a name that does not exist, and would stop answering once a record is added below that
+   * name. Empty at Cloudflare, whose standard name servers keep applying the wildcard.
    */
   wildcardFor(name: string): Promise<Answer[]>;
-  /** Applies all changes or none. Idempotent. Refuses a name that has a CNAME record, unless it is that record that changes. */
+  /**
+   * Applies all changes or none. Idempotent. Refuses a name that has a CNAME record, unless it is that record that
+   * changes.
+   */
   apply(changes: readonly RecordChange[]): Promise<void>;
 }
 

@@ -1,4 +1,6 @@
-/** What an optional feature adds to a full peer (ADR 54). Creating a feature is cheap: its code is loaded at first use. */
+/**
+ * What an optional feature adds to a full peer (ADR 54). Creating a feature is cheap: its code is loaded at first use.
+ */
 import type { Duplex } from 'node:stream';
 import type { Service } from '../base/lifecycle.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
@@ -21,7 +23,9 @@ export interface Feature {
   readonly nodeHandlers?: NodeHandlers;
   /** Runs among the built-in controllers, and shares their informers. */
   readonly controller?: (deps: SharedDeps) => Service;
-  /** Runs for one term of the `controllers` role, with informers of its own. Its client's writes fail after the term. */
+  /**
+   * Runs for one term of the `controllers` role, with informers of its own. Its client's writes fail after the term.
+   */
   readonly whileElected?: (term: ControllerEnvironment) => Service;
   /** Lines for `skein status`. */
   readonly warnings?: () => readonly string[];

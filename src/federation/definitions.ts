@@ -1,6 +1,7 @@
 /**
- * Installs the CustomResourceDefinitions of federation, and updates those of an older build. One that somebody else has installed or
- * changed is left alone, and so is one of a newer build: during an upgrade, both hold the `controllers` role in turn.
+ * Installs the CustomResourceDefinitions of federation, and updates those of an older build. One that somebody else has
+ * installed or changed is left alone, and so is one of a newer build: during an upgrade, both hold the `controllers`
+ * role in turn.
  */
 import { CONTENT_HASH, contentHash } from '../api/definition-content.js';
 import { isAlreadyExists, isNotFound } from '../api/errors.js';

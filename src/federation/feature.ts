@@ -1,4 +1,7 @@
-/** Federation on this peer. Its code is loaded when the cluster has a link or a link token, or an administrator asks for one. */
+/**
+ * Federation on this peer. Its code is loaded when the cluster has a link or a link token, or an administrator asks for
+ * one.
+ */
 import type { Feature } from '../feature/feature.js';
 import { linkRoutes } from './routes.js';
 import { serviceUnavailable } from '../api/errors.js';

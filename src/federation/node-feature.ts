@@ -1,4 +1,6 @@
-/** Federation on every node: the fence of exclusive namespaces, and copies of volumes and images for linked clusters. */
+/**
+ * Federation on every node: the fence of exclusive namespaces, and copies of volumes and images for linked clusters.
+ */
 import { lazyHandlers } from '../client/node-calls/calls.js';
 import type { CreateNodeFeature, NodeParts } from '../feature/node-feature.js';
 import { createFence } from './fence/lazy-fence.js';

@@ -1,4 +1,6 @@
-/** How a part of federation is started. Nothing in this layer is loaded until the cluster has a link or a link token. */
+/**
+ * How a part of federation is started. Nothing in this layer is loaded until the cluster has a link or a link token.
+ */
 import type { Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import type { Logger } from '../base/log.js';
@@ -20,7 +22,10 @@ export interface FederationEnvironment {
 export interface FederationPart {
   /** Runs on every peer. The place to register handlers. */
   readonly onEveryPeer?: (environment: FederationEnvironment) => Service;
-  /** Runs on the peer that holds the `controllers` role, anew for each term. Writes of `client` fail once the term has ended. */
+  /**
+   * Runs on the peer that holds the `controllers` role, again for each term. Writes of `client` fail once the term has
+   * ended.
+   */
   readonly whileElected?: (environment: FederationEnvironment) => Service;
   /** Lines for `skein status`, asked of every peer. */
   readonly warnings?: () => readonly string[];

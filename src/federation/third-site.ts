@@ -1,6 +1,6 @@
 /**
- * `skein link witness`: a third site for linked clusters. It is a member of no cluster, has a CA of its own, and holds nothing
- * of theirs but their CA certificates, addresses and leases.
+ * `skein link witness`: a third site for linked clusters. It is a member of no cluster, has a CA of its own, and holds
+ * nothing of theirs but their CA certificates, addresses and leases.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';

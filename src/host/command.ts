@@ -1,4 +1,6 @@
-/** The process seam: programs of this machine (`ip`, `iptables-restore`) are run through an injected {@link Command}. */
+/**
+ * The process seam: programs of this machine (`ip`, `iptables-restore`) are run through an injected {@link Command}.
+ */
 import { spawn } from 'node:child_process';
 
 export interface CommandResult {
@@ -13,7 +15,7 @@ export interface CommandOptions {
   readonly input?: string;
   /** Lines of the output that begin with one of these are left out: for output that is too large to hold. */
   readonly omitLines?: readonly string[];
-  /** The program is killed after so many milliseconds; 30,000 unless told. */
+  /** The program is killed after this many milliseconds; 30,000 by default. */
   readonly timeoutMs?: number;
   /** The program gets SIGTERM when this aborts. */
   readonly signal?: AbortSignal;
@@ -58,7 +60,10 @@ export function withoutLines(text: string, prefixes: readonly string[] | undefin
   return [...lines.filter(isKept), isKept(last) ? last : ''].join('\n');
 }
 
-/** Programs of this machine, each a child of this process; {@link launchedCommand} (launcher.ts) is cheaper from a large one. */
+/**
+ * Programs of this machine, each a child of this process; {@link launchedCommand} (launcher.ts) is cheaper from a large
+ * one.
+ */
 export const systemCommand: Command = {
   run(program, args, options = {}) {
     return new Promise((resolve, reject) => {

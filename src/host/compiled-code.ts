@@ -1,13 +1,13 @@
 /**
- * What Node.js compiled of the program's files, kept for the next start, which takes an eighth less of the processor. It can do so from 22.8
- * on; before, nothing happens. Node.js writes each file whole when the process ends, under names of its own version and the user, and passes
- * over what does not fit. A directory that cannot be written is no fault.
+ * What Node.js compiled of the program's files, kept for the next start, which takes an eighth less of the CPU. It can
+ * do so from 22.8 on; before, nothing happens. Node.js writes each file whole when the process ends, under names of its
+ * own version and the user, and passes over what does not fit. A directory that cannot be written is no fault.
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import * as nodeModule from 'node:module';
 import { join } from 'node:path';
 
-/** Of the bundle that this is part of, which is some tens of files; a checkout has none, and thousands. */
+/** The id of the bundle that this is part of, which is some tens of files; a checkout has none, and thousands. */
 function buildId(): string | undefined {
   try {
     return readFileSync(new URL('../build', import.meta.url), 'utf8').trim();
@@ -17,8 +17,8 @@ function buildId(): string | undefined {
 }
 
 /**
- * Before the files are imported. `dataDir` is only this user's, for whoever writes there decides what runs; one that is not there yet is for
- * others to make. Of other builds nothing is kept.
+ * Before the files are imported. `dataDir` is only this user's, for whoever writes there decides what runs; one that is
+ * not there yet is for others to make. Of other builds nothing is kept.
  */
 export function keepCompiledCode(dataDir: string, build: string | undefined = buildId()): void {
   const { enableCompileCache } = nodeModule as { enableCompileCache?: (directory: string) => unknown };

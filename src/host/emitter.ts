@@ -1,6 +1,6 @@
 /**
- * Builds text for another program's parser. An emitter's template takes addresses, networks, numbers and its own output, but no plain
- * string: the compiler refuses code that would put an object's text into rules.
+ * Builds text for another program's parser. An emitter's template takes addresses, networks, numbers and its own
+ * output, but no plain string: the compiler refuses code that would put an object's text into rules.
  */
 import { quoted, type IpAddress, type IpNetwork } from '../base/ip-address.js';
 

@@ -1,10 +1,13 @@
 /**
- * Memory settings: the C allocator's for every agent, and V8 flags for a witness (ADR 39). V8 keeps memory that it already has, so
- * these must be applied first.
+ * Memory settings: the C allocator's for every agent, and V8 flags for a witness (ADR 39). V8 keeps memory that it
+ * already has, so these must be applied first.
  */
 import { setFlagsFromString } from 'node:v8';
 
-/** The C library gives back what was freed, and has one pool of it for all threads; it takes this from the environment alone. */
+/**
+ * The C library gives back what was freed, and has one pool of it for all threads; it takes this from the environment
+ * alone.
+ */
 export const ALLOCATOR = {
   MALLOC_ARENA_MAX: '1',
   MALLOC_TRIM_THRESHOLD_: '131072',
@@ -26,8 +29,8 @@ const FRUGAL = [
 const FRUGAL_START = [...FRUGAL, '--max-semi-space-size=1', '--single-threaded', '--liftoff-only'];
 
 /**
- * Starts this program anew in the same process, with an allocator and an engine that keep little, unless somebody else than the service's unit has told the allocator
- * how to be. Node.js can do so from 22.15 on; before, nothing happens.
+ * Starts this program again in the same process, with an allocator and an engine that keep little, unless somebody else
+ * than the service's unit has told the allocator how to be. Node.js can do so from 22.15 on; before, nothing happens.
  */
 export function restartFrugal(): void {
   const { execve } = process as { execve?: (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => never };

@@ -1,10 +1,11 @@
 /**
- * Runs programs through one small shell that stays: starting a program copies the page tables of whoever starts it, which
- * takes a process of 150 MB some 20 ms of its only thread and a shell under one. Input and output go through files in a
- * private directory, so that nothing is limited by a pipe and the shell has nothing to interpret but quoted words.
+ * Runs programs through one small shell that stays: starting a program copies the page tables of whoever starts it,
+ * which takes a process of 150 MB some 20 ms of its only thread and a shell under one. Input and output go through
+ * files in a private directory, so that nothing is limited by a pipe and the shell has nothing to interpret but quoted
+ * words.
  *
- * The shell starts with the first program and ends with this process, and takes the directory along. It does not keep the process
- * alive by itself.
+ * The shell starts with the first program and ends with this process, and takes the directory along. It does not keep
+ * the process alive by itself.
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import { createReadStream, mkdtempSync, rmSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Runs a program that goes on for good and prints a line for each thing that happens (`ip monitor`). It ends with this process,
- * also when that is killed.
+ * Runs a program that goes on for good and prints a line for each thing that happens (`ip monitor`). It ends with this
+ * process, also when that is killed.
  */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';

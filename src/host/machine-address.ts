@@ -1,9 +1,9 @@
 /**
- * Where this machine is reached: the configured address, or the one by which it reaches others. That one may change while the agent
- * runs (DHCP, another network), and listeners hear of it.
+ * Where this machine is reached: the configured address, or the one by which it reaches others. That one may change
+ * while the agent runs (DHCP, another network), and listeners hear of it.
  *
- * An address is kept for as long as the machine has it, whatever routes come and go (a VPN, a second cable), and also while the
- * machine has none at all. It is remembered across restarts.
+ * An address is kept for as long as the machine has it, whatever routes come and go (a VPN, a second cable), and also
+ * while the machine has none at all. It is remembered across restarts.
  */
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
@@ -45,8 +45,8 @@ const SETTLE_MS = 300;
 const isLinkLocal = (ip: string) => ip.startsWith('169.254.');
 
 /**
- * The address to be known by. Pure. One that is there stays; else that of the default route's device, else any that is not a
- * bridge's, for those are the same on many machines; without one, the last.
+ * The address to be known by. Pure. One that is there stays; else that of the default route's device, else any that is
+ * not a bridge's, for those are the same on many machines; without one, the last.
  */
 export function chooseAddress({ addresses, defaultDevice }: MachineNetwork, last: string | undefined): string {
   const usable = addresses.filter(({ ip }) => !isLinkLocal(ip));
@@ -117,7 +117,9 @@ export class MachineAddress implements Service {
     return address !== undefined && this.has(address) ? address : this.chosen;
   }
 
-  /** Everything that the machine may be called by: bridges but the one that it is reached by belong to what runs on it. */
+  /**
+   * Everything that the machine may be called by: bridges but the one that it is reached by belong to what runs on it.
+   */
   get all(): readonly string[] {
     const others = this.network.addresses.filter(({ isBridge, ip }) => !isBridge && !isLinkLocal(ip));
     return [...new Set([this.current, this.own, ...others.map(({ ip }) => ip)])];
@@ -128,7 +130,10 @@ export class MachineAddress implements Service {
     return ip.startsWith('127.') || this.network.addresses.some((one) => one.ip === ip);
   }
 
-  /** A peer and this machine reached each other at that address of it: it is the one to be known by, unless one is configured. */
+  /**
+   * A peer and this machine reached each other at that address of it: it is the one to be known by, unless one is
+   * configured.
+   */
   async prefer(ip: string | undefined): Promise<void> {
     const { address, listenAddress } = this.options;
     if (ip === undefined || ip === this.chosen || (address ?? listenAddress) !== undefined) return;

@@ -1,6 +1,7 @@
 /**
- * One boot of one machine. Its id survives a restart of the agent, and differs after a reboot and in a clone that was booted from a copy of
- * the disk. A machine that is a container shares its kernel with others, so its first process counts too.
+ * One boot of one machine. Its id survives a restart of the agent, and differs after a reboot and in a clone that was
+ * booted from a copy of the disk. A machine that is a container shares its kernel with others, so its first process
+ * counts too.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, readlinkSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Mounts below pods' directories, and the removal of these directories. What is mounted there is other people's data, so nothing is deleted
- * before everything is unmounted, and never across the border of a file system.
+ * Mounts below pods' directories, and the removal of these directories. What is mounted there is other people's data,
+ * so nothing is deleted before everything is unmounted, and never across the border of a file system.
  */
 import { execFile } from 'node:child_process';
 import {
@@ -48,7 +48,10 @@ const pointsOf = (text: string): string[] =>
     .filter((path) => path !== '')
     .map((path) => path.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))));
 
-/** A path as the kernel lists it, where the data directory is reached through a link. The last part may be a mount that hangs. */
+/**
+ * A path as the kernel lists it, where the data directory is reached through a link. The last part may be a mount that
+ * hangs.
+ */
 const listedAs = (path: string): Promise<string> =>
   realpath(dirname(path)).then(
     (parent) => join(parent, basename(path)),
@@ -98,7 +101,8 @@ export async function removeTree(directory: string): Promise<void> {
 const MAX_PATH_BYTES = 3_500;
 
 async function removeWithin(top: Buffer, device: number): Promise<void> {
-  // No call takes a longer path, but a container can make any depth. So what lies too deep is moved up, for another pass.
+  // No call takes a longer path, but a container can make any depth. So what lies too deep is moved up, for another
+  // pass.
   let moved: number;
   const moveUp = async (path: Buffer) => {
     const place = await mkdtemp(`${top.toString()}/.deep-`);

@@ -1,6 +1,7 @@
 /**
- * Runs a program through the launcher with what a plain {@link Command} lacks: streamed input and output, and secrets. Those travel as
- * environment and as files in a private working directory, never as arguments. See native/shell/piped.sh.
+ * Runs a program through the launcher with what a plain {@link Command} lacks: streamed input and output, and secrets.
+ * Those travel as environment and as files in a private working directory, never as arguments. See
+ * native/shell/piped.sh.
  */
 import { spawn } from 'node:child_process';
 import { createWriteStream } from 'node:fs';
@@ -112,8 +113,8 @@ function environmentText(env: Readonly<Record<string, string>>): string {
 }
 
 /**
- * A `cat` at one end of a named pipe. Node would block a thread on the pipe itself, and a worker thread that hands a descriptor to a
- * socket closes that number once more when it exits.
+ * A `cat` at one end of a named pipe. Node would block a thread on the pipe itself, and a worker thread that hands a
+ * descriptor to a socket closes that number once more when it exits.
  */
 function relay(script: string, pipe: string, onError: (error: Error) => void) {
   const child = spawn('sh', ['-c', script, pipe], { stdio: ['pipe', 'pipe', 'ignore'] });

@@ -9,7 +9,9 @@ export const LEAST_VERSIONS = {
 
 export type VersionedProgram = keyof typeof LEAST_VERSIONS;
 
-/** Why the program is too old, given what it printed about its version. Output without a version number gives no reason. */
+/**
+ * Why the program is too old, given what it printed about its version. Output without a version number gives no reason.
+ */
 export function versionProblem(program: VersionedProgram, output: string): string | undefined {
   const { least, needs } = LEAST_VERSIONS[program];
   const found = /\d{1,4}\.\d{1,4}(?:\.\d{1,4})?/.exec(output)?.[0];

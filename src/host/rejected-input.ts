@@ -1,6 +1,7 @@
 /**
- * Finds by bisection the items that make a program refuse its whole input. `refusal` tries some items and returns the program's complaint.
- * The result is empty when no single item is at fault: the program takes all of them, or refuses even none.
+ * Finds by bisection the items that make a program refuse its whole input. `refusal` tries some items and returns the
+ * program's complaint. The result is empty when no single item is at fault: the program takes all of them, or refuses
+ * even none.
  */
 export async function findRejected<T>(
   items: readonly T[],

@@ -1,4 +1,6 @@
-/** The emitters for hosts(5) and resolv.conf(5). Pure. A value that would not stay one field of its line is left out. */
+/**
+ * The emitters for hosts(5) and resolv.conf(5). Pure. A value that would not stay one field of its line is left out.
+ */
 import { parseAddress } from '../base/ip-address.js';
 
 /** Printable ASCII without blanks and comment characters. */

@@ -1,6 +1,6 @@
 /**
- * A machine that has learnt that it is a second instance of a peer or worker stays out until an administrator decides. Otherwise it would
- * take the original's place at that one's next restart.
+ * A machine that has learnt that it is a second instance of a peer or worker stays out until an administrator decides.
+ * Otherwise it would take the original's place at that one's next restart.
  */
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';

@@ -1,6 +1,7 @@
 /**
- * The only way in which text becomes input of a shell. Programs for `sh -c` are constants that take their data as arguments; where a
- * command line has to be text, it is made here, and the shell reads each word back exactly as it was given.
+ * The only way in which text becomes input of a shell. Programs for `sh -c` are constants that take their data as
+ * arguments; where a command line has to be text, it is made here, and the shell reads each word back exactly as it was
+ * given.
  */
 
 /** Text that cannot be an argument of a program. */

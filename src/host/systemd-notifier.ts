@@ -16,7 +16,10 @@ export class SystemdNotifier {
     private readonly socket: string | undefined,
   ) {}
 
-  /** A step of the start has finished: the start timeout begins again. A start that hangs finishes no step, and still times out. */
+  /**
+   * A step of the start has finished: the start timeout begins again. A start that hangs finishes no step, and still
+   * times out.
+   */
   progress(): void {
     const nowMs = this.deps.clock.monotonicMs();
     if (nowMs - this.extendedAtMs < MESSAGE_INTERVAL_MS) return;

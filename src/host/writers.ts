@@ -1,6 +1,7 @@
 /**
- * Who has a volume on this machine, as the kernel tells it: every process in whose mounts the volume is, but for those that only see it where the
- * node itself has it. Such mounts are named here by a basic regular expression for lines of mountinfo(5), which a small shell can look for too.
+ * Who has a volume on this machine, as the kernel tells it: every process in whose mounts the volume is, but for those
+ * that only see it where the node itself has it. Such mounts are named here by a basic regular expression for lines of
+ * mountinfo(5), which a small shell can look for too.
  */
 import { readFile } from 'node:fs/promises';
 
@@ -37,11 +38,17 @@ export async function poolWriters(mount: string, volume: string): Promise<string
   return `/volumes/${escaped(volume)}[/ ].* - btrfs ${escaped(source)} `;
 }
 
-/** The processes of these containers, whatever they mount: runtimes name a container's cgroup by its id. Undefined for none. */
+/**
+ * The processes of these containers, whatever they mount: runtimes name a container's cgroup by its id. Undefined for
+ * none.
+ */
 export const containerWriters = (ids: readonly string[]): string | undefined =>
   ids.length === 0 ? undefined : `cgroup ${ids.map(escaped).join('\\|')}`;
 
-/** What is mounted at one of these places; undefined when nothing is, or nothing that could be told from the machine's own disk. */
+/**
+ * What is mounted at one of these places; undefined when nothing is, or nothing that could be told from the machine's
+ * own disk.
+ */
 export async function mountWriters(isPlace: (point: string) => boolean): Promise<string | undefined> {
   const mounts = await ownMounts();
   const found = mounts.find(({ point }) => isPlace(point));

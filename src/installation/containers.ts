@@ -52,8 +52,8 @@ export async function loadImages(clock: Clock, place: EnginePlace, files: readon
 }
 
 /**
- * Removes this node's containers, and the images they had from registries unless they were there before or others use them. Without a node's name
- * all that agents made here.
+ * Removes this node's containers, and the images they had from registries unless they were there before or others use
+ * them. Without a node's name all that agents made here.
  */
 export async function removeContainers(
   clock: Clock,

@@ -13,7 +13,10 @@ const CLONES = join('volumes/btrfs', OUTGOING);
 /** The inode of every subvolume's root. */
 const SUBVOLUME_INODE = 256;
 
-/** Throws, and deletes nothing, while anything is mounted in it: that is other people's data. A disk of its own is left empty. */
+/**
+ * Throws, and deletes nothing, while anything is mounted in it: that is other people's data. A disk of its own is left
+ * empty.
+ */
 export async function removeDataDirectory(command: Command, dataDir: string): Promise<void> {
   if (!(await lstat(dataDir).catch(() => undefined))?.isDirectory()) return rm(dataDir, { force: true });
   const path = await realpath(dataDir);

@@ -1,4 +1,7 @@
-/** Ubuntu offers Docker as a snap, whose sandbox hides the host's /var/lib. Every container of a pod mounts files from there. */
+/**
+ * Ubuntu offers Docker as a snap, whose sandbox hides the host's /var/lib. Every container of a pod mounts files from
+ * there.
+ */
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { json } from 'node:stream/consumers';

@@ -1,4 +1,7 @@
-/** What an agent leaves on its machine, and the steps that take it away. Pure: {@link readFootprint} in observe.ts looks. */
+/**
+ * What an agent leaves on its machine, and the steps that take it away. Pure: {@link readFootprint} in observe.ts
+ * looks.
+ */
 import type { Action } from './actions.js';
 import { ORIGINAL_STATE, COMMAND, CONFIG_DIR, HOME, NETWORKD, UNIT, UNIT_NAME } from './layout.js';
 import { FIREWALLD_FILES, FIREWALLD_RELOAD } from '../node/network/firewalld.js';

@@ -1,6 +1,6 @@
 /**
- * Makes the agent a service of this machine. Every step can be taken again: a second `skein install` brings another build or other
- * settings, and one that was broken off is finished by the next.
+ * Makes the agent a service of this machine. Every step can be taken again: a second `skein install` brings another
+ * build or other settings, and one that was broken off is finished by the next.
  */
 import { join } from 'node:path';
 import type { Command } from '../host/command.js';
@@ -72,7 +72,10 @@ export async function install(
   await command.run('systemctl', ['try-reload-or-restart', 'systemd-networkd.service'], { timeoutMs: STEP_TIMEOUT_MS });
 }
 
-/** Restarts the service and waits until the agent is ready, or systemd gives up on it. Throws with the agent's last error. */
+/**
+ * Restarts the service and waits until the agent is ready, or systemd gives up on it. Throws with the agent's last
+ * error.
+ */
 export async function startService(command: Command, timeoutMs = 3_600_000): Promise<void> {
   const { code } = await command.run('systemctl', ['restart', UNIT_NAME], { timeoutMs });
   if (code === 0) return;

@@ -1,4 +1,7 @@
-/** Whether the kernel takes the kinds of iptables rules that skein writes. RHEL 10 and its rebuilds have the program, but often not the modules. */
+/**
+ * Whether the kernel takes the kinds of iptables rules that skein writes. RHEL 10 and its rebuilds have the program,
+ * but often not the modules.
+ */
 import { release } from 'node:os';
 import type { Command } from '../host/command.js';
 import { complaintOf } from '../host/rejected-input.js';
@@ -13,7 +16,10 @@ COMMIT
 COMMIT
 `;
 
-/** Why it does not; undefined when it does, or when that cannot be tried. The rules go into a network namespace that ends with them. */
+/**
+ * Why it does not; undefined when it does, or when that cannot be tried. The rules go into a network namespace that
+ * ends with them.
+ */
 export async function iptablesProblem(command: Command): Promise<string | undefined> {
   const result = await command.run('unshare', ['--net', 'iptables-restore'], { input: RULES }).catch(() => undefined);
   return !result || result.code === 0 || result.stderr.startsWith('unshare:') ? undefined : complaintOf(result.stderr);

@@ -1,4 +1,7 @@
-/** Deletes the file of `--join @FILE` once the machine has joined: whoever reads a token can join another machine until it expires. */
+/**
+ * Deletes the file of `--join @FILE` once the machine has joined: whoever reads a token can join another machine until
+ * it expires.
+ */
 import { readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { parseDocument } from 'yaml';
 import { renameForGood } from '../base/directories.js';
@@ -15,8 +18,9 @@ export interface UsedToken {
 const fileOf = (join: unknown) => (typeof join === 'string' && join.startsWith('@') ? join.slice(1) : undefined);
 
 /**
- * Where the configuration file names the token's file, it gets the token without its secret instead. So an earlier release still starts
- * after a rollback, and a machine whose data directory was emptied asks for a new token and does not found a cluster of its own.
+ * Where the configuration file names the token's file, it gets the token without its secret instead. So an earlier
+ * release still starts after a rollback, and a machine whose data directory was emptied asks for a new token and does
+ * not found a cluster of its own.
  */
 export async function deleteTokenFile({ token, given, configFile }: UsedToken): Promise<void> {
   const config = !given && configFile !== undefined ? parseDocument(await readFile(configFile, 'utf8')) : undefined;

@@ -19,10 +19,13 @@ export const JOIN_TOKEN = `${CONFIG_DIR}/join-token`;
 export const UNIT_NAME = 'skein.service';
 export const UNIT = `/etc/systemd/system/${UNIT_NAME}`;
 export const COMMAND = '/usr/local/bin/skein';
-/** systemd-networkd takes away routes and rules that it did not make, unless told. */
+/** systemd-networkd takes away routes and rules that it did not make, by default. */
 export const NETWORKD = '/etc/systemd/networkd.conf.d/skein.conf';
 
-/** What to type after `sudo`. Its PATH lacks the directory of {@link COMMAND} on RHEL, and wherever this process's PATH does. */
+/**
+ * What to type after `sudo`. Its PATH lacks the directory of {@link COMMAND} on RHEL, and wherever this process's PATH
+ * does.
+ */
 export function commandForSudo(machine: {
   readonly path: string;
   readonly isEnterpriseLinux: boolean;

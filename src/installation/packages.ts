@@ -4,7 +4,9 @@ import { readFile } from 'node:fs/promises';
 export interface Distribution {
   /** `apt-get`, `dnf`, `zypper`, `yum`, or undefined. */
   readonly packageManager: string | undefined;
-  /** RHEL or a rebuild of it: no Docker Engine and no btrfs among its packages, and no /usr/local/bin in sudo's PATH. */
+  /**
+   * RHEL or a rebuild of it: no Docker Engine and no btrfs among its packages, and no /usr/local/bin in sudo's PATH.
+   */
   readonly isEnterpriseLinux: boolean;
 }
 

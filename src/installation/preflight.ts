@@ -1,5 +1,6 @@
 /**
- * What must hold on this machine before an agent leaves any trace on it. Each refusal is one line: what is wrong, and the way out.
+ * What must hold on this machine before an agent leaves any trace on it. Each refusal is one line: what is wrong, and
+ * the way out.
  */
 import { access, constants, stat } from 'node:fs/promises';
 import { request } from 'node:http';

@@ -27,7 +27,9 @@ export async function buildOf(root: string): Promise<string> {
 
 const PARTS = ['bundle', 'config', 'packaging', 'package.json', 'LICENSE', 'NOTICE'];
 
-/** Copies a program into its place; returns its folder. One without a Node.js of its own uses that of `fallbackNode`. */
+/**
+ * Copies a program into its place; returns its folder. One without a Node.js of its own uses that of `fallbackNode`.
+ */
 export async function placeBuild(root: string, fallbackNode: string): Promise<string> {
   const build = await buildOf(root);
   const place = join(BUILDS, build);

@@ -1,6 +1,6 @@
 /**
- * Takes an agent and what it made off this machine. Works with whatever is there: after a half-way installation, after a half-way
- * removal, without a service at all. The program itself goes last, and only when nothing else is left.
+ * Takes an agent and what it made off this machine. Works with whatever is there: after a half-way installation, after
+ * a half-way removal, without a service at all. The program itself goes last, and only when nothing else is left.
  */
 import { join } from 'node:path';
 import { realpath } from 'node:fs/promises';

@@ -1,6 +1,6 @@
 /**
- * One machine's part of an upgrade: an archive becomes a build beside the others, and the service starts anew with it, on trial
- * (trial.ts). Wherever it is broken off, the machine runs the one build or the other.
+ * One machine's part of an upgrade: an archive becomes a build beside the others, and the service restarts with it, on
+ * trial (trial.ts). Wherever it is broken off, the machine runs the one build or the other.
  */
 import { existsSync } from 'node:fs';
 import { readFile, realpath, rm } from 'node:fs/promises';
@@ -33,7 +33,7 @@ async function tryBuild(command: Command, place: string): Promise<string | undef
       .run(join(place, 'bin/skein'), args, { timeoutMs: 60_000 })
       .catch((error: Error) => ({ code: -1, stderr: error.message }));
   const said = ({ stderr }: { stderr: string }) => stderr.trim().split('\n')[0] ?? '';
-  // Also finds an archive for another kind of processor.
+  // Also finds an archive for another kind of CPU.
   const version = await ask('--version');
   if (version.code !== 0) return `does not run on this machine (${process.arch}): ${said(version)}`;
   const settings = await ask('agent', '--config', CONFIG, '--dry-run');
@@ -60,8 +60,8 @@ export async function stageArchive(command: Command, archive: string): Promise<s
 }
 
 /**
- * Pure: how another build takes over. After any of these steps the machine may lose its power: the next start runs the one build or the
- * other, and the upgrade can be asked for again.
+ * Pure: how another build takes over. After any of these steps the machine may lose its power: the next start runs the
+ * one build or the other, and the upgrade can be asked for again.
  */
 export function planSwitch(present: string, next: string): Action[] {
   return [
@@ -74,7 +74,7 @@ export function planSwitch(present: string, next: string): Action[] {
   ];
 }
 
-/** Starts the service anew with a staged build. Resolves before that happens: the caller may be the service. */
+/** Starts the service again with a staged build. Resolves before that happens: the caller may be the service. */
 export async function switchTo(command: Command, build: string): Promise<void> {
   const present = await currentBuild();
   if (present === undefined)

@@ -8,7 +8,10 @@ import type { Command } from '../host/command.js';
 import { hasWireguard, WireguardDevice } from '../node/network/wireguard/device.js';
 import { loadKeyPair } from '../node/network/wireguard/keys.js';
 
-/** Undefined if it works, or is not installed. The device has no address and stays down, and a running agent ignores its name. */
+/**
+ * Undefined if it works, or is not installed. The device has no address and stays down, and a running agent ignores its
+ * name.
+ */
 export async function wireguardProblem(command: Command): Promise<string | undefined> {
   const directory = await mkdtemp(join(tmpdir(), 'skein-check-'));
   const device = new WireguardDevice(command, 'wireguard', `wgcheck${process.pid}`);

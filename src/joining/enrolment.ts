@@ -41,7 +41,9 @@ export interface Enrolment {
   readonly founded: boolean;
 }
 
-/** Marks the data directory of the machine that founded the cluster: the only one whose empty store is the cluster's. */
+/**
+ * Marks the data directory of the machine that founded the cluster: the only one whose empty store is the cluster's.
+ */
 const FOUNDER_FILE = 'founder';
 
 export interface EnrolmentSettings extends AddressSettings {
@@ -139,8 +141,8 @@ function parseTokenLoosely(text: string) {
 }
 
 /**
- * Gives this machine its new name when another one took the old: not otherwise, for host names change, and the node with its pods
- * has to stay.
+ * Gives this machine its new name when another one took the old: not otherwise, for host names change, and the node
+ * with its pods has to stay.
  */
 async function named(deps: Deps, config: EnrolmentSettings, identity: NodeIdentity): Promise<NodeIdentity> {
   const taken = joinPath(config.dataDir, NAME_TAKEN_FILE);

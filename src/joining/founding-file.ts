@@ -1,6 +1,6 @@
 /**
- * What a restored data directory says about the cluster that its first agent founds: `D/restored.json`, 0600 as it may hold the
- * cluster's keys. It is gone once that agent has its identity.
+ * What a restored data directory says about the cluster that its first agent founds: `D/restored.json`, 0600 as it may
+ * hold the cluster's keys. It is gone once that agent has its identity.
  */
 import { open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import type { ClusterKeys } from '../store/backup/backup-file.js';
 export interface FoundingFacts {
   readonly clusterCidr: string;
   readonly serviceCidr: string;
-  /** Of the backed-up cluster; without them the new one makes its own. */
+  /** The keys of the backed-up cluster; without them the new one makes its own. */
   readonly keys?: ClusterKeys;
 }
 

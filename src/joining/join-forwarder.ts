@@ -1,6 +1,6 @@
 /**
- * Lets machines join through a witness when the full peers are behind NATs: connections to its API port are forwarded to one of them,
- * still encrypted. The port is opened only once such a peer is seen.
+ * Lets machines join through a witness when the full peers are behind NATs: connections to its API port are forwarded
+ * to one of them, still encrypted. The port is opened only once such a peer is seen.
  */
 import type { Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';

@@ -1,4 +1,7 @@
-/** How machines reach this peer to join: at its API port, through a witness, or on a connection that this peer opens to them. */
+/**
+ * How machines reach this peer to join: at its API port, through a witness, or on a connection that this peer opens to
+ * them.
+ */
 import { once } from 'node:events';
 import { connect, isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -59,8 +62,8 @@ export class Joins {
   }
 
   /**
-   * A join at the API port. A joining machine tries this peer's own address first, so if the first one arrives at another interface,
-   * that is the one to be known by.
+   * A join at the API port. A joining machine tries this peer's own address first, so if the first one arrives at
+   * another interface, that is the one to be known by.
    */
   async atApi(body: Uint8Array, witness: boolean, localAddress: string | undefined): Promise<JoinAnswer> {
     const wasAlone = this.deps.isAlone() && this.deps.mesh.membership.members().length === 1;
@@ -69,7 +72,10 @@ export class Joins {
     return answer;
   }
 
-  /** For a token: that of `--address`, then this peer's, for it is certainly up to date on the token. Throws an `ApiError`. */
+  /**
+   * For a token: that of `--address`, then this peer's, for it is certainly up to date on the token. Throws an
+   * `ApiError`.
+   */
   addresses(given?: string): readonly string[] {
     return apiAddresses(this.deps, this.config, given);
   }

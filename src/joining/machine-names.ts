@@ -16,8 +16,8 @@ export type MachineNames = Required<Pick<ServingRequest, 'addresses' | 'dnsNames
 const isDnsName = (name: string) => /^[a-z0-9_]([-a-z0-9_.]*[a-z0-9])?$/i.test(name) && name.length <= 253;
 
 /**
- * Everything that the certificate of this machine is to hold. Its full names are made of the domains that it searches: asking DNS may
- * take long, and would not tell what others call it.
+ * Everything that the certificate of this machine is to hold. Its full names are made of the domains that it searches:
+ * asking DNS may take long, and would not tell what others call it.
  */
 export function machineNames(
   { tlsNames = [] }: AddressSettings,
@@ -32,7 +32,9 @@ export function machineNames(
   };
 }
 
-/** The configured address only where it is on this machine, and cannot change; a mapped one (NAT) is another machine's. */
+/**
+ * The configured address only where it is on this machine, and cannot change; a mapped one (NAT) is another machine's.
+ */
 export function listenHostOf(
   { listenAddress, address }: AddressSettings,
   machine: Pick<MachineAddress, 'has'>,

@@ -1,4 +1,6 @@
-/** The range of pod addresses: which one a new cluster gets, and what to say when machines have addresses in it. Pure. */
+/**
+ * The range of pod addresses: which one a new cluster gets, and what to say when machines have addresses in it. Pure.
+ */
 import { internalIps } from '../api/cloud-nodes.js';
 import type { Node } from '../api/types/core-v1.js';
 import { contains, overlaps, parseCidr, parseIp } from '../base/ipv4.js';
@@ -23,7 +25,10 @@ function addressIn(range: string, addresses: readonly string[]): string | undefi
   });
 }
 
-/** A range that was given is kept. The default is narrowed where it would take in Services or one of this machine's `addresses`. */
+/**
+ * A range that was given is kept. The default is narrowed where it would take in Services or one of this machine's
+ * `addresses`.
+ */
 export function foundingRanges(
   { clusterCidr: given, serviceCidr }: { readonly clusterCidr?: string | undefined; readonly serviceCidr: string },
   addresses: readonly string[],

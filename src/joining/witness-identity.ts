@@ -1,4 +1,7 @@
-/** Who a witness is: one file in its data directory, with its own key and what the cluster gave it. No key of the cluster is among it. */
+/**
+ * Who a witness is: one file in its data directory, with its own key and what the cluster gave it. No key of the
+ * cluster is among it.
+ */
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.js';

@@ -1,4 +1,7 @@
-/** `fetch` over HTTPS for small documents from servers that are not trusted. It has a deadline and a size limit, and follows no redirect. */
+/**
+ * `fetch` over HTTPS for small documents from servers that are not trusted. It has a deadline and a size limit, and
+ * follows no redirect.
+ */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';

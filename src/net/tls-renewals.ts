@@ -16,8 +16,8 @@ export const bundleOf = (certificates: readonly string[]): string =>
   certificates.map((pem) => pem.trimEnd()).join('\n');
 
 /**
- * Open connections continue through a renewal. A client certificate is verified only in the handshake, though, so when a CA is dropped,
- * the connections that it vouched for are closed. Returns a function that stops following.
+ * Open connections continue through a renewal. A client certificate is verified only in the handshake, though, so when
+ * a CA is dropped, the connections that it vouched for are closed. Returns a function that stops following.
  */
 export function followRenewals(server: Server, firstCa: string, renewals: TlsRenewals | undefined): () => void {
   if (!renewals) return () => undefined;
@@ -36,7 +36,8 @@ export function followRenewals(server: Server, firstCa: string, renewals: TlsRen
     if (!socket.authorized) return;
     verified.add(socket);
     socket.once('close', () => verified.delete(socket));
-    // Its handshake may have begun before the CA was dropped. After this turn, so that the server has set the socket up.
+    // Its handshake may have begun before the CA was dropped. After this turn, so that the server has set the socket
+    // up.
     if (remaining) process.nextTick(check, socket);
   });
   const renew = (next: TlsMaterial) => {

@@ -5,8 +5,9 @@ import type * as Ws from 'ws';
 export const webSockets = (): typeof Ws => createRequire(import.meta.url)('ws') as typeof Ws;
 
 /**
- * For a server made with `autoPong: false`. The library would queue a pong for every ping of a client that reads nothing. Here one is
- * under way at a time, and of the pings that come meanwhile only the last is answered (RFC 6455, 5.5.3).
+ * For a server made with `autoPong: false`. The library would queue a pong for every ping of a client that reads
+ * nothing. Here one is under way at a time, and of the pings that come meanwhile only the last is answered (RFC 6455,
+ * 5.5.3).
  */
 export function answerPings(client: Ws.WebSocket): void {
   let sending = false;

@@ -1,12 +1,14 @@
 /**
- * How long what is due has to wait for its turn, by the names that prom-client gives these figures. Its own way to measure wakes the
- * process a hundred times a second; this one looks when it is awake anyway.
+ * How long what is due has to wait for its turn, by the names that prom-client gives these figures. Its own way to
+ * measure wakes the process a hundred times a second; this one looks when it is awake anyway.
  */
 import { createHistogram } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
 import type { Clock } from '../base/clock.js';
 
-/** As heartbeats: the most frequent interval of a process sets the beat of all others (`base/coalesced-intervals.ts`). */
+/**
+ * As heartbeats: the most frequent interval of a process sets the beat of all others (`base/coalesced-intervals.ts`).
+ */
 const LOOK_MS = 250;
 /** Looks come a little early or late by themselves. */
 const INEXACT_MS = 25;

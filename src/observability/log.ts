@@ -1,4 +1,4 @@
-/** Log sinks: JSON lines (pino) for machines, or one readable line each for people. Written to stderr unless told. */
+/** Log sinks: JSON lines (pino) for machines, or one readable line each for people. Written to stderr by default. */
 import { createRequire } from 'node:module';
 import type { Logger as Pino, pino as createPino } from 'pino';
 import { errorText, type LogFields, type Logger } from '../base/log.js';
@@ -12,7 +12,7 @@ export interface LogOptions {
   readonly format: 'json' | 'text';
   /** Wall-clock milliseconds, for the time stamp. */
   readonly nowMs: () => number;
-  /** stderr unless told. */
+  /** stderr by default. */
   readonly sink?: LogSink;
 }
 

@@ -4,7 +4,7 @@ import type { Clock } from '../base/clock.js';
 import type { Metrics } from '../base/metrics.js';
 import { measureEventLoop } from './event-loop.js';
 
-/** Of looks that prom-client makes by itself. */
+/** An interval so long that prom-client never collects by itself. */
 const NEVER_MS = 2 ** 31 - 1;
 
 export class PrometheusMetrics implements Metrics {

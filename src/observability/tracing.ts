@@ -1,7 +1,7 @@
 /**
- * Traces requests and sends the spans to a collector: OTLP over HTTP as JSON (OpenTelemetry Protocol 1). Which requests, as upstream's
- * API server decides: those that a trusted caller traces, and a share of the others. A collector that is slow or gone costs spans, which
- * are counted, and nothing else.
+ * Traces requests and sends the spans to a collector: OTLP over HTTP as JSON (OpenTelemetry Protocol 1). Which
+ * requests, as upstream's API server decides: those that a trusted caller traces, and a share of the others. A
+ * collector that is slow or gone costs spans, which are counted, and nothing else.
  */
 import { errorText, type Logger } from '../base/log.js';
 import type { Cancel, Clock } from '../base/clock.js';
@@ -20,7 +20,7 @@ export interface OtlpTracerDeps {
 export interface OtlpTracerOptions {
   /** The collector, such as `http://localhost:4318`; `/v1/traces` is added where there is no path. */
   readonly endpoint: string;
-  /** Of a million requests that nobody trusted traces. */
+  /** The sampling rate for requests that no trusted client traces. */
   readonly samplesPerMillion: number;
   /** What the spans are of: `service.name` and the like. */
   readonly resource: SpanAttributes;

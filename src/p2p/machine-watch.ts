@@ -1,12 +1,12 @@
 /**
- * Tells a machine that is gone from one whose agent alone does not answer. The kernel of a machine answers whoever knocks at a
- * TCP port, however busy its programs are, stopped or ended: it accepts for them, or says that nobody listens. No answer at all
- * means that the machine, or the way there, is gone.
+ * Tells a machine that is gone from one whose agent alone does not answer. The kernel of a machine answers whoever
+ * knocks at a TCP port, however busy its programs are, stopped or ended: it accepts for them, or says that nobody
+ * listens. No answer at all means that the machine, or the way there, is gone.
  *
- * Who is silent is knocked at by every peer, at several ports, again and again; each tells the others whom it got an answer
- * from, so that one broken way does not make a machine count as gone. A router's word that it cannot reach a machine is no
- * answer. What cannot be told apart: something that answers in the machine's place (a proxy, another machine that was given its
- * address). Whoever acts on an answer therefore must not do so for ever.
+ * Who is silent is knocked at by every peer, at several ports, again and again; each tells the others whom it got an
+ * answer from, so that one broken way does not make a machine count as gone. A router's word that it cannot reach a
+ * machine is no answer. What cannot be told apart: something that answers in the machine's place (a proxy, another
+ * machine that was given its address). Whoever acts on an answer therefore must not do so for ever.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
@@ -20,8 +20,8 @@ export interface Silenced {
   /** How much longer than on a LAN an answer may take, in milliseconds. */
   readonly slackMs?: number;
   /**
-   * The way to the machine may depend on an agent that has just ended, or on a relay that is still being found. The machine counts as
-   * answering until it really has, for {@link PRESUMED_MS} at most.
+   * The way to the machine may depend on an agent that has just ended, or on a relay that is still being found. The
+   * machine counts as answering until it really has, for {@link PRESUMED_MS} at most.
    */
   readonly presumedUp?: boolean;
 }
@@ -50,14 +50,17 @@ export interface MachineWatchDeps {
 }
 
 export interface MachineWatchOptions {
-  /** How long an answer may take, in milliseconds; 400 unless told. */
+  /** How long an answer may take, in milliseconds; 400 by default. */
   readonly timeoutMs?: number;
-  /** Between two tries at a machine that does not answer, in milliseconds: at first, and at most; 200 and 10,000 unless told. */
+  /**
+   * Between two tries at a machine that does not answer, in milliseconds: at first, and at most; 200 and 10,000 by
+   * default.
+   */
   readonly retryMs?: number;
   readonly maxRetryMs?: number;
-  /** Between two tries at one that does, in milliseconds; 1,000 unless told. */
+  /** Between two tries at one that does, in milliseconds; 1,000 by default. */
   readonly againMs?: number;
-  /** Between two looks at who is silent, in milliseconds; 1,000 unless told. */
+  /** Between two looks at who is silent, in milliseconds; 1,000 by default. */
   readonly lookMs?: number;
 }
 
@@ -76,7 +79,9 @@ interface Machine {
 export const PRESUMED_MS = 15_000;
 /** Ports of a machine that are tried at once. */
 const MAX_ADDRESSES = 4;
-/** Machines that one peer names to the others, and characters of their names; beyond, they have to see for themselves. */
+/**
+ * Machines that one peer names to the others, and characters of their names; beyond, they have to see for themselves.
+ */
 const MAX_ANNOUNCED = 16;
 const MAX_ANNOUNCED_CHARS = 2_000;
 

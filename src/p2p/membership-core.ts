@@ -9,13 +9,13 @@
  * | suspect | a third peer has lost it too, none vouches for `askMs`   | dead    |
  * | suspect | nobody vouched for it for `confirmMs`                    | dead    |
  *
- * On a long link, `timeoutMs` is extended by the member's `slackMs`, and `confirmMs` by a quarter of that. A member that fell silent
- * together with its relay gets `rerouteMs` to connect through another.
+ * On a long link, `timeoutMs` is extended by the member's `slackMs`, and `confirmMs` by a quarter of that. A member
+ * that fell silent together with its relay gets `rerouteMs` to connect through another.
  *
  * A third peer that still hears a suspect vouches for it: it stays suspect (which counts as alive) as long as that goes
- * on, and what is meant for it can take the way over that third one. A connection that stays silent meanwhile is given up,
- * for a new one to be tried. A peer that finds its own timers late does not count that time as silence of others (Lifeguard: "Lifeguard: Local
- * Health Awareness for More Accurate Failure Detection", Dadgar, Phillips, Currey, 2018).
+ * on, and what is meant for it can take the way over that third one. A connection that stays silent meanwhile is given
+ * up, for a new one to be tried. A peer that finds its own timers late does not count that time as silence of others
+ * (Lifeguard: "Lifeguard: Local Health Awareness for More Accurate Failure Detection", Dadgar, Phillips, Currey, 2018).
  */
 import type { Liveness } from './membership-view.js';
 import type { PeerId, PeerInfo } from './transport.js';
@@ -25,7 +25,9 @@ export interface MembershipTiming {
   readonly timeoutMs: number;
   /** How long a suspect that nobody vouches for is still not taken for dead, in milliseconds. */
   readonly confirmMs: number;
-  /** How long after it was last heard or vouched for a member whose relay has failed is still not dead, in milliseconds. */
+  /**
+   * How long after it was last heard or vouched for a member whose relay has failed is still not dead, in milliseconds.
+   */
   readonly rerouteMs: number;
   /** How often others are asked about a suspect, in milliseconds. */
   readonly askMs: number;
@@ -210,7 +212,9 @@ function enquire(
   return actions;
 }
 
-/** Who vouches prevails over who has lost it too: the latter only brings the end nearer, if nobody vouches meanwhile. */
+/**
+ * Who vouches prevails over who has lost it too: the latter only brings the end nearer, if nobody vouches meanwhile.
+ */
 function weigh(
   member: MemberState,
   opinion: { readonly from: PeerId; readonly connected: boolean; readonly heardAgoMs: number },
@@ -276,8 +280,8 @@ function tick(
 }
 
 /**
- * Its silence is explained by its relay's, and there is another peer to connect through. Vouching alone is too fragile for that time:
- * one late answer would end it, and so would the word of a peer that depended on the same relay.
+ * Its silence is explained by its relay's, and there is another peer to connect through. Vouching alone is too fragile
+ * for that time: one late answer would end it, and so would the word of a peer that depended on the same relay.
  */
 function awaitsNewRelay(state: MembershipState, member: MemberState, nowMs: number, timing: MembershipTiming): boolean {
   const relay = member.relay === undefined ? undefined : state.members.get(member.relay);

@@ -9,7 +9,9 @@ export interface Member extends PeerInfo {
   readonly sinceMs: number;
   /** How much longer than on a LAN an answer from it may take, in milliseconds. */
   readonly slackMs?: number;
-  /** Its connection was closed while it was still being heard: its agent ended, or a relay did, rather than its machine. */
+  /**
+   * Its connection was closed while it was still being heard: its agent ended, or a relay did, rather than its machine.
+   */
   readonly closedWhileHeard?: boolean;
   /** Opaque facts this peer spreads about itself with its heartbeats (node load, addresses); at most 4 KiB. */
   readonly attributes: Readonly<Record<string, unknown>>;
@@ -23,7 +25,9 @@ export interface MembershipView {
   alive(): readonly PeerId[];
   /** The peer over which to reach a suspect that it vouches for; undefined of others, and when there is none. */
   detour(id: PeerId): PeerId | undefined;
-  /** The shortest recent round trip to a connected peer, in milliseconds; undefined until measured, and of older builds. */
+  /**
+   * The shortest recent round trip to a connected peer, in milliseconds; undefined until measured, and of older builds.
+   */
   shortestRttMs?(id: PeerId): number | undefined;
   /** Called after every change of any member's liveness or attributes. */
   onChange(listener: () => void): () => void;

@@ -1,9 +1,9 @@
 /**
- * Membership on a transport: heartbeats, questions to third peers, and the attributes that peers spread about themselves.
- * What follows from all that is decided in `membership-core.ts`.
+ * Membership on a transport: heartbeats, questions to third peers, and the attributes that peers spread about
+ * themselves. What follows from all that is decided in `membership-core.ts`.
  *
- * Up to `fullMeshUpTo` peers everyone watches everyone; beyond, each peer exchanges heartbeats with its neighbours in the
- * ring of sorted ids, and who loses a neighbour tells the rest, who look for themselves.
+ * Up to `fullMeshUpTo` peers everyone watches everyone; beyond, each peer exchanges heartbeats with its neighbours in
+ * the ring of sorted ids, and who loses a neighbour tells the rest, who look for themselves.
  */
 import { Packr } from 'msgpackr';
 import type { Cancel, Clock } from '../base/clock.js';
@@ -23,17 +23,17 @@ import type { Member, MembershipView } from './membership-view.js';
 import type { PeerId, PeerInfo, Transport } from './transport.js';
 
 export interface MembershipOptions extends Partial<MembershipTiming> {
-  /** Milliseconds between heartbeats; {@link HEARTBEAT_MS} unless told. */
+  /** Milliseconds between heartbeats; {@link HEARTBEAT_MS} by default. */
   readonly heartbeatMs?: number;
-  /** Up to how many members everyone watches everyone; 30 unless told. */
+  /** Up to how many members everyone watches everyone; 30 by default. */
   readonly fullMeshUpTo?: number;
-  /** How many neighbours on either side of the ring are watched beyond that; 4 unless told. */
+  /** How many neighbours on either side of the ring are watched beyond that; 4 by default. */
   readonly neighbours?: number;
 }
 
 /**
- * A heartbeat at 200 ms and a timeout of 800 ms were measured to hold with 20 peers on two cores; a little more leaves room for
- * machines that also run workloads, and still lets a cut-off sequencer be replaced within two seconds.
+ * A heartbeat at 200 ms and a timeout of 800 ms were measured to hold with 20 peers on two cores; a little more leaves
+ * room for machines that also run workloads, and still lets a cut-off sequencer be replaced within two seconds.
  */
 export const DEFAULT_TIMING: MembershipTiming = {
   timeoutMs: 1_100,
@@ -48,7 +48,7 @@ export const DEFAULT_TIMING: MembershipTiming = {
 /** Most of what wakes an idle agent. More than four in the time after which somebody is missed find nobody sooner. */
 export const HEARTBEAT_MS = 250;
 
-/** Peers that are not watched get one heartbeat in so many, which keeps their round-trip times current. */
+/** Peers that are not watched get one heartbeat in this many, which keeps their round-trip times current. */
 const UNWATCHED_EVERY = 40;
 
 const CHANNEL = 'membership';
@@ -57,8 +57,8 @@ const WITNESS_ATTRIBUTES = ['address', 'version', 'observed', 'behindNat', 'join
 type Attributes = Readonly<Record<string, unknown>>;
 
 /**
- * On the wire: heartbeat `[0, version, attributes or null, timestamp, echo]`, request for attributes `[1]`, question `[2, about]`, answer
- * `[3, about, connected, heardAgoMs]`, request for a heartbeat `[4]`, verdict `[5, about]`.
+ * On the wire: heartbeat `[0, version, attributes or null, timestamp, echo]`, request for attributes `[1]`, question
+ * `[2, about]`, answer `[3, about, connected, heardAgoMs]`, request for a heartbeat `[4]`, verdict `[5, about]`.
  */
 type Message =
   | readonly [0, number, Attributes | null, number?, (number | null)?]
@@ -68,7 +68,10 @@ type Message =
   | readonly [4]
   | readonly [5, PeerId];
 
-/** A witness is believed only about its addresses, version and keys: it cannot pose as a node or an API server, nor vouch for machines. */
+/**
+ * A witness is believed only about its addresses, version and keys: it cannot pose as a node or an API server, nor
+ * vouch for machines.
+ */
 function trusted({ witness }: PeerInfo, said: Attributes): Attributes {
   if (!witness) return said;
   const believed = WITNESS_ATTRIBUTES.filter((key) => said[key] !== undefined).map((key) => [key, said[key]] as const);

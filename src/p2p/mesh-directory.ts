@@ -1,4 +1,7 @@
-/** The {@link PeerMesh} on a transport and a membership. Direct neighbours tell each other the address at which they see each other. */
+/**
+ * The {@link PeerMesh} on a transport and a membership. Direct neighbours tell each other the address at which they see
+ * each other.
+ */
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Service } from '../base/lifecycle.js';

@@ -1,8 +1,8 @@
 /**
- * Peers tell each other whom they know, so that everybody who belongs finds everybody else: a new connection is told all
- * known addresses, everybody is told of a new connection, and every peer gossips its own address at an interval, for those
- * that no neighbour told, with its sequencer and a digest of its state. Only hints: whoever is dialled still has to prove its membership. Bounded by {@link MAX_PEERS}
- * per message.
+ * Peers tell each other whom they know, so that everybody who belongs finds everybody else: a new connection is told
+ * all known addresses, everybody is told of a new connection, and every peer gossips its own address at an interval,
+ * for those that no neighbour told, with its sequencer and a digest of its state. Only hints: whoever is dialled still
+ * has to prove its membership. Bounded by {@link MAX_PEERS} per message.
  */
 import { pack, unpack } from 'msgpackr';
 import type { Cancel, Clock } from '../base/clock.js';
@@ -35,7 +35,7 @@ export interface Announcement extends GossipedState {
 type Hint = readonly [id: string, addresses: readonly string[], announcement?: unknown];
 
 export interface PeerExchangeOptions {
-  /** Milliseconds between repetitions; 10,000 unless told. */
+  /** Milliseconds between repetitions; 10,000 by default. */
   readonly intervalMs?: number;
   /** Further `host:port` pairs at which this peer may be reached, through a NAT. */
   readonly publicAddresses?: () => readonly string[];
@@ -87,7 +87,10 @@ export class PeerExchange implements Service {
     this.transport.publish(CHANNEL, pack([[id, all, state && { name, ...state }]]));
   }
 
-  /** Peers that keep announcing themselves through others, although there is no connection to them, not even a relayed one. */
+  /**
+   * Peers that keep announcing themselves through others, although there is no connection to them, not even a relayed
+   * one.
+   */
   unconnected(): readonly Announcement[] {
     return [...this.apart.values()].filter(({ times }) => times > 1).map(({ announcement }) => announcement);
   }

@@ -1,6 +1,7 @@
 /**
- * What other parts of the agent, such as the pod network, may use of the mesh. Everything about a peer comes from that peer over a
- * connection that is encrypted and authenticated end to end, also through a relay. It is still input: validate it.
+ * What other parts of the agent, such as the pod network, may use of the mesh. Everything about a peer comes from that
+ * peer over a connection that is encrypted and authenticated end to end, also through a relay. It is still input:
+ * validate it.
  */
 import type { Duplex } from 'node:stream';
 import type { Liveness } from './membership-view.js';
@@ -13,7 +14,10 @@ export interface MeshPeer {
   readonly liveness: Liveness;
   /** What it set with {@link PeerMesh.setAttribute}. Kept while it is dead, but not across a restart of this agent. */
   readonly attributes: Readonly<Record<string, unknown>>;
-  /** The IP addresses at which its direct neighbours see it, as it reports them. Behind a NAT, its public address is among them. */
+  /**
+   * The IP addresses at which its direct neighbours see it, as it reports them. Behind a NAT, its public address is
+   * among them.
+   */
   readonly observedHosts: readonly string[];
   /** Undefined while there is no connection, and for this peer itself. */
   readonly connection: MeshConnection | undefined;
@@ -43,8 +47,8 @@ export interface PeerMesh {
   /** One handler per channel. */
   onMessage(channel: string, handler: (from: string, message: Uint8Array) => void): () => void;
   /**
-   * Opens a byte stream with backpressure. Rejects when the peer is not connected; the stream is destroyed when the peer has no
-   * handler for `protocol`, and when the connection ends.
+   * Opens a byte stream with backpressure. Rejects when the peer is not connected; the stream is destroyed when the
+   * peer has no handler for `protocol`, and when the connection ends.
    */
   openStream(to: string, protocol: string): Promise<Duplex>;
   /** One handler per protocol. */

@@ -1,12 +1,13 @@
 /**
- * The round-trip time of one link and its variation, from timestamps in heartbeats, smoothed as TCP does (RFC 6298). The two clocks
- * need not agree: each side returns the other's last timestamp, advanced by the time for which it held it (RFC 7323, RFC 3550).
+ * The round-trip time of one link and its variation, from timestamps in heartbeats, smoothed as TCP does (RFC 6298).
+ * The two clocks need not agree: each side returns the other's last timestamp, advanced by the time for which it held
+ * it (RFC 7323, RFC 3550).
  */
 
 /** Longer samples come from a peer that was stopped, or from a wrong timestamp. */
 const MAX_SAMPLE_MS = 10_000;
 
-/** The shortest of so many samples is the link's own delay: a busy CPU at either end delays only some. */
+/** The shortest of this many samples is the link's own delay: a busy CPU at either end delays only some. */
 const WINDOW = 16;
 /** Links with a shorter round trip are local and get no slack, in milliseconds. */
 const LOCAL_MS = 10;

@@ -22,8 +22,8 @@ export interface PeerInfo {
   /** The IP addresses that its machine has, as it said; absent from older builds. */
   readonly hosts?: readonly string[];
   /**
-   * Present when a NAT or a relay is in between, so that `addresses` may lead to another machine from here: the `host:port` pairs
-   * that are known to lead to the peer, often none.
+   * Present when a NAT or a relay is in between, so that `addresses` may lead to another machine from here: the
+   * `host:port` pairs that are known to lead to the peer, often none.
    */
   readonly reachableAt?: readonly string[];
   /** The formats that its build knows, as it said; absent when it said nothing. */

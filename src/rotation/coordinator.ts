@@ -1,6 +1,6 @@
 /**
- * Key rotations as a whole: any peer starts one and says how far it is, and the sequencer advances it by `phases.ts`. All state is in
- * the store and in the peers' reports, so a new sequencer just continues.
+ * Key rotations as a whole: any peer starts one and says how far it is, and the sequencer advances it by `phases.ts`.
+ * All state is in the store and in the peers' reports, so a new sequencer just continues.
  */
 import { rfc3339, type Cancel, type Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
@@ -56,7 +56,7 @@ export interface CoordinatorDeps {
 
 /** Between looks while a rotation runs or a peer has missed one, in milliseconds. */
 const LOOK_MS = 500;
-/** Of the things that a rotation waits for, so many are named. */
+/** At most this many of the things that a rotation waits for are named. */
 const MAX_NAMED = 20;
 /** A change of a running rotation races with its progress. */
 const ORDER_TRIES = 5;

@@ -10,7 +10,10 @@ import type { ComponentBase } from '../client/component.js';
 import type { KeyRotationDeps } from './parts.js';
 
 export interface KeyRotation extends Feature {
-  /** Why `what` is refused now. Whatever hands out keys during a rotation would give the new ones to holders of old credentials. */
+  /**
+   * Why `what` is refused now. Whatever hands out keys during a rotation would give the new ones to holders of old
+   * credentials.
+   */
   closedFor(what: string): string | undefined;
   /** The same as an `ApiError`. */
   refuseWhileRunning(what: string): void;

@@ -1,4 +1,7 @@
-/** Loads the code for key rotations when one begins, when this peer's disk shows an unfinished one, or when a request asks for it. */
+/**
+ * Loads the code for key rotations when one begins, when this peer's disk shows an unfinished one, or when a request
+ * asks for it.
+ */
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';

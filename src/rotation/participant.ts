@@ -1,8 +1,9 @@
 /**
  * One peer's part in key rotations: it takes the steps of `steps.ts`, reports its stage, and passes the new keys on.
  *
- * Keys travel only over the mesh, to the peer ids that the rotation began with. A connection's keys come from an ephemeral
- * Diffie-Hellman exchange that both peers sign with their own keys, also through a relay, so the old cluster keys neither read nor forge it.
+ * Keys travel only over the mesh, to the peer ids that the rotation began with. A connection's keys come from an
+ * ephemeral Diffie-Hellman exchange that both peers sign with their own keys, also through a relay, so the old cluster
+ * keys neither read nor forge it.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';

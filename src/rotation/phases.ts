@@ -8,8 +8,8 @@
  * | `retire` | deletes the old keys, then replaces its store key | all are `finished`, and a witness has the Secrets under the new key |
  * | `done` | | |
  *
- * A peer reports a stage only once it is on its disk, and a phase ends only when all have reported. So no peer uses a key that another
- * does not trust, whoever crashes and whenever.
+ * A peer reports a stage only once it is on its disk, and a phase ends only when all have reported. So no peer uses a
+ * key that another does not trust, whoever crashes and whenever.
  */
 import { rfc3339 } from '../base/clock.js';
 import {

@@ -108,7 +108,9 @@ export const RESEAL_WRITE = Object.freeze({ resealSecrets: true });
 const RESEAL_COUNT = 200;
 const RESEAL_CHARS = 1024 * 1024;
 
-/** Secrets that were last written before the record: a witness may have them encrypted with a key from before its phase. */
+/**
+ * Secrets that were last written before the record: a witness may have them encrypted with a key from before its phase.
+ */
 export function staleSecrets(store: Pick<ObjectReader, 'get' | 'list'>): KubeObject[] {
   const since = Number(store.get(ROTATION_OBJECT)?.metadata.resourceVersion);
   return store.list('', 'secrets').filter(({ metadata }) => Number(metadata.resourceVersion) < since);
@@ -124,7 +126,10 @@ function reseal(transaction: WriteTransaction): void {
   }
 }
 
-/** Executes {@link RotationWrite}s and {@link RESEAL_WRITE}, and passes other requests on. Belongs behind the majority guard. */
+/**
+ * Executes {@link RotationWrite}s and {@link RESEAL_WRITE}, and passes other requests on. Belongs behind the majority
+ * guard.
+ */
 export function rotationExecutor(executor: WriteExecutor): WriteExecutor {
   return (transaction, request) => {
     const { rotateKeys, resealSecrets } = request as Partial<RotationWrite & typeof RESEAL_WRITE>;

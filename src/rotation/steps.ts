@@ -56,8 +56,8 @@ function mustWait(self: string, rotation: Rotation, reportOf: (peer: string) => 
 }
 
 /**
- * The only peers that may connect, or undefined for all with a valid membership record. Whoever has the old CA key can sign such a
- * record, but cannot prove the id of another peer.
+ * The only peers that may connect, or undefined for all with a valid membership record. Whoever has the old CA key can
+ * sign such a record, but cannot prove the id of another peer.
  */
 export function admittedPeers(held: HeldKeys, rotation: Rotation | undefined): readonly string[] | undefined {
   const own = held.rotation;

@@ -1,4 +1,7 @@
-/** The steps of a key rotation on a witness, which gets a new CA certificate, handshake keys and membership record, and no secret. */
+/**
+ * The steps of a key rotation on a witness, which gets a new CA certificate, handshake keys and membership record, and
+ * no secret.
+ */
 import type { Clock } from '../base/clock.js';
 import type { Mesh } from '../cluster/mesh.js';
 import type { KeyHolder } from './participant.js';

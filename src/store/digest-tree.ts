@@ -1,8 +1,8 @@
 /**
- * Comparing two states in kilobytes: every record falls into one of {@link BUCKETS} buckets by its key, and into one of the
- * bucket's {@link LEAVES_PER_BUCKET} leaves. A leaf's digest is the exclusive or of its records' hashes, a bucket's that of its
- * leaves: a tree of Merkle's kind with two levels, which a change of one record touches in two places. Equal digests mean equal
- * records but for chance (64 bits).
+ * Comparing two states in kilobytes: every record falls into one of {@link BUCKETS} buckets by its key, and into one of
+ * the bucket's {@link LEAVES_PER_BUCKET} leaves. A leaf's digest is the exclusive or of its records' hashes, a bucket's
+ * that of its leaves: a tree of Merkle's kind with two levels, which a change of one record touches in two places.
+ * Equal digests mean equal records but for chance (64 bits).
  *
  * A record is told from others by its version and its revision: one and the same write has different revisions on two
  * lines.
@@ -15,7 +15,7 @@ export const BUCKETS = 256;
 export const LEAVES_PER_BUCKET = 256;
 /** Buckets copied before others get a turn. */
 const COPIED_AT_ONCE = 32;
-/** Of a digest on the wire. */
+/** The length of a digest on the wire. */
 const DIGEST_BYTES = 8;
 
 /** Four bytes of a SHA-1 in binary form. */
@@ -54,8 +54,8 @@ class Bucket {
 }
 
 /**
- * Digests that are kept up to date record by record, in constant time, with the keys of each leaf. Buckets without records
- * take no room: states are made by the dozen while parts of a cluster merge, and most are small.
+ * Digests that are kept up to date record by record, in constant time, with the keys of each leaf. Buckets without
+ * records take no room: states are made by the dozen while parts of a cluster merge, and most are small.
  */
 export class DigestTree {
   private readonly parts: (Bucket | undefined)[] = Array.from({ length: BUCKETS });
@@ -71,7 +71,7 @@ export class DigestTree {
     if (after) toggle(bucket, at, after);
     if (after && !before) {
       bucket.size += 1;
-      // Made anew: what a list is pushed to has room for seventeen, and most leaves hold one or two.
+      // Recreated: what a list is pushed to has room for seventeen, and most leaves hold one or two.
       bucket.keys[at] = [...(bucket.keys[at] ?? []), key];
     } else if (before && !after) {
       bucket.size -= 1;

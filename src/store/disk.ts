@@ -1,4 +1,7 @@
-/** The disk seam: an ordered key-value store with atomic batches. Implemented on classic-level and, for the simulator, in memory. */
+/**
+ * The disk seam: an ordered key-value store with atomic batches. Implemented on classic-level and, for the simulator,
+ * in memory.
+ */
 export type DiskOperation =
   | { readonly type: 'put'; readonly key: string; readonly value: Uint8Array }
   | { readonly type: 'del'; readonly key: string };

@@ -26,7 +26,9 @@ export interface Formats {
   readonly level: number;
 }
 
-/** Why two peers cannot work together, said of the other one; undefined when they can. Both come to the same conclusion. */
+/**
+ * Why two peers cannot work together, said of the other one; undefined when they can. Both come to the same conclusion.
+ */
 export function formatRefusal(own: Formats, theirs: Formats): string | undefined {
   const known = `its build of skein knows format ${rangeText(theirs.formats)}`;
   const mine = `this peer's knows ${rangeText(own.formats)}`;

@@ -23,14 +23,16 @@ export function freezeObject(object: KubeObject): KubeObject {
 
 type Fields = Record<string, unknown>;
 
-/** Sets of fields that are found again, at most, by their JSON; the same twice over for those that were there before. */
+/**
+ * Sets of fields that are found again, at most, by their JSON; the same twice over for those that were there before.
+ */
 const MAX_SHARED = 1_024;
 let recent = new Map<string, Fields>();
 let earlier = new Map<string, Fields>();
 
 /**
- * The one set of owned fields for all objects that have the same: what was made from one template has, and as thousands of small
- * objects it takes more memory than everything else of a pod.
+ * The one set of owned fields for all objects that have the same: what was made from one template has, and as thousands
+ * of small objects it takes more memory than everything else of a pod.
  */
 function sharedFields(fields: Fields): Fields {
   if (Object.isFrozen(fields)) return fields;

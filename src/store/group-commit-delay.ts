@@ -1,11 +1,12 @@
 /**
- * When a batch of writes is worth its price. A frame of the log costs every peer a message, a forced write to its disk and an answer, some ten times
- * what one more write in it costs. Whoever writes alone waits for nobody. Where many write at once, most write again as soon as
- * they have their answers: the next batch goes out when half of them are in it, while the other half's is under way.
+ * When a batch of writes is worth its price. A frame of the log costs every peer a message, a forced write to its disk
+ * and an answer, some ten times what one more write in it costs. Whoever writes alone waits for nobody. Where many
+ * write at once, most write again as soon as they have their answers: the next batch goes out when half of them are in
+ * it, while the other half's is under way.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 
-/** When nobody has come for so long, nobody is waited for, in milliseconds. */
+/** When nobody has come for this long, nobody is waited for, in milliseconds. */
 const QUIET_MS = 2;
 /** Nor is the first to come kept for longer, in milliseconds. */
 const LONGEST_MS = 20;

@@ -7,21 +7,25 @@ import type { ObjectKey } from './object-store.js';
 /**
  * What a component without a majority of the registered peers may do to an object.
  *
- * `replicate`: everything; a merge follows. `hold`: users may write it, but its pods are left as they are. `majority`: nothing,
- * but for reporting its status.
+ * `replicate`: everything; a merge follows. `hold`: users may write it, but its pods are left as they are. `majority`:
+ * nothing, but for reporting its status.
  */
 export type Partition = 'replicate' | 'hold' | 'majority';
 
 /** What a merge must not mix in the objects of a kind. Paths are written as `spec.volumeName`. */
 export interface IdentityRule {
   /**
-   * What becomes of two objects that were created under one name. `merged`: one object with the fields of both and the earlier
-   * uid. `owner`: the same with the uid of the leading side, whose dependents thus keep their owner. `whole`: one of the two.
+   * What becomes of two objects that were created under one name. `merged`: one object with the fields of both and the
+   * earlier uid. `owner`: the same with the uid of the leading side, whose dependents thus keep their owner. `whole`:
+   * one of the two.
    */
   readonly createdTwice: 'merged' | 'owner' | 'whole';
   /** If two objects that were created separately conflict in one of these, one survives whole. */
   readonly exclusive: readonly string[];
-  /** The same, but also for two versions of one object: fields that tie it to something else. A bound object is preferred. */
+  /**
+   * The same, but also for two versions of one object: fields that tie it to something else. A bound object is
+   * preferred.
+   */
   readonly bindings: readonly string[];
   /** The fields of this version that can no longer change. If a merge would change one, this version survives whole. */
   readonly frozen?: (value: KubeObject) => readonly string[];
@@ -38,22 +42,26 @@ export interface KindPolicy {
   readonly layout: Layout;
   /** When documents are squashed; as every peer has it by default. */
   readonly documentLimits?: DocumentLimits;
-  /** What writes and merges documents; `AUTOMERGE` unless told. A simulation does once what all its peers do alike. */
+  /** What writes and merges documents; `AUTOMERGE` by default. A simulation does once what all its peers do alike. */
   readonly documents?: DocumentEngine;
   /** False for kinds whose deletion nobody needs to remember (Events): no tombstone is kept. */
   readonly tombstones: boolean;
   /**
-   * The node on which such an object lives, if it lives on one (a bound Pod, a Node). The part of the cluster that has that
-   * node knows; what another part did to it (marking it unreachable, evicting it) was a guess, and yields in a merge.
+   * The node on which such an object lives, if it lives on one (a bound Pod, a Node). The part of the cluster that has
+   * that node knows; what another part did to it (marking it unreachable, evicting it) was a guess, and yields in a
+   * merge.
    */
   readonly homeOf?: (value: KubeObject) => string | undefined;
   /** Whether controllers delete this object when its node is out of reach. */
   readonly isEvictable?: (value: KubeObject) => boolean;
   /** The value without what a part that has not got that node sets by itself: not worth a report when it yields. */
   readonly withoutGuesses?: (value: KubeObject) => KubeObject;
-  /** A field of the spec that this field manager writes about a node that it cannot reach. Such a write loses a conflict. */
+  /**
+   * A field of the spec that this field manager writes about a node that it cannot reach. Such a write loses a
+   * conflict.
+   */
   readonly guessed?: { readonly specField: string; readonly manager: string };
-  /** Made anew by controllers from what they observe: what a merge overrides of it is counted, and told to nobody. */
+  /** Recreated by controllers from what they observe: what a merge overrides of it is counted, and told to nobody. */
   readonly isDerived?: boolean;
   /** Absent for kinds whose identity does not matter. */
   readonly identity?: IdentityRule;
@@ -64,8 +72,8 @@ export interface KindPolicies {
   /** `get`: the state in which the object stands. All are `replicate` without it. */
   partitionOf?(key: ObjectKey, object: KubeObject, get: (key: ObjectKey) => KubeObject | undefined): Partition;
   /**
-   * For a node that is no peer, and so in no side's view: `reached` while the side whose state `get` reads hears from it, and `lost`
-   * once that side has given it up. Undefined for other nodes.
+   * For a node that is no peer, and so in no side's view: `reached` while the side whose state `get` reads hears from
+   * it, and `lost` once that side has given it up. Undefined for other nodes.
    */
   contactWith?(node: string, get: (key: ObjectKey) => KubeObject | undefined): 'reached' | 'lost' | undefined;
 }

@@ -1,10 +1,10 @@
 /**
- * {@link Disk} on classic-level (LevelDB): crash-safe by its write-ahead log. All its files are checked before they are opened
- * (`level/files.ts`), and every batch is counted: what is on the medium is noted beside the store (`level/mark.ts`), so that a
- * store that was cut off, rolled back or removed is told from a new one.
+ * {@link Disk} on classic-level (LevelDB): crash-safe by its write-ahead log. All its files are checked before they are
+ * opened (`level/files.ts`), and every batch is counted: what is on the medium is noted beside the store
+ * (`level/mark.ts`), so that a store that was cut off, rolled back or removed is told from a new one.
  *
- * A full disk stops writes until there is room: LevelDB cannot go on after a failed write, so it is opened anew, and what was
- * waiting is written again.
+ * A full disk stops writes until there is room: LevelDB cannot go on after a failed write, so it is opened again, and
+ * what was waiting is written again.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
@@ -41,16 +41,21 @@ const PROBLEMS_TOLD = 5;
 /** Entries read in one go, and about how many bytes of them: each time costs a way to LevelDB's thread and back. */
 const SCAN_ENTRIES = 1_000;
 const SCAN_BYTES = 256 * 1024;
-/** Of LevelDB's files: each block is compressed, checked and written by itself, and nobody reads a single one. */
+/**
+ * The block size of LevelDB's files: each block is compressed, checked and written by itself, and nobody reads a single
+ * one.
+ */
 const BLOCK_BYTES = 64 * 1024;
-/** Of blocks that were read: the store is read once, from end to end. */
+/** The cache of blocks that were read: the store is read once, from end to end. */
 const CACHE_BYTES = 256 * 1024;
 /** No key is this one. */
 const NO_KEY = '\0';
 /** Operations handed over in one go, time permitting: frames wait for this batch, also during its pauses. */
 const SLICE_OPERATIONS = 2_000;
 
-/** LevelDB shares an open store with whoever in this process asks for it, which only the thread of a large batch may. */
+/**
+ * LevelDB shares an open store with whoever in this process asks for it, which only the thread of a large batch may.
+ */
 const opened = new Set<string>();
 
 export class LevelDisk implements Disk {
@@ -78,8 +83,8 @@ export class LevelDisk implements Disk {
   }
 
   /**
-   * Throws {@link DiskCorrupt} when files are damaged or something is missing, and an ordinary error when another process has them
-   * open or they cannot be reached.
+   * Throws {@link DiskCorrupt} when files are damaged or something is missing, and an ordinary error when another
+   * process has them open or they cannot be reached.
    */
   async open(): Promise<void> {
     const marked = await readMark(this.path);
@@ -322,7 +327,10 @@ export class LevelDisk implements Disk {
     }
   }
 
-  /** Any compaction begins so, also one of nothing. If the table cannot be written, LevelDB refuses the next batch with the reason. */
+  /**
+   * Any compaction begins so, also one of nothing. If the table cannot be written, LevelDB refuses the next batch with
+   * the reason.
+   */
   private async emptyBuffer(level: ClassicLevel<string, Uint8Array>): Promise<void> {
     this.buffer.renew();
     await level.compactRange(NO_KEY, NO_KEY).catch(() => undefined);

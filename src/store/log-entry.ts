@@ -45,8 +45,8 @@ export type EntryChange =
   | { readonly op: 'put'; readonly key: string; readonly value: string }
   | { readonly op: 'delete'; readonly key: string }
   /**
-   * The result of a merge: the whole record replaces what was there (see record.ts). `final`: it has the entry's revision already, so
-   * it is what goes to disks and to peers that are brought over.
+   * The result of a merge: the whole record replaces what was there (see record.ts). `final`: it has the entry's
+   * revision already, so it is what goes to disks and to peers that are brought over.
    */
   | { readonly op: 'merge'; readonly key: string; readonly record: Uint8Array; readonly final?: true }
   /** Marks the start of a term. */
@@ -88,13 +88,22 @@ export function frameEnd(frame: Frame): Position {
 }
 
 const packr = new Packr({ useRecords: false, encodeUndefinedAsNil: false, variableMapSize: true });
-/** `auto`, which the library's types lack: a number up to 2^53, a bigint beyond, as in forwarded objects (`base/json.ts`). */
+/**
+ * `auto`, which the library's types lack: a number up to 2^53, a bigint beyond, as in forwarded objects
+ * (`base/json.ts`).
+ */
 const unpackr = new Unpackr({ useRecords: false, int64AsType: 'auto' as 'number' });
 
-/** Serialises plain data with format version and checksum. `format`: of the level that the cluster has; the first unless told. */
+/**
+ * Serialises plain data with format version and checksum. `format`: of the level that the cluster has; the first by
+ * default.
+ */
 export const seal = (data: unknown, format: number = FIRST_FORMAT): Uint8Array => sealInto(ownRoom, data, format);
 
-/** The same for what is sent or written and then dropped: it shares its memory with others, all of which stays while one is kept. */
+/**
+ * The same for what is sent or written and then dropped: it shares its memory with others, all of which stays while one
+ * is kept.
+ */
 export const sealInPassing = (data: unknown, format: number = FIRST_FORMAT): Uint8Array =>
   sealInto(pooledBuffer, data, format);
 

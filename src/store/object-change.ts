@@ -1,6 +1,6 @@
 /**
- * One change of an object: when, by whom, which fields, with the values before and after; how it follows from two records, and
- * how it is undone. Pure.
+ * One change of an object: when, by whom, which fields, with the values before and after; how it follows from two
+ * records, and how it is undone. Pure.
  */
 import type { KubeObject } from '../api/object.js';
 import type { ManagedFieldsEntry } from '../api/types/meta-v1.js';
@@ -34,15 +34,15 @@ export interface ObjectChange {
   /** `merged`: what another part of the cluster had written came in. */
   readonly kind: 'created' | 'changed' | 'deleted' | 'merged';
   /**
-   * The field manager that wrote (of a merge: those that did there); empty where no owners are kept, as of what components make
-   * by themselves.
+   * The field manager that wrote (of a merge: those that did there); empty where no owners are kept, as of what
+   * components make by themselves.
    */
   readonly by: string;
   /** When the state before had been written; 0 when there was none. */
   readonly beforeMs: number;
-  /** Of a change or merge. */
+  /** The fields of a change or merge. */
   readonly fields: readonly FieldChange[];
-  /** Of a deletion: what was deleted. */
+  /** For a deletion, the object that was deleted. */
   readonly last?: KubeObject;
 }
 
@@ -71,8 +71,8 @@ export function changeOf(
 }
 
 /**
- * Who wrote, as the owners tell: of the entries that the write touched those that are new or own more than before (others lose
- * what was taken over), then those with a new time; the newest when none was touched. The newest first.
+ * Who wrote, as the owners tell: of the entries that the write touched those that are new or own more than before
+ * (others lose what was taken over), then those with a new time; the newest when none was touched. The newest first.
  */
 function writersOf(before: KubeObject | undefined, after: KubeObject): string[] {
   const [only, ...more] = after.metadata.managedFields ?? [];

@@ -1,7 +1,8 @@
 /**
- * The last changes of each object, as this peer applied them: when, by whom, which fields, with the values before and after.
- * Fed by the table and bounded by {@link HistoryLimits}. Kept on disk together with the records, so that a restarted peer knows
- * what it knew; a peer that is brought over to another line of the log gets, with each object, what is known of it there.
+ * The last changes of each object, as this peer applied them: when, by whom, which fields, with the values before and
+ * after. Fed by the table and bounded by {@link HistoryLimits}. Kept on disk together with the records, so that a
+ * restarted peer knows what it knew; a peer that is brought over to another line of the log gets, with each object,
+ * what is known of it there.
  *
  * The changes are also the way back to earlier states: undone one by one, from the present state.
  */
@@ -52,7 +53,7 @@ export interface ObjectPast {
 /** What came from a peer stays as it came until somebody asks: mostly nobody does. */
 interface Packed {
   readonly encoded: Uint8Array;
-  /** Of the newest change. */
+  /** The revision of the newest change. */
   readonly revision: Revision;
 }
 
@@ -64,8 +65,9 @@ interface Kept {
 const isPacked = (changes: Kept['changes']): changes is Packed => 'encoded' in changes;
 
 /**
- * Where changes are on disk: below the object's key (which holds no space), in order of revision. What came from a peer together is under the
- * revision of the newest, and stays until that is forgotten: when it is read again, what is too much goes again.
+ * Where changes are on disk: below the object's key (which holds no space), in order of revision. What came from a peer
+ * together is under the revision of the newest, and stays until that is forgotten: when it is read again, what is too
+ * much goes again.
  */
 const DISK_PREFIX = 'h/';
 export const HISTORY_RANGE = [DISK_PREFIX, 'h0'] as const;
@@ -126,8 +128,8 @@ export class ObjectHistory {
   }
 
   /**
-   * The object's state was replaced, not changed: these are the changes that led to the new one, of that revision, as far as somebody knows.
-   * Encoded as {@link encodeChanges} has them; kept as a copy.
+   * The object's state was replaced, not changed: these are the changes that led to the new one, of that revision, as
+   * far as somebody knows. Encoded as {@link encodeChanges} has them; kept as a copy.
    */
   replace(key: string, encoded: Uint8Array | undefined, revision: Revision): void {
     this.forget(key);
@@ -147,7 +149,10 @@ export class ObjectHistory {
     this.trim();
   }
 
-  /** The same, to be changed apart and then put in the place of this one by {@link adopt}. Nothing may change here meanwhile. */
+  /**
+   * The same, to be changed apart and then put in the place of this one by {@link adopt}. Nothing may change here
+   * meanwhile.
+   */
   async staged(slices: WorkSlices): Promise<ObjectHistory> {
     const copy = new ObjectHistory(this.limits);
     for (const [key, { changes, bytes }] of this.objects) {
@@ -190,8 +195,8 @@ export class ObjectHistory {
   }
 
   /**
-   * Takes back what is on disk. Changes that do not lead up to the object's present state mean nothing: a build that kept none
-   * has written since.
+   * Takes back what is on disk. Changes that do not lead up to the object's present state mean nothing: a build that
+   * kept none has written since.
    */
   load(
     stored: Iterable<readonly [place: string, changes: readonly ObjectChange[]]>,

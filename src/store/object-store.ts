@@ -43,8 +43,8 @@ export interface StoreEvent {
 
 export interface StoreWatcher {
   /**
-   * Wants only objects that have, or had until then, this value in a field; `of` tells an object's, the same for all who name the field.
-   * Others may be told nevertheless.
+   * Wants only objects that have, or had until then, this value in a field; `of` tells an object's, the same for all
+   * who name the field. Others may be told nevertheless.
    */
   readonly only?:
     { readonly field: string; readonly value: string; readonly of: (object: KubeObject) => string } | undefined;
@@ -116,8 +116,8 @@ export interface WriteReply {
 
 /**
  * Runs on the sequencer, synchronously; gets the request as submitted (plain JSON-like data or bytes). Failures are
- * answers too: return them; of one with a code of 400 or more nothing is written, whatever was put before it was known. A
- * throw is a bug and is answered as an internal error.
+ * answers too: return them; of one with a code of 400 or more nothing is written, whatever was put before it was known.
+ * A throw is a bug and is answered as an internal error.
  */
 export type WriteExecutor = (transaction: WriteTransaction, request: unknown) => WriteReply;
 
@@ -151,7 +151,9 @@ export function withWrite(store: ObjectStore, write: ObjectStore['write']): Obje
   };
 }
 
-/** No sequencer was in reach in time, or nothing can be stored. Answered as 503 (or 504 when the outcome is unknown). */
+/**
+ * No sequencer was in reach in time, or nothing can be stored. Answered as 503 (or 504 when the outcome is unknown).
+ */
 export class StoreUnavailable extends Error {
   readonly code = 'ERR_STORE_UNAVAILABLE';
   constructor(

@@ -26,7 +26,9 @@ export class ObjectTable {
   /** Watches may resume from here on. */
   private oldestRevision: Revision = 0;
   private appliedRevision: Revision = 0;
-  /** Numbers since the oldest revision that this line never gave out: those between `after` and `before`, oldest first. */
+  /**
+   * Numbers since the oldest revision that this line never gave out: those between `after` and `before`, oldest first.
+   */
   private gaps: { readonly after: Revision; readonly before: Revision }[] = [];
 
   constructor(
@@ -83,8 +85,8 @@ export class ObjectTable {
   }
 
   /**
-   * The numbers between these two were not given out on this line. A watch that comes with one of them has followed another,
-   * which lost in a merge: it cannot know what happened here meanwhile.
+   * The numbers between these two were not given out on this line. A watch that comes with one of them has followed
+   * another, which lost in a merge: it cannot know what happened here meanwhile.
    */
   leftOut(after: Revision, before: Revision): void {
     this.gaps.push({ after, before });
@@ -104,8 +106,8 @@ export class ObjectTable {
   }
 
   /**
-   * Applies records in revision order and tells the watchers, one batch each. A record without value is a deletion; with
-   * `keepTombstone` false nothing is remembered of it.
+   * Applies records in revision order and tells the watchers, one batch each. A record without value is a deletion;
+   * with `keepTombstone` false nothing is remembered of it.
    */
   apply(
     changes: readonly {
@@ -136,8 +138,8 @@ export class ObjectTable {
   }
 
   /**
-   * Replaces the state after a lost history line, at once: all watches end, none can resume before `revision`. Without `contents`
-   * the records are put among the present ones.
+   * Replaces the state after a lost history line, at once: all watches end, none can resume before `revision`. Without
+   * `contents` the records are put among the present ones.
    */
   replace(
     records: readonly HeldRecord[],

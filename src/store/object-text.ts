@@ -1,6 +1,7 @@
 /**
- * The JSON text of frozen objects that were written a moment ago: it is needed for the log, then for the answer, then for the
- * disk, and making it is the most expensive part of a small write. A pure cache: without it everything is the same, but slower.
+ * The JSON text of frozen objects that were written a moment ago: it is needed for the log, then for the answer, then
+ * for the disk, and making it is the most expensive part of a small write. A pure cache: without it everything is the
+ * same, but slower.
  */
 import { stringifyJson } from '../base/json.js';
 

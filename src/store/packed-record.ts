@@ -1,7 +1,8 @@
 /**
- * Records of live objects as they came from a disk or a peer: some at a time packed together, for neighbours are alike, which takes
- * less than a tenth of what they say and gives the garbage collector nothing to look through. Such a record is read when more is asked
- * for than what it is found and compared by, and stays read. Most objects of a large cluster are never asked for at most peers.
+ * Records of live objects as they came from a disk or a peer: some at a time packed together, for neighbours are alike,
+ * which takes less than a tenth of what they say and gives the garbage collector nothing to look through. Such a record
+ * is read when more is asked for than what it is found and compared by, and stays read. Most objects of a large cluster
+ * are never asked for at most peers.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { VersionRange } from '../base/version-range.js';
@@ -12,7 +13,7 @@ import { headOf } from './record-head.js';
 import { decodeRecord, encodeRecord, type ObjectRecord } from './record.js';
 import type { Stamp } from './stamp.js';
 
-/** A pack is full with so many records, or so many bytes of them: reading one of them unpacks all. */
+/** A pack is full with this many records, or this many bytes of them: reading one of them unpacks all. */
 const PACK_RECORDS = 16;
 const PACK_BYTES = 64 * 1024;
 
@@ -27,7 +28,7 @@ export interface PackedRecords {
 class Pack {
   private content: Uint8Array[] | Uint8Array = [];
   private readonly ends: number[] = [];
-  /** Of all of them; zero when they are in several. */
+  /** The format of all the records; zero when they have several. */
   private format: number | undefined;
 
   /** A pack as it came. */
@@ -75,7 +76,8 @@ class Pack {
 
   get(place: number): Uint8Array {
     if (Array.isArray(this.content)) return this.content[place] as Uint8Array;
-    // In one piece, which takes half the time of pieces of the usual size; with room to spare it knows that there is no other.
+    // In one piece, which takes half the time of pieces of the usual size; with room to spare it knows that there is no
+    // other.
     const chunkSize = (this.ends.at(-1) ?? 0) + 64;
     if (lastOpened?.pack !== this) {
       lastOpened = { pack: this, bytes: inflateRawSync(this.content, { chunkSize, maxOutputLength: chunkSize }) };
@@ -109,7 +111,9 @@ export class PackedRecord {
     return this.record as ObjectRecord;
   }
 
-  /** All that is packed with this record, if `next` are the others of them, in order, and all still rest in that format. */
+  /**
+   * All that is packed with this record, if `next` are the others of them, in order, and all still rest in that format.
+   */
   packWith(next: (place: number) => HeldRecord | undefined, format: number): PackedRecords | undefined {
     const { pack } = this;
     if (!pack || this.place > 0) return undefined;

@@ -1,4 +1,7 @@
-/** Writes that wait to be appended to an object's document. One that came as text is read when it is needed: mostly it never is. */
+/**
+ * Writes that wait to be appended to an object's document. One that came as text is read when it is needed: mostly it
+ * never is.
+ */
 import { parseJson } from '../base/json.js';
 import type { KubeObject } from '../api/object.js';
 import { freezeObject } from './frozen-object.js';

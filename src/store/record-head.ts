@@ -1,6 +1,6 @@
 /**
- * What an encoded record is found and compared by, read without the rest: of a large state most records are never asked for more.
- * Values are skipped by their lengths (msgpack's specification, "Formats").
+ * What an encoded record is found and compared by, read without the rest: of a large state most records are never asked
+ * for more. Values are skipped by their lengths (msgpack's specification, "Formats").
  */
 import type { Revision } from './object-store.js';
 import type { Stamp } from './stamp.js';
@@ -9,7 +9,7 @@ export interface RecordHead {
   readonly key: string;
   readonly revision: Revision;
   readonly version: Stamp;
-  /** Of a tombstone there is none. */
+  /** A tombstone has no value. */
   readonly hasValue: boolean;
 }
 

@@ -1,6 +1,7 @@
 /**
  * One object's replicated state: the plain value that readers see, and beside it what a merge needs. Records are
- * immutable; a write makes a new one. Pure and deterministic: every peer that applies the same entries holds equal records.
+ * immutable; a write makes a new one. Pure and deterministic: every peer that applies the same entries holds equal
+ * records.
  *
  * Shared kinds keep an Automerge document of their desired state. It is fed lazily: writes wait as plain values in
  * `pending`, without those that the next one overwrote, and are appended when a merge needs the document or more than
@@ -89,8 +90,8 @@ export function afterPut(
 }
 
 /**
- * What waits, with one write more; without the one before it if nothing of that is left. A document has seen all that a writer wrote
- * before what it has seen of it, so one that is left out must be of the same writer.
+ * What waits, with one write more; without the one before it if nothing of that is left. A document has seen all that a
+ * writer wrote before what it has seen of it, so one that is left out must be of the same writer.
  */
 function withWrite(pending: readonly PendingWrite[], write: PendingWrite, { layout }: KindPolicy): PendingWrite[] {
   const [before, last] = pending.slice(-2);

@@ -1,8 +1,8 @@
 /**
- * Follows resources of this peer's store: all present objects at first, then every change as it is applied, synchronously and in
- * revision order. When the history is replaced (a merge, a catch-up from a snapshot) it begins again with all objects, so
- * that an index fed by it can never keep what is gone. An object that an index cannot take is logged and left out: it must not
- * stop the store from applying, nor keep the others out.
+ * Follows resources of this peer's store: all present objects at first, then every change as it is applied,
+ * synchronously and in revision order. When the history is replaced (a merge, a catch-up from a snapshot) it begins
+ * again with all objects, so that an index fed by it can never keep what is gone. An object that an index cannot take
+ * is logged and left out: it must not stop the store from applying, nor keep the others out.
  */
 import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';

@@ -1,4 +1,7 @@
-/** A {@link Disk} whose Secrets are encrypted (sealing.ts). Without a key it is the disk below it, but for a clear refusal. */
+/**
+ * A {@link Disk} whose Secrets are encrypted (sealing.ts). Without a key it is the disk below it, but for a clear
+ * refusal.
+ */
 import type { Disk, DiskOperation } from './disk.js';
 import { UnreadableData } from './log-entry.js';
 import { META } from './replication/storage.js';
@@ -55,8 +58,8 @@ export class SealedDisk implements Disk {
   }
 
   /**
-   * Encrypts everything with another key while the disk is in use. Until it resolves, the disk needs both keys; after a failure it
-   * must be repeated with the same one.
+   * Encrypts everything with another key while the disk is in use. Until it resolves, the disk needs both keys; after a
+   * failure it must be repeated with the same one.
    */
   async reseal(next: Uint8Array, signal: AbortSignal): Promise<void> {
     if (!this.secret) throw new Error('the store is not encrypted');

@@ -1,8 +1,10 @@
 /**
  * Encrypts what of a store holds Secrets: AES-256-GCM, bound to the value's key in the store. A sealed value is
- * `marker (1 byte), nonce (12), tag (16), ciphertext`; the others are as they were, so that disks stay small and can be looked into.
+ * `marker (1 byte), nonce (12), tag (16), ciphertext`; the others are as they were, so that disks stay small and can be
+ * looked into.
  *
- * A store with a key says so in its own note (`m/meta`), in a form that builds without this take for a newer format and refuse.
+ * A store with a key says so in its own note (`m/meta`), in a form that builds without this take for a newer format and
+ * refuse.
  */
 import { createCipheriv, createDecipheriv, createHmac, randomBytes } from 'node:crypto';
 import { DiskUnavailable } from './disk.js';
@@ -36,7 +38,10 @@ const isNameByte = (byte: number) =>
 /** Before a text of 32 to 255 bytes in msgpack, and then its length. */
 const SHORT_TEXT = 0xd9;
 
-/** True for every value that may hold something of a Secret; sometimes for another. `/var/run/secrets/` of each pod is none. */
+/**
+ * True for every value that may hold something of a Secret; sometimes for another. `/var/run/secrets/` of each pod is
+ * none.
+ */
 export function holdsSecrets(key: string, value: Uint8Array): boolean {
   if (key.includes('//secrets/')) return true;
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);

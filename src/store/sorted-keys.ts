@@ -1,6 +1,6 @@
 /**
- * Strings in ascending order, each once, in blocks of bounded size: inserting and removing moves a block's strings, however many
- * there are in all.
+ * Strings in ascending order, each once, in blocks of bounded size: inserting and removing moves a block's strings,
+ * however many there are in all.
  */
 
 /** Strings of a block; a fuller one is split. */

@@ -1,4 +1,6 @@
-/** All records of a state, found by key, by resource in order, and by digest. Reads cost O(result), a change O(log n). */
+/**
+ * All records of a state, found by key, by resource in order, and by digest. Reads cost O(result), a change O(log n).
+ */
 import type { KubeObject } from '../api/object.js';
 import { DigestTree } from './digest-tree.js';
 import { parseKey, type ObjectKey } from './object-store.js';

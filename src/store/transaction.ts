@@ -15,7 +15,9 @@ export interface HeadReader {
   list(group: string, resource: string, namespace?: string): KubeObject[];
 }
 
-/** Appended writes that are not acknowledged yet, newest per key. `undefined`: deleted. Bounded by the frames under way. */
+/**
+ * Appended writes that are not acknowledged yet, newest per key. `undefined`: deleted. Bounded by the frames under way.
+ */
 export class Overlay implements HeadReader {
   private readonly entries = new Map<string, { value: KubeObject | undefined; revision: Revision }>();
   /** The keys above by `group/resource`: a list must not cost more for what else is under way. */

@@ -1,6 +1,6 @@
 /**
- * Who watches what, found without asking everybody: a cluster of a thousand nodes has a thousand watches on pods, each of which
- * wants those of one node. Synchronous.
+ * Who watches what, found without asking everybody: a cluster of a thousand nodes has a thousand watches on pods, each
+ * of which wants those of one node. Synchronous.
  */
 import type { StoreEvent, StoreWatcher } from './object-store.js';
 import { resourceOf } from './table-contents.js';
@@ -12,7 +12,7 @@ interface Watch {
 
 type Only = NonNullable<StoreWatcher['only']>;
 
-/** Of one resource. */
+/** The watches of one resource. */
 class ResourceWatches {
   private readonly all = new Set<Watch>();
   /** Watches that want one value of a field, by field and value. */

@@ -1,6 +1,6 @@
 /**
- * Long work in slices, so that what waits in between (heartbeats, requests) waits for one of them only. A slice ends by time, or by
- * steps, whichever is first: simulated time stands still while something works.
+ * Long work in slices, so that what waits in between (heartbeats, requests) waits for one of them only. A slice ends by
+ * time, or by steps, whichever is first: simulated time stands still while something works.
  *
  * ```
  * for (const thing of things) {
@@ -32,7 +32,7 @@ export class WorkSlices {
     return this.steps >= this.maxSteps || this.clock.monotonicMs() >= this.endMs;
   }
 
-  /** So many steps more were done. */
+  /** This many steps more were done. */
   add(steps: number): void {
     this.steps += steps;
   }

@@ -21,7 +21,7 @@ export interface ContainerdHost {
   readonly image: string;
   /** An archive as `docker save` writes it. */
   busybox(): Promise<Readable>;
-  /** Kills it, and starts it anew. */
+  /** Kills it, and restarts it. */
   restart(): Promise<void>;
   stop(): Promise<void>;
 }

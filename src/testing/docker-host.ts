@@ -25,7 +25,7 @@ export interface DockerHost {
 }
 
 export interface DockerdOptions {
-  /** Everything of the engine lives here; removed by `stop`. A new temporary directory unless told. */
+  /** Everything of the engine lives here; removed by `stop`. A new temporary directory by default. */
   readonly directory?: string;
   /** Network namespace (of iproute2) to run it in. */
   readonly networkNamespace?: string;

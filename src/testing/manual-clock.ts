@@ -15,7 +15,7 @@ export class ManualClock implements Clock {
   private readonly timers = new Set<Timer>();
   private readonly steps = new Set<() => void>();
 
-  /** `startMs` is the wall-clock time at the beginning: 2026-01-01T00:00:00Z unless told. */
+  /** `startMs` is the wall-clock time at the beginning: 2026-01-01T00:00:00Z by default. */
   constructor(private startMs = 1_767_225_600_000) {}
 
   nowMs(): number {

@@ -47,7 +47,7 @@ export interface Call {
 export interface Failure {
   readonly verb?: Verb;
   readonly resource?: ResourceRef;
-  /** How many calls fail; 1 unless told. */
+  /** How many calls fail; 1 by default. */
   readonly times?: number;
   readonly error: Error;
 }
@@ -74,7 +74,7 @@ export class MemoryClient implements Client {
   constructor(
     private readonly deps: { readonly clock: Clock; readonly random: Random },
     private readonly options: {
-      /** Changes kept for watches; older resumes get 410. 100,000 unless told. */
+      /** Changes kept for watches; older resumes get 410. 100,000 by default. */
       readonly historyLimit?: number;
     } = {},
   ) {}

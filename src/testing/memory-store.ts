@@ -1,6 +1,6 @@
 /**
- * An `ObjectStore` in memory: one peer that is its own sequencer, with a bounded watch history. Writes run synchronously
- * and are atomic: a throwing executor leaves nothing behind.
+ * An `ObjectStore` in memory: one peer that is its own sequencer, with a bounded watch history. Writes run
+ * synchronously and are atomic: a throwing executor leaves nothing behind.
  */
 import type { Clock } from '../base/clock.js';
 import { errorText } from '../base/log.js';
@@ -26,16 +26,16 @@ interface Subscription {
 }
 
 export interface MemoryStoreOptions {
-  /** Events kept for watches; 10,000 unless told. */
+  /** Events kept for watches; 10,000 by default. */
   readonly historyLimit?: number;
-  /** Replies remembered by request id; 1,000 unless told. */
+  /** Replies remembered by request id; 1,000 by default. */
   readonly replyLimit?: number;
 }
 
 const bucketOf = (group: string, resource: string) => `${group}/${resource}`;
 const sortKey = (key: ObjectKey) => `${key.namespace}\u0000${key.name}`;
 
-/** A resource's objects with a sorted list that is made anew only after a write. */
+/** A resource's objects with a sorted list that is recreated only after a write. */
 class Bucket {
   readonly objects = new Map<string, KubeObject>();
   private sorted: readonly KubeObject[] | undefined;

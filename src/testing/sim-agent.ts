@@ -1,7 +1,7 @@
 /**
- * A cluster of whole simulated agents: the composition of real ones with a simulated mesh, disk, clock and container engine.
- * What is not there: HTTPS (clients are in the process), the proxy, DNS and the machine's network, and signatures (service
- * account tokens, certificates), whose duration no simulated clock knows.
+ * A cluster of whole simulated agents: the composition of real ones with a simulated mesh, disk, clock and container
+ * engine. What is not there: HTTPS (clients are in the process), the proxy, DNS and the machine's network, and
+ * signatures (service account tokens, certificates), whose duration no simulated clock knows.
  */
 import { fencedClients } from '../agent/api.js';
 import { loadConfig } from '../agent/config.js';
@@ -64,7 +64,7 @@ export interface ExtensionParts extends ProcessParts, Pick<SimAgent, 'client' | 
 export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' | 'settings' | 'documentLimits'> {
   /** Differences from an agent's default configuration. */
   readonly settings?: Partial<StoreSettings & ControlPlaneSettings>;
-  /** What the pods of a machine use of its processors, each, in thousandths; nothing unless told. */
+  /** What the pods of a machine use of its CPUs, each, in thousandths; nothing by default. */
   readonly cpuOfPods?: (machine: string) => number;
   /** How many worker machines there are. They take part once they have joined. */
   readonly workers?: number;
@@ -222,8 +222,8 @@ export class WholeCluster {
   }
 
   /**
-   * Lets days pass at no cost: all wall clocks jump, and the trash of the running agents ages. Timers and all other monotonic
-   * clocks stay as they are, so no lease or deadline expires.
+   * Lets days pass at no cost: all wall clocks jump, and the trash of the running agents ages. Timers and all other
+   * monotonic clocks stay as they are, so no lease or deadline expires.
    */
   skip(ms: number): void {
     for (const node of [...this.sim.peers, ...this.workers]) {

@@ -12,8 +12,8 @@ import { abortReason, type Cancel, type Clock } from '../base/clock.js';
 import { deferred } from '../base/deferred.js';
 
 /**
- * The shortest wait, in milliseconds. Whoever waits for the rest of a time finds it over afterwards; a rest too small to be added to the time would
- * be waited for without end.
+ * The shortest wait, in milliseconds. Whoever waits for the rest of a time finds it over afterwards; a rest too small
+ * to be added to the time would be waited for without end.
  */
 const LEAST_MS = 0.001;
 
@@ -31,9 +31,9 @@ interface PeerTimer {
 const NOTHING: Cancel = () => undefined;
 
 export interface RunOptions {
-  /** How much virtual time a condition gets before `run` rejects, in milliseconds; 60 000 unless told. */
+  /** How much virtual time a condition gets before `run` rejects, in milliseconds; 60 000 by default. */
   readonly limitMs?: number;
-  /** How many events one call of `run` may process before it rejects; 50 million unless told. */
+  /** How many events one call of `run` may process before it rejects; 50 million by default. */
   readonly limitEvents?: number;
   /** Said in the rejection, e.g. the seed and what was awaited. */
   readonly what?: string;
@@ -91,8 +91,9 @@ export class SimClock implements Clock {
 
   /**
    * Advances virtual time. With a number: processes everything due up to that many milliseconds from now, and ends with
-   * the clock exactly there. With a condition: until it holds (it is looked at after every event and everything that hung
-   * on it); rejects past the limits or when nothing is left that could make it true. An error thrown by an event rejects.
+   * the clock exactly there. With a condition: until it holds (it is looked at after every event and everything that
+   * hung on it); rejects past the limits or when nothing is left that could make it true. An error thrown by an event
+   * rejects.
    */
   async run(until: number | (() => boolean), options: RunOptions = {}): Promise<void> {
     if (this.running) throw new Error('the simulated clock is already running');
@@ -222,7 +223,10 @@ export class PeerClock implements Clock {
     return () => timer.cancel();
   }
 
-  /** A method and not a local function: tsx sets the name of every such function anew, which was most of a timer's cost. */
+  /**
+   * A method and not a local function: tsx sets the name of every such function again, which was most of a timer's
+   * cost.
+   */
   private arm(timer: PeerTimer, trueMs: number): void {
     timer.cancel = this.clock.timer(trueMs, () => {
       if (this.halted) return;

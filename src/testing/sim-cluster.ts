@@ -1,6 +1,7 @@
 /**
- * A whole simulated cluster: each peer with its own skewed clock, transport, disk, the real membership, the real replica and
- * the real write path of the API. Peers crash, lose power, restart, freeze and get cut off; their disks outlive them.
+ * A whole simulated cluster: each peer with its own skewed clock, transport, disk, the real membership, the real
+ * replica and the real write path of the API. Peers crash, lose power, restart, freeze and get cut off; their disks
+ * outlive them.
  *
  * Everything runs on one `SimClock` and seeded randomness, so a run depends on nothing but its seed.
  */
@@ -62,19 +63,22 @@ export interface SimClusterOptions {
   readonly peers: number;
   /** Given when several clusters share their time. */
   readonly clock?: SimClock;
-  /** Of these the last are witnesses; none unless told. */
+  /** This many of the last peers are witnesses; none by default. */
   readonly witnesses?: number;
   /** Whether a peer refuses the certificate of another when they connect. */
   readonly distrusts?: (self: string, other: string) => boolean;
   /** How links behave. */
   readonly link?: Partial<LinkOptions>;
-  /** Peers that cannot reach each other connect through others; off unless told. */
+  /** Peers that cannot reach each other connect through others; off by default. */
   readonly relays?: boolean;
   /** Differences from the default settings of every replica. */
   readonly settings?: Partial<ReplicaSettings>;
   /** When documents are squashed, if not as usual. */
   readonly documentLimits?: DocumentLimits;
-  /** False: every peer works on its documents itself, instead of sharing what is the same for all (see `sharedDocuments`). */
+  /**
+   * False: every peer works on its documents itself, instead of sharing what is the same for all (see
+   * `sharedDocuments`).
+   */
   readonly shareDocuments?: boolean;
   /** How disks behave. */
   readonly disk?: Partial<SimDiskOptions>;
@@ -86,7 +90,7 @@ export interface SimClusterOptions {
   readonly disguise?: (replica: Replica, peer: PeerId) => Replica;
   /** False: peers go on with those that were removed. Breaks a promise, to see that a test notices. */
   readonly keepsGate?: boolean;
-  /** What runs on each machine: membership, replica and write path unless told. */
+  /** What runs on each machine: membership, replica and write path by default. */
   readonly process?: (parts: ProcessParts) => SimProcess | undefined;
   /** Gets each peer's log lines with the virtual time and the peer's id. */
   readonly onLog?: (ms: number, peer: string, level: string, message: string, fields?: LogFields) => void;
@@ -218,7 +222,10 @@ export class SimPeer {
     return this.life.replica;
   }
 
-  /** Starts a new process on the same disk. Resolves when the replica has loaded its disk; rejects when it cannot use it. */
+  /**
+   * Starts a new process on the same disk. Resolves when the replica has loaded its disk; rejects when it cannot use
+   * it.
+   */
   async start(mayFound = false): Promise<void> {
     if (this.life) throw new Error(`${this.id} is running`);
     const { cluster, id, random, formats } = this;

@@ -1,8 +1,8 @@
 /**
- * A disk in memory on simulated time: writes take a while and become durable one after the other. A process that dies may
- * have handed its last write over or not; a loss of power takes what was not synced, from any write on, and may leave the
- * write under way torn. A full disk keeps writes waiting. One `SimDisk` outlives its process: open it again after a crash and
- * find what survived.
+ * A disk in memory on simulated time: writes take a while and become durable one after the other. A process that dies
+ * may have handed its last write over or not; a loss of power takes what was not synced, from any write on, and may
+ * leave the write under way torn. A full disk keeps writes waiting. One `SimDisk` outlives its process: open it again
+ * after a crash and find what survived.
  */
 import type { Clock } from '../base/clock.js';
 import { deferred, type Deferred } from '../base/deferred.js';
@@ -12,11 +12,14 @@ import type { Disk, DiskOperation } from '../store/disk.js';
 export interface SimDiskOptions {
   /** How long a write takes, in milliseconds, plus up to as much again. */
   readonly writeMs: number;
-  /** Whether a loss of power may leave half of a value under that key, as a journal without checksums would; none unless told. */
+  /**
+   * Whether a loss of power may leave half of a value under that key, as a journal without checksums would; none by
+   * default.
+   */
   readonly tears?: (key: string) => boolean;
   /**
-   * A write is reported as durable before it is: what a disk that lies about its cache does. Breaks what a store relies on, to
-   * see that a test notices.
+   * A write is reported as durable before it is: what a disk that lies about its cache does. Breaks what a store relies
+   * on, to see that a test notices.
    */
   readonly lies?: boolean;
 }

@@ -1,7 +1,8 @@
 /**
- * The document engine of a simulated cluster. Every peer that applies a log appends the same writes to the same documents;
- * the engine is pure and by far the dearest part of that, so what it once made of some arguments stands for all who ask with
- * equal ones. Arguments are told apart by their whole content: a peer that strays gets a result of its own.
+ * The document engine of a simulated cluster. Every peer that applies a log appends the same writes to the same
+ * documents; the engine is pure and by far the dearest part of that, so what it once made of some arguments stands for
+ * all who ask with equal ones. Arguments are told apart by their whole content: a peer that strays gets a result of its
+ * own.
  */
 import { createHash } from 'node:crypto';
 import { AUTOMERGE, type DocumentEngine } from '../store/crdt/document.js';

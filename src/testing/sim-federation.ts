@@ -1,6 +1,7 @@
 /**
- * Linked clusters of whole simulated agents, and a witness, on one simulated clock. Protections, leases, permits and the nodes' fence are the
- * real ones. Simulated are the links, the copies of volumes, and the guard process that kills containers without its agent.
+ * Linked clusters of whole simulated agents, and a witness, on one simulated clock. Protections, leases, permits and
+ * the nodes' fence are the real ones. Simulated are the links, the copies of volumes, and the guard process that kills
+ * containers without its agent.
  */
 import { noMetrics } from '../base/metrics.js';
 import { seededRandom } from '../base/random.js';

@@ -1,6 +1,6 @@
 /**
- * Key rotation on a simulated peer: the real participant and coordinator, with keys that are only names. Real keys are made by
- * `crypto.subtle`, which finishes at no defined simulated time.
+ * Key rotation on a simulated peer: the real participant and coordinator, with keys that are only names. Real keys are
+ * made by `crypto.subtle`, which finishes at no defined simulated time.
  */
 import { RotationCoordinator } from '../rotation/coordinator.js';
 import type { ComponentBase } from '../client/component.js';

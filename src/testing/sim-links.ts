@@ -1,6 +1,7 @@
 /**
- * Links between simulated sites. A request goes to one process of the other site, and stays with it until it fails. Requests and responses
- * are delayed, lost with a cut, sometimes delivered twice, and sometimes long after their caller has given up.
+ * Links between simulated sites. A request goes to one process of the other site, and stays with it until it fails.
+ * Requests and responses are delayed, lost with a cut, sometimes delivered twice, and sometimes long after their caller
+ * has given up.
  */
 import type { Random } from '../base/random.js';
 import { ApiError, internalError, timeout } from '../api/errors.js';

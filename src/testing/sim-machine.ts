@@ -1,4 +1,6 @@
-/** A simulated machine around a simulated peer: its containers, their addresses and files outlive the agent's process. */
+/**
+ * A simulated machine around a simulated peer: its containers, their addresses and files outlive the agent's process.
+ */
 import type { Clock } from '../base/clock.js';
 import { seededRandom, uuid, type Random } from '../base/random.js';
 import { FakeRuntime } from '../node/runtime/fake/fake-runtime.js';

@@ -1,12 +1,12 @@
 /**
- * The `Transport` in memory, on a simulated clock and seeded randomness. It keeps the promises of the real one (in order
- * and at most once on a channel while the connection lasts, nothing between channels) and has the ways in which the real
- * one fails: delays, connections that break, cables that are cut without a word (what was sent stays in flight and
- * arrives late, or never), one-way and bridging splits, processes that die with or without the kernel saying goodbye. On
- * request it is worse than the real one ever is: messages arrive twice, or overtake each other.
+ * The `Transport` in memory, on a simulated clock and seeded randomness. It keeps the promises of the real one (in
+ * order and at most once on a channel while the connection lasts, nothing between channels) and has the ways in which
+ * the real one fails: delays, connections that break, cables that are cut without a word (what was sent stays in flight
+ * and arrives late, or never), one-way and bridging splits, processes that die with or without the kernel saying
+ * goodbye. On request it is worse than the real one ever is: messages arrive twice, or overtake each other.
  *
- * Peers of one network know each other and connect by themselves once they are started and can talk both ways; with `relays`,
- * also through others.
+ * Peers of one network know each other and connect by themselves once they are started and can talk both ways; with
+ * `relays`, also through others.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Random } from '../base/random.js';
@@ -39,13 +39,13 @@ export interface LinkOptions {
 export interface SimNetworkOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** How links behave that were not told otherwise: 0.5 ms delay, 0.5 ms jitter, no loss unless told. */
+  /** How links behave that were not told otherwise: 0.5 ms delay, 0.5 ms jitter, no loss by default. */
   readonly link?: Partial<LinkOptions>;
-  /** The longest wait before peers that lost each other try again, in milliseconds; 1000 unless told. */
+  /** The longest wait before peers that lost each other try again, in milliseconds; 1000 by default. */
   readonly redialMs?: number;
-  /** Peers that cannot reach each other connect through others; off unless told, as between older builds. */
+  /** Peers that cannot reach each other connect through others; off by default, as between older builds. */
   readonly relays?: boolean;
-  /** Bytes that may be under way to one peer before `send` refuses; 64 MiB unless told. */
+  /** Bytes that may be under way to one peer before `send` refuses; 64 MiB by default. */
   readonly sendBufferBytes?: number;
 }
 
@@ -85,8 +85,8 @@ export class SimNetwork {
   }
 
   /**
-   * A transport for that peer. Made again for the same id after a stop or a crash, it is that peer restarted. Two peers that do not
-   * admit each other try again and again.
+   * A transport for that peer. Made again for the same id after a stop or a crash, it is that peer restarted. Two peers
+   * that do not admit each other try again and again.
    */
   transport(info: PeerInfo, admission?: Admission): SimTransport {
     return new SimTransport(this, info, admission);
@@ -115,8 +115,8 @@ export class SimNetwork {
   }
 
   /**
-   * Only peers that share a group can talk from now on. Groups may overlap: a peer in two of them is a bridge. A peer in
-   * no group is alone. Replaces earlier cuts.
+   * Only peers that share a group can talk from now on. Groups may overlap: a peer in two of them is a bridge. A peer
+   * in no group is alone. Replaces earlier cuts.
    */
   partition(groups: readonly (readonly PeerId[])[]): void {
     const ids = new Set([...this.live.keys(), ...groups.flat()]);
@@ -155,8 +155,8 @@ export class SimNetwork {
   }
 
   /**
-   * The process dies without a word of its own. Its machine's kernel closes the connections, unless the machine dies with
-   * it (`silent`). The transport object is of no use afterwards.
+   * The process dies without a word of its own. Its machine's kernel closes the connections, unless the machine dies
+   * with it (`silent`). The transport object is of no use afterwards.
    */
   crash(id: PeerId, options: { readonly silent?: boolean } = {}): void {
     const transport = this.live.get(id);

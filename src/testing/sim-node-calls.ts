@@ -1,6 +1,7 @@
 /**
- * Calls between simulated nodes. The real table, checks and handlers run, and parameters and results pass through JSON. A call takes
- * time and can lose its connection; its handler then goes on, as a real one may. Streams are handed over as they are.
+ * Calls between simulated nodes. The real table, checks and handlers run, and parameters and results pass through JSON.
+ * A call takes time and can lose its connection; its handler then goes on, as a real one may. Streams are handed over
+ * as they are.
  */
 import { Readable } from 'node:stream';
 import type { Caller } from '../api/node-calls/method.js';

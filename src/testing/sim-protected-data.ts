@@ -1,4 +1,6 @@
-/** The volumes of a protected namespace in one simulated cluster: one list of rows, which is copied whole over the link. */
+/**
+ * The volumes of a protected namespace in one simulated cluster: one list of rows, which is copied whole over the link.
+ */
 import type { Clock } from '../base/clock.js';
 import type { ClaimCopy, ClaimSource, ProtectedData } from '../federation/protection/data.js';
 import type { Links } from '../federation/links/link.js';

@@ -1,7 +1,7 @@
 /**
- * A machine's containers and files as one process of it sees them. They outlive the process: whatever it calls reaches them at
- * once, but answers and events come back through the process's own clock, so a process that was killed never goes on, and one
- * that is frozen goes on when it thaws.
+ * A machine's containers and files as one process of it sees them. They outlive the process: whatever it calls reaches
+ * them at once, but answers and events come back through the process's own clock, so a process that was killed never
+ * goes on, and one that is frozen goes on when it thaws.
  */
 import type { Clock } from '../base/clock.js';
 import type { Pod } from '../api/types/core-v1.js';
@@ -43,8 +43,8 @@ export function onClock<T extends object>(part: T, clock: Clock): T {
 export type FileTable = Map<string, Map<string, string>>;
 
 /**
- * Pods' files without a disk. Volumes made of API objects wait for these objects and fail as on a disk; of service account
- * tokens only the place is there, since signing them takes a time that no simulated clock knows.
+ * Pods' files without a disk. Volumes made of API objects wait for these objects and fail as on a disk; of service
+ * account tokens only the place is there, since signing them takes a time that no simulated clock knows.
  */
 export class SimFiles implements PodFiles {
   constructor(

@@ -1,6 +1,6 @@
 /**
- * A pool with one replicated volume, its snapshots and a trash, in memory. Each operation takes simulated time on the agent's clock, so an agent
- * can die between any two. What the real pool syncs is durable at once.
+ * A pool with one replicated volume, its snapshots and a trash, in memory. Each operation takes simulated time on the
+ * agent's clock, so an agent can die between any two. What the real pool syncs is durable at once.
  */
 import { Readable } from 'node:stream';
 import { PoolError } from '../node/volumes/pool/volume-pool.js';

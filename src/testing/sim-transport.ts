@@ -24,7 +24,7 @@ export class SimTransport implements Transport {
   constructor(
     private readonly network: Network,
     readonly self: PeerInfo,
-    /** Whom it talks to; to everybody unless told. */
+    /** Whom it talks to; to everybody by default. */
     private readonly admission?: Admission,
   ) {}
 
@@ -126,7 +126,10 @@ export class SimTransport implements Transport {
     for (const listener of this.listeners) listener.onConnected(peer);
   }
 
-  /** @internal That connection is gone, if it was still held for open: the end of an old one may come after a new one is there. */
+  /**
+   * @internal That connection is gone, if it was still held for open: the end of an old one may come after a new one is
+   * there.
+   */
   disconnected(id: PeerId, connection: SimConnection): void {
     const held = this.present.get(id);
     if (!this.running || held?.connection !== connection) return;

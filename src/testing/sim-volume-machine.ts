@@ -1,6 +1,6 @@
 /**
- * A machine on which the real replication code runs over a simulated disk, transport and API connection. Its container and its guard outlive
- * the agent, as the real ones do. A clone is a second machine of the same name.
+ * A machine on which the real replication code runs over a simulated disk, transport and API connection. Its container
+ * and its guard outlive the agent, as the real ones do. A clone is a second machine of the same name.
  */
 import { serviceUnavailable, timeout } from '../api/errors.js';
 import { NODES, PERSISTENTVOLUMES } from '../api/resource.js';
@@ -222,7 +222,10 @@ export class VolumeMachine {
     });
   }
 
-  /** Requests need a majority, and their answers may be lost. Lists and watches come from the machine's own store, which may be behind. */
+  /**
+   * Requests need a majority, and their answers may be lost. Lists and watches come from the machine's own store, which
+   * may be behind.
+   */
   private connect(clock: PeerClock): Client {
     const { world } = this;
     const { api, random } = world;

@@ -1,4 +1,7 @@
-/** What a simulated peer does for workers: the real join, feed, authorizer and admission, without HTTPS and certificates. */
+/**
+ * What a simulated peer does for workers: the real join, feed, authorizer and admission, without HTTPS and
+ * certificates.
+ */
 import { createTokenStore } from '../admin/tokens.js';
 import { workerScopesOf } from '../workers/guards.js';
 import { FeedHub } from '../workers/peer/feed-hub.js';

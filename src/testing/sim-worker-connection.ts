@@ -1,6 +1,6 @@
 /**
- * Stands in for a worker's HTTPS connection to a peer. As with TCP, messages arrive in order and wait while the network is cut, so
- * a request may arrive after its sender has given up. The peer authorizes each request as the worker's user.
+ * Stands in for a worker's HTTPS connection to a peer. As with TCP, messages arrive in order and wait while the network
+ * is cut, so a request may arrive after its sender has given up. The peer authorizes each request as the worker's user.
  */
 import { PassThrough, Writable, type Readable } from 'node:stream';
 import { serviceUnavailable, timeout, unauthorized } from '../api/errors.js';

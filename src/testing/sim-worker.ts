@@ -1,6 +1,7 @@
 /**
- * A simulated worker: the real link, mirror, client, heartbeat and node, put together as `workers/machine/worker.ts` and
- * `WorkerSession` do it. Its certificate is only the name of the CA that signed it, and it saves its mirror in memory.
+ * A simulated worker: the real link, mirror, client, heartbeat and node, put together as `workers/machine/worker.ts`
+ * and `WorkerSession` do it. Its certificate is only the name of the CA that signed it, and it saves its mirror in
+ * memory.
  */
 import { createECDH } from 'node:crypto';
 import type { ComponentBase } from '../client/component.js';
@@ -83,7 +84,10 @@ export class SimWorker {
     return this.life?.link?.server;
   }
 
-  /** `skein install --join` with a new token and a new key. The worker is not started, and stays as it is if it is refused. */
+  /**
+   * `skein install --join` with a new token and a new key. The worker is not started, and stays as it is if it is
+   * refused.
+   */
   async join(peer: string, api: WorkerApi): Promise<void> {
     const key = createECDH('prime256v1');
     key.setPrivateKey(this.random.bytes(31));
@@ -203,7 +207,10 @@ export class SimWorker {
   }
 }
 
-/** Stands in for `WorkerCredentials`: gets a certificate of the CA that its peer signs with, and never returns to a former one. */
+/**
+ * Stands in for `WorkerCredentials`: gets a certificate of the CA that its peer signs with, and never returns to a
+ * former one.
+ */
 function followCredentials(base: ComponentBase, link: PeerConnection, identity: Identity) {
   let told: FeedInfo | undefined;
   let former: string | undefined;

@@ -1,4 +1,7 @@
-/** What views share: the way to the cluster, who is signed in, where the page is, and collections that are being followed. */
+/**
+ * What views share: the way to the cluster, who is signed in, where the page is, and collections that are being
+ * followed.
+ */
 import { signal, type Signal } from '@preact/signals';
 import { createContext } from 'preact';
 import { useContext, useEffect } from 'preact/hooks';
@@ -14,7 +17,7 @@ import { Usage } from './net/usage.js';
 import { Dialogue } from './dialogue.js';
 import { Router } from './router.js';
 
-/** Collections are followed so long after their last view has gone. */
+/** Collections are followed this long after their last view has gone. */
 const LINGER_MS = 60_000;
 
 /** Where the chosen namespace is kept while the tab is open. */
@@ -90,7 +93,7 @@ export function useApp(): App {
   return app;
 }
 
-/** Follows the objects of a kind while the calling component is shown: those of the chosen namespace unless told. */
+/** Follows the objects of a kind while the calling component is shown: those of the chosen namespace by default. */
 export function useObjects<T extends KubeObject>(
   kind: KindOf<T>,
   { namespace, query }: { readonly namespace?: string; readonly query?: string } = {},

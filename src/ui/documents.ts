@@ -31,7 +31,7 @@ export function differences(before: string, after: string): DiffLine[] {
   );
 }
 
-/** With so many unchanged lines around each change; `undefined` stands for those that are left out. */
+/** With this many unchanged lines around each change; `undefined` stands for those that are left out. */
 export function shortened(lines: readonly DiffLine[], around = 3): (DiffLine | undefined)[] {
   const near = lines.map(() => false);
   for (const [i, { sign }] of lines.entries()) {

@@ -146,7 +146,9 @@ function PeerInUse(): JSX.Element {
   );
 }
 
-/** The browser may refuse other peers' certificates until somebody has looked at them: a page of their own is the way. */
+/**
+ * The browser may refuse other peers' certificates until somebody has looked at them: a page of their own is the way.
+ */
 function Silence(): JSX.Element | null {
   const { link, api, router } = useApp();
   if (link.silentSinceMs.value === undefined) return null;

@@ -1,4 +1,7 @@
-/** Wires what a peer does for workers: it admits them, feeds them, passes their messages on and renews their certificates. */
+/**
+ * Wires what a peer does for workers: it admits them, feeds them, passes their messages on and renews their
+ * certificates.
+ */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { lacksCapability, CAPABILITIES } from '../api/capabilities.js';

@@ -1,8 +1,8 @@
 /**
  * Whether this machine starts as a peer or as a worker, and the change between the two.
  *
- * A change is prepared by the running agent, which saves a join token for this node and ends. The next start joins with it, so the cluster
- * has the last word, and a machine whose change was interrupted starts in a role that works.
+ * A change is prepared by the running agent, which saves a join token for this node and ends. The next start joins with
+ * it, so the cluster has the last word, and a machine whose change was interrupted starts in a role that works.
  */
 import { existsSync } from 'node:fs';
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';

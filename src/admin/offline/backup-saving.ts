@@ -14,8 +14,9 @@ export interface BackupSummary {
 }
 
 /**
- * Writes the stream to `file` (0600), checking it on the way. There is either a whole backup under that name afterwards,
- * forced to the medium, or none; one that exists is not overwritten (`EEXIST`). Encrypted with a passphrase. Memory for one section.
+ * Writes the stream to `file` (0600), checking it on the way. There is either a whole backup under that name
+ * afterwards, forced to the medium, or none; one that exists is not overwritten (`EEXIST`). Encrypted with a
+ * passphrase. Memory for one section.
  */
 export async function saveBackup(
   file: string,

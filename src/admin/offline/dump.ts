@@ -6,7 +6,7 @@ import { REGISTRY_OBJECT } from '../../store/replication/peer-registry.js';
 import { objectsIn, type StoredObject, type StoreProblem } from './store-files.js';
 
 export interface DumpSelection {
-  /** As people write it: `deploy`, `deployments.apps`, `Deployment`; all types unless told. */
+  /** As people write it: `deploy`, `deployments.apps`, `Deployment`; all types by default. */
   readonly type?: string;
   readonly name?: string;
   readonly namespace?: string;

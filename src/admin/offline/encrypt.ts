@@ -1,4 +1,7 @@
-/** Encrypts the Secrets in a store that was made without a key. Each value can be read before and after, so it may be broken off and repeated. */
+/**
+ * Encrypts the Secrets in a store that was made without a key. Each value can be read before and after, so it may be
+ * broken off and repeated.
+ */
 import { join } from 'node:path';
 import type { DiskOperation } from '../../store/disk.js';
 import { LevelDisk } from '../../store/level-disk.js';

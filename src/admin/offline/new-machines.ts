@@ -1,4 +1,7 @@
-/** What becomes of each object when a cluster is restored onto new machines: nothing may go on naming the old ones. Pure. */
+/**
+ * What becomes of each object when a cluster is restored onto new machines: nothing may go on naming the old ones.
+ * Pure.
+ */
 import type { Manifest } from '../../api/backups/catalog.js';
 import { claimClassifier, isOf, objectsOf, type StoredObject } from '../../api/backups/contents.js';
 import { BACKUPSCHEDULES, type BackupSchedule, type RestoredClaim } from '../../api/backups/resources.js';

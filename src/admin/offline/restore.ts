@@ -1,10 +1,10 @@
 /**
- * Makes a data directory out of a backup: the first agent that is started on it founds a cluster that shows what the backup
- * holds, and other machines join it as they join any cluster.
+ * Makes a data directory out of a backup: the first agent that is started on it founds a cluster that shows what the
+ * backup holds, and other machines join it as they join any cluster.
  *
- * The restored cluster is another one to the peers of the old one (it has an id of its own, which the first start makes), also
- * where it keeps the old keys: they are refused at the connection, so nothing that they still have comes back. Its revisions
- * begin far above those of the backup.
+ * The restored cluster is another one to the peers of the old one (it has an id of its own, which the first start
+ * makes), also where it keeps the old keys: they are refused at the connection, so nothing that they still have comes
+ * back. Its revisions begin far above those of the backup.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rm } from 'node:fs/promises';
@@ -19,7 +19,10 @@ import { checkBackup, recordsIn, type BackupSummary } from './backup-saving.js';
 import { writeFoundingFacts } from '../../joining/founding-file.js';
 import { lockStore } from '../../store/level/view.js';
 
-/** What belongs to one cluster in a data directory. Pods' volumes, networks and runtimes stay: they belong to the machine. */
+/**
+ * What belongs to one cluster in a data directory. Pods' volumes, networks and runtimes stay: they belong to the
+ * machine.
+ */
 const OF_A_CLUSTER = [
   'store',
   'store.mark',
@@ -59,8 +62,8 @@ export function checkVacant(dataDir: string, replace: boolean): string[] {
 }
 
 /**
- * Nothing is changed unless the whole backup is good. With `replace` what the directory holds of a cluster is put aside and
- * kept. Throws `BackupUnreadable`, {@link NotEmpty}, or what the file system says.
+ * Nothing is changed unless the whole backup is good. With `replace` what the directory holds of a cluster is put aside
+ * and kept. Throws `BackupUnreadable`, {@link NotEmpty}, or what the file system says.
  */
 export async function restore(
   file: string,

@@ -60,8 +60,8 @@ export function storePathOf(dataDir: string): string {
 }
 
 /**
- * Checks every file, every checksum, every record and that the log has no gap. Problems are told as they are found. Rejects when
- * an agent is using the store.
+ * Checks every file, every checksum, every record and that the log has no gap. Problems are told as they are found.
+ * Rejects when an agent is using the store.
  */
 export async function verifyStore(path: string, onProblem: (problem: StoreProblem) => void): Promise<StoreReport> {
   const unlock = await lockStore(path);
@@ -161,8 +161,8 @@ export interface StoredObject {
 }
 
 /**
- * The objects of a store in key order, as they are stored; what the log has beyond them is in place already. Values that cannot be
- * read are told and left out. Rejects when an agent is using the store.
+ * The objects of a store in key order, as they are stored; what the log has beyond them is in place already. Values
+ * that cannot be read are told and left out. Rejects when an agent is using the store.
  */
 export async function* objectsIn(
   path: string,

@@ -1,6 +1,6 @@
 /**
- * The fields that a configuration speaks of, and what is wrong with it: server-side apply checks the configuration itself,
- * before it is merged, against the schema (typed values of structured-merge-diff).
+ * The fields that a configuration speaks of, and what is wrong with it: server-side apply checks the configuration
+ * itself, before it is merged, against the schema (typed values of structured-merge-diff).
  */
 import { isNumeric } from '../int64.js';
 import { EMPTY_SET, nodeOf, type FieldSet } from './field-set.js';

@@ -1,6 +1,6 @@
 /**
- * Which paths differ between two values of one type: the paths that came or changed, and those that went. Built only where
- * something differs, so that comparing equal objects allocates next to nothing.
+ * Which paths differ between two values of one type: the paths that came or changed, and those that went. Built only
+ * where something differs, so that comparing equal objects allocates next to nothing.
  */
 import { EMPTY_SET, nodeOf, type FieldSet } from './field-set.js';
 import { fieldElement } from './path-element.js';
@@ -212,7 +212,7 @@ function compareAligned(
       throw error;
     }
   }
-  // Of items with one key only the last would be told of.
+  // When items share a key, only the last one would be reported.
   if (found !== undefined && type.kind === 'keyed' && hasDuplicates(type, after)) return 'moved';
   return found?.result();
 }

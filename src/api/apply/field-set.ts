@@ -1,7 +1,7 @@
 /**
- * Sets of field paths: what a manager owns. A set is its own FieldsV1 JSON (KEP-555): a tree whose keys are path elements
- * (`f:name`, `k:{"name":"x"}`, `v:"x"`, `i:0`); an element with nothing below it is in the set, one with something below
- * is in it when it holds `.`. So nothing is parsed or printed on the write path.
+ * Sets of field paths: what a manager owns. A set is its own FieldsV1 JSON (KEP-555): a tree whose keys are path
+ * elements (`f:name`, `k:{"name":"x"}`, `v:"x"`, `i:0`); an element with nothing below it is in the set, one with
+ * something below is in it when it holds `.`. So nothing is parsed or printed on the write path.
  *
  * Sets are immutable and canonical (elements sorted, keys of `k:` sorted), and results share what they can with their
  * arguments: a result that is identical (`===`) to the argument means "no change".

@@ -1,6 +1,6 @@
 /**
- * The annotation in which client-side `kubectl apply` keeps what it applied. kubectl's own server-side apply (field manager
- * `kubectl`) takes such objects over without conflicts, and keeps the annotation true for older kubectls.
+ * The annotation in which client-side `kubectl apply` keeps what it applied. kubectl's own server-side apply (field
+ * manager `kubectl`) takes such objects over without conflicts, and keeps the annotation true for older kubectls.
  */
 import { parseJson, stringifyJson } from '../../base/json.js';
 import type { KubeObject } from '../object.js';
@@ -62,7 +62,10 @@ function goJson(value: unknown): string {
   )}\n`;
 }
 
-/** The object with the annotation saying `config`, if it has the annotation at all; without it when that grows too large. */
+/**
+ * The object with the annotation saying `config`, if it has the annotation at all; without it when that grows too
+ * large.
+ */
 export function withLastApplied<T extends KubeObject>(object: T, config: object): T {
   if (!annotationOf(object)) return object;
   const metadata = (config as { metadata?: unknown }).metadata;

@@ -109,7 +109,10 @@ export const isReset = (entries: unknown): boolean =>
 /** Each entry is compared with the changes, and the oldest are merged one by one. */
 export const MAX_SENT_MANAGERS = 256;
 
-/** Entries that a client sent, canonical. Undefined when any is invalid (upstream then keeps those it has), or there are too many. */
+/**
+ * Entries that a client sent, canonical. Undefined when any is invalid (upstream then keeps those it has), or there are
+ * too many.
+ */
 export function parseManagers(entries: readonly ManagedFieldsEntry[]): Managers | undefined {
   if (entries.length > MAX_SENT_MANAGERS) return undefined;
   const parsed: ManagedFieldsEntry[] = [];

@@ -1,4 +1,6 @@
-/** Merges an applied configuration into the live object, and takes fields out of an object. Arguments are not changed. */
+/**
+ * Merges an applied configuration into the live object, and takes fields out of an object. Arguments are not changed.
+ */
 import { hasElement, type FieldSet } from './field-set.js';
 import { fieldElement } from './path-element.js';
 import {
@@ -54,7 +56,7 @@ const elementsOf = (type: KeyedListType | SetType, list: readonly unknown[]): st
 
 function indexOf(elements: readonly string[], list: readonly unknown[]): Map<string, unknown> {
   const index = new Map<string, unknown>();
-  // Of duplicates nothing is merged: what is applied replaces them.
+  // Duplicates are not merged: what is applied replaces them.
   elements.forEach((element, i) => index.set(element, index.has(element) ? undefined : list[i]));
   return index;
 }

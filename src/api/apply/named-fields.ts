@@ -23,8 +23,8 @@ function typeBelow(type: OwnedType | undefined, element: string): OwnedType | un
 }
 
 /**
- * The set with every declared field on the way to one of its paths: owning `spec.replicas` is having a hand in `spec`, while
- * owning a label is nothing of the kind for the map of labels.
+ * The set with every declared field on the way to one of its paths: owning `spec.replicas` is having a hand in `spec`,
+ * while owning a label is nothing of the kind for the map of labels.
  */
 export function withNamedFields(type: OwnedType | undefined, set: FieldSet): FieldSet {
   const children: Children = {};
@@ -45,9 +45,9 @@ export function withNamedFields(type: OwnedType | undefined, set: FieldSet): Fie
 }
 
 /**
- * A set that was made under another schema: paths inside what is one value now become that value. Identical when nothing
- * changed. (Of what was one value and is taken apart now, only the value itself stays owned: a bare path cannot be told from an
- * owned empty map, and claiming what others own would make conflicts.)
+ * A set that was made under another schema: paths inside what is one value now become that value. Identical when
+ * nothing changed. (Of what was one value and is taken apart now, only the value itself stays owned: a bare path cannot
+ * be told from an owned empty map, and claiming what others own would make conflicts.)
  */
 export function fittedTo(type: OwnedType | undefined, set: FieldSet): FieldSet {
   let changed: Children | undefined;

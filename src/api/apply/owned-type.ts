@@ -1,6 +1,6 @@
 /**
- * What of a schema decides ownership: which values are owned as a whole, and how the others are taken apart. Compiled from
- * schema nodes when a kind is first written, and shared.
+ * What of a schema decides ownership: which values are owned as a whole, and how the others are taken apart. Compiled
+ * from schema nodes when a kind is first written, and shared.
  */
 import { stringifyJson } from '../../base/json.js';
 import type { AnyNode, FieldNode, ListNode, ObjectNode, ScalarType, SchemaNode } from '../schema/schema.js';
@@ -18,8 +18,8 @@ export interface StructField {
   readonly element: string;
   readonly type: OwnedType;
   /**
-   * What Go has where JSON shows nothing (an empty struct, a zero, null): such a field is never absent, so nobody comes to own
-   * it by filling it in. Undefined: the field can be absent.
+   * What Go has where JSON shows nothing (an empty struct, a zero, null): such a field is never absent, so nobody comes
+   * to own it by filling it in. Undefined: the field can be absent.
    */
   readonly absent: unknown;
 }

@@ -1,7 +1,7 @@
 /**
  * Tracks ownership through updates, and applies configurations: structured-merge-diff's algorithms (KEP-555), pure. Who
- * changes a field by an update owns it, and takes it from everybody else; who applies a field owns it, shares it when the
- * value is the one that is there, and is in conflict when it is not.
+ * changes a field by an update owns it, and takes it from everybody else; who applies a field owns it, shares it when
+ * the value is the one that is there, and is in conflict when it is not.
  */
 import type { ManagedFieldsEntry } from '../types/meta-v1.js';
 import { appliedFields, presentFields } from './applied-fields.js';
@@ -113,8 +113,8 @@ const fitted = (managers: Managers, versions: Versions): Managers =>
     : managers;
 
 /**
- * The entries after `by` changed `before` into `after`. Identical to `managers` when nobody's ownership changes and `by` changed
- * nothing; its time moves with every change of a value it makes.
+ * The entries after `by` changed `before` into `after`. Identical to `managers` when nobody's ownership changes and
+ * `by` changed nothing; its time moves with every change of a value it makes.
  */
 export function trackUpdate(
   managers: Managers,
@@ -161,8 +161,8 @@ export type Applied<T> =
   | { readonly ok: false; readonly conflicts: readonly ManagerConflict[] };
 
 /**
- * Applies `config` to `live` (`{}`-like when there is none) as `by`. The object may hold nulls, for the decoder to leave out. Throws
- * `TypedValueError` when the configuration does not fit the schema.
+ * Applies `config` to `live` (`{}`-like when there is none) as `by`. The object may hold nulls, for the decoder to
+ * leave out. Throws `TypedValueError` when the configuration does not fit the schema.
  */
 export function applyConfiguration<T extends object>(
   live: T,
@@ -203,8 +203,8 @@ export function applyConfiguration<T extends object>(
 }
 
 /**
- * Takes out what the applier applied last time, does not apply now and nobody else owns. What it never owned stays, unless it is inside
- * an item or struct that goes.
+ * Takes out what the applier applied last time, does not apply now and nobody else owns. What it never owned stays,
+ * unless it is inside an item or struct that goes.
  */
 function prune<T extends object>(
   merged: T,

@@ -1,6 +1,7 @@
 /**
- * Reads the ConfigMap that configures OIDC sign-in: upstream's `AuthenticationConfiguration` under `config.yaml`, and the client that
- * people sign in with under `login.yaml`. Unknown fields are errors, because a misspelled rule would let in too many.
+ * Reads the ConfigMap that configures OIDC sign-in: upstream's `AuthenticationConfiguration` under `config.yaml`, and
+ * the client that people sign in with under `login.yaml`. Unknown fields are errors, because a misspelled rule would
+ * let in too many.
  */
 import { z } from 'zod';
 import { parseYamlBody } from '../body.js';

@@ -20,7 +20,7 @@ export interface LoginSettings {
   readonly scopes: readonly string[];
   /** More parameters of the authorization request. */
   readonly parameters: Readonly<Record<string, string>>;
-  /** Of the loopback redirect; any free one unless given. */
+  /** The port of the loopback redirect; any free one unless given. */
   readonly redirectPort?: number | undefined;
   /** Absent while the peer cannot reach the issuer. */
   readonly authorizationEndpoint?: string | undefined;

@@ -25,7 +25,8 @@ export function withProviderDefaults(login: ConfiguredLogin, facts: ProviderFact
   if (login.scopes) return { ...login, scopes: login.scopes };
   const knowsOffline = facts.scopesSupported?.includes(OFFLINE) ?? login.issuer !== GOOGLE;
   if (knowsOffline) return { ...login, scopes: [...BASIC_SCOPES, OFFLINE] };
-  // Google refuses the scope, and gives a refresh token for these parameters. Others ignore the first (RFC 6749, section 3.1).
+  // Google refuses the scope, and gives a refresh token for these parameters. Others ignore the first (RFC 6749,
+  // section 3.1).
   const parameters = { access_type: 'offline', prompt: 'consent', ...login.parameters };
   return { ...login, scopes: BASIC_SCOPES, parameters };
 }

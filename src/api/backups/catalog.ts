@@ -1,8 +1,8 @@
 /**
  * How backups are laid out in a restic repository. Pure.
  *
- * A backup is one snapshot for each part (a volume, or the registry's images), and a last one with the manifest and the objects. Only
- * what that last snapshot names counts: restic also stores a stream that broke off.
+ * A backup is one snapshot for each part (a volume, or the registry's images), and a last one with the manifest and the
+ * objects. Only what that last snapshot names counts: restic also stores a stream that broke off.
  */
 import { rfc3339 } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
@@ -34,7 +34,10 @@ export interface Problem {
   readonly namespace?: string;
   readonly claim?: string;
   readonly message: string;
-  /** No data that the cluster still has was left out, or the namespace's users caused it. Every other problem makes the backup incomplete. */
+  /**
+   * No data that the cluster still has was left out, or the namespace's users caused it. Every other problem makes the
+   * backup incomplete.
+   */
   readonly isWarning?: boolean;
 }
 
@@ -133,8 +136,8 @@ export const listed = (backups: readonly StoredBackup[]): ListedBackup[] =>
     .map(({ id, timeMs, cluster, schedule, complete }) => ({ id, time: rfc3339(timeMs), cluster, schedule, complete }));
 
 /**
- * The backups to restore from, the newest first: the one that is named, else those of the cluster `own`, else those of the only cluster
- * there is. Throws {@link BackupError}.
+ * The backups to restore from, the newest first: the one that is named, else those of the cluster `own`, else those of
+ * the only cluster there is. Throws {@link BackupError}.
  */
 export function candidates(backups: readonly StoredBackup[], id: string | undefined, own?: string): StoredBackup[] {
   const found = backups.filter((one) => one.manifest !== undefined && (id === undefined || one.id === id));

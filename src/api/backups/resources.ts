@@ -143,7 +143,7 @@ export interface BackupRestoreSpec {
   readonly claim?: string;
   readonly toNamespace?: string;
   readonly toClaim?: string;
-  /** No volume is placed before so many nodes are ready. */
+  /** No volume is placed before this many nodes are ready. */
   readonly minNodes?: number;
 }
 
@@ -153,7 +153,9 @@ export interface BackupRestoreStatus {
   readonly message?: string;
   readonly warnings?: readonly string[];
   readonly claims?: readonly RestoredClaim[];
-  /** Set before the first object is created: a second attempt takes what has appeared since for the work of the first. */
+  /**
+   * Set before the first object is created: a second attempt takes what has appeared since for the work of the first.
+   */
   readonly objectsSince?: string;
 }
 

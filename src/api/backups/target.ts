@@ -1,4 +1,6 @@
-/** Reads a target's URL and credentials. What passes contains nothing that ssh or restic could take for an option. Pure. */
+/**
+ * Reads a target's URL and credentials. What passes contains nothing that ssh or restic could take for an option. Pure.
+ */
 import type { Secret } from '../types/core-v1.js';
 import { BACKUP_NAMESPACE, BackupError, type BackupTarget } from './resources.js';
 
@@ -25,7 +27,10 @@ export type Location =
 
 const MAX_URL_LENGTH = 1024;
 const S3 = /^s3:(?:https?:\/\/)?(?:[a-z\d][a-z\d.-]*|\[[\da-f:]+\])(?::(\d{1,5}))?\/(\w[\w./-]*)$/i;
-/** Whether the bucket's name goes into the host name or the path. In the URL, it needs no new field in existing clusters. */
+/**
+ * Whether the bucket's name goes into the host name or the path. In the URL, it needs no new field in existing
+ * clusters.
+ */
 const [LOOKUP_OPTION, BUCKET_LOOKUPS] = ['?bucket-lookup=', ['dns', 'path']] as const;
 const SFTP_URL = /^sftp:\/\/(\w[\w.-]*)@([a-z\d][a-z\d.-]*|\[[\da-f:]+\])(?::(\d{1,5}))?\/([\w./][\w./-]*)$/i;
 const SFTP_SHORT = /^sftp:(\w[\w.-]*)@([a-z\d][a-z\d.-]*):([\w./][\w./-]*)$/i;
@@ -65,7 +70,10 @@ export function hostKeyIn(text: string): string {
   return keys.join('\n');
 }
 
-/** Throws {@link BackupError}. Without keys of its own, restic would look for the machine's, at its cloud's metadata server too. */
+/**
+ * Throws {@link BackupError}. Without keys of its own, restic would look for the machine's, at its cloud's metadata
+ * server too.
+ */
 export function checkCredentials(location: Location, credentials: Credentials): void {
   const needed = location.type === 's3' ? (['accessKeyId', 'secretAccessKey'] as const) : (['sshKey'] as const);
   for (const key of ['passphrase', ...needed] as const) {

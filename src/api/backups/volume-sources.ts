@@ -16,7 +16,8 @@ export interface VolumeSource {
 
 /**
  * In the order to try them: the node that wrote last, then the final copies of a volume that nobody holds. Other copies
- * count only if that node was removed, because pods would then start from them too. Throws {@link BackupError} if there is none.
+ * count only if that node was removed, because pods would then start from them too. Throws {@link BackupError} if there
+ * is none.
  */
 export function sourcesOf(volume: PersistentVolume, lease: Lease | undefined, nodes: readonly Node[]): VolumeSource[] {
   const nodeNamed = (name: string) => nodes.find(({ metadata }) => metadata.name === name);

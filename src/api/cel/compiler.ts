@@ -1,6 +1,6 @@
 /**
- * Type checks an expression and turns it into closures, in one pass. A wrong subexpression has the type `error`, which fits
- * everywhere, so that one mistake gives one issue.
+ * Type checks an expression and turns it into closures, in one pass. A wrong subexpression has the type `error`, which
+ * fits everywhere, so that one mistake gives one issue.
  */
 import { buildList, buildMap, buildStruct } from './aggregates.js';
 import { optionalOfValue, optionalField, elementOf, logicalCode, dispatch } from './code.js';

@@ -1,6 +1,7 @@
 /**
- * The most that an expression can cost on any value that its schema lets through, without running it: what definitions are refused
- * by whose rules could hold up the server. Counts as cel-go's checker does, comprehensions as what their macros expand to.
+ * The most that an expression can cost on any value that its schema lets through, without running it: what definitions
+ * are refused by whose rules could hold up the server. Counts as cel-go's checker does, comprehensions as what their
+ * macros expand to.
  */
 import {
   bounded,
@@ -67,8 +68,8 @@ class CostEstimator {
   ) {}
 
   /**
-   * A part of a value. What is not in the schema (the result of a conditional, of `map()`) counts as the root for its parts: upstream's
-   * estimator looks sizes up by a path, and leaves out the first step.
+   * A part of a value. What is not in the schema (the result of a conditional, of `map()`) counts as the root for its
+   * parts: upstream's estimator looks sizes up by a path, and leaves out the first step.
    */
   private within({ place }: Pick<Estimate, 'place'>, step: (place: SizedType) => SizedType | undefined): Place {
     if (place === null) return null;
@@ -201,8 +202,9 @@ class CostEstimator {
 }
 
 /**
- * The compiler types `sum()`, `min()` and `max()` as dyn, because their overload for `list<dyn>` fits every list. Kubernetes gives them
- * the item's type. The estimate needs that type: `dyn + dyn` could be the concatenation of two strings of any length.
+ * The compiler types `sum()`, `min()` and `max()` as dyn, because their overload for `list<dyn>` fits every list.
+ * Kubernetes gives them the item's type. The estimate needs that type: `dyn + dyn` could be the concatenation of two
+ * strings of any length.
  */
 function narrowed(type: CelType, overloads: readonly Overload[]): CelType {
   if (type.kind !== 'dyn') return type;

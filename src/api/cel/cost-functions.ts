@@ -1,6 +1,6 @@
 /**
- * What calls cost at most, by function: the estimates of cel-go and of Kubernetes' libraries. Costs count steps; a text costs a
- * step for ten bytes, a pattern one for four.
+ * What calls cost at most, by function: the estimates of cel-go and of Kubernetes' libraries. Costs count steps; a text
+ * costs a step for ten bytes, a pattern one for four.
  */
 import type { Overload } from './functions.js';
 import type { Expr } from './syntax.js';
@@ -13,7 +13,9 @@ export interface Size {
   readonly max: number;
 }
 
-/** Where in the schema a value is; null for one that the schema does not describe, undefined for one that is computed. */
+/**
+ * Where in the schema a value is; null for one that the schema does not describe, undefined for one that is computed.
+ */
 export type Place = SizedType | null | undefined;
 
 /** What is known of a subexpression. */
@@ -21,7 +23,7 @@ export interface Estimate {
   /** Steps at most, of it and all below. */
   readonly cost: number;
   readonly type: CelType;
-  /** Of its value, where its form tells. */
+  /** The size of its value, where its form tells. */
   readonly size?: Size | undefined;
   readonly place?: Place;
 }
@@ -34,7 +36,7 @@ export interface EstimatedCall {
   readonly overloads: readonly Overload[];
 }
 
-/** Of the call alone, without its arguments. */
+/** The estimated cost of the call alone, without its arguments. */
 export interface CallEstimate {
   readonly cost: number;
   readonly size?: Size | undefined;
@@ -169,7 +171,7 @@ const pairs =
   (factor: number): Rule =>
   ({ args: [a, b] }) => ({ cost: bounded(times(lengthOf(a).max, lengthOf(b).max) * factor + 1) });
 
-/** A call that makes a list of so many items, at `factor` steps for each. */
+/** A call that makes a list of this many items, at `factor` steps for each. */
 const allocating = (max: number, factor = 1): CallEstimate => ({
   cost: bounded(steps(max, factor) + NEW_LIST),
   size: { min: 0, max },

@@ -1,6 +1,7 @@
 /**
- * How large the values of a schema can be: what a static estimate of costs starts from. A value that the schema does not bound is
- * as large as a request can be. The figures are those of Kubernetes, so that the same definitions are refused.
+ * How large the values of a schema can be: what a static estimate of costs starts from. A value that the schema does
+ * not bound is as large as a request can be. The figures are those of Kubernetes, so that the same definitions are
+ * refused.
  */
 import { ownValue } from '../../base/own-value.js';
 import { escapeProperty, type StructuralSchema } from './schema-types.js';

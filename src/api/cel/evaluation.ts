@@ -4,8 +4,8 @@ import { CelError, CelList, type Value } from './values.js';
 /** Steps of one evaluation at most, as upstream's PerCallLimit: about 0.1 s. */
 export const PER_CALL_COST_LIMIT = 1_000_000;
 /**
- * Steps of all evaluations about one object or request at most. Upstream's RuntimeCELCostBudget is five times that; here
- * nothing else is written meanwhile.
+ * Steps of all evaluations about one object or request at most. Upstream's RuntimeCELCostBudget is five times that;
+ * here nothing else is written meanwhile.
  */
 export const REQUEST_COST_BUDGET = 2_000_000;
 

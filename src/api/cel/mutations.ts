@@ -42,8 +42,8 @@ export const mutationOptions = () => ({
 });
 
 /**
- * The value as JSON that shares nothing with it. A value can hold one part many times at no cost, so each part that is written
- * out is paid for here. Throws a `CelError`.
+ * The value as JSON that shares nothing with it. A value can hold one part many times at no cost, so each part that is
+ * written out is paid for here. Throws a `CelError`.
  */
 export function toJson(value: Value, budget: CostBudget): unknown {
   const meter = new Evaluation(() => undefined, budget);

@@ -1,6 +1,6 @@
 /**
- * Costs of regular expressions by their compiled size, for expressions that any user of a namespace may write. Kubernetes counts a pattern's
- * characters, but `a{1000}` takes as long to compile and to run as a thousand of them.
+ * Costs of regular expressions by their compiled size, for expressions that any user of a namespace may write.
+ * Kubernetes counts a pattern's characters, but `a{1000}` takes as long to compile and to run as a thousand of them.
  */
 import { FunctionRegistry, type Overload } from './functions.js';
 import { kubernetesFunctions } from './library/index.js';

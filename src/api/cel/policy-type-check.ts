@@ -1,4 +1,7 @@
-/** Type checks a ValidatingAdmissionPolicy's expressions against the kinds that its rules name. The findings are warnings. */
+/**
+ * Type checks a ValidatingAdmissionPolicy's expressions against the kinds that its rules name. The findings are
+ * warnings.
+ */
 import type { KindInfo } from '../schema/registry.js';
 import type { ExpressionWarning, ValidatingAdmissionPolicy } from '../types/admissionregistration-v1.js';
 import { typeOfNode } from './kind-types.js';

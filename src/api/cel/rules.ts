@@ -1,5 +1,6 @@
 /**
- * Validation rules of custom resources (`x-kubernetes-validations`): compiled once per schema, evaluated for many objects.
+ * Validation rules of custom resources (`x-kubernetes-validations`): compiled once per schema, evaluated for many
+ * objects.
  */
 import { mostIn, sizedTypeOf, type BoundedSchema } from './cost-sizes.js';
 import { compile, maxCost, type EvaluationResult } from './environment.js';
@@ -20,7 +21,9 @@ export type RuleResult =
   | { readonly ok: false; readonly message: string; readonly costExceeded: boolean };
 
 export interface CompiledRule {
-  /** The expression mentions `oldSelf`: a transition rule, which only runs on updates unless the old value is optional. */
+  /**
+   * The expression mentions `oldSelf`: a transition rule, which only runs on updates unless the old value is optional.
+   */
   readonly usesOldSelf: boolean;
   /** Steps of one evaluation at most, on any value that the schema lets through. */
   readonly maxCost: () => number;

@@ -68,7 +68,9 @@ const SCALARS: Readonly<Record<string, CelType>> = { boolean: BOOL, number: DOUB
 
 let nextName = 0;
 
-/** @param isRoot The schema is a whole resource's: `apiVersion`, `kind`, `metadata.name` and `generateName` are there. */
+/**
+ * @param isRoot The schema is a whole resource's: `apiVersion`, `kind`, `metadata.name` and `generateName` are there.
+ */
 export function typeOfSchema(schema: StructuralSchema, isRoot = false): CelType {
   if (schema['x-kubernetes-int-or-string'] === true) return DYN;
   switch (schema.type ?? '') {

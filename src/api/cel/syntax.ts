@@ -1,8 +1,12 @@
-/** Parses expressions into trees, by the grammar of CEL's language definition, with positions as cel-go reports them. */
+/**
+ * Parses expressions into trees, by the grammar of CEL's language definition, with positions as cel-go reports them.
+ */
 import { CelSyntaxError, tokenize, type Token } from './tokens.js';
 import type { Value } from './values.js';
 
-/** An item of a list, or a value of a map or an object. Written with `?` it is an optional, left out when it is empty. */
+/**
+ * An item of a list, or a value of a map or an object. Written with `?` it is an optional, left out when it is empty.
+ */
 export interface Element {
   readonly value: Expr;
   readonly optional: boolean;

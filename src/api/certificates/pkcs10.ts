@@ -16,7 +16,10 @@ export interface ParsedRequest {
 }
 
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]*)-----END \1-----/;
-/** Country, province, locality, street, postal code, organizational unit and serial number, as upstream; and Kubernetes' user uid. */
+/**
+ * Country, province, locality, street, postal code, organizational unit and serial number, as upstream; and Kubernetes'
+ * user uid.
+ */
 const OTHER_ATTRIBUTES = ['6', '8', '7', '9', '17', '11', '5']
   .map((arc) => `2.5.4.${arc}`)
   .concat('1.3.6.1.4.1.57683.2');

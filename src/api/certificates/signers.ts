@@ -1,4 +1,6 @@
-/** Which requests Kubernetes' own signers sign ("Certificates and Certificate Signing Requests": Kubernetes signers). */
+/**
+ * Which requests Kubernetes' own signers sign ("Certificates and Certificate Signing Requests": Kubernetes signers).
+ */
 import type { CertificateSigningRequest } from '../types/certificates-v1.js';
 import type { ParsedRequest } from './pkcs10.js';
 
@@ -77,7 +79,9 @@ export function signerProblem(
   return JUDGES.get(signerName)?.(request, usages);
 }
 
-/** What the certificate names. No person reads a kubelet's request, so it gets only what the rules above have judged. */
+/**
+ * What the certificate names. No person reads a kubelet's request, so it gets only what the rules above have judged.
+ */
 export function grantedNames(signerName: string, request: ParsedRequest): ParsedRequest {
   const isKubelet = signerName === KUBELET_CLIENT_SIGNER || signerName === KUBELET_SERVING_SIGNER;
   return isKubelet ? { ...request, otherAttributes: [] } : request;

@@ -1,6 +1,6 @@
 /**
- * HorizontalPodAutoscaler `autoscaling/v1` as a view of `autoscaling/v2`. What v1 has no field for travels in annotations, so
- * that nothing is lost when a client writes back what it read.
+ * HorizontalPodAutoscaler `autoscaling/v1` as a view of `autoscaling/v2`. What v1 has no field for travels in
+ * annotations, so that nothing is lost when a client writes back what it read.
  */
 import { defaultHpa } from '../defaults/cluster.js';
 import type { KubeObject } from '../object.js';

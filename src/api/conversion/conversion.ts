@@ -1,8 +1,8 @@
 /**
- * Resources that are another view of what is stored: HPA `autoscaling/v1` of `autoscaling/v2`, `events.k8s.io` Events of core
- * Events, the versions of a CustomResourceDefinition of its storage version. Requests are decoded, patched, validated and shown
- * in the version they name; objects are kept in the storage version. A resource that is its own storage has no view and
- * pays nothing.
+ * Resources that are another view of what is stored: HPA `autoscaling/v1` of `autoscaling/v2`, `events.k8s.io` Events
+ * of core Events, the versions of a CustomResourceDefinition of its storage version. Requests are decoded, patched,
+ * validated and shown in the version they name; objects are kept in the storage version. A resource that is its own
+ * storage has no view and pays nothing.
  */
 import type { KubeObject } from '../object.js';
 import type { WebhookConversion } from '../types/apiextensions-v1.js';
@@ -10,8 +10,8 @@ import { BUILT_IN_VIEWS, type Conversion } from './views.js';
 
 export interface StorageView extends Conversion {
   /**
-   * Set where converting needs somebody else's answer (a conversion webhook). The synchronous functions then take only what is in
-   * the wanted version already, and throw for anything else.
+   * Set where converting needs somebody else's answer (a conversion webhook). The synchronous functions then take only
+   * what is in the wanted version already, and throw for anything else.
    */
   readonly remote?: RemoteConversion;
 }
@@ -22,7 +22,9 @@ export interface RemoteConversion {
   readonly shown: string;
   /** `group/version` that new objects are stored in. */
   readonly kept: string;
-  /** What the webhook's answer means: it may change everything but the metadata, of which only labels and annotations. */
+  /**
+   * What the webhook's answer means: it may change everything but the metadata, of which only labels and annotations.
+   */
   settle(original: KubeObject, converted: KubeObject): KubeObject;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Defaults of structural schemas, and the removal of nulls where the schema knows none. Copy on write: the input is never
- * changed, and is returned itself when nothing is missing.
+ * Defaults of structural schemas, and the removal of nulls where the schema knows none. Copy on write: the input is
+ * never changed, and is returned itself when nothing is missing.
  */
 import type { Structural } from './structural.js';
 import { isRecord } from '../../base/is-record.js';

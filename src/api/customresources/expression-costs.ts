@@ -1,6 +1,6 @@
 /**
- * What a schema's rules can cost at most, as Kubernetes estimates it: a definition is refused whose rules could hold up the server,
- * on any object that its schema lets through. Bounds on lists, maps and texts bring the estimate down.
+ * What a schema's rules can cost at most, as Kubernetes estimates it: a definition is refused whose rules could hold up
+ * the server, on any object that its schema lets through. Bounds on lists, maps and texts bring the estimate down.
  */
 import type { JSONSchemaProps } from '../types/apiextensions-v1.js';
 import type { FieldErrors } from '../validation/field-errors.js';
@@ -23,8 +23,8 @@ function overBudget(what: string, cost: number, limit: number): string {
 }
 
 /**
- * How often values of a child schema can be in an object of which `count` parents can be; undefined where nothing but the size of a
- * request bounds it.
+ * How often values of a child schema can be in an object of which `count` parents can be; undefined where nothing but
+ * the size of a request bounds it.
  */
 export function childCount(count: number | undefined, parent: JSONSchemaProps): number | undefined {
   const { type, additionalProperties, maxProperties, maxItems } = parent;

@@ -1,4 +1,7 @@
-/** The expressions of `x-kubernetes-validations`: every one compiles, sees what it asks for, and costs no more than it may. */
+/**
+ * The expressions of `x-kubernetes-validations`: every one compiles, sees what it asks for, and costs no more than it
+ * may.
+ */
 import type { JSONSchemaProps, ValidationRule } from '../types/apiextensions-v1.js';
 import type { FieldErrors } from '../validation/field-errors.js';
 import { mostValues, type CompiledRule } from '../cel/rules.js';
@@ -30,7 +33,7 @@ function visit(errors: FieldErrors, schema: JSONSchemaProps, path: string, place
     checkRule(errors, rule, schema, `${path}.x-kubernetes-validations[${index}]`, place);
   }
   const below = { ...place, isRoot: false, count: childCount(place.count, schema) };
-  // Of an atomic map or list the old parts have no counterparts.
+  // The old parts of an atomic map or list have no counterparts.
   const inMap = structural.atomicMap ? { ...below, uncorrelatable: place.uncorrelatable ?? path } : below;
   for (const [name, child] of structural.properties) {
     visit(errors, child.raw, `${path}.properties[${name}]`, inMap);

@@ -1,7 +1,7 @@
 /**
- * `x-kubernetes-validations`: CEL rules of custom resources. Compiled when they are first needed, once for each rule of a
- * definition; all rules about one object share one budget. A value that did not change is judged only by transition rules, which
- * use `oldSelf` (KEP-4008, validation ratcheting).
+ * `x-kubernetes-validations`: CEL rules of custom resources. Compiled when they are first needed, once for each rule of
+ * a definition; all rules about one object share one budget. A value that did not change is judged only by transition
+ * rules, which use `oldSelf` (KEP-4008, validation ratcheting).
  */
 import { CostBudget } from '../cel/evaluation.js';
 import { compileRule, type RuleCompilation } from '../cel/rules.js';

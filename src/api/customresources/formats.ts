@@ -1,4 +1,6 @@
-/** The string formats that Kubernetes checks in custom resources (go-openapi/strfmt); all others are only documentation. */
+/**
+ * The string formats that Kubernetes checks in custom resources (go-openapi/strfmt); all others are only documentation.
+ */
 import { isIP } from 'node:net';
 
 type Check = (text: string) => boolean;

@@ -1,6 +1,6 @@
 /**
- * Kubernetes' JSONPath, as printer columns, scale paths and selectable fields use it: `.spec.replicas`, `['a.b']`, `a\.b`, `[0]`,
- * `[1:3]`, `[*]`, `[?(@.type=="Ready")]`, `..name`. Fields are named, never computed.
+ * Kubernetes' JSONPath, as printer columns, scale paths and selectable fields use it: `.spec.replicas`, `['a.b']`,
+ * `a\.b`, `[0]`, `[1:3]`, `[*]`, `[?(@.type=="Ready")]`, `..name`. Fields are named, never computed.
  */
 import { isRecord } from '../../base/is-record.js';
 

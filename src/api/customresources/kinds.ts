@@ -1,6 +1,6 @@
 /**
- * The kinds of a CustomResourceDefinition: one for each served version, with the rules for its objects. Made once for each state
- * of a definition and cheap to make: schemas are looked into when the first object comes.
+ * The kinds of a CustomResourceDefinition: one for each served version, with the rules for its objects. Made once for
+ * each state of a definition and cheap to make: schemas are looked into when the first object comes.
  */
 import { rememberingView, type StorageView } from '../conversion/conversion.js';
 import { internalError, type FieldError } from '../errors.js';
@@ -65,8 +65,8 @@ export const storageVersionOf = ({ spec }: CustomResourceDefinition): CustomReso
 const made = new WeakMap<KindRegistry, WeakMap<CustomResourceDefinition, readonly ResourceInfo[]>>();
 
 /**
- * The kinds of a definition (frozen, as the store holds it): those served, and that of the storage version, as which the
- * cluster's own components know its objects. None while its names are not accepted.
+ * The kinds of a definition (frozen, as the store holds it): those served, and that of the storage version, as which
+ * the cluster's own components know its objects. None while its names are not accepted.
  */
 export function kindsOf(registry: KindRegistry, definition: CustomResourceDefinition): readonly ResourceInfo[] {
   let byDefinition = made.get(registry);
@@ -107,8 +107,8 @@ function makeKinds(registry: KindRegistry, definition: CustomResourceDefinition)
 }
 
 /**
- * By the strategy `None` the version's name changes; by `Webhook` the objects are converted elsewhere. Each version's schema
- * prunes and defaults what is shown.
+ * By the strategy `None` the version's name changes; by `Webhook` the objects are converted elsewhere. Each version's
+ * schema prunes and defaults what is shown.
  */
 function viewOfVersion(
   ref: ResourceRef,

@@ -1,7 +1,7 @@
 /**
- * Pruning: what the schema does not name is dropped and reported. The apiVersion, kind and metadata of objects (the custom
- * resource itself and those embedded in it) always stay. Copy on write: the input is never changed, and is returned itself when
- * nothing is dropped.
+ * Pruning: what the schema does not name is dropped and reported. The apiVersion, kind and metadata of objects (the
+ * custom resource itself and those embedded in it) always stay. Copy on write: the input is never changed, and is
+ * returned itself when nothing is dropped.
  */
 import type { Structural } from './structural.js';
 

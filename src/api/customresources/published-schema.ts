@@ -1,6 +1,6 @@
 /**
- * A definition's schema as it is published for clients (OpenAPI v2 and v3): the metadata has its real type, and where unknown
- * fields are kept nothing is said, so that clients do not refuse what the server takes.
+ * A definition's schema as it is published for clients (OpenAPI v2 and v3): the metadata has its real type, and where
+ * unknown fields are kept nothing is said, so that clients do not refuse what the server takes.
  */
 import type { ResourceRef } from '../resource.js';
 import type { JSONSchemaProps } from '../types/apiextensions-v1.js';
@@ -57,8 +57,8 @@ export const publishedListSchema = (ref: ResourceRef, listKind: string, itemRef:
 const V2_REF = '#/definitions/';
 
 /**
- * The schema in OpenAPI v2's dialect for kubectl's client side: what v2 cannot say is dropped, and so are the type and the fields
- * below it where unknown fields are kept, int-or-string and nullable values.
+ * The schema in OpenAPI v2's dialect for kubectl's client side: what v2 cannot say is dropped, and so are the type and
+ * the fields below it where unknown fields are kept, int-or-string and nullable values.
  */
 export function v2Schema(schema: Schema): Schema {
   const reference = refOf(schema);

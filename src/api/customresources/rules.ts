@@ -1,4 +1,6 @@
-/** What a CustomResourceDefinition says about the objects of one of its versions: the seam to the generic write path. */
+/**
+ * What a CustomResourceDefinition says about the objects of one of its versions: the seam to the generic write path.
+ */
 import type { FieldError } from '../errors.js';
 import type { KubeObject } from '../object.js';
 import type { Scale } from '../types/autoscaling-v1.js';

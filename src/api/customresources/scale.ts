@@ -1,4 +1,6 @@
-/** The scale subresource of custom resources: an `autoscaling/v1 Scale` made of the fields that the definition names. */
+/**
+ * The scale subresource of custom resources: an `autoscaling/v1 Scale` made of the fields that the definition names.
+ */
 import { internalError } from '../errors.js';
 import type { KubeObject } from '../object.js';
 import { scaleWith } from '../strategy/scale.js';

@@ -10,7 +10,10 @@ const isRules = (value: unknown) =>
   isSchemas(value) && (value as Record<string, unknown>[]).every(({ rule = '' }) => typeof rule === 'string');
 const of = (type: string) => (value: unknown) => typeof value === type;
 
-/** What each keyword holds. Schemas of items and of further properties arrive undecoded: they may be one of several things. */
+/**
+ * What each keyword holds. Schemas of items and of further properties arrive undecoded: they may be one of several
+ * things.
+ */
 const KEYWORDS: Readonly<Record<string, (value: unknown) => boolean>> = {
   type: of('string'),
   format: of('string'),

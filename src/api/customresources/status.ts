@@ -1,6 +1,7 @@
 /**
- * The status of a CustomResourceDefinition: accepted names, conditions, stored versions. Worked out in the write itself, so that
- * a definition is established when its creation is answered. Names are accepted first come, first served within a group.
+ * The status of a CustomResourceDefinition: accepted names, conditions, stored versions. Worked out in the write
+ * itself, so that a definition is established when its creation is answered. Names are accepted first come, first
+ * served within a group.
  */
 import { withCondition } from '../conditions.js';
 import type { KubeObject } from '../object.js';

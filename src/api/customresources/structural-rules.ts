@@ -1,6 +1,6 @@
 /**
- * What makes a schema structural (KEP 1693): every value has its type where it stands, and alternatives (`anyOf`, `not`, …) only narrow
- * what is described around them. Upstream's rules, texts and field paths.
+ * What makes a schema structural (KEP 1693): every value has its type where it stands, and alternatives (`anyOf`,
+ * `not`, …) only narrow what is described around them. Upstream's rules, texts and field paths.
  */
 import { compilePattern } from '../patterns.js';
 import type { JSONSchemaProps } from '../types/apiextensions-v1.js';

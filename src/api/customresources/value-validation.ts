@@ -1,6 +1,6 @@
 /**
- * Validation of a value by an OpenAPI v3 schema, with the error texts of kube-openapi as the API server reports them. On an
- * update, what equals the old value at the same place is not judged again (ratcheting).
+ * Validation of a value by an OpenAPI v3 schema, with the error texts of kube-openapi as the API server reports them.
+ * On an update, what equals the old value at the same place is not judged again (ratcheting).
  */
 import { isDeepStrictEqual } from 'node:util';
 import { exactInteger, stringifyJson } from '../../base/json.js';

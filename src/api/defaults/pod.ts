@@ -1,4 +1,6 @@
-/** Defaults of pods and pod templates (upstream: `core/v1` defaults). All functions fill in what is absent, in place. */
+/**
+ * Defaults of pods and pod templates (upstream: `core/v1` defaults). All functions fill in what is absent, in place.
+ */
 import type {
   Container,
   ContainerPort,

@@ -1,4 +1,6 @@
-/** Defaults of Services, Endpoints and EndpointSlices. What needs allocation (IPs, families) is admission's. In place. */
+/**
+ * Defaults of Services, Endpoints and EndpointSlices. What needs allocation (IPs, families) is admission's. In place.
+ */
 import type { Endpoints, Service } from '../types/core-v1.js';
 import type { EndpointSlice } from '../types/discovery-v1.js';
 

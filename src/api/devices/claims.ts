@@ -1,4 +1,7 @@
-/** How pods and ResourceClaims refer to each other. Pure; shared by the scheduler, the controllers, the kubelet and authorization. */
+/**
+ * How pods and ResourceClaims refer to each other. Pure; shared by the scheduler, the controllers, the kubelet and
+ * authorization.
+ */
 import { controllerOf } from '../object.js';
 import { compileNodeTerm, type SelectableNode } from '../selectors/node.js';
 import type { NodeSelector, Pod } from '../types/core-v1.js';

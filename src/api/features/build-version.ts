@@ -18,5 +18,5 @@ export const versionOf = (minor: number) => ({
   platform: `${process.platform}/${process.arch === 'x64' ? 'amd64' : process.arch}`,
 });
 
-/** Of this build. `/version` has that of the release which the cluster serves. */
+/** The version of this build. `/version` has that of the release which the cluster serves. */
 export const VERSION = Object.freeze(versionOf(NEWEST_MINOR));

@@ -1,4 +1,7 @@
-/** Finds the fields of an object that a Kubernetes release does not accept: those of gates that are off, and those it lacks. */
+/**
+ * Finds the fields of an object that a Kubernetes release does not accept: those of gates that are off, and those it
+ * lacks.
+ */
 import { isRecord } from '../../base/is-record.js';
 import { addedIn } from '../schema/releases.js';
 import type { ObjectNode, SchemaNode } from '../schema/schema.js';

@@ -1,6 +1,6 @@
 /**
- * Kubernetes' feature gates that decide what the API accepts. Each is on from the first served release in which upstream
- * enables it by default; none can be set by hand.
+ * Kubernetes' feature gates that decide what the API accepts. Each is on from the first served release in which
+ * upstream enables it by default; none can be set by hand.
  */
 
 /** The newest Kubernetes release that this build serves: 1.36. */

@@ -1,9 +1,9 @@
 /**
  * How a node learns until when it may run the pods of an exclusive namespace, without comparing clocks.
  *
- * The node notes the time on its own monotonic clock, and then writes a request with a new nonce into its Lease `fence-NODE`. The home's
- * controller answers in the same Lease with the milliseconds that are left of the cluster's lease. The node adds them to the time that it
- * noted. Any delay only shortens the permit.
+ * The node notes the time on its own monotonic clock, and then writes a request with a new nonce into its Lease
+ * `fence-NODE`. The home's controller answers in the same Lease with the milliseconds that are left of the cluster's
+ * lease. The node adds them to the time that it noted. Any delay only shortens the permit.
  */
 
 export const FENCING_NAMESPACE = 'kube-system';
@@ -11,7 +11,10 @@ export const FENCING_NAMESPACE = 'kube-system';
 export const stateLeaseName = (namespace: string): string => `protection-${namespace}`;
 /** Label of such a Lease while the namespace's pods need a permit. Its value is the namespace. */
 export const FENCED = 'federation.skein.dev/fenced';
-/** Label of a fenced namespace's Lease when there is no third site: a permit is needed to start pods, and does not expire. */
+/**
+ * Label of a fenced namespace's Lease when there is no third site: a permit is needed to start pods, and does not
+ * expire.
+ */
 export const NO_DEADLINE = 'federation.skein.dev/no-deadline';
 
 export const permitLeaseName = (node: string): string => `fence-${node}`;

@@ -1,6 +1,7 @@
 /**
- * The Protection object: one in each of the two clusters, named after the namespace. It is cluster-scoped, so users of the namespace
- * cannot change it. Its status only reports: the state of record is a Lease, which changes only with a majority of the peers.
+ * The Protection object: one in each of the two clusters, named after the namespace. It is cluster-scoped, so users of
+ * the namespace cannot change it. Its status only reports: the state of record is a Lease, which changes only with a
+ * majority of the peers.
  */
 import type { ObjectMeta } from '../object.js';
 import type { ResourceRef } from '../resource.js';
@@ -44,7 +45,9 @@ export interface ProtectionSpec {
   readonly peer: string;
   /** Immutable. */
   readonly mode: 'Available' | 'Exclusive';
-  /** The link to the third site, a witness or a cluster. Immutable. In the copy it is found by its cluster id instead. */
+  /**
+   * The link to the third site, a witness or a cluster. Immutable. In the copy it is found by its cluster id instead.
+   */
   readonly witness?: string;
   readonly overrides?: Overrides;
   /** Claims that may start empty in the other cluster. */
@@ -54,7 +57,9 @@ export interface ProtectionSpec {
   /** CustomResourceDefinitions whose objects may come from the other cluster. Each cluster has its own list. */
   readonly acceptedKinds?: readonly string[];
   readonly move?: MoveRequest;
-  /** Set in the copy that the standby creates: the uid of the original, and the cluster id of its third site. Immutable. */
+  /**
+   * Set in the copy that the standby creates: the uid of the original, and the cluster id of its third site. Immutable.
+   */
   readonly copyOf?: { readonly uid: string; readonly witnessId?: string };
 }
 

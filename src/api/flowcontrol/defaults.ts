@@ -1,6 +1,6 @@
 /**
- * The FlowSchemas and PriorityLevelConfigurations that every cluster has (Kubernetes' mandatory and suggested configuration,
- * https://kubernetes.io/docs/concepts/cluster-administration/flow-control/).
+ * The FlowSchemas and PriorityLevelConfigurations that every cluster has (Kubernetes' mandatory and suggested
+ * configuration, https://kubernetes.io/docs/concepts/cluster-administration/flow-control/).
  */
 import { ALL_AUTHENTICATED, ALL_UNAUTHENTICATED, group, serviceAccount, user } from './subjects.js';
 import type {

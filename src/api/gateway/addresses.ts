@@ -1,4 +1,7 @@
-/** Addresses of pools that Gateways have for themselves: who gives them out writes them here, who serves and tells reads them. Pure. */
+/**
+ * Addresses of pools that Gateways have for themselves: who gives them out writes them here, who serves and tells reads
+ * them. Pure.
+ */
 import type { ConfigMap } from '../types/core-v1.js';
 import type { Gateway } from '../types/gateway-v1.js';
 

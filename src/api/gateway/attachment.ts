@@ -1,5 +1,6 @@
 /**
- * Which routes are attached to which listeners, under which host names: once for those who write statuses and those who serve. Pure.
+ * Which routes are attached to which listeners, under which host names: once for those who write statuses and those who
+ * serve. Pure.
  */
 import { groupBy } from '../../base/group-by.js';
 import { compareAge, Ledger, namespaceOf, OVER_BUDGET, overBudgetText } from '../namespace-budget.js';
@@ -52,7 +53,7 @@ export interface ParentView {
 
 export interface Attachments {
   readonly listeners: readonly ServedListener[];
-  /** Of routes with a parent of ours. */
+  /** The parents of routes with a parent of ours. */
   readonly parents: ReadonlyMap<AnyRoute, readonly ParentView[]>;
 }
 

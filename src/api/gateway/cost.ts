@@ -10,7 +10,7 @@ export const ROUTING_BUDGET: Budget = { name: 'Ingresses and Gateway routes', li
 
 /** One entry of the routing table. */
 export const ROUTE_COST = 2;
-/** So many comparisons of host names, or bytes of an object's rules, count as one unit. */
+/** This many comparisons of host names, or bytes of an object's rules, count as one unit. */
 const COMPARISONS_PER_UNIT = 64;
 export const BYTES_PER_UNIT = 512;
 
@@ -37,7 +37,10 @@ export const rulesOf = ({ spec }: AnyRoute) => (spec.rules ?? [{}]) as readonly 
 
 const known = new WeakMap<AnyRoute, { readonly parents: readonly (Gateway | undefined)[]; readonly cost: number }>();
 
-/** Its listeners times its hosts times its matches. API objects are frozen and shared, so it is computed once for the same parents. */
+/**
+ * Its listeners times its hosts times its matches. API objects are frozen and shared, so it is computed once for the
+ * same parents.
+ */
 export function routeCost(route: AnyRoute, parentOf: ParentOf): number {
   const { parentRefs = [], hostnames = [] } = route.spec;
   const parents = parentRefs.map((reference) => parentOf(reference, route));

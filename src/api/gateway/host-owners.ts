@@ -1,6 +1,6 @@
 /**
- * Every node answers challenges for every host, so the ACME server cannot tell namespaces apart. A namespace therefore gets a certificate
- * only for a host that no older object of another namespace serves. Pure.
+ * Every node answers challenges for every host, so the ACME server cannot tell namespaces apart. A namespace therefore
+ * gets a certificate only for a host that no older object of another namespace serves. Pure.
  */
 import { keyOf, type KubeObject } from '../object.js';
 import type { AnyRoute, Gateway } from '../types/gateway-v1.js';

@@ -1,4 +1,7 @@
-/** Host names of listeners and routes: `example.com`, `*.example.com` (any depth below it), or none for every host. Pure. */
+/**
+ * Host names of listeners and routes: `example.com`, `*.example.com` (any depth below it), or none for every host.
+ * Pure.
+ */
 
 /** True when every name that `narrow` stands for is one of `wide`. */
 export function covers(wide: string | undefined, narrow: string): boolean {
@@ -15,7 +18,7 @@ export function commonHosts(listener: string | undefined, route: readonly string
   });
 }
 
-/** Of listeners on one port the one whose name fits a host best. */
+/** Returns the listener on a port whose name fits a host best. */
 export function closest<T extends { readonly hostname?: string }>(
   listeners: readonly T[],
   host: string,

@@ -1,4 +1,7 @@
-/** What becomes of the listeners of all Gateways of ours: they share the nodes' ports, so the older one has a port that two want differently. Pure. */
+/**
+ * What becomes of the listeners of all Gateways of ours: they share the nodes' ports, so the older one has a port that
+ * two want differently. Pure.
+ */
 import { ownValue } from '../../base/own-value.js';
 import { keyOf } from '../object.js';
 import type { Secret } from '../types/core-v1.js';

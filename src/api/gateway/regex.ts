@@ -1,7 +1,7 @@
 /**
- * The regular expressions that Ingresses and routes may use. HAProxy evaluates them with PCRE inside a larger expression, so an accepted
- * pattern must be self-contained (it cannot close the group around it or set options) and must not hide work from PCRE's match limit.
- * Patterns are only scanned here, never executed. Pure.
+ * The regular expressions that Ingresses and routes may use. HAProxy evaluates them with PCRE inside a larger
+ * expression, so an accepted pattern must be self-contained (it cannot close the group around it or set options) and
+ * must not hide work from PCRE's match limit. Patterns are only scanned here, never executed. Pure.
  */
 
 const MAX_LENGTH = 1024;
@@ -97,7 +97,10 @@ function compiles(pattern: string): boolean {
   }
 }
 
-/** Text that every matching path starts with, in lower case. `/api(/|$)(.*)` gives `/api/`, as the prefix path `/api` would. */
+/**
+ * Text that every matching path starts with, in lower case. `/api(/|$)(.*)` gives `/api/`, as the prefix path `/api`
+ * would.
+ */
 export function literalPrefix(pattern: string): string {
   if (hasTopLevelAlternative(pattern)) return '/';
   const rest = pattern.replace(/^\^/, '');

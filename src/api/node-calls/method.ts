@@ -5,11 +5,15 @@ import type { Fields, Shape } from './shapes.js';
 /** The API group of {@link WorkerRight}. No objects of this group are served. */
 export const TRANSFER_GROUP = 'transfer.skein.dev';
 
-/** What the authorizer is asked about a worker's call. Workers send these names to their peers, so they must not change. */
+/**
+ * What the authorizer is asked about a worker's call. Workers send these names to their peers, so they must not change.
+ */
 export interface WorkerRight {
   readonly verb: 'get' | 'create' | 'update';
   readonly resource: 'volumes' | 'mounts' | 'images' | 'archives' | 'announcements';
-  /** The parameter that names the object. It must be in the path or query, because no body is read before authorization. */
+  /**
+   * The parameter that names the object. It must be in the path or query, because no body is read before authorization.
+   */
   readonly object?: string;
 }
 
@@ -22,8 +26,8 @@ export interface Caller {
 
 export interface NodeMethod {
   /**
-   * Who may call it. `peers` includes administrators and users with the right to `nodes/proxy`. A {@link WorkerRight} adds the
-   * workers that have that right. `administrators` requires an administrator's certificate.
+   * Who may call it. `peers` includes administrators and users with the right to `nodes/proxy`. A {@link WorkerRight}
+   * adds the workers that have that right. `administrators` requires an administrator's certificate.
    */
   readonly callers: 'anyone' | 'peers' | 'administrators' | WorkerRight;
   /** `VERB /path/{parameter}?parameter&parameter` */
@@ -32,8 +36,8 @@ export interface NodeMethod {
   /** The parameters that travel in headers, with the name of each header. */
   readonly headers?: Readonly<Record<string, string>>;
   /**
-   * What the request's body holds: the parameters as JSON, a stream of data, or both (`framed`). With `duplex` the data keeps
-   * flowing after the answer has begun.
+   * What the request's body holds: the parameters as JSON, a stream of data, or both (`framed`). With `duplex` the data
+   * keeps flowing after the answer has begun.
    */
   readonly body?: 'json' | 'data' | 'framed' | 'duplex';
   readonly result: {
@@ -45,9 +49,14 @@ export interface NodeMethod {
     /** The fields of the result that travel in headers, with the name of each header. */
     readonly headers?: Readonly<Record<string, string>>;
   };
-  /** The HTTP status for each error code; other errors get 500. With `Status`, errors are the Kubernetes API's objects. */
+  /**
+   * The HTTP status for each error code; other errors get 500. With `Status`, errors are the Kubernetes API's objects.
+   */
   readonly errors?: Readonly<Record<string, number>> | 'Status';
-  /** The limit for JSON in either direction; defaults to {@link MAX_JSON_BYTES}. Handlers limit streams, by a volume's size for example. */
+  /**
+   * The limit for JSON in either direction; defaults to {@link MAX_JSON_BYTES}. Handlers limit streams, by a volume's
+   * size for example.
+   */
   readonly maxBytes?: number;
   readonly deadline: {
     /** The longest time without a byte in either direction. */

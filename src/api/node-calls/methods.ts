@@ -1,8 +1,10 @@
 /**
- * Every method that skein adds to a node's kubelet port. The authorizer, the server, the client and the simulation all read this table.
+ * Every method that skein adds to a node's kubelet port. The authorizer, the server, the client and the simulation all
+ * read this table.
  *
- * A row is a wire format that earlier releases speak: add rows and optional fields, and change nothing else. The part of a name before
- * the dot is the capability that the called node needs. A node without it answers 404, which the client reports as `ERR_UNSUPPORTED`.
+ * A row is a wire format that earlier releases speak: add rows and optional fields, and change nothing else. The part
+ * of a name before the dot is the capability that the called node needs. A node without it answers 404, which the
+ * client reports as `ERR_UNSUPPORTED`.
  */
 import { OUTDATED_COPY_HEADER } from '../backups/volume-sources.js';
 import { TRASH_PATH } from '../storage/trash.js';
@@ -127,7 +129,10 @@ export const NODE_METHODS = {
     deadline: { silenceMs: MINUTE },
   },
 
-  /** Succeeds once a new pod is in the node's packet filter. The handler checks that a worker announces only its own pods. */
+  /**
+   * Succeeds once a new pod is in the node's packet filter. The handler checks that a worker announces only its own
+   * pods.
+   */
   'policy.announce': {
     callers: { verb: 'create', resource: 'announcements' },
     route: 'POST /skein/policy/pods',

@@ -1,7 +1,7 @@
 /**
- * JSON Patch (RFC 6902) with the limits and answers of Kubernetes, which is laxer than the RFC and its libraries, and whose clients rely on that
- * (CSI's sidecars do): a member that an object lacks counts as null, so it can be replaced, tested and copied; so does a value that is left out; a
- * negative index counts from the end.
+ * JSON Patch (RFC 6902) with the limits and answers of Kubernetes, which is laxer than the RFC and its libraries, and
+ * whose clients rely on that (CSI's sidecars do): a member that an object lacks counts as null, so it can be replaced,
+ * tested and copied; so does a value that is left out; a negative index counts from the end.
  */
 import { parseJson, stringifyJson } from '../../base/json.js';
 import { sameJson } from '../../base/same-json.js';
@@ -109,7 +109,10 @@ export function applyJsonPatch<T>(current: T, patch: unknown): T {
   return whole.value as T;
 }
 
-/** Operations can nest an object far deeper than a body may be, until no peer could read it without overflowing its stack. */
+/**
+ * Operations can nest an object far deeper than a body may be, until no peer could read it without overflowing its
+ * stack.
+ */
 function requireShallow(value: unknown): void {
   let level = [value];
   for (let depth = 0; level.length > 0; depth++) {
@@ -126,7 +129,10 @@ type Place =
 
 const isContainer = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
-/** Only what the document itself holds is followed, never what objects inherit. `isGap`: a last index is where to insert. */
+/**
+ * Only what the document itself holds is followed, never what objects inherit. `isGap`: a last index is where to
+ * insert.
+ */
 function placeOf(whole: { value: unknown }, pointer: string, isGap = false): Place {
   const tokens = pointer.split('/').slice(1);
   let place: Place = { object: whole, key: 'value' };

@@ -14,7 +14,9 @@ export function mergePatch(target: unknown, patch: unknown): unknown {
   return result;
 }
 
-/** Applies a merge patch to an object. The result shares unchanged parts with `current`. Throws a 400 for a non-object. */
+/**
+ * Applies a merge patch to an object. The result shares unchanged parts with `current`. Throws a 400 for a non-object.
+ */
 export function applyMergePatch<T extends object>(current: T, patch: unknown): T {
   if (!isRecord(patch)) throw badRequest('error decoding patch: json: cannot unmarshal non-object into Go value');
   return mergePatch(current, patch) as T;

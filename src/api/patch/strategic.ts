@@ -172,7 +172,7 @@ function mergeList(original: unknown[], patch: unknown[], target: Target, depth:
     return false;
   });
   const merged: unknown[] = [];
-  /** Of the first item with each key. */
+  /** The position of the first item with each key. */
   const positions = new Map<unknown, number>();
   const append = (item: unknown) => {
     if (isRecord(item) && !positions.has(item[mergeKey])) positions.set(item[mergeKey], merged.length);

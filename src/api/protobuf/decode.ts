@@ -1,6 +1,6 @@
 /**
- * Decodes Kubernetes' protobuf bodies to the JSON form. Go's encoder sends the zero value of every field that is not a pointer,
- * so those are dropped here by the table of Go fields; pointers (`replicas: 0`) are kept.
+ * Decodes Kubernetes' protobuf bodies to the JSON form. Go's encoder sends the zero value of every field that is not a
+ * pointer, so those are dropped here by the table of Go fields; pointers (`replicas: 0`) are kept.
  */
 import type protobuf from 'protobufjs';
 import { jsonInteger, parseJson } from '../../base/json.js';
@@ -129,8 +129,8 @@ function isZero(value: unknown): boolean {
 export const isProtobufBody = (bytes: Uint8Array): boolean => MAGIC.every((byte, index) => bytes[index] === byte);
 
 /**
- * Decodes an enveloped object (`k8s\0` and `runtime.Unknown`) to its JSON form with `apiVersion` and `kind`. Throws a 400 for
- * anything that is not such a body.
+ * Decodes an enveloped object (`k8s\0` and `runtime.Unknown`) to its JSON form with `apiVersion` and `kind`. Throws a
+ * 400 for anything that is not such a body.
  */
 export function decodeProtobufBody(bytes: Uint8Array): unknown {
   if (!isProtobufBody(bytes)) {

@@ -1,7 +1,7 @@
 /**
- * Encodes objects to Kubernetes' protobuf as Go's encoders do, byte for byte: fields by number, what is no pointer always (its zero
- * value too), pointers, bytes, lists and maps when there are any, maps by key, no packed lists. Each message type becomes a table
- * of writers when it is first met; an object is then walked once, by that table.
+ * Encodes objects to Kubernetes' protobuf as Go's encoders do, byte for byte: fields by number, what is no pointer
+ * always (its zero value too), pointers, bytes, lists and maps when there are any, maps by key, no packed lists. Each
+ * message type becomes a table of writers when it is first met; an object is then walked once, by that table.
  */
 import type protobuf from 'protobufjs';
 import { stringifyJson } from '../../base/json.js';
@@ -248,7 +248,7 @@ export function eventHead(type: string, size: number): Buffer {
   return writer.take();
 }
 
-/** What comes before an enveloped message of so many bytes: `k8s\0` and the beginning of a `runtime.Unknown`. */
+/** What comes before an enveloped message of this many bytes: `k8s\0` and the beginning of a `runtime.Unknown`. */
 export function envelopeHead(apiVersion: string, kind: string, size: number): Buffer {
   writer.varint(size);
   writer.byte(headOf(2, DELIMITED));
@@ -265,8 +265,8 @@ export function envelopeHead(apiVersion: string, kind: string, size: number): Bu
 export const ENVELOPE_TAIL: Buffer = Buffer.from([headOf(3, DELIMITED), 0, headOf(4, DELIMITED), 0]);
 
 /**
- * An object with its `apiVersion` and `kind` in Kubernetes' envelope; undefined for kinds that have no messages (custom resources,
- * `Table`).
+ * An object with its `apiVersion` and `kind` in Kubernetes' envelope; undefined for kinds that have no messages (custom
+ * resources, `Table`).
  */
 export function encodeProtobuf(object: object): Buffer | undefined {
   const { apiVersion = '', kind = '' } = object as { readonly apiVersion?: string; readonly kind?: string };

@@ -1,7 +1,7 @@
 /**
- * The messages of `apiextensions.k8s.io/v1`, `apiregistration.k8s.io/v1` and `metrics.k8s.io/v1beta1`, which the packaged
- * descriptor of `k8s.io/api` lacks: field numbers, types and Go's pointers as in those groups' published `generated.proto` and
- * types. Fields go by their JSON names (`$ref` without the dollar), as the wire carries no names.
+ * The messages of `apiextensions.k8s.io/v1`, `apiregistration.k8s.io/v1` and `metrics.k8s.io/v1beta1`, which the
+ * packaged descriptor of `k8s.io/api` lacks: field numbers, types and Go's pointers as in those groups' published
+ * `generated.proto` and types. Fields go by their JSON names (`$ref` without the dollar), as the wire carries no names.
  */
 import type { IType } from 'protobufjs';
 

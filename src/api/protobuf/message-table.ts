@@ -2,7 +2,10 @@
 import type protobuf from 'protobufjs';
 import { protobufLibrary } from './library.js';
 
-/** `[number, type]`; types are those of protocol buffers, names of other messages, and with a star lists. `map` and `map:TYPE`: by strings. */
+/**
+ * `[number, type]`; types are those of protocol buffers, names of other messages, and with a star lists. `map` and
+ * `map:TYPE`: by strings.
+ */
 export type MessageFields = Readonly<Record<string, readonly [number, string]>>;
 
 export class MessageTable<Name extends string> {

@@ -1,6 +1,6 @@
 /**
- * Kubernetes' protobuf messages beside the JSON objects they stand for: the descriptor, and for each message its fields with
- * their JSON names and what Go's types say of zero values.
+ * Kubernetes' protobuf messages beside the JSON objects they stand for: the descriptor, and for each message its fields
+ * with their JSON names and what Go's types say of zero values.
  */
 import type protobuf from 'protobufjs';
 import { loadData } from '../schema/data.js';
@@ -48,8 +48,8 @@ export class Messages {
   }
 
   /**
-   * The message type of a built-in kind. Options (`DeleteOptions`), `Status` and partial metadata live in the machinery, whatever
-   * group they are sent as.
+   * The message type of a built-in kind. Options (`DeleteOptions`), `Status` and partial metadata live in the
+   * machinery, whatever group they are sent as.
    */
   typeOf(apiVersion: string, kind: string): protobuf.Type | undefined {
     const { Type } = protobufLibrary();

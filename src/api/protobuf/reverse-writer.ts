@@ -1,6 +1,6 @@
 /**
- * Writes protobuf from the last byte to the first, as Go's generated encoders do: when the head of a message is written its length
- * is known, so that nothing is measured first. What is to come first is written last.
+ * Writes protobuf from the last byte to the first, as Go's generated encoders do: when the head of a message is written
+ * its length is known, so that nothing is measured first. What is to come first is written last.
  */
 import { exactInteger } from '../../base/json.js';
 

@@ -1,4 +1,7 @@
-/** What a pod holds while it is resized: the most of what it asks for, what its node has allocated, and what its containers have. */
+/**
+ * What a pod holds while it is resized: the most of what it asks for, what its node has allocated, and what its
+ * containers have.
+ */
 import type { DeepReadonly } from '../object.js';
 import { parseQuantity } from '../quantity.js';
 import type { Container, ContainerStatus, Pod, PodSpec, ResourceRequirements } from '../types/core-v1.js';

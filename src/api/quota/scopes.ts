@@ -1,4 +1,7 @@
-/** Scopes of quotas: which pods and claims a quota speaks of (Kubernetes documentation, "Resource Quotas", quota scopes). Pure. */
+/**
+ * Scopes of quotas: which pods and claims a quota speaks of (Kubernetes documentation, "Resource Quotas", quota
+ * scopes). Pure.
+ */
 import type { DeepReadonly } from '../object.js';
 import { attributesClassesOf } from '../storage/attributes-classes.js';
 import { qosClassOf } from '../strategy/qos.js';

@@ -1,7 +1,7 @@
 /**
- * Comparing RBAC rules. Whether one set of rules grants all that another does: who hands out permissions must hold them. Compared as upstream
- * does, by single permissions (one verb on one resource or path) against whole rules; that the union of two rules would
- * cover a wildcard is not recognised.
+ * Comparing RBAC rules. Whether one set of rules grants all that another does: who hands out permissions must hold
+ * them. Compared as upstream does, by single permissions (one verb on one resource or path) against whole rules; that
+ * the union of two rules would cover a wildcard is not recognised.
  */
 import type { PolicyRule } from '../types/rbac-v1.js';
 

@@ -1,6 +1,11 @@
-/** Names in the cluster's own image registry. A repository is `NAMESPACE/NAME`, and access to it is access to that namespace's images. Pure. */
+/**
+ * Names in the cluster's own image registry. A repository is `NAMESPACE/NAME`, and access to it is access to that
+ * namespace's images. Pure.
+ */
 
-/** What pods call the registry. The top-level domain is reserved, so the name never resolves to somebody else's server. */
+/**
+ * What pods call the registry. The top-level domain is reserved, so the name never resolves to somebody else's server.
+ */
 export const CLUSTER_REGISTRY = 'skein.internal';
 /** Pods of every namespace may use its images. */
 export const SHARED_NAMESPACE = 'kube-public';
@@ -44,6 +49,8 @@ export function parseImageName(
 export const parseClusterImage = (image: string): ReturnType<typeof parseImageName> =>
   image.startsWith(`${CLUSTER_REGISTRY}/`) ? parseImageName(image.slice(CLUSTER_REGISTRY.length + 1)) : undefined;
 
-/** Naming an image in a pod is no right to it: a pod may use only the images of its own namespace and the shared ones. */
+/**
+ * Naming an image in a pod is no right to it: a pod may use only the images of its own namespace and the shared ones.
+ */
 export const mayUseImagesOf = (podNamespace: string | undefined, imageNamespace: string): boolean =>
   imageNamespace === podNamespace || imageNamespace === SHARED_NAMESPACE;

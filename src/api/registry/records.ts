@@ -1,6 +1,7 @@
 /**
- * What the registry keeps in the cluster's state: one ConfigMap for each manifest and each tag. They are in kube-system, because whoever
- * writes a record can name any blob in it. The blobs, manifests included, are files on the machines. Pure.
+ * What the registry keeps in the cluster's state: one ConfigMap for each manifest and each tag. They are in
+ * kube-system, because whoever writes a record can name any blob in it. The blobs, manifests included, are files on the
+ * machines. Pure.
  */
 import { createHash } from 'node:crypto';
 import type { ConfigMap } from '../types/core-v1.js';

@@ -7,8 +7,8 @@
  *     Pod, PodTemplate: a text         types, and what they are (may be left out)
  *       metadata: a text               a field of theirs, and what it is
  *
- * A type can have one asterisk, which stands for any letters, and for them in the type's text as `{*}`. Where several texts
- * fit, that of the type's full name counts, then that of its packages, then that with the longer name.
+ * A type can have one asterisk, which stands for any letters, and for them in the type's text as `{*}`. Where several
+ * texts fit, that of the type's full name counts, then that of its packages, then that with the longer name.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import type { OpenApiSchema } from './schema.js';

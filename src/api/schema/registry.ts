@@ -1,6 +1,7 @@
 /**
  * The registry of kinds: what exists, under which names, with which verbs and schema. Built-in kinds come from
- * `api/data/`; kinds of CustomResourceDefinitions are registered and removed at run time. Look-ups are synchronous maps.
+ * `api/data/`; kinds of CustomResourceDefinitions are registered and removed at run time. Look-ups are synchronous
+ * maps.
  */
 import { builtInView, type StorageView } from '../conversion/conversion.js';
 import type { CustomResourceRules } from '../customresources/rules.js';
@@ -166,7 +167,9 @@ export class KindRegistry {
     return this.#byKind.get(keyOf(group, version, kind));
   }
 
-  /** Any kind with a schema, also those without a resource: `autoscaling/v1 Scale`, `policy/v1 Eviction`, `v1 Binding`. */
+  /**
+   * Any kind with a schema, also those without a resource: `autoscaling/v1 Scale`, `policy/v1 Eviction`, `v1 Binding`.
+   */
   kindInfo(group: string, version: string, kind: string): KindInfo | undefined {
     const key = keyOf(group, version, kind);
     const known = this.#byKind.get(key) ?? this.#kinds.get(key);

@@ -5,8 +5,8 @@ import type { OpenApiSchema } from './schema.js';
 let table: Readonly<Record<string, number>> | undefined;
 
 /**
- * The served release that first had a resource (`v1/pods/resize`), a type (`io.k8s.api.core.v1.FileKeySelector`) or a field of an
- * older type (`io.k8s.api.core.v1.PodSpec.hostnameOverride`); 0 for what all of them have.
+ * The served release that first had a resource (`v1/pods/resize`), a type (`io.k8s.api.core.v1.FileKeySelector`) or a
+ * field of an older type (`io.k8s.api.core.v1.PodSpec.hostnameOverride`); 0 for what all of them have.
  */
 export function addedIn(name: string): number {
   table ??= loadData('added') as Record<string, number>;

@@ -50,7 +50,9 @@ export interface ScalarNode {
 /** Anything goes through unchanged: RawExtension, FieldsV1, JSON. */
 export interface AnyNode {
   readonly kind: 'any';
-  /** Server-side apply goes into maps of it (custom resources that preserve unknown fields); otherwise it is one value. */
+  /**
+   * Server-side apply goes into maps of it (custom resources that preserve unknown fields); otherwise it is one value.
+   */
   readonly deduced?: boolean;
 }
 
@@ -111,7 +113,9 @@ export interface FieldNode {
   readonly patchStrategies: readonly string[];
 }
 
-/** `io.k8s.api.core.v1.Pod` -> JSON field -> `*`, `?`, `*?`, `?z` or the empty string; `$inline` lists embedded structs. */
+/**
+ * `io.k8s.api.core.v1.Pod` -> JSON field -> `*`, `?`, `*?`, `?z` or the empty string; `$inline` lists embedded structs.
+ */
 export type GoFieldsTable = Readonly<Record<string, Readonly<Record<string, string | readonly string[]>>>>;
 
 const REF_PREFIX = '#/components/schemas/';

@@ -1,7 +1,7 @@
 /**
- * Go cannot tell a field that is no pointer from its zero value, and writes most such fields even when nobody set them. Clients rely on
- * that. Stored objects have only what was sent, as they do in earlier releases, so the zero values are added to what clients are shown
- * and are ignored when they come back.
+ * Go cannot tell a field that is no pointer from its zero value, and writes most such fields even when nobody set them.
+ * Clients rely on that. Stored objects have only what was sent, as they do in earlier releases, so the zero values are
+ * added to what clients are shown and are ignored when they come back.
  */
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
@@ -133,7 +133,9 @@ function isZero({ go, node }: FieldNode, value: unknown): boolean {
   }
 }
 
-/** Whether Go takes two values for equal: a zero value is the same as none, but an empty struct behind a pointer is not. */
+/**
+ * Whether Go takes two values for equal: a zero value is the same as none, but an empty struct behind a pointer is not.
+ */
 export function sameInGo(node: SchemaNode, a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (node.kind === 'list' && Array.isArray(a) && Array.isArray(b)) {
@@ -152,8 +154,9 @@ export function sameInGo(node: SchemaNode, a: unknown, b: unknown): boolean {
 }
 
 /**
- * Gives `next`, in place, the zero values that `stored` has and no others. A client that writes back what it read then changes
- * nothing: no revision, no generation, no immutable field, no rollout. Frozen parts are the stored ones already.
+ * Gives `next`, in place, the zero values that `stored` has and no others. A client that writes back what it read then
+ * changes nothing: no revision, no generation, no immutable field, no rollout. Frozen parts are the stored ones
+ * already.
  */
 export function alignZeroValues(node: SchemaNode, next: unknown, stored: unknown): void {
   if (next === stored || Object.isFrozen(next)) return;

@@ -173,7 +173,8 @@ export function selectableFields(resource: Pick<ResourceRef, 'group' | 'resource
 
 /**
  * Parses a field selector for a resource; the empty text matches everything. `extra` names further fields (a
- * CustomResourceDefinition's `selectableFields`). Throws a 400 with upstream's text, e.g. `field label not supported: x`.
+ * CustomResourceDefinition's `selectableFields`). Throws a 400 with upstream's text, e.g.
+ * `field label not supported: x`.
  */
 export function parseFieldSelector(
   resource: Pick<ResourceRef, 'group' | 'resource'>,

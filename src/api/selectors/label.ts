@@ -217,8 +217,8 @@ function checked(requirement: Requirement): Requirement {
 }
 
 /**
- * Parses kubectl's selector text: `a=b`, `a==b`, `a!=b`, `a in (x,y)`, `a notin (x)`, `a`, `!a`, `a>1`, `a<1`, joined by
- * commas. The empty text matches everything. Throws a 400 with upstream's text.
+ * Parses kubectl's selector text: `a=b`, `a==b`, `a!=b`, `a in (x,y)`, `a notin (x)`, `a`, `!a`, `a>1`, `a<1`, joined
+ * by commas. The empty text matches everything. Throws a 400 with upstream's text.
  */
 export function parseLabelSelector(text: string): LabelMatcher {
   return matcherOf(new Parser(text).parse());
@@ -232,8 +232,8 @@ const OBJECT_OPERATORS: Readonly<Record<string, Operator>> = {
 };
 
 /**
- * The matcher of a `LabelSelector` object: absent matches nothing, empty matches everything. Throws a 400 for an unknown
- * operator (validated objects have none).
+ * The matcher of a `LabelSelector` object: absent matches nothing, empty matches everything. Throws a 400 for an
+ * unknown operator (validated objects have none).
  */
 export function labelMatcher(selector: DeepReadonly<LabelSelector> | undefined | null): LabelMatcher {
   if (selector === undefined || selector === null) return NOTHING;

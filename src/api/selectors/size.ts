@@ -1,7 +1,7 @@
 /** How much work a label selector is, for estimates of cost. Pure. */
 import type { DeepReadonly, LabelSelector } from '../object.js';
 
-/** So many values of a list count as much as one requirement. */
+/** This many values of a list count as much as one requirement. */
 const VALUES_PER_TERM = 8;
 
 /** 1, plus its requirements. */
@@ -11,6 +11,6 @@ export function selectorSize(selector: DeepReadonly<LabelSelector> | undefined):
   return size;
 }
 
-/** Of one requirement with these values. */
+/** The size of one requirement with these values. */
 export const listSize = (values: readonly string[] | undefined): number =>
   1 + Math.floor((values?.length ?? 0) / VALUES_PER_TERM);

@@ -1,4 +1,7 @@
-/** How volumes of CSI drivers are attached to nodes: names and rules that the controller, the scheduler and the node share. Pure. */
+/**
+ * How volumes of CSI drivers are attached to nodes: names and rules that the controller, the scheduler and the node
+ * share. Pure.
+ */
 import { createHash } from 'node:crypto';
 import type { DeepReadonly } from '../object.js';
 import type { PersistentVolume } from '../types/core-v1.js';
@@ -29,7 +32,9 @@ export const isForOneNode = ({ spec }: DeepReadonly<PersistentVolume>): boolean 
   (spec?.accessModes ?? []).length > 0 &&
   (spec?.accessModes ?? []).every((mode) => mode === 'ReadWriteOnce' || mode === 'ReadWriteOncePod');
 
-/** Whether a Lease says which node may write to the volume, so that an old writer has stopped before there is another. */
+/**
+ * Whether a Lease says which node may write to the volume, so that an old writer has stopped before there is another.
+ */
 export const hasWriteLease = (volume: DeepReadonly<PersistentVolume>): boolean => {
   const driver = volume.spec?.csi?.driver;
   if (driver === SKEIN_DRIVER) return annotationOf(volume, COPIES) !== undefined;

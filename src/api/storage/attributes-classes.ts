@@ -1,4 +1,7 @@
-/** What VolumeAttributesClasses mean to claims. The CSI driver's own sidecars apply them, by CreateVolume and ControllerModifyVolume. */
+/**
+ * What VolumeAttributesClasses mean to claims. The CSI driver's own sidecars apply them, by CreateVolume and
+ * ControllerModifyVolume.
+ */
 import type { DeepReadonly } from '../object.js';
 import type { PersistentVolumeClaim } from '../types/core-v1.js';
 import { SKEIN_DRIVER } from './claims.js';

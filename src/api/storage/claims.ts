@@ -1,4 +1,7 @@
-/** What claims, volumes and classes say about each other: upstream's annotations and the rules that several components share. Pure. */
+/**
+ * What claims, volumes and classes say about each other: upstream's annotations and the rules that several components
+ * share. Pure.
+ */
 import type { DeepReadonly } from '../object.js';
 import { parseQuantity, type Quantity } from '../quantity.js';
 import { compileNodeTerm } from '../selectors/node.js';
@@ -18,7 +21,10 @@ export const ANNOTATION = {
 /** The provisioner of the classes that every cluster has, and the CSI driver that their volumes name. */
 export const SKEIN_DRIVER = 'volumes.skein.dev';
 
-/** Attribute of volumes of {@link SKEIN_DRIVER} that are plain directories by their class: no size, no copies, no snapshots. */
+/**
+ * Attribute of volumes of {@link SKEIN_DRIVER} that are plain directories by their class: no size, no copies, no
+ * snapshots.
+ */
 export const DIRECTORY = 'directory';
 
 /** Attribute of volumes of {@link SKEIN_DRIVER} that pods on other nodes mount over NFS. */
@@ -27,7 +33,10 @@ export const NFS = 'nfs';
 export const isSharedOverNfs = ({ spec }: DeepReadonly<PersistentVolume>): boolean =>
   spec?.csi?.driver === SKEIN_DRIVER && spec.csi.volumeAttributes?.[NFS] === 'true';
 
-/** Whether the volume that this class makes for this claim is shared over NFS. One that only a single node may use is not. */
+/**
+ * Whether the volume that this class makes for this claim is shared over NFS. One that only a single node may use is
+ * not.
+ */
 export const willBeSharedOverNfs = (
   { spec }: DeepReadonly<PersistentVolumeClaim>,
   storageClass: DeepReadonly<StorageClass> | undefined,
@@ -84,8 +93,8 @@ export function isReservedFor(
 }
 
 /**
- * The volume that a claim is bound to. Whoever writes a claim can copy another's `volumeName` and annotations, so only the volume's
- * `claimRef` proves a binding. Use this for every step from a claim to its data.
+ * The volume that a claim is bound to. Whoever writes a claim can copy another's `volumeName` and annotations, so only
+ * the volume's `claimRef` proves a binding. Use this for every step from a claim to its data.
  */
 export function boundVolumeOf<V extends DeepReadonly<PersistentVolume>>(
   claim: DeepReadonly<PersistentVolumeClaim>,

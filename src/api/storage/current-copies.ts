@@ -16,7 +16,10 @@ export interface CopyState {
   readonly writer: string;
   /** False for a volume whose class asks for no copies. */
   readonly isReplicated: boolean;
-  /** The writer holds the Lease, so even a current copy may lack the last seconds. Otherwise current copies have everything. */
+  /**
+   * The writer holds the Lease, so even a current copy may lack the last seconds. Otherwise current copies have
+   * everything.
+   */
   readonly isHeld: boolean;
   /** The other ready nodes at which the last copy arrived. */
   readonly current: readonly string[];

@@ -1,6 +1,6 @@
 /**
- * Which volume a claim gets (upstream's `FindMatchingVolume` and `findByClaim`): the one that is meant for it; else, of those that are free
- * and have all it asks for, first those that can do least besides, and of these the smallest.
+ * Which volume a claim gets (upstream's `FindMatchingVolume` and `findByClaim`): the one that is meant for it; else, of
+ * those that are free and have all it asks for, first those that can do least besides, and of these the smallest.
  */
 import { compareText } from '../../base/text-order.js';
 import { storageClassOf } from '../quota/usage.js';

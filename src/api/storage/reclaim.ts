@@ -1,6 +1,7 @@
 /**
- * The evidence on which volume data may be reclaimed. That a claim is absent is no evidence: a merge may have replaced it
- * with another of the same name. Both annotations hold a uid, so neither applies to a later binding or a re-created object.
+ * The evidence on which volume data may be reclaimed. That a claim is absent is no evidence: a merge may have replaced
+ * it with another of the same name. Both annotations hold a uid, so neither applies to a later binding or a re-created
+ * object.
  */
 import type { DeepReadonly, KubeObject } from '../object.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../types/core-v1.js';

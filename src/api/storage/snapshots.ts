@@ -1,4 +1,7 @@
-/** Snapshots of volumes as `snapshot.storage.k8s.io/v1` has them. Their kinds come from definitions, so their types are kept here. */
+/**
+ * Snapshots of volumes as `snapshot.storage.k8s.io/v1` has them. Their kinds come from definitions, so their types are
+ * kept here.
+ */
 import type { KubeObject } from '../object.js';
 import type { ResourceRef } from '../resource.js';
 
@@ -64,7 +67,10 @@ export interface VolumeSnapshotContent extends KubeObject {
   };
 }
 
-/** Whether the content is bound, or meant, for this very snapshot. What the snapshot says is no proof: its users can write that. */
+/**
+ * Whether the content is bound, or meant, for this very snapshot. What the snapshot says is no proof: its users can
+ * write that.
+ */
 export function isContentOf({ spec }: VolumeSnapshotContent, { metadata }: VolumeSnapshot): boolean {
   const { namespace, name, uid } = spec.volumeSnapshotRef;
   return namespace === metadata.namespace && name === metadata.name && (!uid || uid === metadata.uid);

@@ -3,7 +3,9 @@ import type { DeepReadonly } from '../object.js';
 import type { PersistentVolume } from '../types/core-v1.js';
 import { annotationOf, BEHIND, nodesOfVolume, SKEIN_DRIVER } from './claims.js';
 
-/** The node with the only current copy of one of skein's volumes; undefined if there are several, and for other volumes. */
+/**
+ * The node with the only current copy of one of skein's volumes; undefined if there are several, and for other volumes.
+ */
 export function soleHolderOf(volume: DeepReadonly<PersistentVolume>): string | undefined {
   if (volume.spec?.csi?.driver !== SKEIN_DRIVER || volume.metadata.deletionTimestamp !== undefined) return undefined;
   const behind = new Set(annotationOf(volume, BEHIND)?.split(','));

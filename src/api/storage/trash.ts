@@ -1,4 +1,7 @@
-/** What the trash of a node records about the volume data in it. Nodes store these records, and the API and the CLI show them. */
+/**
+ * What the trash of a node records about the volume data in it. Nodes store these records, and the API and the CLI show
+ * them.
+ */
 import type { PersistentVolumeClaim } from '../types/core-v1.js';
 import { SKEIN_DRIVER } from './claims.js';
 
@@ -47,8 +50,8 @@ export interface ListedTrash extends TrashRecord {
 export const TRASH_PATH = '/skein/v1/volume-trash';
 
 /**
- * The `dataSourceRef` of a claim that stays Pending until an administrator has moved that entry into its volume. Anybody
- * can write the reference, so it grants nothing.
+ * The `dataSourceRef` of a claim that stays Pending until an administrator has moved that entry into its volume.
+ * Anybody can write the reference, so it grants nothing.
  */
 export const trashSource = (id: string) => ({ apiGroup: SKEIN_DRIVER, kind: 'TrashEntry', name: id });
 

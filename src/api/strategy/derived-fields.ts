@@ -1,4 +1,6 @@
-/** Fields that the strategies of single kinds set or drop on every write. All functions change the new object in place. */
+/**
+ * Fields that the strategies of single kinds set or drop on every write. All functions change the new object in place.
+ */
 import { rfc3339 } from '../../base/clock.js';
 import { TEMPLATE_GENERATION } from '../defaults/workloads.js';
 import { parseInt64 } from '../int64.js';

@@ -1,6 +1,7 @@
 /**
- * Drops the fields of features that are off, as upstream does, so that a manifest for a later release works as far as it can.
- * Objects that use a feature already keep its fields, and may change them. The gates are in `features/gates.ts`.
+ * Drops the fields of features that are off, as upstream does, so that a manifest for a later release works as far as
+ * it can. Objects that use a feature already keep its fields, and may change them. The gates are in
+ * `features/gates.ts`.
  */
 import { isRecord } from '../../base/is-record.js';
 import { gatedFieldsOf } from '../features/gated-fields.js';

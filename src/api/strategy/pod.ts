@@ -38,7 +38,10 @@ function resized(sent: Container[] = [], old: Container[] = []): Container[] {
   });
 }
 
-/** Through `pods/resize` only resources change. Resize policies are taken as sent too, so that validation refuses a change. */
+/**
+ * Through `pods/resize` only resources change. Resize policies are taken as sent too, so that validation refuses a
+ * change.
+ */
 export function prepareResize({ metadata: { resourceVersion, managedFields }, spec: sent }: Pod, old: Pod): Pod {
   const { resources: _resources, initContainers: oldInit, ...kept } = old.spec ?? { containers: [] };
   const initContainers = resized(sent?.initContainers, oldInit);

@@ -1,13 +1,13 @@
 /**
- * What never changes once it is allocated, seen as if it were not allocated yet: for repairs of what two parts of the cluster
- * gave to two objects each. Only components of the cluster may ask for it.
+ * What never changes once it is allocated, seen as if it were not allocated yet: for repairs of what two parts of the
+ * cluster gave to two objects each. Only components of the cluster may ask for it.
  */
 import type { KubeObject } from '../object.js';
 import type { Node, Service } from '../types/core-v1.js';
 
 /**
- * The present object without those allocations that the next state does not have any more: of a Service cluster IPs and node
- * ports, of a Node pod CIDRs. Other kinds as they are.
+ * The present object without those allocations that the next state does not have any more: of a Service cluster IPs and
+ * node ports, of a Node pod CIDRs. Other kinds as they are.
  */
 export function withoutReallocated(present: KubeObject, next: KubeObject): KubeObject {
   if (present.kind === 'Service') return serviceWithout(present as Service, next as Service);

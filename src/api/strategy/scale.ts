@@ -43,8 +43,8 @@ export function toScale(info: Scaled, object: KubeObject, absent?: number): Scal
 }
 
 /**
- * The object with the replicas of a Scale. Takes over the Scale's `resourceVersion` when it has one (a precondition) and
- * counts the generation up when the number changes.
+ * The object with the replicas of a Scale. Takes over the Scale's `resourceVersion` when it has one (a precondition)
+ * and counts the generation up when the number changes.
  */
 export function fromScale(info: Scaled, object: KubeObject, scale: Scale): KubeObject {
   if (info.rules !== undefined) return info.rules.fromScale(object, scale);

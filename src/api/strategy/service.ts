@@ -3,7 +3,10 @@ import type { DeepReadonly } from '../object.js';
 import type { Service, ServiceSpec } from '../types/core-v1.js';
 
 const needsClusterIp = ({ type }: ServiceSpec) => type !== 'ExternalName';
-/** `allocateLoadBalancerNodePorts: false` stops new allocations only: ports that a Service has stay until a client removes them. */
+/**
+ * `allocateLoadBalancerNodePorts: false` stops new allocations only: ports that a Service has stay until a client
+ * removes them.
+ */
 const needsNodePort = ({ type }: ServiceSpec) => type === 'NodePort' || type === 'LoadBalancer';
 
 type ReadSpec = DeepReadonly<ServiceSpec>;
@@ -61,7 +64,7 @@ function keepAllocated(spec: ServiceSpec, old: ServiceSpec): void {
   }
 }
 
-/** A change of type drops what only the old type had, unless the client set it anew. */
+/** A change of type drops what only the old type had, unless the client set it again. */
 function dropTypeDependent(spec: ServiceSpec, old: ServiceSpec): void {
   if (needsClusterIp(old) && !needsClusterIp(spec)) {
     if (spec.clusterIP === old.clusterIP && sameList(spec.clusterIPs, old.clusterIPs)) {

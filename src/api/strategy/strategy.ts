@@ -59,7 +59,10 @@ const WITH_GENERATION = new Set([
 /** Nodes register themselves with their status; everything else starts without one. */
 const STATUS_KEPT_ON_CREATE = new Set(['/Node']);
 
-/** The status that objects of a kind begin with: what Go writes for an empty one. Kinds that are not here begin with none. */
+/**
+ * The status that objects of a kind begin with: what Go writes for an empty one. Kinds that are not here begin with
+ * none.
+ */
 const FIRST_STATUS: Readonly<Record<string, Readonly<Record<string, unknown>>>> = {
   '/ReplicationController': { replicas: 0 },
   '/ResourceQuota': {},
@@ -342,9 +345,10 @@ function prepareWholeUpdate(info: ResourceInfo, object: KubeObject, old: KubeObj
 }
 
 /**
- * Prepares a decoded and defaulted object (owned by the caller; its metadata is changed in place) to replace `old` through
- * the resource itself (`''`) or a subresource that takes the whole object: `status`, `ephemeralcontainers`, `resize`, `finalize`,
- * `approval`. Returns the object to validate and store, which shares the parts it keeps with `old`.
+ * Prepares a decoded and defaulted object (owned by the caller; its metadata is changed in place) to replace `old`
+ * through the resource itself (`''`) or a subresource that takes the whole object: `status`, `ephemeralcontainers`,
+ * `resize`, `finalize`, `approval`. Returns the object to validate and store, which shares the parts it keeps with
+ * `old`.
  */
 export function prepareForUpdate(
   info: ResourceInfo,

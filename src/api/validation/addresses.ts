@@ -1,4 +1,7 @@
-/** Rules of fields that hold an IP address or a CIDR. Ambiguous forms are refused, as by Kubernetes' strict IP validation (KEP-4858). */
+/**
+ * Rules of fields that hold an IP address or a CIDR. Ambiguous forms are refused, as by Kubernetes' strict IP
+ * validation (KEP-4858).
+ */
 import { firstAddress, parseAddress, parseNetwork, specialRangeOf, type SpecialRange } from '../../base/ip-address.js';
 import type { FieldErrors } from './field-errors.js';
 

@@ -21,7 +21,7 @@ const METRICS = {
   Pods: 'pods',
   Resource: 'resource',
 } as const;
-/** Of several, the first in this order is checked. */
+/** When there are several sources, the first in this order is checked. */
 const SOURCES = ['object', 'external', 'pods', 'resource', 'containerResource'] as const;
 /** Seconds. */
 const MAX_PERIOD = 1800;

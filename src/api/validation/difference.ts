@@ -3,7 +3,9 @@ import { stringifyJson } from '../../base/json.js';
 import { strictEqual } from '../strategy/equality.js';
 import { isRecord } from '../../base/is-record.js';
 
-/** The fields that differ, as deep as they can be named: the old value on a line, then the new one, where there is one. */
+/**
+ * The fields that differ, as deep as they can be named: the old value on a line, then the new one, where there is one.
+ */
 export function lineDifference(now: object, before: object): string {
   return [...differences('', now, before)].join('');
 }

@@ -15,8 +15,8 @@ const MAX_ADDRESSES = 100;
 const MAX_HINTS = 8;
 
 /**
- * Unlike upstream, addresses of 127.64.0.0/10 are taken: pods of the `process` runtime have them, and the userspace proxy
- * serves them on the machine where they mean something.
+ * Unlike upstream, addresses of 127.64.0.0/10 are taken: pods of the `process` runtime have them, and the userspace
+ * proxy serves them on the machine where they mean something.
  */
 const PROCESS_PODS = requireNetwork('127.64.0.0/10');
 

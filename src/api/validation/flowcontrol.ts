@@ -176,7 +176,7 @@ export function validatePriorityLevel(
   } else errors.notSupported('spec.type', type, ['Exempt', 'Limited']);
 }
 
-/** Of both kinds. */
+/** Validates the status of both kinds. */
 export function validateFlowControlStatus(errors: FieldErrors, { status }: Sent<FlowSchema>): void {
   const types = (status?.conditions ?? []).map(({ type = '' }) => type);
   const fieldOf = (index: number) => `status.conditions[${index}].type`;

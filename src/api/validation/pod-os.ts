@@ -4,7 +4,7 @@ import type { PodSpec, WindowsSecurityContextOptions } from '../types/core-v1.js
 import type { FieldErrors } from './field-errors.js';
 import type { Sent } from './sent.js';
 
-/** Of the security contexts of pods and containers. */
+/** The Linux-only fields of the security contexts of pods and containers. */
 const LINUX_ONLY = [
   'appArmorProfile seLinuxOptions seLinuxChangePolicy seccompProfile fsGroup fsGroupChangePolicy sysctls',
   'supplementalGroups supplementalGroupsPolicy capabilities readOnlyRootFilesystem privileged',

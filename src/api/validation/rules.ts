@@ -1,4 +1,6 @@
-/** Which rules hold for which kind, by `group/kind`. Kinds that are not here get the metadata's rules and the schema's. */
+/**
+ * Which rules hold for which kind, by `group/kind`. Kinds that are not here get the metadata's rules and the schema's.
+ */
 import { autoscalerFromV1 } from '../conversion/autoscaling.js';
 import { eventToCore } from '../conversion/events.js';
 import * as definitions from '../customresources/definition-validation.js';

@@ -78,7 +78,10 @@ function walk(errors: FieldErrors, path: string, value: object, node: SchemaNode
   }
 }
 
-/** Checks all but `metadata` and `status`. `required` adds the check for missing strings and structs that the schema requires. */
+/**
+ * Checks all but `metadata` and `status`. `required` adds the check for missing strings and structs that the schema
+ * requires.
+ */
 export function validateBySchema(errors: FieldErrors, schema: ObjectNode, object: object, required: boolean): void {
   const { metadata: _metadata, status: _status, ...desired } = object as Record<string, unknown>;
   walkObject(errors, '', desired, schema, required);

@@ -21,7 +21,10 @@ function validateSpec(errors: FieldErrors, info: ResourceInfo, object: KubeObjec
 /** Without positions in lists, so that an entry may move. */
 const keyOf = ({ field, message }: FieldError) => `${field.replace(/\[\d+\]/g, '[]')}\n${message}`;
 
-/** Validation ratcheting: an error that the stored object has too does not block an update, so that rules can become stricter. */
+/**
+ * Validation ratcheting: an error that the stored object has too does not block an update, so that rules can become
+ * stricter.
+ */
 function ratcheted(
   errors: FieldErrors,
   object: KubeObject,

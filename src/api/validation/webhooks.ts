@@ -1,6 +1,6 @@
 /**
- * Rules of webhook configurations and of the parts they share with admission policies. Whether expressions compile is for
- * who evaluates them to say.
+ * Rules of webhook configurations and of the parts they share with admission policies. Whether expressions compile is
+ * for who evaluates them to say.
  */
 import { dns1123Subdomain, qualifiedName } from '../names.js';
 import type {

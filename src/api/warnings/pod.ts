@@ -1,6 +1,6 @@
 /**
- * What upstream warns of in pods and pod templates: fields that are accepted and do not do what their author expects. Texts are
- * upstream's, since people search for them.
+ * What upstream warns of in pods and pod templates: fields that are accepted and do not do what their author expects.
+ * Texts are upstream's, since people search for them.
  */
 import { parseQuantity } from '../quantity.js';
 import type { DeepReadonly, ObjectMeta } from '../object.js';
@@ -128,7 +128,10 @@ function conflictOf(a: DeepReadonly<ContainerPort>, b: DeepReadonly<ContainerPor
   return hostA === hostB && (ipA === '') !== (ipB === '') ? 'dangerously ambiguous' : undefined;
 }
 
-/** A port is compared with so many earlier ones of its number: the pairs of all would grow with the square of the pod's size. */
+/**
+ * A port is compared with this many earlier ones of its number: the pairs of all would grow with the square of the
+ * pod's size.
+ */
 const MAX_PORTS_COMPARED = 8;
 
 function portWarnings(containers: readonly (readonly [AnyContainer, string])[]): string[] {

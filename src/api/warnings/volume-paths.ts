@@ -1,4 +1,7 @@
-/** Files of one volume that take each other's place: one is overwritten, or one is a folder that another needs as a file. */
+/**
+ * Files of one volume that take each other's place: one is overwritten, or one is a folder that another needs as a
+ * file.
+ */
 import { compareText } from '../../base/text-order.js';
 import type { DeepReadonly } from '../object.js';
 import type { Volume } from '../types/core-v1.js';
@@ -15,7 +18,10 @@ const placed = (items: Items, source = ''): Placed[] =>
   (items ?? []).map(({ path }) => ({ path: path.replace(/(?<!\/)\/+$/, ''), source }));
 const shown = ({ path, source }: Placed) => (source === '' ? `"${path}"` : `"${path}" (${source})`);
 
-/** Of one volume. A thousand files at one path are half a million pairs, and a response has room for a few dozen warnings. */
+/**
+ * The most overlaps that are reported in the paths of one volume. A thousand files at one path are half a million
+ * pairs, and a response has room for a few dozen warnings.
+ */
 const MAX_OVERLAPS = 64;
 
 function overlaps(files: readonly Placed[]): string[] {

@@ -1,4 +1,7 @@
-/** What the server says about an object that it accepts: the `Warning:` headers that kubectl prints. Texts are upstream's. */
+/**
+ * What the server says about an object that it accepts: the `Warning:` headers that kubectl prints. Texts are
+ * upstream's.
+ */
 import type { Features } from '../features/gates.js';
 import { dns1123Label } from '../names.js';
 import type { DeepReadonly, KubeObject } from '../object.js';

@@ -1,4 +1,7 @@
-/** An EndpointSlice's new endpoints in terms of its old ones. One pod's change would otherwise send a hundred endpoints to every worker. Pure. */
+/**
+ * An EndpointSlice's new endpoints in terms of its old ones. One pod's change would otherwise send a hundred endpoints
+ * to every worker. Pure.
+ */
 import type { EndpointSlice } from '../types/discovery-v1.js';
 
 export type Endpoint = NonNullable<EndpointSlice['endpoints']>[number];

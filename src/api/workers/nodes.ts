@@ -1,4 +1,7 @@
-/** How a worker shows in the API: its Node is its registration, and its certificate names the id that the Node holds. Pure. */
+/**
+ * How a worker shows in the API: its Node is its registration, and its certificate names the id that the Node holds.
+ * Pure.
+ */
 import { isRecord } from '../../base/is-record.js';
 import { KUBELET_LABEL } from '../node-kinds.js';
 import type { KubeObject } from '../object.js';
@@ -34,7 +37,10 @@ type Described = Pick<KubeObject, 'metadata'> | undefined;
 export const workerIdOf = (node: Described): string | undefined => node?.metadata.annotations?.[WORKER_ID];
 export const isWorkerNode = (node: Described): boolean => node?.metadata.labels?.[KUBELET_LABEL] === WORKER_KUBELET;
 
-/** A demoted peer's Node is still ready from before. Only the running worker annotates it, and by then it has deleted the cluster's keys. */
+/**
+ * A demoted peer's Node is still ready from before. Only the running worker annotates it, and by then it has deleted
+ * the cluster's keys.
+ */
 export const isReadyWorker = (node: Node | undefined): boolean =>
   isReady(node) && node?.metadata.annotations?.[CA_ANNOTATION] !== undefined;
 

@@ -1,9 +1,9 @@
 /**
  * What a worker and a peer say to each other on the API port, besides the Kubernetes API (ADR 44).
  *
- * The feed is one POST that stays open in both directions, with a JSON value on each line. The worker begins with {@link FeedHello}. The
- * peer sends `info`, `begin`, the objects that differ, and `synced`; then changes as they happen, and a `beat` twice a second. Both
- * sides ignore messages that they do not know.
+ * The feed is one POST that stays open in both directions, with a JSON value on each line. The worker begins with
+ * {@link FeedHello}. The peer sends `info`, `begin`, the objects that differ, and `synced`; then changes as they
+ * happen, and a `beat` twice a second. Both sides ignore messages that they do not know.
  */
 import { createHash } from 'node:crypto';
 import type { KubeObject } from '../object.js';
@@ -17,7 +17,10 @@ export const WORKER_CERTIFICATES_PATH = '/skein/v1/worker/certificates';
 export const ROLE_PATH = '/skein/v1/role';
 export const BEAT_MS = 500;
 
-/** `shared` is the same for all workers. `own` is what only this one gets; it is small, and is sent whole on each connection. */
+/**
+ * `shared` is the same for all workers. `own` is what only this one gets; it is small, and is sent whole on each
+ * connection.
+ */
 export type Layer = 'shared' | 'own';
 
 /** A peer, as much as a worker's pod network has to know of it. */
@@ -62,7 +65,9 @@ export function parseEnvelope(value: unknown): Envelope | undefined {
 
 export type FeedMessage =
   | ({ readonly type: 'info' } & FeedInfo)
-  /** The shared objects of these buckets follow, and all own ones. `observed`: the worker's address as the peer sees it. */
+  /**
+   * The shared objects of these buckets follow, and all own ones. `observed`: the worker's address as the peer sees it.
+   */
   | { readonly type: 'begin'; readonly buckets: readonly number[]; readonly observed: string }
   /** `key` is {@link feedKey}. Shared objects have a `hash`. */
   | { readonly type: 'put'; readonly key: string; readonly object: KubeObject; readonly hash?: number }
@@ -132,6 +137,6 @@ export interface WorkerJoinReply {
   readonly servers: readonly string[];
 }
 
-/** Of a SubjectPublicKeyInfo. It cannot be taken for a libp2p peer id. */
+/** The worker id of a SubjectPublicKeyInfo. It cannot be taken for a libp2p peer id. */
 export const workerIdOfKey = (publicKey: Uint8Array): string =>
   `w${createHash('sha256').update(publicKey).digest('hex').slice(0, 40)}`;

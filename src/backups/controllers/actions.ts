@@ -1,4 +1,7 @@
-/** What the backup controllers have done outside the API. Every method throws an error whose message is for the operator. */
+/**
+ * What the backup controllers have done outside the API. Every method throws an error whose message is for the
+ * operator.
+ */
 import type { BackupName, Manifest, Problem, StoredBackup } from '../../api/backups/catalog.js';
 import type { StoredObject } from '../../api/backups/contents.js';
 import type { BackupTarget, Part } from '../../api/backups/resources.js';
@@ -45,7 +48,10 @@ export interface OpenTarget {
   tryRestore(backup: StoredBackup): Promise<Trial>;
   manifestOf(backup: StoredBackup): Promise<Manifest>;
   objectsOf(backup: StoredBackup, wanted: (stored: StoredObject) => boolean): Promise<StoredObject[]>;
-  /** Resolves with how the volume differs from what was saved. Throws `ERR_NO_ROOM` when another node might do, and `ERR_UNUSABLE_ARCHIVE` when none will. */
+  /**
+   * Resolves with how the volume differs from what was saved. Throws `ERR_NO_ROOM` when another node might do, and
+   * `ERR_UNUSABLE_ARCHIVE` when none will.
+   */
   loadVolume(part: Part, node: string, volume: string): Promise<string | undefined>;
   loadImages(part: Part, blobs: ReadonlyMap<string, number>): Promise<void>;
 }

@@ -1,6 +1,7 @@
 /**
- * One backup: the objects as of one revision, then each volume that they name, then the registry's images. A part that fails does not stop
- * the others. What a namespace's users can cause at will, a failing command or a claim that is deleted or Lost, is only a warning.
+ * One backup: the objects as of one revision, then each volume that they name, then the registry's images. A part that
+ * fails does not stop the others. What a namespace's users can cause at will, a failing command or a claim that is
+ * deleted or Lost, is only a warning.
  */
 import type { BackupName, Manifest, Problem, SavedVolume } from '../../api/backups/catalog.js';
 import { claimClassifier, objectsOf, type StoredObject } from '../../api/backups/contents.js';

@@ -1,6 +1,6 @@
 /**
- * What a claim that waits for its data needs next. The scheduler chooses its node as for any new claim, and that node makes the
- * PersistentVolume once the data has arrived; so no pod starts before. Pure.
+ * What a claim that waits for its data needs next. The scheduler chooses its node as for any new claim, and that node
+ * makes the PersistentVolume once the data has arrived; so no pod starts before. Pure.
  */
 import type { RestoredClaim } from '../../api/backups/resources.js';
 import { isUpstreamKubelet, KUBELET_LABEL } from '../../api/node-kinds.js';
@@ -23,7 +23,7 @@ export interface ClaimSurroundings {
   readonly claim: PersistentVolumeClaim | undefined;
   readonly storageClass: StorageClass | undefined;
   readonly nodes: readonly Node[];
-  /** Of its namespace. */
+  /** The pods in the claim's namespace. */
   readonly pods: readonly Pod[];
   readonly sets: readonly StatefulSet[];
   /** The nodes that had the volumes of this restore, each once. */

@@ -1,4 +1,7 @@
-/** Applies a schedule's retention after a backup. It removes nothing unless a majority confirms, and logs why it keeps or removes each backup. */
+/**
+ * Applies a schedule's retention after a backup. It removes nothing unless a majority confirms, and logs why it keeps
+ * or removes each backup.
+ */
 import { listed, type StoredBackup } from '../../api/backups/catalog.js';
 import {
   BACKUPRESTORES,

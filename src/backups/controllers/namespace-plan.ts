@@ -1,4 +1,7 @@
-/** The objects to create for the restore of a namespace or of one claim, in order. What controllers make again is left out. Pure. */
+/**
+ * The objects to create for the restore of a namespace or of one claim, in order. What controllers make again is left
+ * out. Pure.
+ */
 import type { Manifest, SavedVolume } from '../../api/backups/catalog.js';
 import { claimClassifier, isOf, objectsOf, type StoredObject } from '../../api/backups/contents.js';
 import type { BackupRestoreSpec } from '../../api/backups/resources.js';
@@ -21,7 +24,7 @@ export interface PlannedObject {
   readonly owners: readonly OwnerReference[];
   /** Who owned which fields. Without them, a later apply would not remove the fields that it no longer sets. */
   readonly managers: readonly ManagedFieldsEntry[];
-  /** Of a claim that gets data. */
+  /** The saved volume of a claim that gets data. */
   readonly volume?: SavedVolume | undefined;
 }
 
@@ -44,7 +47,10 @@ const MADE_BY_THEIR_CONTROLLER = new Set([
   'discovery.k8s.io/endpointslices',
   'resource.k8s.io/resourceclaims',
 ]);
-/** What pods need comes before what makes pods, and a StatefulSet finds its claims there. A new quota refuses everything for a moment. */
+/**
+ * What pods need comes before what makes pods, and a StatefulSet finds its claims there. A new quota refuses everything
+ * for a moment.
+ */
 const FIRST = [
   'networkpolicies',
   'serviceaccounts',

@@ -1,4 +1,7 @@
-/** What the controllers of BackupSchedules and BackupRestores share: each step works on one cluster-scoped object, and may take hours. */
+/**
+ * What the controllers of BackupSchedules and BackupRestores share: each step works on one cluster-scoped object, and
+ * may take hours.
+ */
 import { BackupError } from '../../api/backups/resources.js';
 import { isNotFound } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';

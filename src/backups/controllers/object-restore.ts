@@ -1,4 +1,7 @@
-/** Chooses the backup of a BackupRestore and creates its objects. Nothing that existed before is changed, so it can be done twice. */
+/**
+ * Chooses the backup of a BackupRestore and creates its objects. Nothing that existed before is changed, so it can be
+ * done twice.
+ */
 import { candidates, restoreWarning, type Manifest, type StoredBackup } from '../../api/backups/catalog.js';
 import { isOf, objectsOf, type StoredObject } from '../../api/backups/contents.js';
 import { BackupError, type BackupRestore, type RestoredClaim } from '../../api/backups/resources.js';
@@ -27,7 +30,9 @@ const problemsOf = ({ problems }: Manifest, { namespace, claim }: BackupRestore[
     (one) => one.namespace === undefined || (one.namespace === namespace && (claim ?? one.claim) === one.claim),
   );
 
-/** The id of the backup that is named, else of the newest that has all of what is asked for. Throws {@link BackupError}. */
+/**
+ * The id of the backup that is named, else of the newest that has all of what is asked for. Throws {@link BackupError}.
+ */
 export async function chooseBackup(
   client: Client,
   target: OpenTarget,

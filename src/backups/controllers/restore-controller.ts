@@ -196,7 +196,7 @@ async function restoreVolumes(
   const message = `${state.bound.size} of ${claims.length} volumes are restored${waiting.filter(Boolean).slice(0, 3).join('')}`;
   if (waiting.length === 0) return finish(deps, restore, state, message);
   await update(deps, restore, { message });
-  // One that has not failed yet first, and then everything is looked at anew.
+  // One that has not failed yet first, and then everything is looked at again.
   const [first] = next.sort(
     ([a], [b]) => (state.failures.get(a.uid)?.atMs ?? 0) - (state.failures.get(b.uid)?.atMs ?? 0),
   );

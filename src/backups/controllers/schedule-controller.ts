@@ -1,8 +1,8 @@
 /**
  * Runs the backups and trial restores of each BackupSchedule, and removes what its retention lets go.
  *
- * Both sides of a network partition run this. Adding to a repository is safe from anywhere; only the side with a majority creates one, makes
- * complete backups, or removes anything.
+ * Both sides of a network partition run this. Adding to a repository is safe from anywhere; only the side with a
+ * majority creates one, makes complete backups, or removes anything.
  */
 import { backupId, problemText, type Manifest, type Problem } from '../../api/backups/catalog.js';
 import {
@@ -154,7 +154,10 @@ async function backUp(
   return { ...outcome, status: await cleanUp(deps, schedule, target, name.id, outcome.result) };
 }
 
-/** Some releases of restic overwrite a repository's key when `init` gets a wrong answer, so it runs only where none was ever seen. */
+/**
+ * Some releases of restic overwrite a repository's key when `init` gets a wrong answer, so it runs only where none was
+ * ever seen.
+ */
 async function ensureRepository(
   deps: BackupControllerDeps,
   schedule: BackupSchedule,

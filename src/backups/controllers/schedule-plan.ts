@@ -21,7 +21,10 @@ export type ScheduleStep =
   /** Infinity when nothing is planned. */
   | { readonly type: 'wait'; readonly backupAtMs: number; readonly untilMs: number };
 
-/** After the first, second and third failure in a row. Together they outlast the 30 minutes after which a restic lock is stale. */
+/**
+ * After the first, second and third failure in a row. Together they outlast the 30 minutes after which a restic lock is
+ * stale.
+ */
 const RETRY_MS = [1, 10, 30].map((minutes) => minutes * 60_000);
 
 function dueAt(schedule: Schedule, last: Run | undefined, nowMs: number): number {

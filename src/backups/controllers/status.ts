@@ -5,7 +5,10 @@ import type { ResourceRef } from '../../api/resource.js';
 import { sameJson } from '../../base/same-json.js';
 import type { Client } from '../../client/client.js';
 
-/** Replaces the given fields of the status; undefined removes one. Throws if the object was deleted, or replaced by another. */
+/**
+ * Replaces the given fields of the status; undefined removes one. Throws if the object was deleted, or replaced by
+ * another.
+ */
 export async function writeStatus(
   client: Client,
   resource: ResourceRef,

@@ -25,7 +25,10 @@ export interface ArchiveSource extends VolumePlace {
   readonly orOutdated?: boolean | undefined;
 }
 
-/** The archive is of one instant where the volume is on btrfs. It fails when it grows beyond `maxBytes`, or if a restore would refuse it. */
+/**
+ * The archive is of one instant where the volume is on btrfs. It fails when it grows beyond `maxBytes`, or if a restore
+ * would refuse it.
+ */
 export async function withArchive<T>(
   calls: NodeCalls,
   { node, volume, maxBytes = Infinity, orOutdated = false }: ArchiveSource,

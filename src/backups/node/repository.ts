@@ -1,4 +1,7 @@
-/** The backups in a restic repository, laid out as api/backups/catalog.ts says. Reading takes no lock, so it works on a full or read-only target. */
+/**
+ * The backups in a restic repository, laid out as api/backups/catalog.ts says. Reading takes no lock, so it works on a
+ * full or read-only target.
+ */
 import { createHash } from 'node:crypto';
 import {
   backupsIn,
@@ -50,7 +53,8 @@ export class Repository {
     const list = (timeoutMs: number) => this.restic.run(['snapshots', '--no-lock', '--json'], { timeoutMs });
     const text = await list(ANSWER_MS).catch(async (error: unknown) => {
       if (!hasBackupCode(error, 'ERR_RESTIC_TIMEOUT')) throw error;
-      // From 0.17 on, restic retries for 15 minutes, even with a wrong access key. One small file tells that from a large repository.
+      // From 0.17 on, restic retries for 15 minutes, even with a wrong access key. One small file tells that from a
+      // large repository.
       await this.restic.run(['cat', '--no-lock', 'config'], { timeoutMs: ANSWER_MS });
       return list(SHORT_MS);
     });
@@ -126,8 +130,9 @@ export class Repository {
   }
 
   /**
-   * Runs a command that locks the repository. restic leaves its lock behind when it is killed, or interrupted while it takes the lock. Only
-   * this machine can tell that the lock's process is gone; for all others it prevents pruning for 30 minutes.
+   * Runs a command that locks the repository. restic leaves its lock behind when it is killed, or interrupted while it
+   * takes the lock. Only this machine can tell that the lock's process is gone; for all others it prevents pruning for
+   * 30 minutes.
    */
   private async locked(args: readonly string[], options: Pick<PipedOptions, 'input' | 'files'> = {}): Promise<string> {
     try {

@@ -1,4 +1,7 @@
-/** Runs restic (0.14 or later) against one target. Secrets reach it as environment and private files, and appear in no message. */
+/**
+ * Runs restic (0.14 or later) against one target. Secrets reach it as environment and private files, and appear in no
+ * message.
+ */
 import { BackupError } from '../../api/backups/resources.js';
 import { checkCredentials, locationOf, type Credentials, type TargetPlace } from '../../api/backups/target.js';
 import type { CommandResult } from '../../host/command.js';

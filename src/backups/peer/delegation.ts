@@ -1,6 +1,6 @@
 /**
- * A peer saves its own volumes, so that only what has changed leaves its machine. The peer that runs the backup asks for
- * that with `backups.save`; closing the connection interrupts the work.
+ * A peer saves its own volumes, so that only what has changed leaves its machine. The peer that runs the backup asks
+ * for that with `backups.save`; closing the connection interrupts the work.
  *
  * The request names a schedule and not a target, so a caller can send neither a volume nor credentials anywhere else.
  */

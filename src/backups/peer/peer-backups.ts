@@ -1,4 +1,7 @@
-/** What this peer does for the backup controllers. Only peers run restic: a worker's volume passes through one, and the worker learns nothing of the target. */
+/**
+ * What this peer does for the backup controllers. Only peers run restic: a worker's volume passes through one, and the
+ * worker learns nothing of the target.
+ */
 import { join, resolve } from 'node:path';
 import { IMAGES_FILE, STORE_FILE, volumeFile, type BackupName } from '../../api/backups/catalog.js';
 import { BACKUP_NAMESPACE, type BackupTarget, type Part } from '../../api/backups/resources.js';

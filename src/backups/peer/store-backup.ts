@@ -1,7 +1,8 @@
 /**
- * `POST /skein/v1/backup`: everything that the store shows at one revision, as a stream (`store/backup/backup-file.ts`);
- * `POST /skein/v1/backup/keys`: with the cluster's keys. Any peer answers, once all that was acknowledged before is applied there.
- * Two paths, so that RBAC can grant the one without the other; a POST, because who may read every path is not meant by it.
+ * `POST /skein/v1/backup`: everything that the store shows at one revision, as a stream
+ * (`store/backup/backup-file.ts`); `POST /skein/v1/backup/keys`: with the cluster's keys. Any peer answers, once all
+ * that was acknowledged before is applied there. Two paths, so that RBAC can grant the one without the other; a POST,
+ * because who may read every path is not meant by it.
  */
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';

@@ -1,6 +1,6 @@
 /**
- * Restores a backup and throws it away, with the code of a real restore: the store as `skein restore --from` rewrites it,
- * and each volume into this node's pool under its claim's quota. A volume that fails does not stop the others.
+ * Restores a backup and throws it away, with the code of a real restore: the store as `skein restore --from` rewrites
+ * it, and each volume into this node's pool under its claim's quota. A volume that fails does not stop the others.
  */
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';

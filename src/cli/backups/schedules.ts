@@ -10,7 +10,7 @@ import { CliError, UsageError } from '../failure.js';
 import { printable } from '../printers/printable.js';
 
 const POLL_MS = 250;
-/** An agent that restarts is waited for so long. */
+/** An agent that restarts is waited for this long. */
 const MAX_UNREACHABLE_MS = 60_000;
 
 export async function allSchedules(client: Client): Promise<readonly BackupSchedule[]> {

@@ -1,4 +1,6 @@
-/** The options that name a target and its credentials. Secrets come from files or the environment, never from arguments. */
+/**
+ * The options that name a target and its credentials. Secrets come from files or the environment, never from arguments.
+ */
 import type { Command } from 'commander';
 import { BackupError } from '../../api/backups/resources.js';
 import {

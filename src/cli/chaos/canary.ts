@@ -1,6 +1,6 @@
 /**
- * A small object that is written steadily through every peer at once while things go wrong: one field of a ConfigMap a peer, with
- * ever higher numbers, so that what was acknowledged and is not there in the end is noticed.
+ * A small object that is written steadily through every peer at once while things go wrong: one field of a ConfigMap a
+ * peer, with ever higher numbers, so that what was acknowledged and is not there in the end is noticed.
  */
 import type { Clock } from '../../base/clock.js';
 import { isUnreachable } from '../../client/http-connection.js';
@@ -132,7 +132,10 @@ export class Canary {
   }
 }
 
-/** A connection that was never made, or a refusal by the API, says that nothing was done; so does a peer that answers with 503. */
+/**
+ * A connection that was never made, or a refusal by the API, says that nothing was done; so does a peer that answers
+ * with 503.
+ */
 function outcomeOf(error: unknown): Outcome {
   if (isUnreachable(error)) return error.socketCode === 'ECONNREFUSED' ? 'refused' : 'unknown';
   return error instanceof ApiError && (error.code < 500 || error.code === 503) ? 'refused' : 'unknown';

@@ -1,8 +1,8 @@
 /** How long clients went without an acknowledged write. Pure. */
 
 /**
- * The longest time without an event that overlaps `[fromMs, toMs]`, in milliseconds. `timesMs` ascend. Before the first event and
- * after the last one the window's own ends count.
+ * The longest time without an event that overlaps `[fromMs, toMs]`, in milliseconds. `timesMs` ascend. Before the first
+ * event and after the last one the window's own ends count.
  */
 export function longestGapMs(timesMs: readonly number[], fromMs: number, toMs: number): number {
   let longest = 0;

@@ -1,11 +1,11 @@
 /**
- * What must be there after all that happened: the model against which a cluster's final state is judged. Every register is written
- * by sessions (a client that stays with one peer and has one write under way at a time), each with numbers of its own that only
- * grow. Pure.
+ * What must be there after all that happened: the model against which a cluster's final state is judged. Every register
+ * is written by sessions (a client that stays with one peer and has one write under way at a time), each with numbers
+ * of its own that only grow. Pure.
  *
- * A value is lost when the register shows an older one **of the same session**, or nothing. Between sessions nothing is asked: on
- * two sides of a split the later stamp wins, and clocks differ. A write whose outcome the client does not know (its connection broke)
- * may take effect at any later time, once.
+ * A value is lost when the register shows an older one **of the same session**, or nothing. Between sessions nothing is
+ * asked: on two sides of a split the later stamp wins, and clocks differ. A write whose outcome the client does not
+ * know (its connection broke) may take effect at any later time, once.
  */
 
 /** What a client knows of its write: done, certainly not done, or neither. */

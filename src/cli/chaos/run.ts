@@ -1,6 +1,7 @@
 /**
- * One run of `skein chaos`: a canary is written steadily through all peers; every so often one of them is struck. A second one is not
- * struck before the first is back: this is to show how a cluster takes the loss of a machine, not to take it apart.
+ * One run of `skein chaos`: a canary is written steadily through all peers; every so often one of them is struck. A
+ * second one is not struck before the first is back: this is to show how a cluster takes the loss of a machine, not to
+ * take it apart.
  */
 import { rfc3339, type Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';

@@ -17,7 +17,7 @@ import { singularOf } from '../targets.js';
 
 /** kubectl's, so that both own the same fields. */
 const FIELD_MANAGER = 'kubectl-client-side-apply';
-/** Others may write between our read and our patch so many times. */
+/** Others may write between our read and our patch this many times. */
 const MAX_ATTEMPTS = 5;
 
 interface Flags extends ConnectionFlags {

@@ -1,4 +1,6 @@
-/** `skein backup`: all that the cluster's store shows, in one file; and the subcommands of scheduled off-site backups. */
+/**
+ * `skein backup`: all that the cluster's store shows, in one file; and the subcommands of scheduled off-site backups.
+ */
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import type { Command } from 'commander';

@@ -1,4 +1,7 @@
-/** `skein down`: deletes what `skein up` created for a project. The namespace stays, since others may have put things into it. */
+/**
+ * `skein down`: deletes what `skein up` created for a project. The namespace stays, since others may have put things
+ * into it.
+ */
 import type { Command } from 'commander';
 import { identityOf } from '../../compose/translate/translate.js';
 import { isData } from '../compose/changes.js';

@@ -168,7 +168,7 @@ function configText(settings: Record<string, unknown>, join: string | undefined,
   return { text, joinToken: token };
 }
 
-/** Of settings that are good, or will be when the token's file is there. */
+/** Parses settings that are valid, or will be once the token's file exists. */
 function placeIn(text: string): AgentConfig {
   const values = (parseDocument(text).toJS() ?? {}) as Record<string, unknown>;
   return loadConfig({ ...values, join: undefined }, {}, undefined);

@@ -1,4 +1,6 @@
-/** `skein link witness`: runs a third site for linked clusters on this machine, or administers the one that runs here. */
+/**
+ * `skein link witness`: runs a third site for linked clusters on this machine, or administers the one that runs here.
+ */
 import { once } from 'node:events';
 import { networkInterfaces } from 'node:os';
 import { Option, type Command } from 'commander';

@@ -1,4 +1,7 @@
-/** `skein login`: signs in with the cluster's identity provider, and is the credential plugin that keeps kubectl signed in. */
+/**
+ * `skein login`: signs in with the cluster's identity provider, and is the credential plugin that keeps kubectl signed
+ * in.
+ */
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { Option, type Command } from 'commander';
@@ -56,7 +59,7 @@ export function configure(command: Command, context: CliContext): void {
 
 interface Target {
   readonly cluster: Cluster;
-  /** Of the context, and of its session. */
+  /** The name of the context, and of its session. */
   readonly name: string;
 }
 

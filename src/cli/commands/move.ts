@@ -1,4 +1,7 @@
-/** `skein move`: moves a protected namespace to the other cluster. The clusters do the work; the command only asks and watches. */
+/**
+ * `skein move`: moves a protected namespace to the other cluster. The clusters do the work; the command only asks and
+ * watches.
+ */
 import { Option, type Command } from 'commander';
 import { systemRandom, uuid } from '../../base/random.js';
 import {

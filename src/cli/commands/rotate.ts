@@ -25,7 +25,7 @@ interface Flags extends ConnectionFlags {
 }
 
 const POLL_MS = 500;
-/** What a phase waits for is shown once it has lasted so long, in milliseconds. */
+/** What a phase waits for is shown once it has lasted this long, in milliseconds. */
 const NOTICE_MS = 3_000;
 /** How long the peer that is asked may be away, in milliseconds. */
 const PATIENCE_MS = 120_000;

@@ -176,7 +176,7 @@ function peerRows({ self, peers, view }: ClusterStatus, nameOf: NameOf): string[
   return [['PEER', 'LIVENESS', 'SINCE', 'API', 'IN COMPONENT', 'VERSION', 'FORMATS', 'ID'], ...rows];
 }
 
-/** Of more workers, only those that are not ready are listed. */
+/** With more workers than this, only those that are not ready are listed. */
 const MAX_WORKER_ROWS = 20;
 
 function workersText(workers: readonly WorkerStatus[]): string {

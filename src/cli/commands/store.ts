@@ -1,4 +1,7 @@
-/** `skein store verify|dump|encrypt`: the store of a machine whose agent is not running. The first two never write to it. */
+/**
+ * `skein store verify|dump|encrypt`: the store of a machine whose agent is not running. The first two never write to
+ * it.
+ */
 import { Option, type Command } from 'commander';
 import type { KubeObject } from '../../api/object.js';
 import type { DumpSelection } from '../../admin/offline/dump.js';

@@ -1,4 +1,7 @@
-/** `skein upgrade`: another build on all peers, one after the other, and then on the workers; stops at the first that does not take it. */
+/**
+ * `skein upgrade`: another build on all peers, one after the other, and then on the workers; stops at the first that
+ * does not take it.
+ */
 import { createHash } from 'node:crypto';
 import { createReadStream, existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
@@ -144,7 +147,10 @@ async function checkPeer(name: string, client: HttpClient, outcome = 'nothing wa
 interface Target {
   readonly name: string;
   readonly client: HttpClient;
-  /** Peers that it must see when it is whole; absent for a worker, whose build stays on trial until it has reached a peer. */
+  /**
+   * Peers that it must see when it is whole; absent for a worker, whose build stays on trial until it has reached a
+   * peer.
+   */
   readonly size?: number;
 }
 
@@ -221,7 +227,7 @@ async function untilWhole({ name, client, size }: Target, build: string, { clock
   }
 }
 
-/** Undefined while the agent starts anew. */
+/** Undefined while the agent restarts. */
 const ask = <T>({ connection }: HttpClient, path: string): Promise<T | undefined> =>
   connection.json<T>({ path }).catch(() => undefined);
 

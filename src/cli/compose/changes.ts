@@ -24,7 +24,7 @@ export interface Change {
 export interface Changes {
   /** By identity; unchanged objects are absent. */
   readonly changed: ReadonlyMap<string, Change>;
-  /** Of the project, but no longer in its files. Never a claim. */
+  /** Objects of the project that are no longer in its files. Claims are never among them. */
   readonly obsolete: readonly KubeObject[];
 }
 

@@ -1,4 +1,7 @@
-/** Sees the claims of one `up` to their volumes: a default size is fitted to the pool, and any other refusal ends the rollout. */
+/**
+ * Sees the claims of one `up` to their volumes: a default size is fitted to the pool, and any other refusal ends the
+ * rollout.
+ */
 import { annotationOf, POOL_BYTES } from '../../api/storage/claims.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { Clock } from '../../base/clock.js';

@@ -1,6 +1,7 @@
 /**
- * Protects data that exists only in a running container. An `up` that did not read the image, as none of the first releases did, gave its
- * `VOLUME`s and anonymous volumes no claim. The pod that gets one starts without what was written so far, so the user must ask for that.
+ * Protects data that exists only in a running container. An `up` that did not read the image, as none of the first
+ * releases did, gave its `VOLUME`s and anonymous volumes no claim. The pod that gets one starts without what was
+ * written so far, so the user must ask for that.
  */
 import type { KubeObject } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';

@@ -1,6 +1,7 @@
 /**
- * Pulls a project's new images and reads their configuration before anything is stopped. A pod that never starts does that on each machine
- * where the service runs, so the namespace's pull secrets and the machines' own images count as they do for the service.
+ * Pulls a project's new images and reads their configuration before anything is stopped. A pod that never starts does
+ * that on each machine where the service runs, so the namespace's pull secrets and the machines' own images count as
+ * they do for the service.
  */
 import { IMAGE_INSPECTED, INSPECT_IMAGE, parseImageReport, type ImageReport } from '../../api/image-settings.js';
 import { isReady } from '../../api/readiness.js';

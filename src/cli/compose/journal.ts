@@ -42,8 +42,8 @@ export class Journal {
   }
 
   /**
-   * Last write first, each finished before the next begins, so that a volume has one user at a time on the way back too. `settled` waits
-   * for a restored workload. New ConfigMaps and Secrets go last, when no pod needs them.
+   * Last write first, each finished before the next begins, so that a volume has one user at a time on the way back
+   * too. `settled` waits for a restored workload. New ConfigMaps and Secrets go last, when no pod needs them.
    */
   async undo(settled: (workload: KubeObject) => Promise<void>): Promise<void> {
     const writes = [...this.writes.values()].toReversed();

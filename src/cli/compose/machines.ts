@@ -1,4 +1,7 @@
-/** The machines that a project's services may be tied to, and the record of those ties. `down` leaves the record, as it leaves the data. */
+/**
+ * The machines that a project's services may be tied to, and the record of those ties. `down` leaves the record, as it
+ * leaves the data.
+ */
 import { networkInterfaces } from 'node:os';
 import { isReady } from '../../api/readiness.js';
 import type { ConfigMap, Node } from '../../api/types/core-v1.js';

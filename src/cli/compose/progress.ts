@@ -1,4 +1,7 @@
-/** How far one workload is, judged from its status and its pods. Durations are measured on the caller's clock, not by the nodes' timestamps. */
+/**
+ * How far one workload is, judged from its status and its pods. Durations are measured on the caller's clock, not by
+ * the nodes' timestamps.
+ */
 import { RESTART } from '../../api/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';

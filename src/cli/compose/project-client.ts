@@ -1,4 +1,7 @@
-/** A project's objects in the cluster. Only what carries the project's label, and has no owner, is ever changed or deleted. */
+/**
+ * A project's objects in the cluster. Only what carries the project's label, and has no owner, is ever changed or
+ * deleted.
+ */
 import type { Clock } from '../../base/clock.js';
 import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
@@ -140,7 +143,10 @@ export class ProjectClient {
     );
   }
 
-  /** Has the server validate an object as a new one of `namespace`. Names are checked last, so one that is taken has passed. */
+  /**
+   * Has the server validate an object as a new one of `namespace`. Names are checked last, so one that is taken has
+   * passed.
+   */
   async validate(object: KubeObject, namespace: string): Promise<void> {
     const request = {
       method: 'POST',

@@ -1,4 +1,7 @@
-/** Carries out the changes of `up`: each service when those that it depends on are ready, until all are healthy or one fails. */
+/**
+ * Carries out the changes of `up`: each service when those that it depends on are ready, until all are healthy or one
+ * fails.
+ */
 import type { KubeObject } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
 import type { Condition } from '../../compose/translate/dependencies.js';
@@ -42,8 +45,8 @@ function storageOf(workload: KubeObject | undefined): string[] {
 }
 
 /**
- * Workloads that must be gone before `workload` starts: the same service under another kind or name, and whatever hands a volume over to
- * it, as a renamed database does.
+ * Workloads that must be gone before `workload` starts: the same service under another kind or name, and whatever hands
+ * a volume over to it, as a renamed database does.
  */
 export function predecessorsOf(
   workload: KubeObject,
@@ -216,7 +219,10 @@ export class Rollout {
     this.say(name, progress.text);
   }
 
-  /** False while a load balancer may still get its address. One that was refused fails; without a controller there is nothing to wait for. */
+  /**
+   * False while a load balancer may still get its address. One that was refused fails; without a controller there is
+   * nothing to wait for.
+   */
   private async checkAddresses(objects: readonly KubeObject[]): Promise<boolean> {
     const nowMs = this.context.clock.monotonicMs();
     let isSettled = true;

@@ -144,7 +144,10 @@ async function stopUsers(client: Client, node: string, volumes: readonly Persist
   }
 }
 
-/** For `reset` and `uninstall`, which erase the disk. If the cluster cannot be asked, all data on the disk counts as lost. */
+/**
+ * For `reset` and `uninstall`, which erase the disk. If the cluster cannot be asked, all data on the disk counts as
+ * lost.
+ */
 export async function departureOfThisMachine(
   node: string | undefined,
   dataDir: string,

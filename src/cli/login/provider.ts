@@ -1,4 +1,7 @@
-/** The identity provider as the command line uses it: the code flow with PKCE, the device flow (RFC 8628), refresh and revocation. */
+/**
+ * The identity provider as the command line uses it: the code flow with PKCE, the device flow (RFC 8628), refresh and
+ * revocation.
+ */
 import * as oauth from 'oauth4webapi';
 import { authorizationUrl, type GrantedTokens, type LoginSettings } from '../../api/authentication/login.js';
 import { httpsFetch, isHttpsUrl, type HttpsFetch } from '../../net/https-fetch.js';

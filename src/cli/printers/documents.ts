@@ -1,4 +1,6 @@
-/** Objects as YAML and JSON, in the form kubectl prints: keys in order, four spaces in JSON, lists not indented in YAML. */
+/**
+ * Objects as YAML and JSON, in the form kubectl prints: keys in order, four spaces in JSON, lists not indented in YAML.
+ */
 import { stringify } from 'yaml';
 import { stringifyJson } from '../../base/json.js';
 

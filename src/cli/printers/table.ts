@@ -26,7 +26,9 @@ export interface TableStyle {
   readonly prefix: string;
 }
 
-/** Rows of text; the first is the header when asked for. `names` are the columns of an earlier event of the same watch. */
+/**
+ * Rows of text; the first is the header when asked for. `names` are the columns of an earlier event of the same watch.
+ */
 export function tableRows(table: ServerTable, style: TableStyle, known?: ServerTable['columnDefinitions']): string[][] {
   const definitions = table.columnDefinitions ?? known ?? [];
   const shown = definitions.flatMap(({ priority = 0 }, i) => (priority === 0 || style.wide ? [i] : []));

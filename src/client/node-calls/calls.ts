@@ -1,4 +1,6 @@
-/** Calls between nodes as their two ends see them, and the rules that the real and the simulated implementation share. */
+/**
+ * Calls between nodes as their two ends see them, and the rules that the real and the simulated implementation share.
+ */
 import type { Readable } from 'node:stream';
 import { ApiError } from '../../api/errors.js';
 import type { Caller } from '../../api/node-calls/method.js';
@@ -26,8 +28,8 @@ export interface CallOptions {
 
 export interface NodeCalls {
   /**
-   * Rejects with a {@link NodeCallError} if the node has answered with a failure; after any other error the outcome is unknown. The
-   * caller must read the `content` of a result to its end, or destroy it.
+   * Rejects with a {@link NodeCallError} if the node has answered with a failure; after any other error the outcome is
+   * unknown. The caller must read the `content` of a result to its end, or destroy it.
    */
   call<Name extends MethodName>(
     node: string,
@@ -65,7 +67,10 @@ export class NodeCallError extends Error {
 export const NO_SUCH_METHOD = '404 page not found\n';
 const MAX_REASON_LENGTH = 500;
 
-/** Checks the kind of caller and the parameters, and runs the handler. Whether a worker has the right was decided before. */
+/**
+ * Checks the kind of caller and the parameters, and runs the handler. Whether a worker has the right was decided
+ * before.
+ */
 export function dispatch(handlers: NodeHandlers, name: MethodName, values: Values, call: Call): Promise<unknown> {
   const { callers, parameters } = methodNamed(name);
   const refuse = (status: number, reason: string) => Promise.reject(new NodeCallError(status, reason));

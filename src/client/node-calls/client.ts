@@ -1,4 +1,7 @@
-/** The client of all node methods. It owns the connection, the deadlines, backpressure and the decoding of errors. It never retries. */
+/**
+ * The client of all node methods. It owns the connection, the deadlines, backpressure and the decoding of errors. It
+ * never retries.
+ */
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http';
 import { finished, type Readable } from 'node:stream';
 import { MAX_JSON_BYTES, type NodeMethod } from '../../api/node-calls/method.js';
@@ -95,7 +98,9 @@ export class NodeClient implements NodeCalls {
   }
 }
 
-/** A node may succeed before it has read the padding at the end of the data. Whether that still arrives does not matter. */
+/**
+ * A node may succeed before it has read the padding at the end of the data. Whether that still arrives does not matter.
+ */
 const restOf = (data: Readable) => new Promise((resolve) => finished(data, { writable: false }, resolve));
 
 async function resultOf(response: IncomingMessage, node: string, method: NodeMethod): Promise<unknown> {

@@ -1,4 +1,7 @@
-/** Serves node methods over HTTP. The kubelet's server has authorized each request, and normalized its URL, before it gets here. */
+/**
+ * Serves node methods over HTTP. The kubelet's server has authorized each request, and normalized its URL, before it
+ * gets here.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished, PassThrough, type Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -18,7 +21,10 @@ export interface MethodServerDeps {
   readonly callerOf: (request: IncomingMessage) => Caller;
 }
 
-/** How long a refused upload is still read. Closing with unread input resets the connection, and the answer could be lost. */
+/**
+ * How long a refused upload is still read. Closing with unread input resets the connection, and the answer could be
+ * lost.
+ */
 const LINGER_MS = 2_000;
 /** TCP keepalive ends the duplex calls of a machine that has lost power. */
 const KEEPALIVE_MS = 60_000;

@@ -23,7 +23,10 @@ export interface LanLabelerDeps extends ControllerDeps {
   readonly networks: () => readonly IpNetwork[];
 }
 
-/** A plan must stand for so long before it is written: a neighbour looks distant until its link has been probed. In milliseconds. */
+/**
+ * A plan must stand for this long before it is written: a neighbour looks distant until its link has been probed. In
+ * milliseconds.
+ */
 export const LAN_SETTLE_MS = 10_000;
 /** Networks change without an event here (a new IPv6 prefix). In milliseconds. */
 const RESYNC_MS = 60_000;

@@ -1,8 +1,8 @@
 /**
  * The link annotations and the zone label of this node. Pure.
  *
- * A cluster on a single link gets neither: one zone for all nodes would tell nothing, and would make anti-affinity by zone
- * unsatisfiable. A link is named after its oldest node and keeps that name when the node leaves.
+ * A cluster on a single link gets neither: one zone for all nodes would tell nothing, and would make anti-affinity by
+ * zone unsatisfiable. A link is named after its oldest node and keeps that name when the node leaves.
  */
 import { ipFamilyOf, type IpNetwork } from '../../base/ip-address.js';
 import { compareText } from '../../base/text-order.js';
@@ -18,7 +18,7 @@ import type { Node } from '../../api/types/core-v1.js';
 
 export interface LanFacts {
   readonly self: Node;
-  /** Of the interface that has the node's address. */
+  /** The networks of the interface that has the node's address. */
   readonly networks: readonly IpNetwork[];
   /** Nodes that are known to be on this link. */
   readonly neighbours: readonly Node[];

@@ -1,9 +1,9 @@
 /**
  * The one place that decides at which address this machine reaches another node.
  *
- * A node's InternalIP is its machine's own address. At another site it may be private, and may belong to a different machine here:
- * two homes can both have a 192.168.1.10. Such a node is reached at its address in the pod network, through the tunnel. Either way
- * TLS verifies which node answered.
+ * A node's InternalIP is its machine's own address. At another site it may be private, and may belong to a different
+ * machine here: two homes can both have a 192.168.1.10. Such a node is reached at its address in the pod network,
+ * through the tunnel. Either way TLS verifies which node answered.
  */
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import type { Cancel } from '../../base/clock.js';
@@ -13,13 +13,19 @@ import { internalIp } from '../../node/network/peers.js';
 
 export interface NodeAddressesDeps {
   readonly nodeOf: (name: string) => Node | undefined;
-  /** The address at the other end of the agents' connection: `relayed` if a third peer carries it, undefined without one. */
+  /**
+   * The address at the other end of the agents' connection: `relayed` if a third peer carries it, undefined without
+   * one.
+   */
   readonly remoteHostOf: (name: string) => string | undefined;
 }
 
 const NODE_USER = 'system:node:';
 
-/** Options of a TLS client. The server name also keeps pooled connections and sessions of two nodes with one address apart. */
+/**
+ * Options of a TLS client. The server name also keeps pooled connections and sessions of two nodes with one address
+ * apart.
+ */
 export function verifiedAs(node: string) {
   return {
     servername: node,
@@ -57,13 +63,19 @@ export class NodeAddresses {
 
   constructor(private readonly deps: NodeAddressesDeps) {}
 
-  /** Where a node's kubelet and API server are reached; `announced` is the address of its machine. Use {@link verifiedAs} there. */
+  /**
+   * Where a node's kubelet and API server are reached; `announced` is the address of its machine. Use
+   * {@link verifiedAs} there.
+   */
   serverHost(node: string, announced: string): string {
     const mapping = this.mappings.get(node);
     return (mapping?.tunneled ? mapping.podNetwork : undefined) ?? announced;
   }
 
-  /** Where to connect for `address` on that node: it changes only if it is the node's own, as that of a host-network pod is. */
+  /**
+   * Where to connect for `address` on that node: it changes only if it is the node's own, as that of a host-network pod
+   * is.
+   */
   endpointHost(node: string, address: string): string {
     const mapping = this.mappings.get(node);
     return (mapping?.hidden && mapping.internal === address ? mapping.podNetwork : undefined) ?? address;

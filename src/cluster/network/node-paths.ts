@@ -1,4 +1,7 @@
-/** Wires what follows a node's paths, on a peer as on a worker: the addresses of other nodes, its condition, its labels and metrics. */
+/**
+ * Wires what follows a node's paths, on a peer as on a worker: the addresses of other nodes, its condition, its labels
+ * and metrics.
+ */
 import type { Cancel } from '../../base/clock.js';
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import type { Node } from '../../api/types/core-v1.js';

@@ -28,9 +28,9 @@ export interface PathMonitorDeps extends ControllerDeps {
 
 const CONDITION = 'NetworkUnavailable';
 const UNREACHABLE = 'PodsUnreachable';
-/** A path is reported after it was broken for so long, which leaves time to find another. In milliseconds. */
+/** A path is reported after it was broken for this long, which leaves time to find another. In milliseconds. */
 export const BROKEN_MS = 5_000;
-/** The verdict must stand for so long, because the reports of the nodes arrive one by one. In milliseconds. */
+/** The verdict must stand for this long, because the reports of the nodes arrive one by one. In milliseconds. */
 export const SETTLE_MS = 5_000;
 const RECHECK_MS = 1_000;
 const NAMES_IN_MESSAGE = 5;

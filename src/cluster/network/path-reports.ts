@@ -1,6 +1,6 @@
 /**
- * Collects every node's paths on request. The question travels over the agents' connections, so it is answered also when the pod
- * network is broken, and nothing is stored or sent while nobody asks.
+ * Collects every node's paths on request. The question travels over the agents' connections, so it is answered also
+ * when the pod network is broken, and nothing is stored or sent while nobody asks.
  */
 import type { Cancel, Clock } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';

@@ -27,7 +27,10 @@ export function summaryOf({ attributes: { paths } }: Pick<Member, 'attributes'>)
   };
 }
 
-/** A peer's address as an endpoint of the Service `kubernetes`, which pods of every site must reach; undefined if they do not. */
+/**
+ * A peer's address as an endpoint of the Service `kubernetes`, which pods of every site must reach; undefined if they
+ * do not.
+ */
 export function serviceEndpointOf(member: Pick<Member, 'attributes'>, announced: string): string | undefined {
   const { address, unavailable } = summaryOf(member) ?? {};
   if (address === undefined) return announced;

@@ -1,6 +1,6 @@
 /**
- * What `skein check --network` adds to the paths' own probes: a request to the other node's kubelet, as for logs and exec, and a
- * connection to one of its pods, which has to pass that machine's forwarding rules.
+ * What `skein check --network` adds to the paths' own probes: a request to the other node's kubelet, as for logs and
+ * exec, and a connection to one of its pods, which has to pass that machine's forwarding rules.
  */
 import type { Clock } from '../../base/clock.js';
 import { parseAddress, specialRangeOf } from '../../base/ip-address.js';
@@ -47,7 +47,10 @@ export class PathTester {
     );
   }
 
-  /** Up to two for each node, as one may just be ending. A namespace with NetworkPolicies may drop the connection on purpose. */
+  /**
+   * Up to two for each node, as one may just be ending. A namespace with NetworkPolicies may drop the connection on
+   * purpose.
+   */
   private podsByNode(): Map<string, Pod[]> {
     const { objects } = this.deps;
     const policies = objects.list('networking.k8s.io', 'networkpolicies');

@@ -1,6 +1,6 @@
 /**
- * Makes a server that listens on one address of this machine answer at the node's pod network address too, where other sites reach
- * it. Bytes pass unchanged, so TLS ends in the server.
+ * Makes a server that listens on one address of this machine answer at the node's pod network address too, where other
+ * sites reach it. Bytes pass unchanged, so TLS ends in the server.
  */
 import { errorText, type Logger } from '../../base/log.js';
 import { ConnectionLimit, dialTcp, TcpForwarder, type TcpAddress } from '../../net/tcp-forwarder.js';

@@ -1,4 +1,7 @@
-/** Wires what a cluster across sites needs above the pod network: how nodes are reached, and what is reported about their paths. */
+/**
+ * Wires what a cluster across sites needs above the pod network: how nodes are reached, and what is reported about
+ * their paths.
+ */
 import type { Node } from '../../api/types/core-v1.js';
 import type { TlsMaterial } from '../../base/tls.js';
 import type { MeshMember } from '../../node/network/paths/mesh.js';

@@ -1,8 +1,9 @@
 /**
  * Which nodes get the condition NetworkUnavailable. Pure, and every node comes to the same result.
  *
- * A broken path has two ends, and usually one is at fault. The node with the most broken paths is taken out, until all that remain
- * reach each other. Between equals the one that joined later goes. So at least one node always stays schedulable.
+ * A broken path has two ends, and usually one is at fault. The node with the most broken paths is taken out, until all
+ * that remain reach each other. Between equals the one that joined later goes. So at least one node always stays
+ * schedulable.
  */
 import { compareText } from '../../base/text-order.js';
 

@@ -1,4 +1,6 @@
-/** Fault containment in the agent's thread: the quarantine, supervisors for components, and the link to the watchdog. */
+/**
+ * Fault containment in the agent's thread: the quarantine, supervisors for components, and the link to the watchdog.
+ */
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import type { TlsMaterial, TlsRenewals } from '../../base/tls.js';
@@ -61,7 +63,9 @@ export function createContainment(
   };
 }
 
-/** For the store, which must not go on from a half-made change: an exception in one of its timers restarts the agent. */
+/**
+ * For the store, which must not go on from a half-made change: an exception in one of its timers restarts the agent.
+ */
 export function failStopClock(clock: Clock, watchdog: Pick<WatchdogHandle, 'crash'>): Clock {
   const guarded = (callback: () => void) => () => {
     try {

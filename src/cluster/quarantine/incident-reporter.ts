@@ -33,7 +33,9 @@ export class IncidentReporter {
     private readonly node: string,
   ) {}
 
-  /** Tells the other peers to leave the item alone for now. `guiltyIfFatal` also prepares for the death of the process. */
+  /**
+   * Tells the other peers to leave the item alone for now. `guiltyIfFatal` also prepares for the death of the process.
+   */
   suspect(label: string, blame: Blame, guiltyIfFatal: boolean): void {
     if (this.suspicion?.runId !== blame.run.id) this.withdraw();
     this.suspicion ??= this.raise(label, blame);

@@ -1,7 +1,7 @@
 /**
- * Writes quarantine records through the API of other peers. The watchdog uses it while this peer's own store cannot run,
- * so that the next holder of a role knows of the item before it touches it. Best effort: if it fails, that peer is stopped
- * by its own watchdog.
+ * Writes quarantine records through the API of other peers. The watchdog uses it while this peer's own store cannot
+ * run, so that the next holder of a role knows of the item before it touches it. Best effort: if it fails, that peer is
+ * stopped by its own watchdog.
  */
 import { request } from 'node:https';
 import { withTimeout, type Clock } from '../../base/clock.js';
@@ -12,7 +12,7 @@ import { RECORD_NAMESPACE, toConfigMap, type QuarantineRecord } from './record.j
 /** What the agent thread tells the watchdog in advance. */
 export interface PeerContacts {
   readonly servers: readonly { readonly host: string; readonly port: number; readonly servername?: string }[];
-  /** Of a client that may write the records. */
+  /** The certificate of a client that may write the records. */
   readonly tls: TlsMaterial;
 }
 

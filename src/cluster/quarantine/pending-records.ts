@@ -1,4 +1,6 @@
-/** Records that are not in the cluster's store yet, as files in the data directory: they survive the end of the process. */
+/**
+ * Records that are not in the cluster's store yet, as files in the data directory: they survive the end of the process.
+ */
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorText, type Logger } from '../../base/log.js';

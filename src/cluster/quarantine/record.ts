@@ -1,7 +1,7 @@
 /**
  * A quarantine record: one incident in which work on an item had to be stopped. It is stored as a ConfigMap in
- * `kube-system`, so that it is replicated like any object, also by peers of earlier releases, and only those who may write
- * there can create or remove one. The watchdog's thread imports this file, so it must stay small.
+ * `kube-system`, so that it is replicated like any object, also by peers of earlier releases, and only those who may
+ * write there can create or remove one. The watchdog's thread imports this file, so it must stay small.
  */
 import { controllerOf } from '../../api/object.js';
 import type { ResourceRef } from '../../api/resource.js';
@@ -39,7 +39,7 @@ export interface ItemIdentity {
 }
 
 export interface QuarantineRecord extends ItemIdentity {
-  /** Of the ConfigMap. */
+  /** The name of the ConfigMap. */
   readonly name: string;
   readonly state: RecordState;
   readonly cause: 'cpu' | 'memory';
@@ -47,7 +47,7 @@ export interface QuarantineRecord extends ItemIdentity {
   readonly detail: string;
   readonly node: string;
   readonly sinceMs: number;
-  /** Of the object's content; added once a peer has read the object. */
+  /** A hash of the object's content; added once a peer has read the object. */
   readonly fingerprint?: string;
 }
 

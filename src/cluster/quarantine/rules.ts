@@ -75,7 +75,7 @@ export class QuarantineRules {
   private readonly byTemplate = new Map<string, QuarantineRecord[]>();
   private readonly suspended: readonly Suspension[];
 
-  /** To be made anew when the records change. */
+  /** To be recreated when the records change. */
   constructor(
     readonly records: readonly QuarantineRecord[],
     nowMs: number,
@@ -167,7 +167,8 @@ function suspensionsOf(records: readonly QuarantineRecord[]): Suspension[] {
     const incidents = incidentsOf(group);
     const beyond = incidents - (record.object ? NAMESPACE_INCIDENTS : 1);
     if (beyond < 0) return [];
-    // Deleting the causes ends the first suspension. It ends no later one, or a loop of create and delete could restart agents at will.
+    // Deleting the causes ends the first suspension. It ends no later one, or a loop of create and delete could restart
+    // agents at will.
     if (beyond === 0 && !group.some(({ state }) => state === 'quarantined') && record.state === 'deleted') return [];
     const untilMs = record.sinceMs + backoffMs(beyond + 1, { baseMs: FIRST_SUSPENSION_MS, maxMs: HISTORY_MS });
     const components = new Set(group.map(({ component }) => component));
@@ -175,7 +176,9 @@ function suspensionsOf(records: readonly QuarantineRecord[]): Suspension[] {
   });
 }
 
-/** Work that runs on every node fails on all of them at once. That is one incident, so only repeats on one node add up. */
+/**
+ * Work that runs on every node fails on all of them at once. That is one incident, so only repeats on one node add up.
+ */
 function incidentsOf(records: readonly QuarantineRecord[]): number {
   const byItem = new Map<string, QuarantineRecord[]>();
   for (const record of records) {

@@ -1,8 +1,8 @@
 /**
  * Removes from a witness's disk the Secrets that earlier releases sent it in clear text.
  *
- * The store is copied without them and the old directory is deleted: LevelDB keeps overwritten values in its files, and a compaction does
- * not rewrite every file. Each step can be interrupted and is finished by the next start.
+ * The store is copied without them and the old directory is deleted: LevelDB keeps overwritten values in its files, and
+ * a compaction does not rewrite every file. Each step can be interrupted and is finished by the next start.
  */
 import { existsSync } from 'node:fs';
 import { readdir, rm, writeFile } from 'node:fs/promises';
@@ -71,7 +71,10 @@ async function hasClearText(disk: LevelDisk): Promise<boolean> {
   return false;
 }
 
-/** Returns how many records had clear text. Not through a LevelDisk, so that the count of batches stays the one in the store's mark. */
+/**
+ * Returns how many records had clear text. Not through a LevelDisk, so that the count of batches stays the one in the
+ * store's mark.
+ */
 async function copyScrubbed(disk: LevelDisk, to: string): Promise<number> {
   const level = new ClassicLevel<string, Uint8Array>(to, { keyEncoding: 'utf8', valueEncoding: 'view' });
   let batch: { type: 'put'; key: string; value: Uint8Array }[] = [];

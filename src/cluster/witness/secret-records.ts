@@ -47,8 +47,8 @@ export function withValue(bytes: Uint8Array, record: EncodedRecord, value: strin
 }
 
 /**
- * A secret record without its clear text; undefined when it has none. A witness has no key to seal it with, so the content is dropped.
- * The record itself stays: a key that a witness lacks would count as deleted.
+ * A secret record without its clear text; undefined when it has none. A witness has no key to seal it with, so the
+ * content is dropped. The record itself stays: a key that a witness lacks would count as deleted.
  */
 export function scrubbed(bytes: Uint8Array): Uint8Array | undefined {
   const record = unseal(bytes) as EncodedRecord;

@@ -1,8 +1,8 @@
 /**
  * The allowlists for messages between a full peer and a witness. Pure.
  *
- * A message type or a field that is not named here does not pass. The tables must name every one, so a new one does not compile until
- * somebody has decided whether a witness may see it or send it.
+ * A message type or a field that is not named here does not pass. The tables must name every one, so a new one does not
+ * compile until somebody has decided whether a witness may see it or send it.
  */
 import type { Message } from '../../store/replication/messages.js';
 

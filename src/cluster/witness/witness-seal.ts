@@ -1,9 +1,11 @@
 /**
- * What a witness gets to see of the cluster's state: everything but what is secret. In messages to it the content of Secrets, of what merges
- * overrode, and of answers to requests is encrypted with a key that only full peers can derive. It keeps that as it comes; when a peer
- * needs it back, because nobody else has it, it is read again. Which messages pass at all is in witness-messages.ts.
+ * What a witness gets to see of the cluster's state: everything but what is secret. In messages to it the content of
+ * Secrets, of what merges overrode, and of answers to requests is encrypted with a key that only full peers can derive.
+ * It keeps that as it comes; when a peer needs it back, because nobody else has it, it is read again. Which messages
+ * pass at all is in witness-messages.ts.
  *
- * The same content is encrypted to the same text, so that the witness can tell what a write changed as any other peer does.
+ * The same content is encrypted to the same text, so that the witness can tell what a write changed as any other peer
+ * does.
  */
 import { createCipheriv, createDecipheriv, createHmac, hkdfSync } from 'node:crypto';
 import { DerivedKeys, type SecretSource } from '../../base/derived-keys.js';

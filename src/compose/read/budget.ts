@@ -1,8 +1,11 @@
-/** What reading one project may cost. Aliases, `extends`, `include` and variables all multiply their input, so they share these counts. */
+/**
+ * What reading one project may cost. Aliases, `extends`, `include` and variables all multiply their input, so they
+ * share these counts.
+ */
 import { errorAt, type Place } from '../problems.js';
 
 export const MAX_FILE_BYTES = 1024 * 1024;
-/** Of YAML, of variables in defaults, and of `extends` and `include`. */
+/** The greatest nesting depth of YAML, of variables in defaults, and of `extends` and `include`. */
 export const MAX_DEPTH = 32;
 
 const LIMITS = { files: 1_000, values: 500_000, characters: 16_000_000 };

@@ -70,7 +70,10 @@ function readValue(reader: Reader, scope: Scope): string {
   return interpolate(value.trimEnd(), at, scope);
 }
 
-/** Variables in values come from the scope first, then from earlier lines. A name without a value is taken from the scope. */
+/**
+ * Variables in values come from the scope first, then from earlier lines. A name without a value is taken from the
+ * scope.
+ */
 export function readEnvFile(text: string, file: string, scope: Scope): Map<string, string> {
   const found = new Map<string, string>();
   const inner = { ...scope, lookup: (name: string) => scope.lookup(name) ?? found.get(name) };

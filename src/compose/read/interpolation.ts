@@ -1,4 +1,7 @@
-/** Variables in values: `$NAME`, `${NAME}`, `${NAME:-default}`, `${NAME:+other}`, `${NAME:?error}` and `$$` (Compose Specification, "Interpolation"). */
+/**
+ * Variables in values: `$NAME`, `${NAME}`, `${NAME:-default}`, `${NAME:+other}`, `${NAME:?error}` and `$$` (Compose
+ * Specification, "Interpolation").
+ */
 import { errorAt, type Place, type Warn } from '../problems.js';
 import { MAX_DEPTH, type Budget } from './budget.js';
 import { isEntries, isItems, mapEntries, type Tree } from './tree.js';

@@ -1,6 +1,6 @@
 /**
- * Rewrites one file so that each key has a single form and each path is absolute. Files can then be merged without regard to how or where
- * they were written.
+ * Rewrites one file so that each key has a single form and each path is absolute. Files can then be merged without
+ * regard to how or where they were written.
  */
 import { posix } from 'node:path';
 import { errorAt, type Warn } from '../problems.js';

@@ -1,4 +1,7 @@
-/** How a later file, or a service that extends another, changes what came before (Compose Specification, "Merge and override"). */
+/**
+ * How a later file, or a service that extends another, changes what came before (Compose Specification, "Merge and
+ * override").
+ */
 import { posix } from 'node:path';
 import { isEntries, isItems, textAt, type Entries, type Tree } from './tree.js';
 

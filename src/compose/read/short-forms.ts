@@ -6,8 +6,8 @@ import { mappingAt, withEntries, type Tree } from './tree.js';
 export const MAX_PORTS = 1_000;
 
 /**
- * Splits a command as Compose does: quotes and backslashes count, nothing is expanded, and a shell's operator ends it. A command
- * substitution is kept as it is written.
+ * Splits a command as Compose does: quotes and backslashes count, nothing is expanded, and a shell's operator ends it.
+ * A command substitution is kept as it is written.
  */
 export function commandWords(text: string, at: Place, warn: Warn): string[] {
   const words: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * YAML text to {@link Tree}s, with plain scalars typed as Docker Compose types them. The `yaml` package only builds the syntax tree;
- * aliases and `<<` are resolved here, within the budget.
+ * YAML text to {@link Tree}s, with plain scalars typed as Docker Compose types them. The `yaml` package only builds the
+ * syntax tree; aliases and `<<` are resolved here, within the budget.
  */
 import {
   isAlias,

@@ -1,6 +1,6 @@
 /**
- * Bind mounts. A path outside the project is one of the machine. Project files are copied, and a project directory without files becomes a
- * volume. Directories that contain each other do so in the containers too.
+ * Bind mounts. A path outside the project is one of the machine. Project files are copied, and a project directory
+ * without files becomes a volume. Directories that contain each other do so in the containers too.
  */
 import { posix } from 'node:path';
 import { COPIED_VOLUMES } from '../../api/docker-annotations.js';
@@ -83,7 +83,9 @@ export class ProjectDirectories {
     return { root, claimName: `${objectName(relative).slice(0, 31)}-${shortHash(relative)}` };
   }
 
-  /** Once a directory is in a volume it stays in that one: files or mounts that appear later must not replace its data. */
+  /**
+   * Once a directory is in a volume it stays in that one: files or mounts that appear later must not replace its data.
+   */
   private find(path: string): Location | undefined {
     const { claims, files } = this.context;
     const [own, outer] = [this.own(path), this.around(path)];
@@ -164,7 +166,10 @@ export function bindMount(draft: Draft, mount: Field, directories: ProjectDirect
   attachLocation(draft, directories.shown(root), location, placement, subPath ? undefined : options);
 }
 
-/** Mounts the volumes of the directories inside a mounted one at their places, unless the service mounts something else there. */
+/**
+ * Mounts the volumes of the directories inside a mounted one at their places, unless the service mounts something else
+ * there.
+ */
 export function addInnerVolumes(
   draft: Draft,
   mount: Field,

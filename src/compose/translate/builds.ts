@@ -77,7 +77,10 @@ export function buildOf(key: string, service: Field, context: Context): Build | 
   return { service: key, tag, args: [...args, '--', directory], variables, input, env };
 }
 
-/** Variables that change what Docker's client does, or the programs that it starts: plugins, credential helpers, ssh and git. */
+/**
+ * Variables that change what Docker's client does, or the programs that it starts: plugins, credential helpers, ssh and
+ * git.
+ */
 const CLIENT_SETTINGS = [
   /^(?:PATH|HOME|TMPDIR|PWD|ENV|BASH_ENV|IFS|SHELLOPTS|BASHOPTS|PS4|NODE_OPTIONS|PYTHONPATH|PYTHONHOME)$/,
   /^(?:GODEBUG|GOGC|GOMAXPROCS|GOMEMLIMIT|GOTRACEBACK)$/,
@@ -101,7 +104,10 @@ export interface Invocation {
   readonly exposed: readonly string[];
 }
 
-/** Every user of a machine can read a command line, so a build argument is only named there, and Docker takes it from its environment. */
+/**
+ * Every user of a machine can read a command line, so a build argument is only named there, and Docker takes it from
+ * its environment.
+ */
 export function invocationOf({ args, variables, env }: Build, shell: Environment): Invocation {
   const hidden = new Map([...variables].filter(([name, value]) => fitsEnvironment(name) || shell[name] === value));
   const flags = Array.from(variables, ([name, value]) => `--build-arg=${hidden.has(name) ? name : `${name}=${value}`}`);

@@ -40,7 +40,9 @@ function hook(field: Field): LifecycleHandler | undefined {
   return first && { exec: { command: first.get('command').texts() } };
 }
 
-/** Variables go into a Secret, since many are passwords. Only names that a Secret cannot hold are written into the pod. */
+/**
+ * Variables go into a Secret, since many are passwords. Only names that a Secret cannot hold are written into the pod.
+ */
 export function addEnvironment(draft: Draft): void {
   const variables = draft.service
     .get('environment')
@@ -58,7 +60,10 @@ export function addEnvironment(draft: Draft): void {
   if (others.length > 0) draft.container.env = others;
 }
 
-/** A pod would get requests before it listens. Docker waits for no port, so only one that the user has named may hold it back for good. */
+/**
+ * A pod would get requests before it listens. Docker waits for no port, so only one that the user has named may hold it
+ * back for good.
+ */
 function awaitPorts(draft: Draft, { awaited, isNamed }: Listening): void {
   const [port] = awaited;
   if (port === undefined) return;
@@ -67,9 +72,9 @@ function awaitPorts(draft: Draft, { awaited, isNamed }: Listening): void {
 }
 
 /**
- * What `healthcheck` leaves out comes from the image. Its check is not run for a service that nothing reaches or waits for: a worker often
- * has the image of a web server, and Docker only displays the result. Returns the seconds after which Docker would call a running container
- * unhealthy.
+ * What `healthcheck` leaves out comes from the image. Its check is not run for a service that nothing reaches or waits
+ * for: a worker often has the image of a web server, and Docker only displays the result. Returns the seconds after
+ * which Docker would call a running container unhealthy.
  */
 export function addProbes(draft: Draft, listening: Listening, isAwaitedHealthy: boolean): number | undefined {
   const { service, container, run } = draft;

@@ -1,6 +1,7 @@
 /**
- * Names of a project's ConfigMaps and Secrets. New content gets a new name, which replaces the pods; the old pods, which a rollback returns
- * to, keep theirs. The name is random: pods show it, and a hash of the content would let their readers test guesses of a password.
+ * Names of a project's ConfigMaps and Secrets. New content gets a new name, which replaces the pods; the old pods,
+ * which a rollback returns to, keep theirs. The name is random: pods show it, and a hash of the content would let their
+ * readers test guesses of a password.
  */
 import type { KubeObject } from '../../api/object.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';

@@ -1,4 +1,7 @@
-/** `depends_on`, `links`, `volumes_from` and `network_mode`: the order in which `up` starts services. As in Docker, nothing waits when a pod restarts or moves later. */
+/**
+ * `depends_on`, `links`, `volumes_from` and `network_mode`: the order in which `up` starts services. As in Docker,
+ * nothing waits when a pod restarts or moves later.
+ */
 import { quote } from '../problems.js';
 import type { Context } from './draft.js';
 import type { Field } from './field.js';

@@ -1,7 +1,7 @@
 /**
- * Traefik and nginx-proxy find containers through Docker's socket, which shows them nothing of a cluster. The host names that a project gives
- * them in labels and variables become Ingresses instead. A route that may be protected or restricted in a way that an Ingress would not be is
- * left out with a warning, never published without that.
+ * Traefik and nginx-proxy find containers through Docker's socket, which shows them nothing of a cluster. The host
+ * names that a project gives them in labels and variables become Ingresses instead. A route that may be protected or
+ * restricted in a way that an Ingress would not be is left out with a warning, never published without that.
  */
 import { isIP } from 'node:net';
 import { dns1123Subdomain } from '../../api/names.js';

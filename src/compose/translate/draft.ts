@@ -22,14 +22,16 @@ export interface Context {
 }
 
 export class Draft {
-  /** Of its objects. */
+  /** The name that the service's objects get. */
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly container: Container;
   readonly pod: PodSpec;
   readonly podAnnotations: Record<string, string> = {};
   readonly objects: KubeObject[] = [];
-  /** It writes to something that outlives it, or holds a device or the machine's ports: two versions must not overlap. */
+  /**
+   * It writes to something that outlives it, or holds a device or the machine's ports: two versions must not overlap.
+   */
   isExclusive = false;
   /** Extended resources that a node must offer, each with how to offer it. */
   readonly devices = new Map<string, string>();
@@ -57,7 +59,8 @@ export class Draft {
     this.name = objectName(key);
     this.labels = { [PROJECT_LABEL]: objectName(context.project.name), [SERVICE_LABEL]: this.name };
     this.container = { name: this.name };
-    // Service variables such as POSTGRES_PORT=tcp://… break many images, and a token would be mounted over /run/secrets.
+    // Service variables such as POSTGRES_PORT=tcp://… break many images, and a token would be mounted over
+    // /run/secrets.
     this.pod = { containers: [this.container], enableServiceLinks: false, automountServiceAccountToken: false };
   }
 

@@ -1,4 +1,7 @@
-/** Typed access to a project's tree that remembers which keys were asked for, so that none can be left out without a word. */
+/**
+ * Typed access to a project's tree that remembers which keys were asked for, so that none can be left out without a
+ * word.
+ */
 import { durationNanos } from '../../api/duration.js';
 import { errorAt, quote, type ComposeError, type Place, type Warn } from '../problems.js';
 import { child, entriesOf, isEntries, isItems, itemsOf, textOf, type Tree } from '../read/tree.js';

@@ -1,4 +1,7 @@
-/** The image of a service, and what `up` has found out about it. That is recorded on the workload, so that it is asked once. */
+/**
+ * The image of a service, and what `up` has found out about it. That is recorded on the workload, so that it is asked
+ * once.
+ */
 import { parseImageReport } from '../../api/image-settings.js';
 import type { KubeObject } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';

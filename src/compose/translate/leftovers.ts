@@ -1,4 +1,7 @@
-/** Keys that the translation did not use. Those that a service can run without are warnings; all others, typing errors included, are errors. */
+/**
+ * Keys that the translation did not use. Those that a service can run without are warnings; all others, typing errors
+ * included, are errors.
+ */
 import type { Field } from './field.js';
 
 const TUNING = 'Kubernetes has no such setting';

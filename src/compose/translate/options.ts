@@ -6,7 +6,10 @@ import type { DataNames } from './data-names.js';
 export interface KnownImage extends ImageReport {
   /** As the service names it. */
   readonly reference: string;
-  /** `id` is a registry's digest, and pods name that: they keep this image when the tag moves, and a rollback returns to it. */
+  /**
+   * `id` is a registry's digest, and pods name that: they keep this image when the tag moves, and a rollback returns to
+   * it.
+   */
   readonly isPinned: boolean;
 }
 
@@ -28,7 +31,10 @@ export interface Machines {
 export interface TranslateOptions {
   readonly namespace: string;
   readonly storageClass?: string | undefined;
-  /** Pushed images by the service that builds them. Without one, a service names its image's tag in the cluster's registry. */
+  /**
+   * Pushed images by the service that builds them. Without one, a service names its image's tag in the cluster's
+   * registry.
+   */
   readonly images?: ReadonlyMap<string, string> | undefined;
   /** By service. One that is missing gets a warning. */
   readonly knownImages?: ReadonlyMap<string, KnownImage> | undefined;

@@ -1,9 +1,11 @@
 /**
- * Keeps services with their data. Services that are connected by volumes or paths of a machine, directly or through others, form a group.
+ * Keeps services with their data. Services that are connected by volumes or paths of a machine, directly or through
+ * others, form a group.
  *
- * Every pod of a group lists all of the group's claims, also those that it does not mount. The scheduler then puts the first pod where all
- * volumes are or can be made, and the others beside it, also after a failover. Pod affinity would not do: it knows nothing of the others'
- * volumes, and pods that cannot finish on a lost machine would hold the group there. A group with paths of a machine is tied to that machine.
+ * Every pod of a group lists all of the group's claims, also those that it does not mount. The scheduler then puts the
+ * first pod where all volumes are or can be made, and the others beside it, also after a failover. Pod affinity would
+ * not do: it knows nothing of the others' volumes, and pods that cannot finish on a lost machine would hold the group
+ * there. A group with paths of a machine is tied to that machine.
  */
 import { compileRequirement } from '../../api/selectors/node.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
@@ -166,8 +168,8 @@ const preferredBy = ({ spec }: Pod) =>
     ?.values ?? [];
 
 /**
- * Only the machine of a pod opens its ports on 127.0.0.1, and passes on the addresses of its clients. So an update leaves a single replica
- * with ports where its users expect it. It may still fail over.
+ * Only the machine of a pod opens its ports on 127.0.0.1, and passes on the addresses of its clients. So an update
+ * leaves a single replica with ports where its users expect it. It may still fail over.
  */
 function prefer({ drafts }: Group, { nodes = [], pods }: Machines): void {
   const members = drafts.flatMap((draft) => [draft, ...draft.guests]);

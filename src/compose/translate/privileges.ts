@@ -49,7 +49,7 @@ export function addPrivileges(draft: Draft): void {
   const capabilities = present({ add: names('cap_add'), drop: names('cap_drop') });
   const privileged = service.get('privileged').flag();
   container.securityContext = {
-    // Docker filters system calls unless told otherwise; Kubernetes does not.
+    // Docker filters system calls by default; Kubernetes does not.
     ...(privileged ? { privileged } : { seccompProfile: { type: 'RuntimeDefault' } }),
     ...userOf(draft),
     ...(Object.keys(capabilities).length > 0 ? { capabilities } : {}),
@@ -98,7 +98,10 @@ export function addProcessSettings(draft: Draft): void {
   }
 }
 
-/** Devices are requested, not mounted: the scheduler then picks a machine that has them, and the container needs no privileges. */
+/**
+ * Devices are requested, not mounted: the scheduler then picks a machine that has them, and the container needs no
+ * privileges.
+ */
 function devicesOf(draft: Draft): Record<string, string> {
   const { service } = draft;
   const wanted: Record<string, string> = {};

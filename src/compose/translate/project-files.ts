@@ -50,7 +50,9 @@ export function hasFiles({ files }: Context, directory: string): boolean {
   return isFilled(directory, 0);
 }
 
-/** The files below a directory, except the `skipped` paths. Symbolic links are followed as long as they stay inside it. */
+/**
+ * The files below a directory, except the `skipped` paths. Symbolic links are followed as long as they stay inside it.
+ */
 export function readDirectory(
   context: Context,
   directory: string,

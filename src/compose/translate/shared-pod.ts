@@ -1,4 +1,7 @@
-/** `network_mode: service:NAME`. Only the containers of one pod share a network, so such a service runs in the other's pod. */
+/**
+ * `network_mode: service:NAME`. Only the containers of one pod share a network, so such a service runs in the other's
+ * pod.
+ */
 import { COPIED_VOLUMES, DNS_ALIASES, FILLED_VOLUMES, PER_CONTAINER } from '../../api/docker-annotations.js';
 import type { Dependency } from './dependencies.js';
 import { present, type Draft } from './draft.js';
@@ -47,8 +50,8 @@ function absorb(host: Draft, guest: Draft): void {
 }
 
 /**
- * Puts the containers of a service's guests into its pod. Those up to the last one that another waits for with `service_healthy` become
- * sidecars, which the kubelet waits for at every start: no client runs before its VPN is up.
+ * Puts the containers of a service's guests into its pod. Those up to the last one that another waits for with
+ * `service_healthy` become sidecars, which the kubelet waits for at every start: no client runs before its VPN is up.
  */
 export function joinGuests(host: Draft, dependencies: Dependencies): void {
   if (host.guests.length === 0) return;
@@ -71,7 +74,10 @@ export function joinGuests(host: Draft, dependencies: Dependencies): void {
   host.pod.containers = containers.slice(count);
 }
 
-/** Between pods. A guest's dependency that needs the guest's own pod first is dropped. `drafts` are in their start order. */
+/**
+ * Between pods. A guest's dependency that needs the guest's own pod first is dropped. `drafts` are in their start
+ * order.
+ */
 export function podDependencies(drafts: readonly Draft[], dependencies: Dependencies): Map<string, Dependency[]> {
   const podOf = new Map(drafts.map(({ key, host }) => [key, host?.key ?? key]));
   const found = new Map(drafts.filter(({ host }) => !host).map(({ key }): [string, Dependency[]] => [key, []]));

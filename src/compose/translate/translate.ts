@@ -1,6 +1,6 @@
 /**
- * A Compose project as Kubernetes objects. Pure: the same files and options give the same objects. Every key is translated, or named with its line in
- * a warning or an error.
+ * A Compose project as Kubernetes objects. Pure: the same files and options give the same objects. Every key is
+ * translated, or named with its line in a warning or an error.
  */
 import type { KubeObject } from '../../api/object.js';
 import type { Files } from '../files.js';
@@ -46,7 +46,7 @@ export interface ServicePlan {
   readonly mayFinish: boolean;
   /** A Job that `up` waits for, however long it runs. */
   readonly mustFinish: boolean;
-  /** A container that has run so long without passing its health check is unhealthy. */
+  /** A container that has run this long without passing its health check is unhealthy. */
   readonly unhealthySeconds: number | undefined;
   /** Extended resources that a node must offer, each with how to offer it. */
   readonly devices: ReadonlyMap<string, string>;
@@ -95,7 +95,10 @@ function refuse(errors: readonly string[]): void {
   if (distinct.length > 0) throw new ComposeError(...distinct.slice(0, MAX_ERRORS), ...more);
 }
 
-/** `my_db` and `my-db` have the same object name. Those of other profiles count too: they may be deployed by another run. */
+/**
+ * `my_db` and `my-db` have the same object name. Those of other profiles count too: they may be deployed by another
+ * run.
+ */
 function refuseTwins({ model, disabled }: Project): void {
   const check = (what: string, named: readonly (readonly [string, Tree])[]) => {
     const firsts = new Map<string, string>();

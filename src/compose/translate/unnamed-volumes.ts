@@ -1,4 +1,7 @@
-/** Anonymous volumes and the image's `VOLUME`s. Docker keeps both when it replaces a container, so they are kept in claims. */
+/**
+ * Anonymous volumes and the image's `VOLUME`s. Docker keeps both when it replaces a container, so they are kept in
+ * claims.
+ */
 import { posix } from 'node:path';
 import { FILLED_VOLUMES } from '../../api/docker-annotations.js';
 import { attach, isMounted, outlivesPod, pathBelow, type Placement } from './attach.js';
@@ -8,7 +11,10 @@ import { objectName, shortHash } from './names.js';
 
 const REPLICA = 'SKEIN_REPLICA';
 
-/** One claim has all of a service's anonymous volumes, in a directory for each replica. Returns the name of the pod's volume. */
+/**
+ * One claim has all of a service's anonymous volumes, in a directory for each replica. Returns the name of the pod's
+ * volume.
+ */
 export function attachAnonymous(draft: Draft, field: Field, placement: Placement, options?: Field): string {
   const { mountPath } = placement;
   const { mode, replicas, isJob, order } = draft.run;
@@ -34,8 +40,8 @@ export function attachAnonymous(draft: Draft, field: Field, placement: Placement
 }
 
 /**
- * A `VOLUME` inside a mounted volume stays in that one. Docker would hide it behind an anonymous volume, which surprises most users, and
- * the containerd runtime has always written it there.
+ * A `VOLUME` inside a mounted volume stays in that one. Docker would hide it behind an anonymous volume, which
+ * surprises most users, and the containerd runtime has always written it there.
  */
 function attachInParent(draft: Draft, mountPath: string): string | undefined {
   const { container, pod, service } = draft;

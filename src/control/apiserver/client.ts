@@ -49,9 +49,9 @@ const METHODS: Readonly<Record<WriteVerb, string>> = {
 };
 
 export interface InProcessClientOptions {
-  /** Who the writes are made by; skein itself unless told. */
+  /** Who the writes are made by; skein itself by default. */
   readonly user?: UserInfo;
-  /** Events that may wait for the reader of a watch before it ends with a 410; 10,000 unless told. */
+  /** Events that may wait for the reader of a watch before it ends with a 410; 10,000 by default. */
   readonly watchBuffer?: number;
 }
 
@@ -169,7 +169,9 @@ export class InProcessClient implements Client {
     return this.write(resource, { verb: 'create', namespace, name, subresource, object: body });
   }
 
-  /** From this peer's memory, so that pods start when nobody else is in reach; it catches up when that is not enough. */
+  /**
+   * From this peer's memory, so that pods start when nobody else is in reach; it catches up when that is not enough.
+   */
   private async token(namespace: string, name: string, request: TokenRequest): Promise<TokenRequest> {
     const { serviceAccounts } = this.deps;
     if (!serviceAccounts) throw notFoundPath();

@@ -1,6 +1,7 @@
 /**
- * Resources that serve the same objects under several names: versions of one group, and cohabitants such as the two kinds of
- * Event. Rules of admission that name one of them are about all, and see objects as the one that they name shows them.
+ * Resources that serve the same objects under several names: versions of one group, and cohabitants such as the two
+ * kinds of Event. Rules of admission that name one of them are about all, and see objects as the one that they name
+ * shows them.
  */
 import type { RemoteConversion } from '../../api/conversion/conversion.js';
 import type { KubeObject } from '../../api/object.js';
@@ -31,8 +32,8 @@ export function equivalentsIn(registry: KindRegistry): (of: ResourceVersion) => 
 }
 
 /**
- * An object of the resource `of` as its equivalent `as` shows it; what is of another kind (the body of a subresource) stays as it
- * is. Never changes its argument. `remote` does what needs a conversion webhook.
+ * An object of the resource `of` as its equivalent `as` shows it; what is of another kind (the body of a subresource)
+ * stays as it is. Never changes its argument. `remote` does what needs a conversion webhook.
  */
 export function inVersion<Remote>(
   registry: KindRegistry,

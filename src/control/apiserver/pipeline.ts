@@ -1,6 +1,7 @@
 /**
- * An API server put together, in two halves: what the sequencer runs for every write, which the store is made with, and what a peer
- * answers requests with, which is made with the store. Whoever serves the API (the agent, tests, measurements) serves this one.
+ * An API server put together, in two halves: what the sequencer runs for every write, which the store is made with, and
+ * what a peer answers requests with, which is made with the store. Whoever serves the API (the agent, tests,
+ * measurements) serves this one.
  */
 import type { Clock } from '../../base/clock.js';
 import type { SecretSource } from '../../base/derived-keys.js';
@@ -107,13 +108,13 @@ export interface ApiPipelineDeps {
 }
 
 export interface ApiPipelineOptions {
-  /** The cluster's DNS domain; `cluster.local` unless told. */
+  /** The cluster's DNS domain; `cluster.local` by default. */
   readonly clusterDomain?: string;
 }
 
 export interface ApiPipeline {
   readonly reads: ObjectReads;
-  /** Of components in this process. */
+  /** The client of components in this process. */
   readonly client: InProcessClient;
   readonly serviceAccounts: ServiceAccounts;
   readonly sessions: Sessions;

@@ -1,6 +1,6 @@
 /**
- * All controllers of the `controllers` role as one service. Each start makes new informers and controllers, so the service can
- * be started again after it was stopped, as the role comes and goes.
+ * All controllers of the `controllers` role as one service. Each start makes new informers and controllers, so the
+ * service can be started again after it was stopped, as the role comes and goes.
  */
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import type { KindLookup } from '../../api/cel/policy-type-check.js';
@@ -89,12 +89,15 @@ export interface ControllersOptions
   deletableResources(): readonly ResourceRef[];
   /** Groups and versions that are served without definitions, to be shown as APIServices. */
   readonly groupVersions?: () => readonly GroupVersion[];
-  /** Those of them that are custom resources, which come and go. None unless told. */
+  /** Those of them that are custom resources, which come and go. None by default. */
   readonly customResources?: () => readonly ResourceRef[];
   readonly customResourceCleanup?: CustomResourceCleanupOptions;
   /** What resources' objects look like, to check the types in admission policies; without it none are checked. */
   readonly kinds?: KindLookup;
-  /** How other API servers are asked whether they are there; without it the condition of their APIServices is left alone. */
+  /**
+   * How other API servers are asked whether they are there; without it the condition of their APIServices is left
+   * alone.
+   */
   readonly aggregatedServers?: AggregatedServers;
   /** Deletes what they keep in a namespace; without it nothing is. */
   readonly emptyRemote?: NamespaceOptions['emptyRemote'];
@@ -109,7 +112,7 @@ export interface ControllersOptions
   readonly kubeletNodes?: KubeletNodesOptions;
   /** Where metrics come from; without it nothing is scaled. */
   readonly podAutoscaler?: PodAutoscalerOptions;
-  /** Ingresses are served by the nodes; false unless told. */
+  /** Ingresses are served by the nodes; false by default. */
   readonly ingress?: boolean;
   /** Gateway API is served by the nodes too; without it its definitions are left to others. */
   readonly gateways?: GatewayOptions;
@@ -232,6 +235,7 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
     ...(options.frontProxy ? [extensionAuthenticationController(deps, options.caPem, options.frontProxy)] : []),
     ...(options.kinds ? [validatingAdmissionPolicyStatusController(deps, options.kinds)] : []),
   ];
-  // Informers last to start: their first events find every handler in place. First to stop, so that nothing wakes any more.
+  // Informers last to start: their first events find every handler in place. First to stop, so that nothing wakes any
+  // more.
   return new ServiceGroup('controllers', [...controllers, informers], log);
 }

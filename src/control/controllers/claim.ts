@@ -1,7 +1,7 @@
 /**
- * Adoption and release, as upstream's ControllerRefManager: a controller keeps what it controls and selects, releases what
- * it controls but no longer selects, and adopts selected orphans. Patches carry uid and resourceVersion, so a decision
- * made on a stale cache fails as a conflict and is tried again.
+ * Adoption and release, as upstream's ControllerRefManager: a controller keeps what it controls and selects, releases
+ * what it controls but no longer selects, and adopts selected orphans. Patches carry uid and resourceVersion, so a
+ * decision made on a stale cache fails as a conflict and is tried again.
  */
 import { isInvalid, isNotFound } from '../../api/errors.js';
 import { controllerOf, type KubeObject, type OwnerReference } from '../../api/object.js';

@@ -3,8 +3,8 @@
  * deleted for it, so that a slow cache never makes a controller do the same thing twice.
  *
  * Creations are counted (the informer may show the object before the create call returns); deletions are remembered by
- * uid (a deletion shows twice, as a deletionTimestamp and as the end). Expectations that are not met within `timeoutMs` are
- * given up: the object may have come and gone between two lists.
+ * uid (a deletion shows twice, as a deletionTimestamp and as the end). Expectations that are not met within `timeoutMs`
+ * are given up: the object may have come and gone between two lists.
  */
 import type { Clock } from '../../base/clock.js';
 

@@ -1,8 +1,8 @@
 /**
- * The clients through which controllers delete. They enforce in one place that a minority never destroys: unless a kind is
- * listed here as safe, a majority must confirm what the controller has seen before the deletion is sent. Otherwise the call
- * rejects with {@link NoMajorityError}, and the controller decides again later, on the merged state.
- * Pods that a minority creates are marked, so that they are the ones to go if a merge leaves too many.
+ * The clients through which controllers delete. They enforce in one place that a minority never destroys: unless a kind
+ * is listed here as safe, a majority must confirm what the controller has seen before the deletion is sent. Otherwise
+ * the call rejects with {@link NoMajorityError}, and the controller decides again later, on the merged state. Pods that
+ * a minority creates are marked, so that they are the ones to go if a merge leaves too many.
  */
 import {
   APISERVICES,

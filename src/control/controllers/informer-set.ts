@@ -23,8 +23,8 @@ export const ORPHANS = 'orphans';
 export const BY_NODE = 'node';
 
 /**
- * What may belong to an owner: what it controls, and what nobody does. Not all of its namespace: that would make the work of a
- * namespace grow with the square of what is in it.
+ * What may belong to an owner: what it controls, and what nobody does. Not all of its namespace: that would make the
+ * work of a namespace grow with the square of what is in it.
  */
 export function candidatesOf<T extends KubeObject>(informer: Informer<T>, { metadata }: KubeObject): T[] {
   return [

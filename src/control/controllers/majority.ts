@@ -1,6 +1,7 @@
 /**
- * What controllers know about the majority of the registered peers. A minority may create and replace, but never destroy:
- * it takes the nodes that it cannot reach for dead, and a merge undoes that guess but cannot undo what followed from it.
+ * What controllers know about the majority of the registered peers. A minority may create and replace, but never
+ * destroy: it takes the nodes that it cannot reach for dead, and a merge undoes that guess but cannot undo what
+ * followed from it.
  */
 import type { Service } from '../../base/lifecycle.js';
 import { listening } from './listening.js';

@@ -40,7 +40,9 @@ export function isOutOfReach({ spec }: Pod, nodes: Pick<Lister<Node>, 'get'>, ma
   return !node || readyCondition(node)?.status !== 'True' || majority.lacks(spec.nodeName);
 }
 
-/** Whether its controller would start another pod in its place. A Job without a retry left must not run a second time. */
+/**
+ * Whether its controller would start another pod in its place. A Job without a retry left must not run a second time.
+ */
 export function wouldBeReplaced(pod: Pod, jobs: Pick<Lister<Job>, 'get'>): boolean {
   const owner = controllerOf(pod);
   if (owner?.kind !== JOBS.kind) return owner !== undefined;

@@ -1,6 +1,7 @@
 /**
- * Slows down the replacement of pods that kubelets reject. The scheduler often picks the same node again, so a controller that replaces them
- * at once makes dozens of failed pods a second. In memory: another peer that takes over begins anew.
+ * Slows down the replacement of pods that kubelets reject. The scheduler often picks the same node again, so a
+ * controller that replaces them at once makes dozens of failed pods a second. In memory: another peer that takes over
+ * starts over.
  */
 import { backoffMs } from '../../base/backoff.js';
 import type { Clock } from '../../base/clock.js';
@@ -41,7 +42,10 @@ export class RejectedPods {
     this.byOwner.set(owner, members);
   }
 
-  /** Milliseconds until the owner may create pods. The first replacement, and that after a change of the owner, does not wait. */
+  /**
+   * Milliseconds until the owner may create pods. The first replacement, and that after a change of the owner, does not
+   * wait.
+   */
   waitMs(owner: KubeObject, member = ''): number {
     const known = this.byOwner.get(keyOf(owner))?.get(member);
     if (!known || known.rounds < 2 || known.version !== versionOf(owner)) return 0;

@@ -1,6 +1,7 @@
 /**
- * Which own writes the cache does not show yet. A controller that names objects by `generateName` must not plan on a cache
- * that misses what it just made: it would make it again. Given up after `timeoutMs`, since what was written may be gone.
+ * Which own writes the cache does not show yet. A controller that names objects by `generateName` must not plan on a
+ * cache that misses what it just made: it would make it again. Given up after `timeoutMs`, since what was written may
+ * be gone.
  */
 import type { Clock } from '../../base/clock.js';
 import { keyOf, type KubeObject } from '../../api/object.js';

@@ -1,6 +1,7 @@
 /**
- * Whether pod templates ask for the same pods. Absent and empty are one, and so are a default or zero value that is written out and one that is not:
- * a release that fills in more defaults than the one before must not roll out everything that its users apply again.
+ * Whether pod templates ask for the same pods. Absent and empty are one, and so are a default or zero value that is
+ * written out and one that is not: a release that fills in more defaults than the one before must not roll out
+ * everything that its users apply again.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { defaultPodTemplate } from '../../api/defaults/pod.js';
@@ -20,7 +21,7 @@ export function normal(value: unknown): unknown {
   return out;
 }
 
-/** Of frozen templates, as caches hold them: they are compared again with every event. */
+/** The meanings of frozen templates, as caches hold them: they are compared again with every event. */
 const meanings = new WeakMap<PodTemplateSpec, Map<string, unknown>>();
 
 function meaningOf(template: PodTemplateSpec, ignoredLabel: string): unknown {

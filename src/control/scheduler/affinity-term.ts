@@ -22,7 +22,7 @@ export interface AffinityTerm {
   matches(pod: SelectablePod, namespaceLabels: NamespaceLabels): boolean;
 }
 
-/** A term that may mean pods of other namespaces counts for so many: their decisions have to look at it. */
+/** A term that may mean pods of other namespaces counts for this many: their decisions have to look at it. */
 const REACHING_WEIGHT = 2;
 
 /** `owner` is the pod that carries the term: its namespace is the default, its labels feed `matchLabelKeys`. */

@@ -9,7 +9,9 @@ export interface BindingWait {
   readonly timeoutMessage: string;
 }
 
-/** Calls `states` now and after each change of the view. Resolves when all are `done`, and rejects with the first error. */
+/**
+ * Calls `states` now and after each change of the view. Resolves when all are `done`, and rejects with the first error.
+ */
 export function untilAll<State>(
   wait: BindingWait,
   done: State,

@@ -1,6 +1,6 @@
 /**
- * Which of some pods are protected from going all at once: by their PodDisruptionBudgets, or because the API does not let them go.
- * For one plan: budgets are read once.
+ * Which of some pods are protected from going all at once: by their PodDisruptionBudgets, or because the API does not
+ * let them go. For one plan: budgets are read once.
  */
 import type { PodDisruptionBudget } from '../../api/types/policy-v1.js';
 import type { PodInfo } from './pod-info.js';

@@ -1,9 +1,10 @@
 /**
- * The inter-pod affinity terms of placed pods, which look at every pod that comes later. They are kept by the namespace of the pods that
- * carry them, so a decision looks only at its own namespace's terms and at those that reach beyond theirs.
+ * The inter-pod affinity terms of placed pods, which look at every pod that comes later. They are kept by the namespace
+ * of the pods that carry them, so a decision looks only at its own namespace's terms and at those that reach beyond
+ * theirs.
  *
- * The distinct terms of a namespace must fit in its budget. The scheduler places no pod whose terms do not. Pods that got their node in
- * another way still take their resources, but the terms of the newest are ignored.
+ * The distinct terms of a namespace must fit in its budget. The scheduler places no pod whose terms do not. Pods that
+ * got their node in another way still take their resources, but the terms of the newest are ignored.
  */
 import { compareAge, Ledger, overBudgetText } from '../../api/namespace-budget.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -124,7 +125,10 @@ export class CarriedTerms {
     if (terms.carriers.size === 0) this.namespaces.delete(namespace);
   }
 
-  /** Keeps the oldest pods' terms in the namespaces that are over their budget, whatever the order in which the pods were seen. */
+  /**
+   * Keeps the oldest pods' terms in the namespaces that are over their budget, whatever the order in which the pods
+   * were seen.
+   */
   settle(): void {
     for (const terms of this.unsettled) {
       this.unsettled.delete(terms);
@@ -159,7 +163,10 @@ export class CarriedTerms {
     return found;
   }
 
-  /** Work on a namespace that has spent much of its budget is charged to one of its pods, and not to the pod that is being placed. */
+  /**
+   * Work on a namespace that has spent much of its budget is charged to one of its pods, and not to the pod that is
+   * being placed.
+   */
   private charging(terms: NamespaceTerms, work: () => void): void {
     if (this.ledger.spentBy(terms.name) >= AFFINITY_BUDGET.limit * BLAME_SHARE) {
       for (const { counted, info } of terms.carriers.values()) if (counted) return this.hooks.charge(info.pod, work);
@@ -167,7 +174,7 @@ export class CarriedTerms {
     return work();
   }
 
-  /** Only the pods whose verdict changes are counted anew. */
+  /** Only the pods whose verdict changes are counted again. */
   private choose(terms: NamespaceTerms): void {
     const trial = new Ledger(AFFINITY_BUDGET);
     const present = new Set<string>();

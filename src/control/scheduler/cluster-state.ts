@@ -1,7 +1,7 @@
 /**
  * The scheduler's picture of the cluster, kept incrementally from informer events and from its own decisions ("assumed"
- * pods, which count from the moment of the decision on). Synchronous; used from one event loop, so it needs no locks and no
- * snapshots: one decision is one turn.
+ * pods, which count from the moment of the decision on). Synchronous; used from one event loop, so it needs no locks
+ * and no snapshots: one decision is one turn.
  */
 import { sameJson } from '../../base/same-json.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
@@ -20,7 +20,7 @@ interface Placed {
 }
 
 export interface ClusterStateOptions {
-  /** Most small selectors whose counts are kept; one that is dropped is counted anew when needed. */
+  /** Most small selectors whose counts are kept; one that is dropped is counted again when needed. */
   readonly maxSelectorCounters?: number;
   readonly hooks?: CarriedTermsHooks;
 }
@@ -113,8 +113,8 @@ export class ClusterState {
   }
 
   /**
-   * The API says the pod is on that node. True when that is what we know (or assumed) and `unchanged` finds nothing new in
-   * the pod: then there is nothing to count anew.
+   * The API says the pod is on that node. True when that is what we know (or assumed) and `unchanged` finds nothing new
+   * in the pod: then there is nothing to count again.
    */
   confirm(key: string, nodeName: string, unchanged: (known: Pod) => boolean): boolean {
     const placed = this.placed.get(key);
@@ -171,8 +171,8 @@ export class ClusterState {
   /**
    * Where the pods are that `matches` accepts, among those of `namespace` (of all when undefined). `key` names the
    * predicate: equal keys must mean equal predicates. Pods being deleted count only when `terminating` is asked for:
-   * upstream spreads without them, but keeps pods together with, and apart from, those too. `asker` is the namespace of the
-   * pod that wants to know.
+   * upstream spreads without them, but keeps pods together with, and apart from, those too. `asker` is the namespace of
+   * the pod that wants to know.
    */
   matching(
     namespace: string | undefined,

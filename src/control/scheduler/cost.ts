@@ -3,10 +3,13 @@ import type { Budget } from '../../api/namespace-budget.js';
 import { listSize, selectorSize } from '../../api/selectors/size.js';
 import type { NodeSelectorTerm, Pod, PodAffinityTerm } from '../../api/types/core-v1.js';
 
-/** For the distinct inter-pod affinity terms of a namespace's placed pods, which decisions about other pods have to look at. */
+/**
+ * For the distinct inter-pod affinity terms of a namespace's placed pods, which decisions about other pods have to look
+ * at.
+ */
 export const AFFINITY_BUDGET: Budget = { name: 'inter-pod affinity terms', limit: 50_000 };
 
-/** Of one pod's affinity terms, spread constraints, node selector and tolerations together. */
+/** The greatest total size of one pod's affinity terms, spread constraints, node selector and tolerations together. */
 export const MAX_RULES_SIZE = 2_000;
 
 export const TOO_MANY_RULES = `the pod's affinity terms, spread constraints and tolerations exceed ${MAX_RULES_SIZE} units`;

@@ -1,6 +1,6 @@
 /**
- * The amounts that every decision reads of hundreds of nodes, side by side in memory with those of other nodes. As fields of objects
- * they lie all over the heap, and in a large cluster waiting for them is half of a decision.
+ * The amounts that every decision reads of hundreds of nodes, side by side in memory with those of other nodes. As
+ * fields of objects they lie all over the heap, and in a large cluster waiting for them is half of a decision.
  */
 import type { Resources } from './resources.js';
 

@@ -1,4 +1,4 @@
-/** A node with what runs on it. Sums are kept by adding and taking away pods, never by counting anew. */
+/** A node with what runs on it. Sums are kept by adding and taking away pods, never by counting again. */
 import type { Node, Taint, Toleration } from '../../api/types/core-v1.js';
 import { NodeAmounts, type Room } from './node-amounts.js';
 import type { HostPort, PodInfo } from './pod-info.js';
@@ -71,7 +71,9 @@ export class NodeInfo extends NodeAmounts implements Room {
     return this.pods.size + this.shifted;
   }
 
-  /** What {@link Room} and ports would be with the pod (1) or without it (-1). To be undone before anyone else looks. */
+  /**
+   * What {@link Room} and ports would be with the pod (1) or without it (-1). To be undone before anyone else looks.
+   */
   shift(pod: PodInfo, by: 1 | -1): void {
     this.shifted += by;
     this.requested.add(pod.requests, by);
@@ -79,7 +81,10 @@ export class NodeInfo extends NodeAmounts implements Room {
     for (const port of pod.hostPorts) this.countPort(port, by);
   }
 
-  /** What there would be without the pods of lower priority; undefined when there are none. The work grows with priorities, not pods. */
+  /**
+   * What there would be without the pods of lower priority; undefined when there are none. The work grows with
+   * priorities, not pods.
+   */
   roomWithoutBelow(priority: number): Room | undefined {
     let podCount = this.pods.size;
     let requested: Resources | undefined;

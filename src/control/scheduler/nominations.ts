@@ -1,6 +1,6 @@
 /**
- * Pending pods for which room is being made on a node (`status.nominatedNodeName`), by node: that room is kept from pods of
- * lower priority. Bounded by the number of pending pods.
+ * Pending pods for which room is being made on a node (`status.nominatedNodeName`), by node: that room is kept from
+ * pods of lower priority. Bounded by the number of pending pods.
  */
 import type { PodInfo } from './pod-info.js';
 

@@ -82,7 +82,7 @@ export class PendingPods {
     if (!same) this.queue.upsert(info);
   }
 
-  /** Ours counts from the decision on: only what the API says anew goes before it. */
+  /** Ours counts from the decision on: only what the API says again goes before it. */
   private nominate(info: PodInfo, { status }: Pod, previous: Pod | undefined): void {
     const { nominations } = this.state;
     const said = status?.nominatedNodeName;

@@ -1,6 +1,6 @@
 /**
- * One decision: the best node for a pod, or why there is none. Looks at nodes from a rotating start and stops when it has
- * enough that fit, as upstream does (`percentageOfNodesToScore`), so the work does not grow with the cluster.
+ * One decision: the best node for a pod, or why there is none. Looks at nodes from a rotating start and stops when it
+ * has enough that fit, as upstream does (`percentageOfNodesToScore`), so the work does not grow with the cluster.
  */
 import type { Random } from '../../base/random.js';
 import type { Filter } from './filters/filter.js';
@@ -40,8 +40,8 @@ export class Placer {
   ) {}
 
   /**
-   * Synchronous; changes nothing but where the next search starts. A pod that was nominated for a node goes there as soon as
-   * it fits, without a look at the others.
+   * Synchronous; changes nothing but where the next search starts. A pod that was nominated for a node goes there as
+   * soon as it fits, without a look at the others.
    */
   place(pod: PodInfo): Placement {
     const { state } = this.context;

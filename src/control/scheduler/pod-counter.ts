@@ -1,6 +1,7 @@
 /**
  * Counts some set of pods (those of an owner, those a selector matches, those that carry a term) per node and per
- * topology domain, kept up to date as pods come and go: asking costs the same with ten pods and with a hundred thousand.
+ * topology domain, kept up to date as pods come and go: asking costs the same with ten pods and with a hundred
+ * thousand.
  */
 import type { NodeInfo } from './node-info.js';
 
@@ -36,7 +37,7 @@ export class PodCounter {
 
   /**
    * Counts by value of the node label `topologyKey`. `topologyVersion` changes whenever any node's labels do, which
-   * makes the sums be built anew.
+   * makes the sums be built again.
    */
   inDomains(topologyKey: string, topologyVersion: number): ReadonlyMap<string, number> {
     if (this.topologyVersion !== topologyVersion) {

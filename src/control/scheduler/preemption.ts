@@ -1,10 +1,11 @@
 /**
  * Preemption, decided: which pods of lower priority would have to go for one that fits nowhere, as kube-scheduler's
- * `DefaultPreemption` (Kubernetes documentation, "Pod Priority and Preemption"). Pure: what the objects say in, a plan out.
+ * `DefaultPreemption` (Kubernetes documentation, "Pod Priority and Preemption"). Pure: what the objects say in, a plan
+ * out.
  *
- * Disruption budgets are respected where there is a choice, and violated where there is none, as upstream. Candidates are looked
- * at from a node by chance until there are enough of them; a node without pods of lower
- * priority, or too small even without them, is recognized without a look at its pods.
+ * Disruption budgets are respected where there is a choice, and violated where there is none, as upstream. Candidates
+ * are looked at from a node by chance until there are enough of them; a node without pods of lower priority, or too
+ * small even without them, is recognized without a look at its pods.
  */
 import type { Random } from '../../base/random.js';
 import type { PodDisruptionBudget } from '../../api/types/policy-v1.js';
@@ -49,7 +50,10 @@ export type Preemption =
 
 const NO_VICTIMS = ['No preemption victims found for incoming pod'];
 const NOT_HELPFUL = 'Preemption is not helpful for scheduling';
-/** Candidates that are enough: upstream's least number. In more than 1,000 nodes it takes a tenth of them, on many threads. */
+/**
+ * Candidates that are enough: upstream's least number. In more than 1,000 nodes it takes a tenth of them, on many
+ * threads.
+ */
 const ENOUGH = 100;
 
 /** For a pod whose search has just failed. */
@@ -112,7 +116,10 @@ function candidatesOf(
   return found;
 }
 
-/** All pods of lower priority go; then as many as possible come back, first those whose budgets say so, the important before others. */
+/**
+ * All pods of lower priority go; then as many as possible come back, first those whose budgets say so, the important
+ * before others.
+ */
 function candidateOn(
   node: NodeInfo,
   search: Search,

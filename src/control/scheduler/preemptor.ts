@@ -1,10 +1,12 @@
 /**
- * Preemption, done: makes room for a pod that fits nowhere by ending pods of lower priority, and keeps that room for it.
+ * Preemption, done: makes room for a pod that fits nowhere by ending pods of lower priority, and keeps that room for
+ * it.
  *
- * What is decided counts at once: the pod is nominated for the node, and its victims are known as such before the API says so,
- * so that another attempt waits for them instead of ending more. The writes follow in the background; where one fails, the
- * nomination is taken back and the pod tried again. All of it is in the objects too (`status.nominatedNodeName`, the condition
- * `DisruptionTarget`, deletion timestamps), from which another holder of the role goes on.
+ * What is decided counts at once: the pod is nominated for the node, and its victims are known as such before the API
+ * says so, so that another attempt waits for them instead of ending more. The writes follow in the background; where
+ * one fails, the nomination is taken back and the pod tried again. All of it is in the objects too
+ * (`status.nominatedNodeName`, the condition `DisruptionTarget`, deletion timestamps), from which another holder of the
+ * role goes on.
  */
 import { rfc3339, type Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -26,7 +28,10 @@ import type { Search } from './search.js';
 
 const DISRUPTED = { type: 'DisruptionTarget', status: 'True', reason: 'PreemptionByScheduler' } as const;
 
-/** A pod whose deletion failed (those of a StatefulSet do where there is no majority) is spared for so long if possible. */
+/**
+ * A pod whose deletion failed (those of a StatefulSet do where there is no majority) is spared for this long if
+ * possible.
+ */
 const HELD_MS = 60_000;
 
 export interface PreemptorDeps {
@@ -44,7 +49,9 @@ export interface PreemptorDeps {
   readonly hasMajority?: () => boolean;
 }
 
-/** A minority may be making room for a pod that still runs elsewhere. That must not cost a pod for good, or fail a Job. */
+/**
+ * A minority may be making room for a pod that still runs elsewhere. That must not cost a pod for good, or fail a Job.
+ */
 function isIrreplaceable(pod: Pod): boolean {
   const owner = controllerOf(pod);
   return owner === undefined || owner.kind === JOBS.kind;
@@ -155,7 +162,10 @@ export class Preemptor {
     if (entry.state === 'refused') queue.retry(entry);
   }
 
-  /** Nobody is ended for a pod of which another holder of the role would not know that the room is its. Resolves with what failed. */
+  /**
+   * Nobody is ended for a pod of which another holder of the role would not know that the room is its. Resolves with
+   * what failed.
+   */
   private async makeRoom(pod: Pod, nodeName: string, victims: readonly PodInfo[]): Promise<string | undefined> {
     try {
       await this.deps.reporter.writeNomination(pod, nodeName);

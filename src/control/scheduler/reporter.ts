@@ -1,10 +1,11 @@
 /**
- * Tells users what the scheduler decided: Events, and the `PodScheduled` condition and nomination of pods that fit nowhere. Best effort,
- * in the background, bounded: a cluster that cannot take the reports still gets its pods placed.
+ * Tells users what the scheduler decided: Events, and the `PodScheduled` condition and nomination of pods that fit
+ * nowhere. Best effort, in the background, bounded: a cluster that cannot take the reports still gets its pods placed.
  *
- * Its own beside `client/event-recorder`, as upstream has two: kube-scheduler records through events.k8s.io (client-go's
- * `tools/events`: a precise time, an action, and a series instead of a count), and each of many thousand bindings is told of,
- * several at a time and without the limits for one object's events that other components need (`tools/record`).
+ * Its own beside `client/event-recorder`, as upstream has two: kube-scheduler records through events.k8s.io
+ * (client-go's `tools/events`: a precise time, an action, and a series instead of a count), and each of many thousand
+ * bindings is told of, several at a time and without the limits for one object's events that other components need
+ * (`tools/record`).
  */
 import { waitAtMost } from '../../base/at-most.js';
 import { forgetOldest } from '../../base/oldest-first.js';
@@ -180,11 +181,11 @@ export class Reporter {
   private event(pod: Pod, type: string, reason: string, message: string, action: string): Event {
     const { namespace = '', name = '' } = pod.metadata;
     const nowMs = this.deps.clock.nowMs();
-    // As client-go names events, by time; raised by one where the clock gives the same twice. Chance stands for the microseconds: during a
-    // takeover two schedulers tell of the same pods.
+    // As client-go names events, by time; raised by one where the clock gives the same twice. Chance stands for the
+    // microseconds: during a takeover two schedulers tell of the same pods.
     this.lastStamp = Math.max(this.lastStamp + 1, Math.floor(nowMs) * 1000 + this.deps.random.int(1000));
-    // What upstream's scheduler records through events.k8s.io has a precise time and no first and last one: clients that
-    // sort by the latter list it before what the kubelet does next.
+    // What upstream's scheduler records through events.k8s.io has a precise time and no first and last one: clients
+    // that sort by the latter list it before what the kubelet does next.
     return {
       apiVersion: 'v1',
       kind: 'Event',

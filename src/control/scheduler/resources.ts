@@ -1,10 +1,14 @@
-/** Resource arithmetic of the scheduler: CPU in millicores, memory and ephemeral storage in bytes, the rest in units. */
+/**
+ * Resource arithmetic of the scheduler: CPU in millicores, memory and ephemeral storage in bytes, the rest in units.
+ */
 import { parseQuantity, type Quantity } from '../../api/quantity.js';
 import type { Container, PodSpec } from '../../api/types/core-v1.js';
 
 type QuantityMap = Readonly<Record<string, string | number>> | undefined;
 
-/** The value of a quantity in its base unit, rounded up. What is not a quantity counts as 0: the API refuses it earlier. */
+/**
+ * The value of a quantity in its base unit, rounded up. What is not a quantity counts as 0: the API refuses it earlier.
+ */
 export function quantityValue(quantity: string | number | undefined): number {
   return read(quantity)?.value ?? 0;
 }
@@ -96,9 +100,10 @@ function containerRequests(container: Container): Resources {
 }
 
 /**
- * The effective requests of a pod: the sum of its containers and sidecars (init containers with `restartPolicy: Always`),
- * at least what any init container needs beside the sidecars started before it, plus the overhead of its runtime class
- * (Kubernetes documentation, "Sidecar Containers", resource sharing). Requests of the pod as a whole replace the sum.
+ * The effective requests of a pod: the sum of its containers and sidecars (init containers with
+ * `restartPolicy: Always`), at least what any init container needs beside the sidecars started before it, plus the
+ * overhead of its runtime class (Kubernetes documentation, "Sidecar Containers", resource sharing). Requests of the pod
+ * as a whole replace the sum.
  */
 export function podRequests(spec: PodSpec | undefined): Resources {
   const total = new Resources();

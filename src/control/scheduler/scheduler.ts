@@ -1,11 +1,12 @@
 /**
- * The scheduler: gives every pending pod a node. A pure core (`Placer` over `ClusterState`) and this thin loop around it.
+ * The scheduler: gives every pending pod a node. A pure core (`Placer` over `ClusterState`) and this thin loop around
+ * it.
  *
  * Guarantees: one pod at a time is decided, against a picture that includes all earlier decisions; bindings are written
- * concurrently and a failed one is undone and retried; a pod that fits nowhere says why in an Event and in its condition and is
- * tried again when something changed that may help; where ending pods of lower priority makes room for it, they are ended and the
- * room is kept (`Preemptor`). The API refuses to bind a pod twice, so two schedulers at once (during a takeover) do no harm
- * beyond wasted work.
+ * concurrently and a failed one is undone and retried; a pod that fits nowhere says why in an Event and in its
+ * condition and is tried again when something changed that may help; where ending pods of lower priority makes room for
+ * it, they are ended and the room is kept (`Preemptor`). The API refuses to bind a pod twice, so two schedulers at once
+ * (during a takeover) do no harm beyond wasted work.
  */
 import type { Cancel, Clock } from '../../base/clock.js';
 import { deferred, type Deferred } from '../../base/deferred.js';
@@ -54,7 +55,7 @@ export interface SchedulerDeps {
   readonly random: Random;
   /** Names of the nodes known to be dead right now; absent: only taints tell. */
   readonly unreachable?: () => ReadonlySet<string>;
-  /** Whether this partition has a majority of the registered peers; true unless told. */
+  /** Whether this partition has a majority of the registered peers; true by default. */
   readonly hasMajority?: () => boolean;
 }
 
@@ -339,7 +340,7 @@ class Scheduler implements Service {
       metadata: { namespace, name, ...(uid ? { uid } : {}) },
       target: { apiVersion: 'v1', kind: 'Node', name: nodeName },
     };
-    // After the turn's decisions: between two of them, a write would push the nodes out of the processor's caches.
+    // After the turn's decisions: between two of them, a write would push the nodes out of the CPU's caches.
     await Promise.resolve();
     try {
       await this.deps.client.createSubresource(PODS, namespace, name, 'binding', binding);

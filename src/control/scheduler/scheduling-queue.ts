@@ -19,7 +19,7 @@ export interface QueueOptions {
   readonly initialBackoffMs: number;
   /** Longest back-off, in milliseconds. */
   readonly maxBackoffMs: number;
-  /** A refused pod is tried again after so long even if nothing happened, in milliseconds. */
+  /** A refused pod is tried again after this long even if nothing happened, in milliseconds. */
   readonly flushMs: number;
 }
 

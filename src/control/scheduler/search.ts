@@ -1,6 +1,6 @@
 /**
- * One pod's look at the nodes: its filters, prepared once, and the tally of what they refuse. Valid for as long as the state
- * does not change: within one decision.
+ * One pod's look at the nodes: its filters, prepared once, and the tally of what they refuse. Valid for as long as the
+ * state does not change: within one decision.
  */
 import type { ClusterState } from './cluster-state.js';
 import type { Filter, PreparedFilter, Verdict } from './filters/filter.js';
@@ -63,7 +63,9 @@ export class Search {
     return nodes.filter((node) => this.fits(node));
   }
 
-  /** Begins a what-if on this node; pods that are nominated for it count as being there. End it before anything else. */
+  /**
+   * Begins a what-if on this node; pods that are nominated for it count as being there. End it before anything else.
+   */
   trial(node: NodeInfo): Trial {
     return new Trial(this.pod, node, this.prepared, this.state.nominations.rivals(node.name, this.pod));
   }
@@ -98,8 +100,8 @@ function firstRefusal(prepared: readonly Named[], node: NodeInfo): Refusal | und
 }
 
 /**
- * What if pods were gone from a node, and those there that are nominated for it? So it is, for the filters of one pod alone, until {@link end} puts
- * everything back: nobody else may look in between.
+ * What if pods were gone from a node, and those there that are nominated for it? So it is, for the filters of one pod
+ * alone, until {@link end} puts everything back: nobody else may look in between.
  */
 export class Trial {
   private readonly gone = new Set<PodInfo>();

@@ -1,6 +1,7 @@
 /**
- * Counts of the pods that selectors match, kept for the next decision that asks the same. Every pod that comes or goes is compared with
- * the selectors that may mean it, so their total size is bounded. The namespace that holds the most gives up its least recently used.
+ * Counts of the pods that selectors match, kept for the next decision that asks the same. Every pod that comes or goes
+ * is compared with the selectors that may mean it, so their total size is bounded. The namespace that holds the most
+ * gives up its least recently used.
  */
 import type { PodCounter } from './pod-counter.js';
 import type { PodInfo } from './pod-info.js';
@@ -14,9 +15,9 @@ export interface SelectorCounter {
 /** The scope of a selector that looks at the pods of all namespaces. */
 export const ALL_NAMESPACES = '*';
 
-/** So many characters of a selector count as one more selector. */
+/** This many characters of a selector count as one more selector. */
 const CHARACTERS_PER_UNIT = 512;
-/** A selector that looks at other namespaces' pods counts for so many. */
+/** A selector that looks at other namespaces' pods counts for this many. */
 const FOREIGN_WEIGHT = 8;
 
 interface Entry extends SelectorCounter {

@@ -24,7 +24,9 @@ export function compileLabelSelector(selector: LabelSelector | undefined): Label
   ]);
 }
 
-/** `selector` narrowed to the pod's own values of `keys` (`matchLabelKeys`), or away from them (`mismatchLabelKeys`). */
+/**
+ * `selector` narrowed to the pod's own values of `keys` (`matchLabelKeys`), or away from them (`mismatchLabelKeys`).
+ */
 export function narrowSelector(
   selector: LabelSelector | undefined,
   labels: LabelMap,

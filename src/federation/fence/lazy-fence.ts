@@ -1,4 +1,7 @@
-/** Lets containers of exclusive namespaces start only with a permit. The fence itself is loaded when the first such namespace appears. */
+/**
+ * Lets containers of exclusive namespaces start only with a permit. The fence itself is loaded when the first such
+ * namespace appears.
+ */
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import { FENCED, FENCING_NAMESPACE } from '../../api/federation/fencing.js';

@@ -1,9 +1,10 @@
 /**
- * Enforces the permits of exclusive namespaces on this node: without one no container starts, and at its deadline all are killed.
+ * Enforces the permits of exclusive namespaces on this node: without one no container starts, and at its deadline all
+ * are killed.
  *
- * The killing is done by the volume guard's shell, which outlives a frozen or dead agent and needs no container engine. It knows a container
- * by the id in its cgroup, and is told that id before the container starts. A live agent also stops them through the runtime, which covers
- * runtimes without such a cgroup.
+ * The killing is done by the volume guard's shell, which outlives a frozen or dead agent and needs no container engine.
+ * It knows a container by the id in its cgroup, and is told that id before the container starts. A live agent also
+ * stops them through the runtime, which covers runtimes without such a cgroup.
  */
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';

@@ -1,6 +1,7 @@
 /**
- * Keeps the images of dormant namespaces on nodes of the standby: on those with copies of its volumes, and on at least three. Other nodes get
- * them from these. Images are looked for again every minute, since a node may collect them and a tag may move.
+ * Keeps the images of dormant namespaces on nodes of the standby: on those with copies of its volumes, and on at least
+ * three. Other nodes get them from these. Images are looked for again every minute, since a node may collect them and a
+ * tag may move.
  */
 import { waitAtMost } from '../../base/at-most.js';
 import type { Clock } from '../../base/clock.js';
@@ -28,7 +29,7 @@ export interface PrefetcherDeps {
 
 const MIN_NODES = 3;
 const MAX_IMAGES = 256;
-/** Of one namespace. */
+/** The most concurrent fetches of one namespace. */
 const MAX_FETCHES = 4;
 const [AGAIN_MS, RETRY_MS] = [60_000, 10_000];
 /** A new holder of the role looks before it reports as missing what the nodes have had all along. */

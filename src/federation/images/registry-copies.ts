@@ -1,6 +1,7 @@
 /**
- * Copies images of the home's own registry into the standby's, under the same names. A link gets, and gives, only images of a namespace
- * that is protected over it. The standby's registry checks them as it checks any push: digests, sizes and the namespace's limit.
+ * Copies images of the home's own registry into the standby's, under the same names. A link gets, and gives, only
+ * images of a namespace that is protected over it. The standby's registry checks them as it checks any push: digests,
+ * sizes and the namespace's limit.
  */
 import { createHash } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';

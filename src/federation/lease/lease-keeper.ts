@@ -1,8 +1,10 @@
 /**
- * One cluster's dealings with the two registers of an exclusive namespace: the third site's, and the one in the standby.
+ * One cluster's dealings with the two registers of an exclusive namespace: the third site's, and the one in the
+ * standby.
  *
- * The home may run while either accepts its renewals, so losing the third site alone stops nothing. The standby must take both. Each cluster
- * therefore renews at the other's register while it is the home, and watches its own while it is the standby.
+ * The home may run while either accepts its renewals, so losing the third site alone stops nothing. The standby must
+ * take both. Each cluster therefore renews at the other's register while it is the home, and watches its own while it
+ * is the standby.
  */
 import type { Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';

@@ -1,8 +1,10 @@
 /**
- * A node's side of fencing (see `api/federation/fencing.ts`): asks for permits and keeps their deadlines. It stops nothing itself.
+ * A node's side of fencing (see `api/federation/fencing.ts`): asks for permits and keeps their deadlines. It stops
+ * nothing itself.
  *
- * Guarantee: a deadline is never later than {@link SITE_FENCE_MS} after the cluster's last accepted renewal was sent, but for the grace of a
- * namespace that becomes fenced while its pods run, which the home does not count on until this node has acknowledged it.
+ * Guarantee: a deadline is never later than {@link SITE_FENCE_MS} after the cluster's last accepted renewal was sent,
+ * but for the grace of a namespace that becomes fenced while its pods run, which the home does not count on until this
+ * node has acknowledged it.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -89,8 +91,8 @@ export class NodePermits implements Service {
   }
 
   /**
-   * `undefined`: the namespace is not fenced. Otherwise the monotonic time until which its pods may start and run: `-Infinity` without a
-   * permit, and `Infinity` for a permit that does not expire.
+   * `undefined`: the namespace is not fenced. Otherwise the monotonic time until which its pods may start and run:
+   * `-Infinity` without a permit, and `Infinity` for a permit that does not expire.
    */
   untilMs(namespace: string): number | undefined {
     if (!this.stateOf(namespace)) return undefined;
@@ -99,8 +101,8 @@ export class NodePermits implements Service {
   }
 
   /**
-   * Whether running containers are killed at the deadline. If this process has no permit yet, they keep the deadline that an earlier one
-   * gave them, or get {@link SITE_FENCE_MS} once if they never had one.
+   * Whether running containers are killed at the deadline. If this process has no permit yet, they keep the deadline
+   * that an earlier one gave them, or get {@link SITE_FENCE_MS} once if they never had one.
    */
   hasDeadline(namespace: string): boolean {
     const state = this.stateOf(namespace);

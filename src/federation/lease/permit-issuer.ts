@@ -1,4 +1,7 @@
-/** The controller's side of fencing (see `api/federation/fencing.ts`): answers the nodes' requests, and tells what they acknowledged. */
+/**
+ * The controller's side of fencing (see `api/federation/fencing.ts`): answers the nodes' requests, and tells what they
+ * acknowledged.
+ */
 import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import { FENCING_NAMESPACE, PERMIT_ANSWER, permitLeaseName, PERMITS } from '../../api/federation/fencing.js';
@@ -9,7 +12,10 @@ import { answerOf, requestOf, type PermitAnswer } from './permit-messages.js';
 
 const SELECTION = { namespace: FENCING_NAMESPACE, labelSelector: PERMITS };
 
-/** Milliseconds from now, `UNLIMITED`, or undefined for no permit. `isHeld`: the node has one, so the cluster has not been down since. */
+/**
+ * Milliseconds from now, `UNLIMITED`, or undefined for no permit. `isHeld`: the node has one, so the cluster has not
+ * been down since.
+ */
 export type Grant = (namespace: string, isHeld: boolean) => number | undefined;
 
 export class PermitIssuer implements Service {

@@ -1,8 +1,9 @@
 /**
  * The lease of an exclusive namespace, as the third site and the standby each keep it. Pure.
  *
- * A register has no clock. Every change raises `version`. Whoever wants to take it watches one version for `SITE_TAKEOVER_MS` on its own clock,
- * and then names that version: so a restart of the site, or a peer that answers in place of another, cannot shorten the wait.
+ * A register has no clock. Every change raises `version`. Whoever wants to take it watches one version for
+ * `SITE_TAKEOVER_MS` on its own clock, and then names that version: so a restart of the site, or a peer that answers in
+ * place of another, cannot shorten the wait.
  */
 import { isRecord } from '../../base/is-record.js';
 
@@ -30,13 +31,17 @@ export interface Outcome {
 }
 
 /**
- * A higher epoch is accepted without waiting: it comes only from a handover, a completed takeover or an administrator. Equal epochs of two
- * clusters come only from administrators, and the lower id wins, as it does between the clusters themselves.
+ * A higher epoch is accepted without waiting: it comes only from a handover, a completed takeover or an administrator.
+ * Equal epochs of two clusters come only from administrators, and the lower id wins, as it does between the clusters
+ * themselves.
  */
 export const outranks = (one: Pick<Register, 'holder' | 'epoch'>, other: Pick<Register, 'holder' | 'epoch'>): boolean =>
   one.epoch > other.epoch || (one.epoch === other.epoch && one.holder < other.holder);
 
-/** Whether the home's word is that it stops its pods. If two registers differ, nothing tells which of them it renewed last. */
+/**
+ * Whether the home's word is that it stops its pods. If two registers differ, nothing tells which of them it renewed
+ * last.
+ */
 export function areArmed(registers: readonly (Register | undefined)[], home: string, epoch: number): boolean {
   const renewed = registers.filter((one) => one?.holder === home && one.epoch >= epoch);
   return renewed.length > 0 && renewed.every((one) => one?.armed);

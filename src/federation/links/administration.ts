@@ -1,4 +1,7 @@
-/** What an administrator does with links, and the other half of `add`: redeeming a token. Every method throws `ApiError`s. */
+/**
+ * What an administrator does with links, and the other half of `add`: redeeming a token. Every method throws
+ * `ApiError`s.
+ */
 import type { Duplex } from 'node:stream';
 import { ApiError, badRequest, notFound, serviceUnavailable } from '../../api/errors.js';
 import type { Clock } from '../../base/clock.js';

@@ -1,6 +1,7 @@
 /**
- * Carries calls between the peers of this cluster, so that one connection between two clusters serves all peers of both. A peer
- * announces the clusters that it is connected to in a mesh attribute, and the calls travel in mesh streams, through relays if need be.
+ * Carries calls between the peers of this cluster, so that one connection between two clusters serves all peers of
+ * both. A peer announces the clusters that it is connected to in a mesh attribute, and the calls travel in mesh
+ * streams, through relays if need be.
  */
 import { createHash } from 'node:crypto';
 import type { Duplex } from 'node:stream';

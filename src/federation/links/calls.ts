@@ -1,6 +1,6 @@
 /**
- * One call on one stream: the caller sends a header and a body, and the handler's side a reply. After the reply to a call of the
- * kind `stream`, the bytes belong to the caller and the handler.
+ * One call on one stream: the caller sends a header and a body, and the handler's side a reply. After the reply to a
+ * call of the kind `stream`, the bytes belong to the caller and the handler.
  */
 import type { Duplex } from 'node:stream';
 import { ApiError, badRequest } from '../../api/errors.js';

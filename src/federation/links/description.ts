@@ -94,7 +94,10 @@ export function parseDescription(value: unknown): Description | undefined {
   };
 }
 
-/** What is known after `heard`. Earlier addresses stay while there is room: a peer that is down now may be the only one later. */
+/**
+ * What is known after `heard`. Earlier addresses stay while there is room: a peer that is down now may be the only one
+ * later.
+ */
 export function updatedDescription(known: Description, heard: Description): Description {
   const hasNew = heard.addresses.some((address) => !known.addresses.includes(address));
   const addresses = hasNew

@@ -1,4 +1,7 @@
-/** A witness's links and link tokens, one file each. Commands in other processes may create and delete files while it runs. */
+/**
+ * A witness's links and link tokens, one file each. Commands in other processes may create and delete files while it
+ * runs.
+ */
 import { existsSync } from 'node:fs';
 import { link, open, readdir, readFile, rename, rm, unlink } from 'node:fs/promises';
 import { join } from 'node:path';

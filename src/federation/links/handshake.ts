@@ -2,10 +2,13 @@
  * How a connection between two clusters begins.
  *
  * 1. An HTTPS request to the API port is upgraded. That TLS is only a carrier, and nothing is trusted because of it.
- * 2. The dialler sends a greeting: its protocol versions, its cluster's id and the id it expects. The other side picks the version.
- * 3. A second TLS handshake runs inside, in which each side shows its peer certificate and trusts only the CA it has pinned for the other.
+ * 2. The dialler sends a greeting: its protocol versions, its cluster's id and the id it expects. The other side picks
+ *    the version.
+ * 3. A second TLS handshake runs inside, in which each side shows its peer certificate and trusts only the CA it has
+ *    pinned for the other.
  *
- * To redeem a token the greeting says so, the reply carries the CA that the token's hash must match, and only the server is verified.
+ * To redeem a token the greeting says so, the reply carries the CA that the token's hash must match, and only the
+ * server is verified.
  */
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
@@ -86,7 +89,10 @@ export function secure(carrier: Duplex, { key, cert }: TlsMaterial, ca?: string)
   });
 }
 
-/** Throws unless the other end is a peer. The same CA also signs for users, kubelets and workers, and none of those speaks for a cluster. */
+/**
+ * Throws unless the other end is a peer. The same CA also signs for users, kubelets and workers, and none of those
+ * speaks for a cluster.
+ */
 export function verified(socket: TLSSocket): SecureConnection {
   const { raw } = socket.getPeerCertificate() as { readonly raw?: Buffer };
   const certificate = socket.authorized && raw ? new X509Certificate(raw) : undefined;
@@ -124,8 +130,8 @@ function upgrade(address: string, signal: AbortSignal): Promise<Duplex> {
 }
 
 /**
- * Tries the addresses in order, overlapping, and resolves with the first connection. Rejects with a 503 that names one failure:
- * a refusal if there was one, since that says more than an address that leads nowhere.
+ * Tries the addresses in order, overlapping, and resolves with the first connection. Rejects with a 503 that names one
+ * failure: a refusal if there was one, since that says more than an address that leads nowhere.
  */
 export function dialAny(
   clock: Clock,

@@ -1,4 +1,7 @@
-/** Shows each linked cluster as a ClusterProfile (KEP-4322) and this cluster's id as a ClusterProperty (KEP-2149). Nothing reads them back. */
+/**
+ * Shows each linked cluster as a ClusterProfile (KEP-4322) and this cluster's id as a ClusterProperty (KEP-2149).
+ * Nothing reads them back.
+ */
 import { withCondition } from '../../api/conditions.js';
 import { isAlreadyExists } from '../../api/errors.js';
 import { LINK_LABEL, LINK_NAMESPACE } from '../../api/links.js';

@@ -21,7 +21,10 @@ import { encodeMessage, readMessage, type Message } from './messages.js';
 import { linksIn, type RecordStore } from './records.js';
 
 const HEARTBEAT_MS = 2_000;
-/** Connections that have not proven anything yet. Beyond this the oldest is closed, so that idle ones cannot keep others out. */
+/**
+ * Connections that have not proven anything yet. Beyond this the oldest is closed, so that idle ones cannot keep others
+ * out.
+ */
 const MAX_HANDSHAKES = 64;
 
 export interface LinkManagerDeps {

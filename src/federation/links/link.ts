@@ -1,15 +1,16 @@
 /**
  * What the rest of federation sees of the links to other clusters.
  *
- * Guarantees: the other end of a request or stream is a peer of the linked cluster, proven by that cluster's CA, and everything between
- * the two clusters is encrypted. A link has no identity in this cluster's API: it gets only what a handler gives it.
- * Non-guarantees: the other cluster may run another version or be hostile. Validate what it sends, and ignore fields that you do not know.
+ * Guarantees: the other end of a request or stream is a peer of the linked cluster, proven by that cluster's CA, and
+ * everything between the two clusters is encrypted. A link has no identity in this cluster's API: it gets only what a
+ * handler gives it. Non-guarantees: the other cluster may run another version or be hostile. Validate what it sends,
+ * and ignore fields that you do not know.
  */
 import type { Duplex } from 'node:stream';
 
-/** Of a response, as JSON. */
+/** The greatest size of a response, as JSON. */
 export const MAX_MESSAGE_BYTES = 4 * 1024 * 1024;
-/** Of a request's body and a stream's parameters. */
+/** The greatest size of a request's body and a stream's parameters. */
 export const MAX_CALL_BYTES = 64 * 1024;
 
 /** What a cluster's administrator has granted to one link. */
@@ -43,21 +44,21 @@ export interface Link extends Grants {
   /** The other cluster said that it has removed the link, so its silence does not mean that it is down. */
   readonly isUnlinked: boolean;
   /**
-   * Monotonic milliseconds since a peer of the other cluster was last heard, directly or through another peer of this cluster.
-   * Counts from when this peer loaded the link if there was no contact since. Heartbeats are sent every 2 s.
+   * Monotonic milliseconds since a peer of the other cluster was last heard, directly or through another peer of this
+   * cluster. Counts from when this peer loaded the link if there was no contact since. Heartbeats are sent every 2 s.
    */
   silentMs(): number;
   /** Whether there was contact since this peer loaded the link, and within the last 10 s. */
   isConnected(): boolean;
   /**
-   * Sends JSON and resolves with the handler's result. When a path breaks the request is sent again on another, so handlers must be
-   * idempotent. Rejects with an `ApiError`: the handler's own, 501 when the other side has no such method, 503 when no peer is
-   * reachable, 504 at the timeout.
+   * Sends JSON and resolves with the handler's result. When a path breaks the request is sent again on another, so
+   * handlers must be idempotent. Rejects with an `ApiError`: the handler's own, 501 when the other side has no such
+   * method, 503 when no peer is reachable, 504 at the timeout.
    */
   request(method: string, body: unknown, options?: CallOptions): Promise<unknown>;
   /**
-   * Opens a byte stream with backpressure and half-close, and resolves once the handler has accepted it. Rejects as `request` does.
-   * The stream is destroyed with an error when its path breaks or the link is removed.
+   * Opens a byte stream with backpressure and half-close, and resolves once the handler has accepted it. Rejects as
+   * `request` does. The stream is destroyed with an error when its path breaks or the link is removed.
    */
   openStream(method: string, parameters: unknown, options?: CallOptions): Promise<Duplex>;
 }
@@ -73,7 +74,9 @@ export interface Caller {
 /** Throws an `ApiError` to refuse. Other errors reach the caller as a 500 without their text. */
 export type RequestHandler = (caller: Caller, body: unknown) => unknown;
 
-/** Authorizes and prepares, or throws as a request handler does. The function that it returns is then given the stream. */
+/**
+ * Authorizes and prepares, or throws as a request handler does. The function that it returns is then given the stream.
+ */
 export type StreamHandler = (caller: Caller, parameters: unknown) => StreamTaker | Promise<StreamTaker>;
 export type StreamTaker = (stream: Duplex) => void;
 
@@ -83,9 +86,14 @@ export interface Links {
   /** Ordered by name. */
   list(): readonly Link[];
   get(name: string): Link | undefined;
-  /** Called when a link is added or removed, or its grants, `remote`, `peers`, `isUnlinked` or `isConnected()` change. */
+  /**
+   * Called when a link is added or removed, or its grants, `remote`, `peers`, `isUnlinked` or `isConnected()` change.
+   */
   onChange(listener: () => void): () => void;
-  /** One handler per method, such as `services.v1.list`. An incompatible change takes a new name. Register it on every peer. */
+  /**
+   * One handler per method, such as `services.v1.list`. An incompatible change takes a new name. Register it on every
+   * peer.
+   */
   onRequest(method: string, handler: RequestHandler): () => void;
   onStream(method: string, handler: StreamHandler): () => void;
 }

@@ -1,8 +1,10 @@
 /**
- * The memory that linked clusters can make this peer hold: one budget for each link, over all its connections, and one for all links.
+ * The memory that linked clusters can make this peer hold: one budget for each link, over all its connections, and one
+ * for all links.
  *
- * Streams and connections report what they buffer. Past a budget the largest are closed, and past the total those of the largest link
- * first. So heartbeats and lease renewals, which are small, still pass, and one link cannot displace another that uses less.
+ * Streams and connections report what they buffer. Past a budget the largest are closed, and past the total those of
+ * the largest link first. So heartbeats and lease renewals, which are small, still pass, and one link cannot displace
+ * another that uses less.
  */
 import { ApiError } from '../../api/errors.js';
 
@@ -14,7 +16,10 @@ export interface MemoryLimits {
 }
 
 const LIMITS: MemoryLimits = { linkBytes: 64 * MIB, totalBytes: 128 * MIB };
-/** Shares of a budget: what is left after closing, so that the next byte does not need another search; for larger windows; for calls. */
+/**
+ * Shares of a budget: what is left after closing, so that the next byte does not need another search; for larger
+ * windows; for calls.
+ */
 const [AFTER_CLOSING, FOR_WINDOWS, FOR_CALLS] = [7 / 8, 1 / 2, 1 / 8];
 
 export interface Holding {
@@ -77,7 +82,10 @@ export class LinkMemory {
     };
   }
 
-  /** For a call until its handler has answered, since closing its stream would not stop that. Throws a 429; returns the release. */
+  /**
+   * For a call until its handler has answered, since closing its stream would not stop that. Throws a 429; returns the
+   * release.
+   */
   holdCall(bytes: number): () => void {
     if (this.callBytes + bytes > this.total.limits.linkBytes * FOR_CALLS)
       throw new ApiError(429, 'TooManyRequests', 'too many calls at once');
@@ -89,7 +97,9 @@ export class LinkMemory {
     };
   }
 
-  /** Whether a stream's window may grow by so much. Readers that stall with large windows must not fill the budget. */
+  /**
+   * Whether a stream's window may grow by this much. Readers that stall with large windows must not fill the budget.
+   */
   growWindow(bytes: number): boolean {
     const { limits, windowBytes } = this.total;
     if (this.windowBytes + bytes > limits.linkBytes * FOR_WINDOWS) return false;
@@ -104,7 +114,7 @@ export class LinkMemory {
     this.total.windowBytes -= bytes;
   }
 
-  /** Of equals the newest. */
+  /** Closes the largest first, and among equals the newest. */
   closeLargest(isEnough: () => boolean): void {
     if (isEnough()) return;
     for (const holder of [...this.holders].reverse().sort((a, b) => b.bytes - a.bytes)) {

@@ -18,7 +18,10 @@ export function encodeMessage(message: object, maxBytes = MAX_MESSAGE_BYTES): Bu
   return bytes;
 }
 
-/** Leaves what follows in the stream. Rejects with an `ApiError` for a bad message, and with another error when the stream ends. */
+/**
+ * Leaves what follows in the stream. Rejects with an `ApiError` for a bad message, and with another error when the
+ * stream ends.
+ */
 export async function readMessage(
   stream: Duplex,
   maxBytes = MAX_MESSAGE_BYTES,

@@ -1,9 +1,9 @@
 /**
  * Many byte streams over one connection, opened by either end, each with its own flow control.
  *
- * A frame is a type (1 byte), a stream id (4), a number (4) and, for DATA, that many bytes. The end that dialled uses odd ids.
- * Guarantees: a stream that is not read stalls no other, and all that is buffered counts against the link's memory. A frame that
- * breaks the protocol ends the connection; one of an unknown type is ignored.
+ * A frame is a type (1 byte), a stream id (4), a number (4) and, for DATA, that many bytes. The end that dialled uses
+ * odd ids. Guarantees: a stream that is not read stalls no other, and all that is buffered counts against the link's
+ * memory. A frame that breaks the protocol ends the connection; one of an unknown type is ignored.
  */
 import { Duplex } from 'node:stream';
 import type { Holding, LinkMemory } from './memory.js';
@@ -144,7 +144,8 @@ class Channel extends Duplex {
     this.holding.release();
     this.memory.releaseWindow(this.window - FIRST_WINDOW);
     done(error);
-    // Unread data no longer counts, so a handler that is still at work must not keep it. After `close`, reading emits nothing.
+    // Unread data no longer counts, so a handler that is still at work must not keep it. After `close`, reading emits
+    // nothing.
     process.nextTick(() => {
       while (this.readableLength > 0 && this.read() !== null);
     });
@@ -226,7 +227,10 @@ export class Multiplexer {
     this.endStreams();
   }
 
-  /** Ends all streams, and tells the other end that the link was removed. The connection stays until that end or `close` closes it. */
+  /**
+   * Ends all streams, and tells the other end that the link was removed. The connection stays until that end or `close`
+   * closes it.
+   */
   unlink(): void {
     this.send(UNLINKED, 0, 0);
     this.endStreams();

@@ -1,6 +1,6 @@
 /**
- * Writes what linked clusters say of themselves into their records: new peers and addresses, so that they are known after a restart,
- * and a new CA after a key rotation, which all peers then pin. One peer of a cluster runs it.
+ * Writes what linked clusters say of themselves into their records: new peers and addresses, so that they are known
+ * after a restart, and a new CA after a key rotation, which all peers then pin. One peer of a cluster runs it.
  */
 import type { Service } from '../../base/lifecycle.js';
 import { sameJson } from '../../base/same-json.js';

@@ -1,6 +1,6 @@
 /**
- * This peer's connections to one linked cluster. It dials while it has none; a connection that the other side made serves as well,
- * since either end can open streams.
+ * This peer's connections to one linked cluster. It dials while it has none; a connection that the other side made
+ * serves as well, since either end can open streams.
  */
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
@@ -159,7 +159,10 @@ export class Sessions {
   }
 }
 
-/** Loopback, link-local and the like lead to this machine or its provider. Such addresses of the other cluster are not dialled. */
+/**
+ * Loopback, link-local and the like lead to this machine or its provider. Such addresses of the other cluster are not
+ * dialled.
+ */
 function rangeOf(address: string): string | undefined {
   const ip = parseAddress(parseHostPort(address)?.host);
   return ip && specialRangeOf(ip);

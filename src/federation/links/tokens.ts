@@ -1,6 +1,7 @@
 /**
- * Link tokens. A token has the addresses of the cluster that made it, the hash of its CA, and a secret of which that cluster stores
- * only the hash. Neither its text nor its record has the form of a join token's, so neither is accepted as the other.
+ * Link tokens. A token has the addresses of the cluster that made it, the hash of its CA, and a secret of which that
+ * cluster stores only the hash. Neither its text nor its record has the form of a join token's, so neither is accepted
+ * as the other.
  */
 import { createHash, type X509Certificate } from 'node:crypto';
 import { ApiError, badRequest } from '../../api/errors.js';

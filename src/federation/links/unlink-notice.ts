@@ -1,8 +1,9 @@
 /**
- * Remembers that the other cluster has removed the link. The peer that is told writes it into the record, for all peers and across restarts.
+ * Remembers that the other cluster has removed the link. The peer that is told writes it into the record, for all peers
+ * and across restarts.
  *
- * The mark goes when a connection lasts again, as after a restore of the other cluster. A short one proves nothing: it may lead to a peer
- * that has not seen the removal yet.
+ * The mark goes when a connection lasts again, as after a restore of the other cluster. A short one proves nothing: it
+ * may lead to a peer that has not seen the removal yet.
  */
 import { errorText, type Logger } from '../../base/log.js';
 import type { LinkRecord } from './records.js';

@@ -21,7 +21,10 @@ export async function acceptanceRefusal(client: Client, link: Link, namespace: s
   return `the other cluster has a namespace of this name: to use it, run "kubectl annotate namespace ${namespace} ${STANDBY_FOR}=${link.name}" there`;
 }
 
-/** The namespace gets none of the home's labels: they select policies, which are for this cluster's administrator to choose. */
+/**
+ * The namespace gets none of the home's labels: they select policies, which are for this cluster's administrator to
+ * choose.
+ */
 export async function accept(client: Client, link: Link, { namespace, id, mode, witnessId }: Offer): Promise<void> {
   if ((await acceptanceRefusal(client, link, namespace)) !== undefined) return;
   const present = await find(client, NAMESPACES, namespace);

@@ -1,6 +1,6 @@
 /**
- * What one protection hears from the other cluster and the registers, and its renewals of the lease. Each site has a loop of its own, so that
- * one that does not answer delays no other.
+ * What one protection hears from the other cluster and the registers, and its renewals of the lease. Each site has a
+ * loop of its own, so that one that does not answer delays no other.
  */
 import { errorText } from '../../base/log.js';
 import { SITE_RENEW_MS, SITE_FENCE_MS } from '../../api/federation/fencing.js';
@@ -75,7 +75,10 @@ export class Contacts {
     ]);
   }
 
-  /** See `Facts.silentMs`. An agent that was frozen has heard nothing either, so silence counts only once requests have failed too. */
+  /**
+   * See `Facts.silentMs`. An agent that was frozen has heard nothing either, so silence counts only once requests have
+   * failed too.
+   */
   silentMs(): number | undefined {
     const { link, namespace } = this.context;
     if (!link?.accepted.includes(namespace)) return undefined;
@@ -125,7 +128,10 @@ export class Contacts {
     return lines.filter((line) => typeof line === 'string');
   }
 
-  /** Otherwise the other cluster is asked every tick, since a move's outage is mostly the time that each side takes to notice the other. */
+  /**
+   * Otherwise the other cluster is asked every tick, since a move's outage is mostly the time that each side takes to
+   * notice the other.
+   */
   private isSteady(): boolean {
     const { state, protection, environment } = this.context;
     const { report, isCurrent } = this;

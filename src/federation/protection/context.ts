@@ -16,13 +16,15 @@ export interface Context {
   readonly namespace: string;
   readonly protection: Protection;
   readonly state: State;
-  /** Of the Lease that holds the state. */
+  /** The uid of the Lease that holds the state. */
   readonly leaseUid: string;
   /** To the other cluster; undefined if it was removed. */
   readonly link: Link | undefined;
   /** Stores the changes, unless there are none. Rejects without a majority. */
   update(changes: Partial<State>): Promise<void>;
-  /** Rejects unless a majority confirms `state`. A minority has a controller too, and what it writes survives the merge. */
+  /**
+   * Rejects unless a majority confirms `state`. A minority has a controller too, and what it writes survives the merge.
+   */
   confirm(): Promise<void>;
 }
 

@@ -1,4 +1,7 @@
-/** Gives each Protection its state and a {@link Protector}, cleans up after those that are gone, and accepts what linked clusters offer. */
+/**
+ * Gives each Protection its state and a {@link Protector}, cleans up after those that are gone, and accepts what linked
+ * clusters offer.
+ */
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import { withCondition } from '../../api/conditions.js';

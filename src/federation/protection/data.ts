@@ -1,8 +1,9 @@
 /**
  * What a protection needs of volumes and images. It is called in the `controllers` role.
  *
- * Every method is idempotent, starts or checks its work and returns at once. It is called again every few seconds while it applies, also by
- * a new holder of the role, so progress must be kept in API objects or on disk. An error is shown in the status, and the call is repeated.
+ * Every method is idempotent, starts or checks its work and returns at once. It is called again every few seconds while
+ * it applies, also by a new holder of the role, so progress must be kept in API objects or on disk. An error is shown
+ * in the status, and the call is repeated.
  */
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { Link } from '../links/link.js';
@@ -20,7 +21,10 @@ export type ClaimSource =
   /** No volume was provisioned yet: there is nothing to lose. */
   | { readonly type: 'unbound' }
   | { readonly type: 'uncopied'; readonly why: string }
-  /** `source` is passed to the standby's `follow` as it is: JSON, at most 2 KiB. `final` names the snapshot that has every write. */
+  /**
+   * `source` is passed to the standby's `follow` as it is: JSON, at most 2 KiB. `final` names the snapshot that has
+   * every write.
+   */
   | { readonly type: 'copied'; readonly source: unknown; readonly final?: string | undefined };
 
 export interface FollowedClaim {
@@ -43,8 +47,8 @@ export type Pending = string | undefined;
 
 export interface ProtectedData {
   /**
-   * In the home: lets the standby copy these claims' volumes. With `final` no pod is left, and each copied claim gets its `final` as soon
-   * as that snapshot exists. An aborted move is followed by `promote`.
+   * In the home: lets the standby copy these claims' volumes. With `final` no pod is left, and each copied claim gets
+   * its `final` as soon as that snapshot exists. An aborted move is followed by `promote`.
    */
   offer(
     scope: DataScope,
@@ -52,18 +56,25 @@ export interface ProtectedData {
     final: boolean,
   ): Promise<ReadonlyMap<string, ClaimSource>>;
   /**
-   * In the standby: keeps copies of exactly these claims, which is the home's last word and never the result of silence. A former home
-   * still has claims of these names, bound to its old volumes.
+   * In the standby: keeps copies of exactly these claims, which is the home's last word and never the result of
+   * silence. A former home still has claims of these names, bound to its old volumes.
    */
   follow(scope: DataScope, claims: readonly FollowedClaim[]): Promise<ReadonlyMap<string, ClaimCopy>>;
   /**
-   * Stops following; must work while the other cluster is gone. When done, a claim of each name, whether it exists or is created next from
-   * the given manifest, gets the newest data that this cluster has. Claims without a copy are left alone.
+   * Stops following; must work while the other cluster is gone. When done, a claim of each name, whether it exists or
+   * is created next from the given manifest, gets the newest data that this cluster has. Claims without a copy are left
+   * alone.
    */
   promote(scope: DataScope, claims: readonly PersistentVolumeClaim[]): Promise<Pending>;
-  /** The other cluster took over in `scope.epoch`, and no pod is left here. Keeps each volume's content as a snapshot; `follow` comes next. */
+  /**
+   * The other cluster took over in `scope.epoch`, and no pod is left here. Keeps each volume's content as a snapshot;
+   * `follow` comes next.
+   */
   demote(scope: DataScope, protectionId: string): Promise<Pending>;
-  /** In the standby: fetches these images ahead, with the home's pull Secrets (`.dockerconfigjson` texts). Returns what is missing, and why. */
+  /**
+   * In the standby: fetches these images ahead, with the home's pull Secrets (`.dockerconfigjson` texts). Returns what
+   * is missing, and why.
+   */
   prefetch(namespace: string, images: readonly string[], pullSecrets: readonly string[]): Promise<readonly string[]>;
   /** The protection has ended: drops copies that no claim uses. Volumes of claims and kept snapshots stay. */
   release(namespace: string): Promise<Pending>;

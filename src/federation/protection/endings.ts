@@ -1,8 +1,9 @@
 /**
- * Tells the third site that a protection has ended, for as long as that takes. A home that was unprotected by force runs
- * without a lease, so a register that is still armed would let a returning standby start the namespace too.
+ * Tells the third site that a protection has ended, for as long as that takes. A home that was unprotected by force
+ * runs without a lease, so a register that is still armed would let a returning standby start the namespace too.
  *
- * Each pending message is a Lease of its own: it survives restarts, and does not keep the namespace from being protected again.
+ * Each pending message is a Lease of its own: it survives restarts, and does not keep the namespace from being
+ * protected again.
  */
 import { isRecord } from '../../base/is-record.js';
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
@@ -61,8 +62,9 @@ function endingIn({ metadata }: Lease): Ending {
 }
 
 /**
- * Without an agreement the home takes the register into the next epoch, which disarms it. Unlike another renewal, that also
- * refuses the renewals that are still on their way, and those of a former home. Rejects if it has to be tried again.
+ * Without an agreement the home takes the register into the next epoch, which disarms it. Unlike another renewal, that
+ * also refuses the renewals that are still on their way, and those of a former home. Rejects if it has to be tried
+ * again.
  */
 async function deliver(third: Link, ending: Ending): Promise<'delivered' | 'too late'> {
   const { namespace, id, peerId, epoch } = ending;

@@ -10,7 +10,7 @@ import { isDerived, select, takeInventory, type Selection } from './objects/inve
 import type { State } from './state.js';
 
 export interface Export extends Omit<Selection, 'objects'> {
-  /** Of any size. */
+  /** The bundle may have any size. */
   readonly bundle: Bundle;
 }
 

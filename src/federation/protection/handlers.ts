@@ -1,7 +1,8 @@
 /**
  * What every peer answers to linked clusters about protections.
  *
- * Only the cluster that a protection names learns its state, and gets objects only while the namespace is offered to it.
+ * Only the cluster that a protection names learns its state, and gets objects only while the namespace is offered to
+ * it.
  */
 import { errorText } from '../../base/log.js';
 import { ApiError, badRequest, serviceUnavailable } from '../../api/errors.js';
@@ -45,7 +46,9 @@ function parseSubject(body: unknown): { namespace: string; id: string } {
   return { namespace, id };
 }
 
-/** Whether objects that were collected in one state may be sent in the other: in between, none was removed by a move. */
+/**
+ * Whether objects that were collected in one state may be sent in the other: in between, none was removed by a move.
+ */
 const isSameHome = (one: State, other: State) =>
   one.epoch === other.epoch && one.phase === other.phase && one.complete === other.complete;
 

@@ -1,4 +1,7 @@
-/** The work of the phases in which a cluster is, becomes or stops being the home. Every step may be repeated, also by another peer. */
+/**
+ * The work of the phases in which a cluster is, becomes or stops being the home. Every step may be repeated, also by
+ * another peer.
+ */
 import { SITE_TAKEOVER_MS } from '../../api/federation/fencing.js';
 import { controllerOf } from '../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';

@@ -36,7 +36,7 @@ export interface Report {
   readonly current: boolean;
   readonly released?: boolean | undefined;
   readonly ending?: boolean | undefined;
-  /** Of the objects that the home has, or that the standby has stored. */
+  /** The digest of the objects that the home has, or that the standby has stored. */
   readonly digest?: string | undefined;
   /** From the original; the schema of the Protection validates them. */
   readonly settings?: Settings | undefined;

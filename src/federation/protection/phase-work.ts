@@ -102,7 +102,10 @@ export class PhaseWork {
       this.leftBehind = (await context.exporter.collect(context.protection, context.state)).leftBehind;
   }
 
-  /** Pods are fenced only once the standby and the third site have answered, so that a mistake in the setup stops nothing. */
+  /**
+   * Pods are fenced only once the standby and the third site have answered, so that a mistake in the setup stops
+   * nothing.
+   */
   private async settleFencing(): Promise<void> {
     const { context, contacts } = this;
     const { mode, fenced, forced } = context.state;

@@ -1,6 +1,7 @@
 /**
- * Runs one protection in the `controllers` role: each second it does the work of the phase, asks {@link decide} for the next step, and
- * updates the status. It is the only writer of the state; a write that fails makes it read the state again.
+ * Runs one protection in the `controllers` role: each second it does the work of the phase, asks {@link decide} for the
+ * next step, and updates the status. It is the only writer of the state; a write that fails makes it read the state
+ * again.
  */
 import { waitAtMost } from '../../base/at-most.js';
 import { errorText } from '../../base/log.js';
@@ -201,7 +202,8 @@ export class Protector implements Context {
       };
     }
     const sinceMs = clock.monotonicMs() - this.anchor.monotonicMs;
-    // The standby's figure covers the time until the next check; beyond that the data ages, in steps that spare writes of the status.
+    // The standby's figure covers the time until the next check; beyond that the data ages, in steps that spare writes
+    // of the status.
     const overdueMs = sinceMs < 2.5 * REPORT_MS ? 0 : Math.floor(sinceMs / REPORT_MS) * REPORT_MS;
     return (readiness?.ageSeconds ?? 0) * 1000 + overdueMs;
   }

@@ -1,4 +1,7 @@
-/** The work of a dormant standby: stores the home's objects, keeps its volumes copied, and records what a takeover would lack. */
+/**
+ * The work of a dormant standby: stores the home's objects, keeps its volumes copied, and records what a takeover would
+ * lack.
+ */
 import { sameJson } from '../../base/same-json.js';
 import { badRequest, serviceUnavailable } from '../../api/errors.js';
 import { PROTECTIONS } from '../../api/federation/protection.js';
@@ -10,7 +13,7 @@ import { claimsAmong } from './home-work.js';
 import { fieldsOf, linesOf, MAX_OFFERED_CLAIMS, OBJECTS_METHOD, settingsOf, type Report } from './messages.js';
 import { MAX_PARTS, saveBundle, unpack, type Bundle } from './objects/bundle.js';
 
-/** The age of copies rises and falls; the highest of so many checks is shown. */
+/** The age of copies rises and falls; the highest of this many checks is shown. */
 const AGES_KEPT = 4;
 
 async function fetchBundle(context: Context): Promise<Bundle> {

@@ -1,6 +1,7 @@
 /**
- * A protection's state of record in one cluster: JSON in the Lease `protection-NAMESPACE`. Leases change only with a majority of the
- * registered peers and by compare-and-set, so the state has one history however the cluster is partitioned.
+ * A protection's state of record in one cluster: JSON in the Lease `protection-NAMESPACE`. Leases change only with a
+ * majority of the registered peers and by compare-and-set, so the state has one history however the cluster is
+ * partitioned.
  */
 import { isNotFound } from '../../api/errors.js';
 import { FENCED, FENCING_NAMESPACE, NO_DEADLINE, stateLeaseName } from '../../api/federation/fencing.js';
@@ -14,7 +15,10 @@ import type { ClaimSource } from './data.js';
 export const STATE_OF = 'federation.skein.dev/state-of';
 const STATE = 'federation.skein.dev/state';
 
-/** Two slots alternate, so that a complete bundle is stored at all times. `kept` has what this cluster held when it stopped being the home. */
+/**
+ * Two slots alternate, so that a complete bundle is stored at all times. `kept` has what this cluster held when it
+ * stopped being the home.
+ */
 export type Slot = 'a' | 'b' | 'kept';
 
 export interface StoredBundle {
@@ -56,7 +60,10 @@ export interface State {
   readonly forced?: boolean | undefined;
   /** The protection is ending, and the other cluster has dropped its copy. */
   readonly ended?: boolean | undefined;
-  /** Ids of requests: the move in progress, the last `Here` that was acted on, and the other cluster's that it cancelled. */
+  /**
+   * Ids of requests: the move in progress, the last `Here` that was acted on, and the other cluster's that it
+   * cancelled.
+   */
   readonly move?: string | undefined;
   readonly handled?: string | undefined;
   readonly cancelled?: string | undefined;

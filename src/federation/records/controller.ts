@@ -1,4 +1,7 @@
-/** Keeps the DNS records of a protected namespace's hosts pointing at this cluster while it is their home. It never deletes a host. */
+/**
+ * Keeps the DNS records of a protected namespace's hosts pointing at this cluster while it is their home. It never
+ * deletes a host.
+ */
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import { isServing, PROTECTIONS, type Protection } from '../../api/federation/protection.js';
@@ -20,7 +23,7 @@ import { pointHost } from './point-host.js';
 
 type Environment = Omit<FederationEnvironment, 'links' | 'nodeName'>;
 
-/** Records that were right are read again after so long: somebody may have changed them. */
+/** Records that were right are read again after this long: somebody may have changed them. */
 const CHECK_MS = 300_000;
 /** After a change: a former home may have read the records just before it, and written them after. */
 const RECHECK_MS = 30_000;

@@ -11,7 +11,7 @@ import { publishedAddresses } from './published-addresses.js';
 /** How Services name their hosts, as for external-dns. */
 const HOSTNAMES = 'external-dns.alpha.kubernetes.io/hostname';
 
-/** Of all namespaces. */
+/** The exposed hosts of all namespaces. */
 export interface Exposed {
   readonly ingresses: readonly Ingress[];
   readonly gateways: readonly Gateway[];

@@ -1,18 +1,21 @@
 /**
- * Points one host at this cluster. A TXT record beside the addresses says in which epoch they were written: a former home that is cut off,
- * or has just rebooted, still believes that it serves, and must not take the name back.
+ * Points one host at this cluster. A TXT record beside the addresses says in which epoch they were written: a former
+ * home that is cut off, or has just rebooted, still believes that it serves, and must not take the name back.
  */
 import { ipFamilyOf, type IpAddress } from '../../base/ip-address.js';
 import { markerOf, type DnsZone, type RecordChange } from '../../dns-providers/zone.js';
 
-/** Of each family, so that an answer fits into a datagram. */
+/** The most addresses of each family, so that an answer fits into a datagram. */
 const MAX_ADDRESSES = 16;
 
 export interface Home {
-  /** The same in both clusters. Epochs begin anew with each protection. */
+  /** The same in both clusters. Epochs start over with each protection. */
   readonly protection: string;
   readonly epoch: number;
-  /** When the Protection was created. This orders two protections: a former home may return after the namespace was protected anew. */
+  /**
+   * When the Protection was created. This orders two protections: a former home may return after the namespace was
+   * protected again.
+   */
   readonly created: string;
 }
 

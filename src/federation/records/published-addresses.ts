@@ -1,6 +1,7 @@
 /**
- * Which addresses go into DNS for those in a load balancer's status. Every node writes its own addresses, and can write any. So a
- * node's word counts only if it is a peer or a worker that an administrator lets serve Ingresses, and never against a peer's. Pure.
+ * Which addresses go into DNS for those in a load balancer's status. Every node writes its own addresses, and can write
+ * any. So a node's word counts only if it is a peer or a worker that an administrator lets serve Ingresses, and never
+ * against a peer's. Pure.
  */
 import { ipFamilyOf, parseAddress, type IpAddress } from '../../base/ip-address.js';
 import { internalIps } from '../../api/cloud-nodes.js';
@@ -33,7 +34,8 @@ export function publishedAddresses(nodes: readonly Node[]): (given: readonly IpA
   const reported = new Set(nodes.flatMap((node) => [...ownAddressesOf(node)]));
   return (given) => {
     const vouched = given.filter((address) => trusted.has(address) || !reported.has(address));
-    // The only address of its family stays: a worker must not remove a record by reporting the load balancer's address as its own.
+    // The only address of its family stays: a worker must not remove a record by reporting the load balancer's address
+    // as its own.
     const families = new Set(vouched.map(ipFamilyOf));
     return [...vouched, ...given.filter((address) => !families.has(ipFamilyOf(address)))].flatMap((address) => {
       const external = trusted.get(address) ?? [];

@@ -94,7 +94,7 @@ export class Catalog implements Service {
     return this.slices.byIndex('service', `${namespace}/${service}`);
   }
 
-  /** Of this cluster's ServiceExports, by name. */
+  /** The verdicts of this cluster's ServiceExports, by name. */
   verdicts(namespace: string): ReadonlyMap<string, Verdict> {
     const known = this.verdictsOf.get(namespace);
     if (known) return known;

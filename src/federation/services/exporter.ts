@@ -1,4 +1,7 @@
-/** The exporting side, on every peer: it tells linked clusters about exports in offered namespaces, and connects them to endpoints. */
+/**
+ * The exporting side, on every peer: it tells linked clusters about exports in offered namespaces, and connects them to
+ * endpoints.
+ */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';

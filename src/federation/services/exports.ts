@@ -1,4 +1,7 @@
-/** What an export tells other clusters about a Service, whether it may, and how several exports of one name become one import. Pure. */
+/**
+ * What an export tells other clusters about a Service, whether it may, and how several exports of one name become one
+ * import. Pure.
+ */
 import { dns1035Label, dns1123Label, labelValue, qualifiedName } from '../../api/names.js';
 import type { Service } from '../../api/types/core-v1.js';
 import { isPort } from '../../base/ip-address.js';
@@ -20,7 +23,7 @@ export interface Exported {
   readonly name: string;
   readonly createdMs: number;
   readonly ports: readonly Port[];
-  /** Of the affinity to a client's address; 0 for none. */
+  /** The duration of the affinity to a client's address; 0 for none. */
   readonly affinitySeconds: number;
   readonly labels: Texts;
   readonly annotations: Texts;
@@ -43,7 +46,9 @@ function portIn(value: unknown): Port[] {
   return [{ name, protocol, port, ...(hasAppProtocol ? { appProtocol } : {}) }];
 }
 
-/** Undefined unless all of it is valid. Keys under skein.dev have a meaning to this cluster, so another cannot set them. */
+/**
+ * Undefined unless all of it is valid. Keys under skein.dev have a meaning to this cluster, so another cannot set them.
+ */
 function textsIn(value: unknown, areLabels: boolean): Texts | undefined {
   if (value === undefined) return {};
   if (!isRecord(value) || JSON.stringify(value).length > MAX_METADATA_LENGTH) return undefined;

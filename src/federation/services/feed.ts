@@ -1,6 +1,6 @@
 /**
- * Exports travel in one long stream for each link and peer: a message for each namespace, `{synced: true}` once all have been sent, and
- * then a message whenever a namespace's exports change.
+ * Exports travel in one long stream for each link and peer: a message for each namespace, `{synced: true}` once all
+ * have been sent, and then a message whenever a namespace's exports change.
  */
 import type { Duplex } from 'node:stream';
 import { ApiError } from '../../api/errors.js';

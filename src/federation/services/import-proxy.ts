@@ -1,7 +1,7 @@
 /**
- * The importing side, on every peer. For each port that another cluster exports it listens at this node's address in the pod network,
- * publishes that as an endpoint of the import, and carries the connections over the link. No address of the other cluster is ever
- * used here, so the ranges of the two may overlap.
+ * The importing side, on every peer. For each port that another cluster exports it listens at this node's address in
+ * the pod network, publishes that as an endpoint of the import, and carries the connections over the link. No address
+ * of the other cluster is ever used here, so the ranges of the two may overlap.
  */
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -16,7 +16,10 @@ import { CONNECT } from './exporter.js';
 import { digestOf } from './resources.js';
 import { proxyNodeOf, importedSlice, syncSlices } from './slices.js';
 
-/** Above Linux's ephemeral ports. A listener's port follows from what it is for, so it is usually the same after a restart. */
+/**
+ * Above Linux's ephemeral ports. A listener's port follows from what it is for, so it is usually the same after a
+ * restart.
+ */
 const FIRST_PORT = 61_000;
 const PORTS = 4_000;
 const MAX_PORT_ATTEMPTS = 64;

@@ -1,6 +1,7 @@
 /**
- * The controller of ServiceImports, on the elected peer. Each import gets a Service without a selector, whose cluster IP is the
- * import's address and which every node's proxy serves like any other. It also reports on this cluster's ServiceExports.
+ * The controller of ServiceImports, on the elected peer. Each import gets a Service without a selector, whose cluster
+ * IP is the import's address and which every node's proxy serves like any other. It also reports on this cluster's
+ * ServiceExports.
  */
 import { withCondition } from '../../api/conditions.js';
 import { IMPORT_NAME_LABEL, IMPORTED_LABEL } from '../../api/multicluster.js';
@@ -102,7 +103,9 @@ export class Importer implements Service {
     if (failures.length > 0) throw failures[0];
   }
 
-  /** Nothing is deleted because of silence: for a cluster that has not been heard yet, the import as it is stands in. */
+  /**
+   * Nothing is deleted because of silence: for a cluster that has not been heard yet, the import as it is stands in.
+   */
   private sourcesIn(namespace: string): Map<string, Source[]> {
     const { catalog } = this;
     const present = catalog.namespaces.get('', namespace);

@@ -55,7 +55,7 @@ export interface ServiceImport extends KubeObject {
 
 export const digestOf = (...parts: readonly string[]): Buffer => createHash('sha256').update(parts.join('/')).digest();
 
-/** Of the Service that holds an import's address. */
+/** The name of the Service that holds an import's address. */
 export const derivedName = (name: string): string => `derived-${digestOf(name).toString('hex', 0, 6)}`;
 
 const INTEGER = { type: 'integer', format: 'int32' };

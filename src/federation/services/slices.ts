@@ -8,7 +8,10 @@ import { sameJson } from '../../base/same-json.js';
 import type { Client } from '../../client/client.js';
 import { derivedName, digestOf, SERVICE_NAME_LABEL, SERVICEIMPORTS, type ServiceImport } from './resources.js';
 
-/** Slices of this cluster's own endpoints are written by the elected peer, and those that lead to a gateway by that gateway's peer. */
+/**
+ * Slices of this cluster's own endpoints are written by the elected peer, and those that lead to a gateway by that
+ * gateway's peer.
+ */
 const MANAGED_BY = 'endpointslice.kubernetes.io/managed-by';
 const [CONTROLLER, GATEWAY] = ['imports.skein.dev', 'gateways.skein.dev'];
 

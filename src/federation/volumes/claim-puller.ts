@@ -1,4 +1,7 @@
-/** Pulls copies of one claim's volume from the home to a node of this cluster, one at a time, and knows how old the newest is. */
+/**
+ * Pulls copies of one claim's volume from the home to a node of this cluster, one at a time, and knows how old the
+ * newest is.
+ */
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { uuid, type Random } from '../../base/random.js';
@@ -53,7 +56,7 @@ const CONFIRM_MS = 60_000;
 
 export class ClaimPuller {
   copy: Copy | undefined;
-  /** Of the last pull. */
+  /** The failure of the last pull. */
   failure: Failure | undefined;
   private running: { readonly node: string; readonly abort: AbortController; readonly done: Promise<void> } | undefined;
   private nextMs = -Infinity;

@@ -1,9 +1,11 @@
 /**
- * One machine's snapshots of protected volumes: those taken here for the standby, and those received from the home. They are kept by claim,
- * in `linked/NAMESPACE/CLAIM/ID` of the pool, so a former home finds the base for an incremental copy back under the same name.
+ * One machine's snapshots of protected volumes: those taken here for the standby, and those received from the home.
+ * They are kept by claim, in `linked/NAMESPACE/CLAIM/ID` of the pool, so a former home finds the base for an
+ * incremental copy back under the same name.
  *
- * Guarantees: `index.json` lists only snapshots that are complete and on disk; whatever else is in the directory is deleted by the next
- * change. A claim has at most two. Changes to one claim never overlap, and each aborts a reception that is still running.
+ * Guarantees: `index.json` lists only snapshots that are complete and on disk; whatever else is in the directory is
+ * deleted by the next change. A claim has at most two. Changes to one claim never overlap, and each aborts a reception
+ * that is still running.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -163,7 +165,9 @@ export class CopyStore implements CopyOperations {
     }
   }
 
-  /** Moves a received copy to the trash. A snapshot that was taken here is only an older state of a volume that is here. */
+  /**
+   * Moves a received copy to the trash. A snapshot that was taken here is only an older state of a volume that is here.
+   */
   private async setAside(name: ClaimName, entry: Entry | undefined, disposal: Disposal): Promise<void> {
     if (!entry) return;
     const path = pathIn(this.directoryOf(name), entry.id);

@@ -6,8 +6,8 @@
  * | request `volumes.v1.take` | namespace, claim, epoch, term, id, have | a `Difference` |
  * | stream `volumes.v1.send` | namespace, claim, epoch, id, base | a btrfs send stream |
  *
- * The snapshot is taken after the standby has asked for it. So the time since the question, on the standby's own monotonic clock, is an
- * upper bound for the age of the data, whatever the clocks say.
+ * The snapshot is taken after the standby has asked for it. So the time since the question, on the standby's own
+ * monotonic clock, is an upper bound for the age of the data, whatever the clocks say.
  */
 import { isRecord } from '../../base/is-record.js';
 import { isSnapshotId, type Difference } from './node-protocol.js';
@@ -21,7 +21,10 @@ const [MIN_SYNC_MS, MAX_SYNC_MS] = [1_000, 3_600_000];
 export interface Source {
   /** The home's node that has it. */
   readonly node: string;
-  /** Of its write Lease. A peer that knows only an earlier one is cut off from the rest of the home, and may have old data. */
+  /**
+   * The term of its write Lease. A peer that knows only an earlier one is cut off from the rest of the home, and may
+   * have old data.
+   */
   readonly term: number;
   readonly syncMs: number;
   readonly final?: string | undefined;

@@ -12,7 +12,7 @@ export const isSnapshotId = (value: unknown): value is string =>
 
 export interface StoredSnapshot {
   readonly id: string;
-  /** It has all that was written until so long ago. */
+  /** It has all that was written until this long ago. */
   readonly ageMs: number;
 }
 

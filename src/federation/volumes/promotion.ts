@@ -1,4 +1,7 @@
-/** What happens to claims when a namespace changes its home: copies become volumes, and the former home keeps what it had. */
+/**
+ * What happens to claims when a namespace changes its home: copies become volumes, and the former home keeps what it
+ * had.
+ */
 import { createHash } from 'node:crypto';
 import { isAlreadyExists } from '../../api/errors.js';
 import { storageClassOf } from '../../api/quota/usage.js';
@@ -17,7 +20,9 @@ import type { CopyNodes } from './node-protocol.js';
 import { unlessAbsent, type Placement } from './records.js';
 import { classProblem } from './standby-plan.js';
 
-/** Label of the VolumeSnapshots that a former home keeps; the value is the epoch in which the other cluster took over. */
+/**
+ * Label of the VolumeSnapshots that a former home keeps; the value is the epoch in which the other cluster took over.
+ */
 export const UNSENT = 'federation.skein.dev/unsent';
 /** The class that every cluster has. */
 const SNAPSHOT_CLASS = 'skein';
@@ -38,7 +43,10 @@ export interface Promotion {
   readonly replaceable: readonly string[];
 }
 
-/** Makes a PersistentVolume from the copy, reserved for the claim's name. A claim of that name that has another volume is deleted first. */
+/**
+ * Makes a PersistentVolume from the copy, reserved for the claim's name. A claim of that name that has another volume
+ * is deleted first.
+ */
 export async function promoteCopy(
   { client, clock, nodes }: { readonly client: Client; readonly clock: Clock; readonly nodes: CopyNodes },
   { scope: { namespace }, claim, placement: { node }, replaceable }: Promotion,
@@ -91,7 +99,7 @@ export async function keepUnsent(
   protectionId: string,
 ): Promise<Pending> {
   const { namespace = '', name: claimName = '', uid } = claim.metadata;
-  // Epochs begin again when a namespace is protected anew.
+  // Epochs begin again when a namespace is protected again.
   const suffix = `-unsent-${epoch}-${hashOf(uid, protectionId).slice(0, 5)}`;
   const name = claimName.slice(0, MAX_NAME_LENGTH - suffix.length).replace(/\.$/, '') + suffix;
   const snapshot =

@@ -1,4 +1,7 @@
-/** What a cluster remembers about a protected namespace's volumes: one ConfigMap in kube-system, which the namespace's users cannot change. */
+/**
+ * What a cluster remembers about a protected namespace's volumes: one ConfigMap in kube-system, which the namespace's
+ * users cannot change.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { isNotFound } from '../../api/errors.js';
 import { CONFIGMAPS } from '../../api/resource.js';
@@ -10,7 +13,7 @@ const NAMESPACE = 'kube-system';
 const KEY = 'volumes';
 
 export interface Offer {
-  /** Of the standby. */
+  /** The id of the standby. */
   readonly clusterId: string;
   readonly epoch: number;
   /** The id of each claim's last snapshot, during a planned move. */

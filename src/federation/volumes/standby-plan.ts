@@ -70,8 +70,9 @@ export interface Placed {
 }
 
 /**
- * Volumes that are together at the home stay together, since one pod may need them all; others are spread, since their pods may avoid each
- * other. Without a neighbor, the node with an earlier version of the volume is best: it needs only the difference.
+ * Volumes that are together at the home stay together, since one pod may need them all; others are spread, since their
+ * pods may avoid each other. Without a neighbor, the node with an earlier version of the volume is best: it needs only
+ * the difference.
  */
 export function chooseNode(
   wanted: { readonly group: string; readonly earlier: string | undefined; readonly storageClass: StorageClass },

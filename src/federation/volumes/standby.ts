@@ -20,9 +20,9 @@ export interface StandbyDeps extends ClaimPullerDeps {
   readonly records: VolumeRecords;
 }
 
-/** A node that is down, or has taken no first copy, for so long is replaced by another. */
+/** A node that is down, or has taken no first copy, for this long is replaced by another. */
 const REPLACE_MS = 60_000;
-/** Of one namespace. */
+/** The most concurrent pulls of one namespace. */
 const MAX_PULLS = 8;
 const LOOK_TIMEOUT_MS = 3_000;
 

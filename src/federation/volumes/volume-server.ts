@@ -1,4 +1,7 @@
-/** The home's side of `messages.ts`, on every peer. It serves only claims of the recorded offer, to that standby, in that epoch. */
+/**
+ * The home's side of `messages.ts`, on every peer. It serves only claims of the recorded offer, to that standby, in
+ * that epoch.
+ */
 import { pipeline } from 'node:stream/promises';
 import { isRecord } from '../../base/is-record.js';
 import type { Service } from '../../base/lifecycle.js';

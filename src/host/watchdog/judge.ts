@@ -1,8 +1,9 @@
 /**
- * Decides from samples of the agent thread whether it must be stopped, and which run is to blame. Reads no clock and no file.
+ * Decides from samples of the agent thread whether it must be stopped, and which run is to blame. Reads no clock and no
+ * file.
  *
- * Blame rests on what a run consumed, never on elapsed time: CPU time of the thread while the event loop did not turn, or
- * memory as a share of the heap limit. Elapsed time only makes a run a suspect, which is harmless and is withdrawn.
+ * Blame rests on what a run consumed, never on elapsed time: CPU time of the thread while the event loop did not turn,
+ * or memory as a share of the heap limit. Elapsed time only makes a run a suspect, which is harmless and is withdrawn.
  */
 import type { BoardView, RunView } from './work-board.js';
 
@@ -11,7 +12,7 @@ export interface Sample extends BoardView {
   readonly atMs: number;
   /** User CPU time of the agent thread. System time is left out: swapping is the machine's fault. */
   readonly cpuMs: number;
-  /** Of the whole process. */
+  /** The resident memory of the whole process. */
   readonly rssBytes: number;
 }
 
@@ -44,7 +45,9 @@ const LOAD_FACTOR = 2;
 const GC_MS_PER_GIB = 10_000;
 /** Work outside any run, such as a merge, may take this many times the limit. */
 const UNATTRIBUTED_FACTOR = 15;
-/** Shares of the heap limit at which a run's memory makes it a suspect, makes it guilty of a crash, and has it stopped. */
+/**
+ * Shares of the heap limit at which a run's memory makes it a suspect, makes it guilty of a crash, and has it stopped.
+ */
 const MEMORY = { suspect: 1 / 16, fatal: 1 / 4, stop: 1 / 2 } as const;
 /** Above this share of the heap limit the garbage collector may use any amount of CPU time. */
 const NEARLY_FULL = 3 / 4;

@@ -1,9 +1,9 @@
 /**
  * The agent thread's side of the watchdog: keeps the work board current.
  *
- * A run is followed across `await`s with V8's promise hooks, which are installed only while there are asynchronous runs.
- * Timer and socket callbacks do not inherit a run, and neither does anything that outlives it: shared machinery that a
- * run merely woke up is not attributed to it.
+ * A run is followed across `await`s with V8's promise hooks, which are installed only while there are asynchronous
+ * runs. Timer and socket callbacks do not inherit a run, and neither does anything that outlives it: shared machinery
+ * that a run merely woke up is not attributed to it.
  */
 import { getHeapStatistics, promiseHooks } from 'node:v8';
 import type { Cancel, Clock } from '../../base/clock.js';

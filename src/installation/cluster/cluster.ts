@@ -1,4 +1,7 @@
-/** Clusters on one machine, made of containers of its Docker Engine: what Docker is told. All state is in Docker, found by labels. */
+/**
+ * Clusters on one machine, made of containers of its Docker Engine: what Docker is told. All state is in Docker, found
+ * by labels.
+ */
 import { existsSync } from 'node:fs';
 import { mkdtemp, realpath, rm, writeFile } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
@@ -74,7 +77,10 @@ export class LocalClusters {
     }
   }
 
-  /** Starts the containers; returns the port of the first one's API. They are not ready yet, and those after the first wait for {@link invite}. */
+  /**
+   * Starts the containers; returns the port of the first one's API. They are not ready yet, and those after the first
+   * wait for {@link invite}.
+   */
   async start(cluster: ClusterDescription): Promise<number> {
     const { nodes } = cluster;
     const program = await ownProgram();
@@ -120,7 +126,7 @@ export class LocalClusters {
   async delete(cluster: string): Promise<boolean> {
     const nodes = await this.nodes(cluster);
     if (nodes.length > 0) await this.docker(['rm', '--force', '--volumes', ...nodes], 120_000);
-    // Made anew with the next one; another cluster that begins now keeps it.
+    // Recreated with the next one; another cluster that begins now keeps it.
     if ((await this.list()).length === 0) await this.command.run('docker', ['image', 'rm', NODE_IMAGE]);
     return nodes.length > 0;
   }
@@ -187,7 +193,7 @@ async function ownProgram(): Promise<NodeProgram> {
   return { command: [node, file], folders: machineFolders(places), withheld: withheldCapabilities() };
 }
 
-/** One that stays the same when the container starts anew, unlike one that Docker picks. */
+/** One that stays the same when the container restarts, unlike one that Docker picks. */
 function freePort(address: string): Promise<number> {
   return new Promise((found, reject) => {
     const server = createServer();

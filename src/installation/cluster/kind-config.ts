@@ -1,6 +1,7 @@
 /**
- * A cluster on one machine, described in kind's own format (`kind.x-k8s.io/v1alpha4`): what people have for kind works as it is.
- * What only makes sense for kind's images and kubeadm is left out with a warning; what cannot be had is refused.
+ * A cluster on one machine, described in kind's own format (`kind.x-k8s.io/v1alpha4`): what people have for kind works
+ * as it is. What only makes sense for kind's images and kubeadm is left out with a warning; what cannot be had is
+ * refused.
  */
 import { isIPv4 } from 'node:net';
 import { parse as parseYaml, parseAllDocuments } from 'yaml';

@@ -1,7 +1,8 @@
 /**
- * A node of a cluster on one machine: a container of this machine's Docker Engine, in which an engine of its own and an agent run.
- * Its programs are this machine's, mounted read-only, so that there is no image to fetch: the container's own is an empty root
- * directory. It may do what a machine may, as far as this one lets anybody: `--privileged` would fail where that is not all.
+ * A node of a cluster on one machine: a container of this machine's Docker Engine, in which an engine of its own and an
+ * agent run. Its programs are this machine's, mounted read-only, so that there is no image to fetch: the container's
+ * own is an empty root directory. It may do what a machine may, as far as this one lets anybody: `--privileged` would
+ * fail where that is not all.
  */
 import { existsSync, lstatSync, readFileSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';

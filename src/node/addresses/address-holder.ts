@@ -1,9 +1,12 @@
 /**
- * Brings the addresses of load balancers to this node: those that the ConfigMap `kube-system/skein-address-holders` names it for.
+ * Brings the addresses of load balancers to this node: those that the ConfigMap `kube-system/skein-address-holders`
+ * names it for.
  *
- * Each is put on the link's interface for two seconds and renewed twice a second, so that the kernel takes it away by itself when the
- * agent hangs. Before it is taken, the link is asked whether somebody else answers for it, and as long as one does it is not; afterwards it
- * is announced, and again after a second and every ten seconds, since a network that healed has old entries. Should two have taken it in the same moment, on both sides of a split say, the one with the higher hardware address gives it up.
+ * Each is put on the link's interface for two seconds and renewed twice a second, so that the kernel takes it away by
+ * itself when the agent hangs. Before it is taken, the link is asked whether somebody else answers for it, and as long
+ * as one does it is not; afterwards it is announced, and again after a second and every ten seconds, since a network
+ * that healed has old entries. Should two have taken it in the same moment, on both sides of a split say, the one with
+ * the higher hardware address gives it up.
  *
  * Without a cable the machine gives all of them up: another one has them when it is plugged in again.
  *
@@ -209,7 +212,10 @@ export class AddressHolder implements Service {
     return device;
   }
 
-  /** No node before this one has it for so long: most likely it is some other machine's, and the pool has it by mistake. */
+  /**
+   * No node before this one has it for this long: most likely it is some other machine's, and the pool has it by
+   * mistake.
+   */
   private complain(ip: IpAddress, other: string): void {
     if (this.taken.has(ip)) return;
     this.taken.add(ip);

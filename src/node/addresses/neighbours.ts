@@ -1,6 +1,6 @@
 /**
- * What a machine says and asks on a link about addresses: by ARP for IPv4 (RFC 5227), by neighbour discovery for IPv6 (RFC 4861).
- * The kernel has no way to do either, so small programs do.
+ * What a machine says and asks on a link about addresses: by ARP for IPv4 (RFC 5227), by neighbour discovery for IPv6
+ * (RFC 4861). The kernel has no way to do either, so small programs do.
  */
 import type { Command } from '../../host/command.js';
 import type { IpAddress } from '../../base/ip-address.js';
@@ -46,7 +46,10 @@ export function interfaceStateOf(text: string, device: string): InterfaceState {
   return { address: / link\/ether (\S+)/.exec(own)?.[1] ?? '', pluggedIn: !flags.includes('NO-CARRIER') };
 }
 
-/** The hardware address of another machine that has the address; undefined when there is none. `soon` is for who is in a hurry. */
+/**
+ * The hardware address of another machine that has the address; undefined when there is none. `soon` is for who is in a
+ * hurry.
+ */
 export async function probeAddress(
   command: Command,
   ip: IpAddress,

@@ -1,6 +1,7 @@
 /**
- * Gives containers the devices of extended resources. No device goes to two pods; a container keeps its devices for the life of its pod,
- * also across reboots, unless one is gone by then. What an init container had is given on to the containers after it.
+ * Gives containers the devices of extended resources. No device goes to two pods; a container keeps its devices for the
+ * life of its pod, also across reboots, unless one is gone by then. What an init container had is given on to the
+ * containers after it.
  */
 import type { Container, Pod } from '../../api/types/core-v1.js';
 import { parseQuantity } from '../../api/quantity.js';
@@ -52,7 +53,9 @@ export class Allocator {
     await ledger.save();
   }
 
-  /** Resources that others put into the Node's status are only counted, and those that DRA provides come with a claim. */
+  /**
+   * Resources that others put into the Node's status are only counted, and those that DRA provides come with a claim.
+   */
   private requestsOf(pod: Pod, { name, resources }: Container): [string, number][] {
     const { ledger, sourceOf } = this.deps;
     const byClaim = pod.status?.extendedResourceClaimStatus?.requestMappings ?? [];

@@ -1,9 +1,9 @@
 /**
- * Replaces the `:authority` of HTTP/2 requests before Node.js sees them. grpc-go before 1.59 sends the path of the Unix socket there,
- * with its slashes. Go's server accepts that, but Node's resets the stream.
+ * Replaces the `:authority` of HTTP/2 requests before Node.js sees them. grpc-go before 1.59 sends the path of the Unix
+ * socket there, with its slashes. Go's server accepts that, but Node's resets the stream.
  *
- * The new value is shorter than any other, so the server's HPACK table (RFC 7541) holds at least the entries that the client's does, at
- * the same indexes. What cannot be parsed passes unchanged, for the server to refuse.
+ * The new value is shorter than any other, so the server's HPACK table (RFC 7541) holds at least the entries that the
+ * client's does, at the same indexes. What cannot be parsed passes unchanged, for the server to refuse.
  */
 import { Transform } from 'node:stream';
 
@@ -19,7 +19,7 @@ const AUTHORITY_INDEX = 1;
 /** A string literal of one letter. */
 const REPLACEMENT = Buffer.from([1, 0x78]);
 
-/** An HPACK integer with a prefix of so many bits. One that is cut short or too long ends past the block. */
+/** An HPACK integer with a prefix of this many bits. One that is cut short or too long ends past the block. */
 function integerAt(block: Buffer, start: number, bits: number): { readonly value: number; readonly end: number } {
   const mask = 2 ** bits - 1;
   let value = (block[start] ?? 0) & mask;

@@ -1,4 +1,7 @@
-/** Pure: reads a file of the Container Device Interface (specification 0.3 to 1.1), as JSON or YAML. Unknown fields are errors. */
+/**
+ * Pure: reads a file of the Container Device Interface (specification 0.3 to 1.1), as JSON or YAML. Unknown fields are
+ * errors.
+ */
 import * as z from 'zod';
 import { readYamlDocument } from '../../api/yaml-document.js';
 import { decodeText } from '../../base/text.js';

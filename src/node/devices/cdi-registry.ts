@@ -1,6 +1,6 @@
 /**
- * The CDI devices of this machine, by qualified name (`vendor.com/class=name`). A later directory overrides an earlier one; a name that
- * two files of one directory define is refused. A file that cannot be read costs only its own devices.
+ * The CDI devices of this machine, by qualified name (`vendor.com/class=name`). A later directory overrides an earlier
+ * one; a name that two files of one directory define is refused. A file that cannot be read costs only its own devices.
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';

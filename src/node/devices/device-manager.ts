@@ -1,4 +1,7 @@
-/** Puts this folder's parts together on a node that has devices. Level-triggered: {@link DeviceManager.look} reads everything anew. */
+/**
+ * Puts this folder's parts together on a node that has devices. Level-triggered: {@link DeviceManager.look} reads
+ * everything again.
+ */
 import type { Socket } from 'node:net';
 import { basename, join } from 'node:path';
 import { errorText } from '../../base/log.js';

@@ -1,7 +1,7 @@
 /**
- * Has drivers prepare the ResourceClaims of pods, once for each claim and boot, and unprepare them after their last pod. A claim is on
- * the disk before a driver hears of it, so whatever may have been prepared is unprepared. A device is not prepared for a second claim
- * while the first still has it.
+ * Has drivers prepare the ResourceClaims of pods, once for each claim and boot, and unprepare them after their last
+ * pod. A claim is on the disk before a driver hears of it, so whatever may have been prepared is unprepared. A device
+ * is not prepared for a second claim while the first still has it.
  */
 import { errorText } from '../../base/log.js';
 import { sameJson } from '../../base/same-json.js';

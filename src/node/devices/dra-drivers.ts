@@ -1,6 +1,7 @@
 /**
- * The DRA drivers on this machine, and the health that they report. A driver may have two instances during its own rolling update: the
- * newest is used. When a driver has been away for a while its ResourceSlices are deleted, so that no pod is sent here for its devices.
+ * The DRA drivers on this machine, and the health that they report. A driver may have two instances during its own
+ * rolling update: the newest is used. When a driver has been away for a while its ResourceSlices are deleted, so that
+ * no pod is sent here for its devices.
  */
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';

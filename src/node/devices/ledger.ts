@@ -1,4 +1,7 @@
-/** Which pod has which devices, in one file that outlives the agent and the machine's boot. A saved change survives a power cut. */
+/**
+ * Which pod has which devices, in one file that outlives the agent and the machine's boot. A saved change survives a
+ * power cut.
+ */
 import { open, readFile } from 'node:fs/promises';
 import { renameForGood } from '../../base/directories.js';
 import { isRecord } from '../../base/is-record.js';

@@ -1,4 +1,7 @@
-/** The devices that the agent offers by itself: those of its settings and of CDI files, as far as they are plugged in now. */
+/**
+ * The devices that the agent offers by itself: those of its settings and of CDI files, as far as they are plugged in
+ * now.
+ */
 import { lstat, readdir, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isExtendedResource } from '../../api/devices/extended-resources.js';
@@ -94,8 +97,8 @@ async function nodesAt(path: string): Promise<FoundNode[]> {
 }
 
 /**
- * By kind: those that an administrator put into `ownDirectory`. Files that DRA drivers and device plugins write describe devices that
- * belong to some pod already; their vendors begin with `k8s.` by convention.
+ * By kind: those that an administrator put into `ownDirectory`. Files that DRA drivers and device plugins write
+ * describe devices that belong to some pod already; their vendors begin with `k8s.` by convention.
  */
 export async function sourcesOfCdi(
   all: readonly CdiDevice[],
@@ -123,7 +126,10 @@ export async function sourcesOfCdi(
 
 const pathsOf = ({ edits }: CdiDevice) => edits.deviceNodes.map(({ hostPath, path }) => hostPath || path);
 
-/** Files name one GPU by index, by UUID and as `all`. A device counts if it has a node that no smaller or earlier one has. */
+/**
+ * Files name one GPU by index, by UUID and as `all`. A device counts if it has a node that no smaller or earlier one
+ * has.
+ */
 function distinct(devices: readonly CdiDevice[]): CdiDevice[] {
   const named = devices.length > 1 ? devices.filter(({ name }) => name !== 'all') : devices;
   const taken = new Set<string>();

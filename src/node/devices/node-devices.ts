@@ -1,6 +1,6 @@
 /**
- * The devices of this node, as the kubelet asks for them. On a node without devices this is all that is loaded: two listening sockets and
- * a slow look at three directories. The first sign of a device loads the rest.
+ * The devices of this node, as the kubelet asks for them. On a node without devices this is all that is loaded: two
+ * listening sockets and a slow look at three directories. The first sign of a device loads the rest.
  */
 import { once } from 'node:events';
 import { watch, type FSWatcher } from 'node:fs';

@@ -1,4 +1,7 @@
-/** Device plugins and DRA drivers that put a socket into `plugins_registry`. CSI drivers there are left to `node/volumes`. */
+/**
+ * Device plugins and DRA drivers that put a socket into `plugins_registry`. CSI drivers there are left to
+ * `node/volumes`.
+ */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
@@ -27,7 +30,7 @@ const RETRY_MS = 5_000;
 const MAX_SOCKETS = 256;
 
 interface Known {
-  /** A socket made anew is another plugin. */
+  /** A socket recreated is another plugin. */
   readonly identity: string;
   info?: PluginInfo | undefined;
   asking?: Promise<void> | undefined;

@@ -1,4 +1,7 @@
-/** The pod resources API, from which monitoring agents learn which container has which device. No CPU or memory is pinned here. */
+/**
+ * The pod resources API, from which monitoring agents learn which container has which device. No CPU or memory is
+ * pinned here.
+ */
 import type { Pod } from '../../api/types/core-v1.js';
 import { podContainers } from '../kubelet/pod-model.js';
 import type { DraClaims } from './dra-claims.js';

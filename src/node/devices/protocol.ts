@@ -1,6 +1,6 @@
 /**
- * The kubelet's gRPC interfaces for devices: plugin registration v1, device plugins v1beta1, DRA v1 and v1beta1 with health v1alpha1, and
- * pod resources v1. Numbers are those of the interfaces; what is not used here is left out.
+ * The kubelet's gRPC interfaces for devices: plugin registration v1, device plugins v1beta1, DRA v1 and v1beta1 with
+ * health v1alpha1, and pod resources v1. Numbers are those of the interfaces; what is not used here is left out.
  */
 import { MessageTable, type MessageFields } from '../../api/protobuf/message-table.js';
 

@@ -1,8 +1,9 @@
 /**
- * The records of the cluster's zone: Kubernetes' "DNS-Based Service Discovery" specification, schema version 1.1.0. Pure.
+ * The records of the cluster's zone: Kubernetes' "DNS-Based Service Discovery" specification, schema version 1.1.0.
+ * Pure.
  *
- * An unknown name is NXDOMAIN, a known one without records of the type asked for is an empty NOERROR; both carry the zone's
- * SOA, so that resolvers may remember them (RFC 2308).
+ * An unknown name is NXDOMAIN, a known one without records of the type asked for is an empty NOERROR; both carry the
+ * zone's SOA, so that resolvers may remember them (RFC 2308).
  */
 import type { Answer } from 'dns-packet';
 import { CLUSTERSET_DOMAIN } from '../../api/multicluster.js';
@@ -48,7 +49,10 @@ export function answer(question: Question, zone: ZoneIndex, options: ZoneOptions
   return positive(question, found, options);
 }
 
-/** The zone of imported Services (KEP-1645). While there are none it is left to the resolvers, one of which may serve it. */
+/**
+ * The zone of imported Services (KEP-1645). While there are none it is left to the resolvers, one of which may serve
+ * it.
+ */
 function answerClusterSet(question: Question, zone: ZoneIndex, own: ZoneOptions): ZoneAnswer | undefined {
   const name = question.name.toLowerCase();
   if (!zone.hasImports() || !name.endsWith(`.${CLUSTERSET_DOMAIN}`)) return undefined;

@@ -1,8 +1,8 @@
 /**
  * Cluster DNS of one node: answers for the cluster's zone from this peer's own memory, passes everything else on.
  *
- * Until the Services are known, questions about the zone get SERVFAIL: saying "no such name" would be a lie that resolvers
- * remember.
+ * Until the Services are known, questions about the zone get SERVFAIL: saying "no such name" would be a lie that
+ * resolvers remember.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -32,9 +32,11 @@ export interface DnsDeps {
 
 export interface DnsOptions {
   readonly addresses: readonly Address[];
-  /** The machine's resolvers as they are now, in order of preference. Those that are this server itself are left out. */
+  /**
+   * The machine's resolvers as they are now, in order of preference. Those that are this server itself are left out.
+   */
   readonly upstream: () => readonly Address[];
-  /** `cluster.local` unless told. */
+  /** `cluster.local` by default. */
   readonly clusterDomain?: string;
   /** Lifetime of the cluster's records in seconds; 5. */
   readonly ttlSeconds?: number;
@@ -46,7 +48,7 @@ export interface DnsOptions {
   readonly maxForwarded?: number;
   /** Most TCP connections per address; 256. */
   readonly maxConnections?: number;
-  /** A silent TCP connection is closed after so long, in milliseconds; 10,000. */
+  /** A silent TCP connection is closed after this long, in milliseconds; 10,000. */
   readonly idleMs?: number;
 }
 
@@ -165,7 +167,10 @@ export class DnsServer implements Service {
     return (await this.forwarder.ask(message, transport)) ?? encodeError(query, RCODE.SERVFAIL);
   }
 
-  /** Follows an ExternalName: within the zone once, else through the resolvers. Askers without a resolver of their own need it. */
+  /**
+   * Follows an ExternalName: within the zone once, else through the resolvers. Askers without a resolver of their own
+   * need it.
+   */
   private async withAlias({ question }: Query, reply: ZoneAnswer, alias: string): Promise<Reply> {
     const within = answer({ name: alias, type: question.type }, this.zone, this.zoneOptions);
     if (within) return { ...reply, answers: [...reply.answers, ...within.answers] };

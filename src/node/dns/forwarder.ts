@@ -1,6 +1,7 @@
 /**
- * Hands questions about other zones to the machine's resolvers, as they came and over the same transport. Each question gets a
- * socket (so a port) and an id of its own, which is what makes forged replies hard (RFC 5452). Bounded in number and time.
+ * Hands questions about other zones to the machine's resolvers, as they came and over the same transport. Each question
+ * gets a socket (so a port) and an id of its own, which is what makes forged replies hard (RFC 5452). Bounded in number
+ * and time.
  */
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
@@ -15,7 +16,7 @@ export interface Address {
 }
 
 export interface ForwarderOptions {
-  /** Asked anew for each question. */
+  /** Asked again for each question. */
   readonly upstream: () => readonly Address[];
   /** How long one resolver may take, in milliseconds. */
   readonly timeoutMs: number;
@@ -36,7 +37,9 @@ export class Forwarder {
     return this.options.upstream().length > 0;
   }
 
-  /** The first reply of any resolver, asked one after the other; undefined when none replies or too much is under way. */
+  /**
+   * The first reply of any resolver, asked one after the other; undefined when none replies or too much is under way.
+   */
   async ask(query: Buffer, transport: 'udp' | 'tcp'): Promise<Buffer | undefined> {
     if (this.inFlight >= this.options.maxInFlight) return undefined;
     this.inFlight += 1;

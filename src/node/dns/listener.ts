@@ -9,7 +9,7 @@ import { FrameReader, framed } from './tcp-frame.js';
 export interface ListenerOptions {
   /** Most TCP connections at once; further ones are closed. */
   readonly maxConnections: number;
-  /** A TCP connection without a question for so long is closed, in milliseconds. */
+  /** A TCP connection without a question for this long is closed, in milliseconds. */
   readonly idleMs: number;
   /** Most questions of one TCP connection that wait for their answer; more close it. */
   readonly maxPipelined: number;

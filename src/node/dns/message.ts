@@ -1,6 +1,6 @@
 /**
- * DNS messages on the wire (RFC 1035, EDNS0 of RFC 6891). Decoding takes anything and never throws; encoding fits what the
- * asker can take.
+ * DNS messages on the wire (RFC 1035, EDNS0 of RFC 6891). Decoding takes anything and never throws; encoding fits what
+ * the asker can take.
  */
 import { decode, encode, AUTHORITATIVE_ANSWER, RECURSION_AVAILABLE, TRUNCATED_RESPONSE, type Answer } from 'dns-packet';
 
@@ -155,7 +155,8 @@ export function encodeError(query: Query, rcode: Rcode): Buffer {
 function encodeRecord(record: Answer, asked: string): Buffer {
   const whole = encode({ type: 'response', answers: [record] }).subarray(HEADER_BYTES);
   if (record.name === '' || record.name.toLowerCase() !== asked.toLowerCase()) return whole;
-  // Most records are about the name that was asked for: point to it instead of repeating it (dns-packet does not compress).
+  // Most records are about the name that was asked for: point to it instead of repeating it (dns-packet does not
+  // compress).
   const rest = whole.subarray(Buffer.byteLength(record.name) + 2);
   return Buffer.concat([Buffer.from([0xc0, HEADER_BYTES]), rest]);
 }

@@ -1,6 +1,7 @@
 /**
- * The cluster's DNS on this node: a server on the bridge's address, and this node's own slice of `kube-system/kube-dns`.
- * The Service's internal traffic policy is Local, so every pod asks the server of its own node while that one answers.
+ * The cluster's DNS on this node: a server on the bridge's address, and this node's own slice of
+ * `kube-system/kube-dns`. The Service's internal traffic policy is Local, so every pod asks the server of its own node
+ * while that one answers.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';

@@ -1,6 +1,6 @@
 /**
- * The machine's resolver settings, resolv.conf(5), as they are now: they change with DHCP and VPNs while the agent runs. What works on
- * the machine need not work in a pod, whose loopback is its own.
+ * The machine's resolver settings, resolv.conf(5), as they are now: they change with DHCP and VPNs while the agent
+ * runs. What works on the machine need not work in a pod, whose loopback is its own.
  */
 import { readFileSync } from 'node:fs';
 import type { Clock } from '../../base/clock.js';
@@ -17,7 +17,10 @@ const RESOLVED_FILE = '/run/systemd/resolve/resolv.conf';
 /** How long what was read is good for, in milliseconds. */
 const FRESH_MS = 1_000;
 
-/** Of several `search` or `domain` lines the last counts. A lone dot, as systemd-resolved writes, is no domain to search; older musl fails on it. */
+/**
+ * Of several `search` or `domain` lines the last counts. A lone dot, as systemd-resolved writes, is no domain to
+ * search; older musl fails on it.
+ */
 export function parseResolvConf(text: string): ResolverSettings {
   const lines = text.split('\n').map((line) => line.trim().split(/\s+/));
   const valuesOf = (...keywords: string[]) =>
@@ -51,8 +54,8 @@ export class MachineResolver {
   }
 
   /**
-   * What pods with the machine's settings get. Where the machine's servers are no good for them, those that systemd-resolved asks; else
-   * `otherwise`, which passes questions on from the machine.
+   * What pods with the machine's settings get. Where the machine's servers are no good for them, those that
+   * systemd-resolved asks; else `otherwise`, which passes questions on from the machine.
    */
   forPods(otherwise: readonly string[]): ResolverSettings {
     const { settings } = this;

@@ -1,4 +1,6 @@
-/** What cluster DNS knows: Services and the ready endpoints of headless ones, kept incrementally from informer events. */
+/**
+ * What cluster DNS knows: Services and the ready endpoints of headless ones, kept incrementally from informer events.
+ */
 import { isPort, parseAddress } from '../../base/ip-address.js';
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';

@@ -11,6 +11,8 @@ export interface LocatedImage {
 export interface ClusterImages {
   /** Rejects with the reason if a pod of this namespace may not use the image, or it is not there. */
   locate(image: string, namespace: string): Promise<LocatedImage>;
-  /** Whether this `host:port` is where the runtime gets such images. A pod that names it would bypass {@link locate}. */
+  /**
+   * Whether this `host:port` is where the runtime gets such images. A pod that names it would bypass {@link locate}.
+   */
   isEndpoint(domain: string): boolean;
 }

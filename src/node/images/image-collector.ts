@@ -1,7 +1,7 @@
 /**
  * Removes images that no container uses before they fill the disk: when more than `highPercent` of it is taken, down to
- * `lowPercent`, those not used for longest first. Only images that this node's kubelet brought ({@link ManagedImages}); and of an
- * image that no registry has, one node keeps a copy, so that the cluster never loses it.
+ * `lowPercent`, those not used for longest first. Only images that this node's kubelet brought ({@link ManagedImages});
+ * and of an image that no registry has, one node keeps a copy, so that the cluster never loses it.
  */
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -25,9 +25,9 @@ export interface ImageCollectorDeps {
 export interface ImageCollectorOptions {
   readonly highPercent: number;
   readonly lowPercent: number;
-  /** Milliseconds between two looks; 300 000 unless told. */
+  /** Milliseconds between two looks; 300 000 by default. */
   readonly intervalMs?: number;
-  /** Milliseconds that an image is left alone after it was first seen; 120 000 unless told. */
+  /** Milliseconds that an image is left alone after it was first seen; 120 000 by default. */
   readonly minAgeMs?: number;
 }
 

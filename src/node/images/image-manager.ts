@@ -3,8 +3,8 @@
  * that `kubectl` shows, and a back-off per pod and image that starts at 10 s and ends at 5 min.
  *
  * One transfer at a time per image; others that want it wait for the same one. With policy IfNotPresent a peer that has
- * the image is asked before its registry is. `ensure` does not wait for a back-off: it reports it, and the caller, which
- * reconciles, comes again.
+ * the image is asked before its registry is. `ensure` does not wait for a back-off: it reports it, and the caller,
+ * which reconciles, comes again.
  */
 import type { Readable } from 'node:stream';
 import { backoffMs } from '../../base/backoff.js';
@@ -62,9 +62,9 @@ export interface ImageManagerDependencies {
 }
 
 export interface ImageManagerOptions {
-  /** Transfers at the same time; 3 unless told. */
+  /** Transfers at the same time; 3 by default. */
   readonly maxParallelPulls?: number;
-  /** Back-off after failures, in milliseconds; 10 s doubling to 5 min unless told. */
+  /** Back-off after failures, in milliseconds; 10 s doubling to 5 min by default. */
   readonly backoff?: { readonly baseMs: number; readonly maxMs: number };
 }
 
@@ -159,7 +159,10 @@ export class ImageManager {
     for (const key of this.failures.keys()) if (key.startsWith(`${owner}_`)) this.failures.delete(key);
   }
 
-  /** The tag is resolved at every start, whatever the pull policy: that is a local read, and it checks the pod's namespace. */
+  /**
+   * The tag is resolved at every start, whatever the pull policy: that is a local read, and it checks the pod's
+   * namespace.
+   */
   private async fromCluster(request: ImageRequest, cluster: ClusterImages): Promise<EnsuredImage> {
     let located: LocatedImage;
     let present: Image | undefined;
@@ -268,7 +271,10 @@ export class ImageManager {
     throw new RuntimeError('ERR_IMAGE_PULL', failures.size === 1 ? texts : `[${texts}]`);
   }
 
-  /** The image from a peer; undefined when none has it for these credentials, or the transfer failed: then the registry is asked. */
+  /**
+   * The image from a peer; undefined when none has it for these credentials, or the transfer failed: then the registry
+   * is asked.
+   */
   private async fromPeer({ auths }: ImageRequest, reference: string): Promise<Brought | undefined> {
     const { peers, runtime, log } = this.deps;
     if (!peers) return undefined;

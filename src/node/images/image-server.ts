@@ -16,7 +16,10 @@ export function imageHandlers(
 ): NodeHandlers {
   let streams = 0;
 
-  /** A worker cannot be relied on to apply the rule, so it gets neither a private image nor the fingerprints of its credentials. */
+  /**
+   * A worker cannot be relied on to apply the rule, so it gets neither a private image nor the fingerprints of its
+   * credentials.
+   */
   async function find(reference: string, { worker }: Caller) {
     if (!parseReference(reference).ok) throw new NodeCallError(400, 'ref is not an image reference');
     const image = await runtime.imageStatus(reference);

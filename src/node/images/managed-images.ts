@@ -1,6 +1,6 @@
 /**
- * The images that this node pulled or imported, and where each came from. Only these are garbage collected: the machine's owner uses
- * the same engine, and what they built or pulled stays.
+ * The images that this node pulled or imported, and where each came from. Only these are garbage collected: the
+ * machine's owner uses the same engine, and what they built or pulled stays.
  */
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -35,8 +35,8 @@ export interface PeerImageClient {
 }
 
 /**
- * Labels are compared to decide who keeps an image. The address comes first because earlier releases compare addresses; the name
- * tells apart two sites' nodes that have the same one.
+ * Labels are compared to decide who keeps an image. The address comes first because earlier releases compare addresses;
+ * the name tells apart two sites' nodes that have the same one.
  */
 export const peerLabel = ({ name, server }: { readonly name: string; readonly server: string }): string =>
   `${server}/${name}`;

@@ -1,6 +1,7 @@
 /**
- * Which credentials each private image on this node was pulled with (KEP-2535, with upstream's default policy). A pod may use such an image
- * without asking the registry only if it has one of them. Images without a record are for everyone: public, imported, or here before.
+ * Which credentials each private image on this node was pulled with (KEP-2535, with upstream's default policy). A pod
+ * may use such an image without asking the registry only if it has one of them. Images without a record are for
+ * everyone: public, imported, or here before.
  */
 import { createHash } from 'node:crypto';
 import { readFile, rename, writeFile } from 'node:fs/promises';
@@ -10,7 +11,7 @@ import { normalizeReference, parseReference } from './reference.js';
 export interface Credentials {
   readonly username: string;
   readonly password: string;
-  /** Of the Secret that has them: it still counts after its password is rotated. */
+  /** The uid of the Secret that has them: it still counts after its password is rotated. */
   readonly secretUid?: string | undefined;
 }
 
@@ -42,7 +43,9 @@ const strings = (value: unknown): string[] =>
 export class PullRecords {
   /** By image id and repository. */
   private readonly images = new Map<string, Map<string, readonly string[]>>();
-  /** References of pulls that may have brought an image and not recorded it yet, with the number of those still running. */
+  /**
+   * References of pulls that may have brought an image and not recorded it yet, with the number of those still running.
+   */
   private readonly intents = new Map<string, number>();
   private loading: Promise<void> | undefined;
   private writing: Promise<void> = Promise.resolve();

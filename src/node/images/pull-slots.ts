@@ -1,6 +1,6 @@
 /**
- * Limits concurrent image pulls. A user chooses the registry, and a slow one can keep a pull going for ever. So a pull that has waited
- * {@link MAX_WAIT_MS} starts beyond the limit if its namespace has none running.
+ * Limits concurrent image pulls. A user chooses the registry, and a slow one can keep a pull going for ever. So a pull
+ * that has waited {@link MAX_WAIT_MS} starts beyond the limit if its namespace has none running.
  */
 import type { Clock } from '../../base/clock.js';
 import { deferred } from '../../base/deferred.js';
@@ -8,7 +8,7 @@ import { deferred } from '../../base/deferred.js';
 export const MAX_WAIT_MS = 30_000;
 
 interface Pull {
-  /** Of the pods that wait for it. More may be added while it waits. */
+  /** The namespaces of the pods that wait for it. More may be added while it waits. */
   readonly namespaces: ReadonlySet<string>;
   readonly start: () => void;
   isOverdue: boolean;

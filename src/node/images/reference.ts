@@ -66,8 +66,8 @@ export function normalizeReference(text: string): string {
 }
 
 /**
- * What a container's status calls its image: `REPOSITORY@sha256:…` where the registry's digest is known, for scanners and
- * updaters look there; else the engine's own id.
+ * What a container's status calls its image: `REPOSITORY@sha256:…` where the registry's digest is known, for scanners
+ * and updaters look there; else the engine's own id.
  */
 export function publicImageId(image: { readonly id: string; readonly digests: readonly string[] }, reference: string) {
   const repository = (text: string) => {

@@ -1,6 +1,7 @@
 /**
- * Translates the annotations of ingress-nginx (`nginx.ingress.kubernetes.io/…`, or the same names under `ingress.skein.dev/…`) to
- * {@link RouteOptions}. Annotations that only tune nginx are ignored; unsupported ones are reported.
+ * Translates the annotations of ingress-nginx (`nginx.ingress.kubernetes.io/…`, or the same names under
+ * `ingress.skein.dev/…`) to {@link RouteOptions}. Annotations that only tune nginx are ignored; unsupported ones are
+ * reported.
  */
 import { canonicalNetwork, isHostname } from './emitter.js';
 import { readForwardAuth, type ForwardAuthPolicy } from './forward-auth-annotations.js';

@@ -1,4 +1,7 @@
-/** Makes HAProxy serve a routing table: at run time where it can, otherwise by a reload, and without the objects that are rejected. */
+/**
+ * Makes HAProxy serve a routing table: at run time where it can, otherwise by a reload, and without the objects that
+ * are rejected.
+ */
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { atOnce, paced } from '../../base/steps.js';

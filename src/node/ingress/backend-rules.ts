@@ -123,7 +123,10 @@ function originPattern(origin: string, dialect: Option<'cors'>['dialect']): Frag
   return quoted(confinedRegex(pattern, { after: '$', ignoreCase: true }));
 }
 
-/** A sliding window as long as the burst: the average is the rate, and a whole burst may come at once. Denied requests do not count. */
+/**
+ * A sliding window as long as the burst: the average is the rate, and a whole burst may come at once. Denied requests
+ * do not count.
+ */
 function limitRules(
   { zone, perSecond, perMinute, connections, burstMultiplier, exempt }: RateLimits,
   context: BackendContext,

@@ -1,4 +1,7 @@
-/** Builds the sections of the configuration that routes refer to: backends, user lists and stick tables. Equal sections are shared. Pure. */
+/**
+ * Builds the sections of the configuration that routes refer to: backends, user lists and stick tables. Equal sections
+ * are shared. Pure.
+ */
 import { createHash } from 'node:crypto';
 import { backendRules, type BackendContext, type LuaScript } from './backend-rules.js';
 import {

@@ -1,6 +1,7 @@
 /**
- * Renders a {@link RoutingTable} as HAProxy's configuration (2.6 and later). Requests are routed by maps, so their cost does not grow with
- * the number of routes; everything else that a route does is in its backend. Pure, except that it reads the Lua scripts.
+ * Renders a {@link RoutingTable} as HAProxy's configuration (2.6 and later). Requests are routed by maps, so their cost
+ * does not grow with the number of routes; everything else that a route does is in its backend. Pure, except that it
+ * reads the Lua scripts.
  */
 import type { Steps } from '../../base/steps.js';
 import { nativeScript } from '../../host/native.js';
@@ -40,7 +41,9 @@ export interface Configuration extends ProxyState {
   /** By file name. */
   readonly files: ReadonlyMap<string, string>;
   ownerOf(file: string, line: number): string | undefined;
-  /** Objects with a value that the emitter refused, and why. Render again without them before using the configuration. */
+  /**
+   * Objects with a value that the emitter refused, and why. Render again without them before using the configuration.
+   */
   readonly rejected: ReadonlyMap<string, string>;
 }
 
@@ -166,7 +169,10 @@ class Renderer {
     return { ports, entries: [...entries.values()] };
   }
 
-  /** Returns the backend that splits requests by weight. As in ingress-nginx, the header decides first, then the cookie, then the weight. */
+  /**
+   * Returns the backend that splits requests by weight. As in ingress-nginx, the header decides first, then the cookie,
+   * then the weight.
+   */
   private addCanary(
     route: Route,
     { origin, targets, weight, total, header, cookie }: Canary,

@@ -1,9 +1,10 @@
 /**
- * What Ingresses and the objects of Gateway API cost the proxy of a node, estimated before any route is made, and which of them fit in
- * their namespace's budget. Pure.
+ * What Ingresses and the objects of Gateway API cost the proxy of a node, estimated before any route is made, and which
+ * of them fit in their namespace's budget. Pure.
  *
- * An Ingress with an access control that does not fit answers 503: a shorter path of an older Ingress could otherwise serve its requests
- * unprotected. If there are too many even of those, or one is quarantined, none of the namespace's Ingresses is served.
+ * An Ingress with an access control that does not fit answers 503: a shorter path of an older Ingress could otherwise
+ * serve its requests unprotected. If there are too many even of those, or one is quarantined, none of the namespace's
+ * Ingresses is served.
  */
 import {
   BYTES_PER_UNIT,
@@ -43,7 +44,7 @@ export interface RoutingObjects {
 
 /** What the objects refer to. */
 export interface Referents {
-  /** Of the Service `namespace/name`. */
+  /** Counts the endpoints of the Service `namespace/name`. */
   countEndpoints(service: string): number;
   secretOf(namespace: string, name: string): Secret | undefined;
 }

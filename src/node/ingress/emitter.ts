@@ -1,8 +1,10 @@
 /**
- * The only way to produce text for HAProxy: configuration, maps, certificate lists, runtime commands and the arguments of Lua actions.
+ * The only way to produce text for HAProxy: configuration, maps, certificate lists, runtime commands and the arguments
+ * of Lua actions.
  *
- * Text is written as {@link conf} templates, which accept only {@link Fragment}s and integers. A string becomes a fragment only through
- * one of the functions here, which parse it and throw {@link InvalidValueError} when it does not fit. Nothing relies on API validation.
+ * Text is written as {@link conf} templates, which accept only {@link Fragment}s and integers. A string becomes a
+ * fragment only through one of the functions here, which parse it and throw {@link InvalidValueError} when it does not
+ * fit. Nothing relies on API validation.
  */
 import { regexProblem } from '../../api/gateway/regex.js';
 import { formatIp, parseIp } from '../../base/ipv4.js';

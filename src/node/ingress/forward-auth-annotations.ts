@@ -15,7 +15,10 @@ export interface ForwardAuthPolicy {
   readonly loopbackAuth?: boolean | undefined;
 }
 
-/** HAProxy calls `auth-url` from the machine's own network, which reaches services that no pod can: local daemons and link-local ones. */
+/**
+ * HAProxy calls `auth-url` from the machine's own network, which reaches services that no pod can: local daemons and
+ * link-local ones.
+ */
 export const forbiddenRanges = ({ loopbackAuth }: ForwardAuthPolicy): string[] => [
   ...(loopbackAuth ? [] : ['127.0.0.0/8', '::1/128']),
   '0.0.0.0/8',

@@ -1,6 +1,7 @@
 /**
- * Forward authentication, as ingress-nginx does it for `auth-url`. A Lua action (native/lua/forward-auth.lua) sends the request without
- * its body through an internal frontend to a backend of the authentication service, so its pods are balanced like any others.
+ * Forward authentication, as ingress-nginx does it for `auth-url`. A Lua action (native/lua/forward-auth.lua) sends the
+ * request without its body through an internal frontend to a backend of the authentication service, so its pods are
+ * balanced like any others.
  *
  * | the service answers    | the client gets                                                  |
  * |------------------------|------------------------------------------------------------------|

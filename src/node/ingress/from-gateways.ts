@@ -1,4 +1,7 @@
-/** Gateways with their routes to a {@link RoutingTable}. Pure. Which route is attached where is decided by `api/gateway`. */
+/**
+ * Gateways with their routes to a {@link RoutingTable}. Pure. Which route is attached where is decided by
+ * `api/gateway`.
+ */
 import { keyOf } from '../../api/object.js';
 import {
   byAge,
@@ -295,7 +298,7 @@ function grpcPath(method: { type?: string; service?: string; method?: string } =
 
 const UNITS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
 
-/** Of durations such as `1m30s`; one of zero is no limit. */
+/** Returns the shortest of durations such as `1m30s`; one of zero is no limit. */
 function shortest(...durations: readonly (string | undefined)[]): number | undefined {
   const all = durations.flatMap((text) => {
     const parts = [...(text ?? '').matchAll(/(\d{1,9})(h|ms|m|s)/g)];

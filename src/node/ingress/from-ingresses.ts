@@ -1,6 +1,6 @@
 /**
- * Translates Ingresses to a {@link RoutingTable}. An invalid part of an Ingress is left out and reported. Conflicts between namespaces
- * are settled afterwards, in host-ownership.ts. Pure.
+ * Translates Ingresses to a {@link RoutingTable}. An invalid part of an Ingress is left out and reported. Conflicts
+ * between namespaces are settled afterwards, in host-ownership.ts. Pure.
  */
 import { atOnce } from '../../base/steps.js';
 import { expectsCertificates } from '../../api/gateway/certificate-requests.js';

@@ -1,4 +1,7 @@
-/** The global settings and the frontends: where HAProxy listens, and what it does to every request. Paths are relative to its directory. Pure. */
+/**
+ * The global settings and the frontends: where HAProxy listens, and what it does to every request. Paths are relative
+ * to its directory. Pure.
+ */
 import type { LuaScript } from './backend-rules.js';
 import { listFile } from './certificate-list.js';
 import {
@@ -88,8 +91,8 @@ const innerSocket = (port: number) => conf`unix@run/tls-${port}.sock`;
 export const innerBackend = (port: number) => conf`inner_${port}`;
 
 /**
- * IPv6 has its own socket, so IPv4 clients keep their plain addresses. A listener is named after its port, because the PROXY protocol
- * replaces the destination port.
+ * IPv6 has its own socket, so IPv4 clients keep their plain addresses. A listener is named after its port, because the
+ * PROXY protocol replaces the destination port.
  */
 const binds = (port: number, { ipv6 }: ProxySettings, options = EMPTY): Fragment[] =>
   [conf`:${portOf(port)}`, ...(ipv6 ? [conf`:::${port} v6only`] : [])].map(
@@ -146,7 +149,9 @@ backend not_found from http
 /** Proxies in a row whose addresses are skipped in `X-Forwarded-For`. */
 const PROXY_HOPS = [1, 2, 3, 4, 5];
 
-/** The client is the last address in `X-Forwarded-For` that is not a trusted proxy. Anything before it could be forged. */
+/**
+ * The client is the last address in `X-Forwarded-For` that is not a trusted proxy. Anything before it could be forged.
+ */
 function forwardedHeaderRules({ trustedProxies = [] }: ProxySettings): Fragment[] {
   const send = (client: Fragment, host: Fragment, port: Fragment) => [
     conf`del-header X-Forwarded- -m beg`,
@@ -196,7 +201,9 @@ function siteRules(addresses: readonly Fragment[]): Line[] {
   ].map(indented);
 }
 
-/** Exact paths, then patterns, then prefixes. A group in which no route matches leaves the request to the next stage. */
+/**
+ * Exact paths, then patterns, then prefixes. A group in which no route matches leaves the request to the next stage.
+ */
 function routeRules(rules: Matching['rules']): Line[] {
   const lookups = lookupsOf(conf`txn.path`);
   let grouped = false;

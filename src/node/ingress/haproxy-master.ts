@@ -25,7 +25,9 @@ export class Master {
     this.send = socketSender(deps.clock, join(runDirectory, 'admin.sock'));
   }
 
-  /** Undefined unless it is running. The pid is remembered, because the file disappears for a moment during a reload. */
+  /**
+   * Undefined unless it is running. The pid is remembered, because the file disappears for a moment during a reload.
+   */
   async pid(): Promise<number | undefined> {
     if (this.known !== undefined && (await this.isOurs(this.known))) return this.known;
     const pid = Number.parseInt(await readFile(join(this.runDirectory, 'pid'), 'utf8').catch(() => ''), 10);

@@ -38,7 +38,10 @@ export async function haproxyAccount(): Promise<Account | undefined> {
   return uid === undefined ? NOBODY : { uid: Number(uid), gid: Number(gid) };
 }
 
-/** The arguments of `env` that run a program in `directory` as `account`, with no capability except binding low ports, if asked. */
+/**
+ * The arguments of `env` that run a program in `directory` as `account`, with no capability except binding low ports,
+ * if asked.
+ */
 export function unprivileged(directory: string, account: Account | undefined, mayBind: boolean): string[] {
   if (!account) return ['-C', directory];
   const capabilities = mayBind ? '-all,+net_bind_service' : '-all';
@@ -68,7 +71,9 @@ async function processesOf(directories: readonly string[]): Promise<number[]> {
 
 const EXIT_TIMEOUT_MS = 5_000;
 
-/** Ends every HAProxy of an agent at once, with its connections, and deletes its files. For an agent that is removed. */
+/**
+ * Ends every HAProxy of an agent at once, with its connections, and deletes its files. For an agent that is removed.
+ */
 export async function removeHaproxy(
   { clock, command }: HaproxyDeps,
   { directory, legacyDirectory }: HaproxyDirectories,

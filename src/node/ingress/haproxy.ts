@@ -1,9 +1,9 @@
 /**
- * Runs HAProxy without root: checks a configuration, then starts the process or reloads it without losing a connection. HAProxy is a
- * daemon, so it keeps serving while the agent is stopped, and the next agent finds it by its pid file.
+ * Runs HAProxy without root: checks a configuration, then starts the process or reloads it without losing a connection.
+ * HAProxy is a daemon, so it keeps serving while the agent is stopped, and the next agent finds it by its pid file.
  *
- * Its directory belongs to the agent and is read-only to HAProxy; only `run/`, with the sockets and the pid file, is HAProxy's own.
- * Calls must not overlap.
+ * Its directory belongs to the agent and is read-only to HAProxy; only `run/`, with the sockets and the pid file, is
+ * HAProxy's own. Calls must not overlap.
  */
 import { chmod, chown, copyFile, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -118,9 +118,11 @@ export class Haproxy {
 
   private async start(): Promise<void> {
     const args = ['-W', '-D', '-f', this.path('haproxy.cfg'), '-p', 'run/pid', '-S', 'unix@run/master.sock,mode,600'];
-    // The kernel lets only processes of one user share a port, so the root process of an earlier release must stop listening first.
+    // The kernel lets only processes of one user share a port, so the root process of an earlier release must stop
+    // listening first.
     await this.legacy?.stop();
-    // Copied first: a process that starts after the timeout holds these ports too, and they must not look like another program's.
+    // Copied first: a process that starts after the timeout holds these ports too, and they must not look like another
+    // program's.
     await copyFile(this.path('haproxy.cfg'), this.path(SERVING));
     const started = await this.run(args, true);
     if (started.code !== 0) throw new HaproxyError(`HAProxy did not start: ${alertsOf(started)[0] ?? started.stderr}`);
@@ -215,8 +217,9 @@ const alertsOf = ({ stdout, stderr }: CommandResult) =>
   `${stderr}${stdout}`.split('\n').filter((line) => line.includes('[ALERT]'));
 
 /**
- * Messages also quote users' text, so only two places count: the location at the start (`parsing [haproxy.cfg:36]`) and, if that line is
- * skein's own, the last location in a map or certificate list (`at line 2 of file 'regex.map'`, `[certificates-443.list:2]`).
+ * Messages also quote users' text, so only two places count: the location at the start (`parsing [haproxy.cfg:36]`)
+ * and, if that line is skein's own, the last location in a map or certificate list (`at line 2 of file 'regex.map'`,
+ * `[certificates-443.list:2]`).
  */
 function rejectionOf(result: CommandResult, configuration: Configuration): Checked {
   const owners = new Map<string, string>();

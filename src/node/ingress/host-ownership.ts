@@ -1,9 +1,11 @@
 /**
- * Keeps namespaces from taking each other's hosts. On each port, a host belongs to the namespace of the oldest object that serves it.
+ * Keeps namespaces from taking each other's hosts. On each port, a host belongs to the namespace of the oldest object
+ * that serves it.
  *
- * Other namespaces may add paths of their own to the host, as in ingress-nginx, unless the owner restricts that with `shared-with`. They
- * cannot replace or shadow an older path, answer ACME challenges, add an alias or default backend, pass TLS through, or replace the
- * certificate. Routes of one Gateway count as one party, because the Gateway's `allowedRoutes` admitted them. Pure.
+ * Other namespaces may add paths of their own to the host, as in ingress-nginx, unless the owner restricts that with
+ * `shared-with`. They cannot replace or shadow an older path, answer ACME challenges, add an alias or default backend,
+ * pass TLS through, or replace the certificate. Routes of one Gateway count as one party, because the Gateway's
+ * `allowedRoutes` admitted them. Pure.
  */
 import type { Steps } from '../../base/steps.js';
 import { literalPrefix } from '../../api/gateway/regex.js';
@@ -19,7 +21,10 @@ interface Claim {
   readonly origin: Origin;
   readonly port: number;
   readonly host: string;
-  /** A Gateway's own address. TLS is handled before addresses are told apart, so it is ignored for certificates and passthrough. */
+  /**
+   * A Gateway's own address. TLS is handled before addresses are told apart, so it is ignored for certificates and
+   * passthrough.
+   */
   readonly at?: string | undefined;
 }
 
@@ -124,7 +129,10 @@ function* allowedRoutes(routes: readonly Route[], owners: Owners, problems: Prob
   return routes.flatMap((route) => allowed.get(route) ?? []);
 }
 
-/** A path such as `/.well-known` or `/(.*)` covers ACME challenges, and whoever answers them can get a certificate for the host. */
+/**
+ * A path such as `/.well-known` or `/(.*)` covers ACME challenges, and whoever answers them can get a certificate for
+ * the host.
+ */
 function withoutForeignAcme(route: Route, owners: Owners): Route {
   const { origin, host, at, ports, options } = route;
   const covers = host !== '*' && ACME_PATH.startsWith(scopeOf(route));
@@ -147,7 +155,9 @@ function scopeOf({ match, path }: Route): string {
   return `${path.slice(0, end)}/`;
 }
 
-/** The routes that one site already has. Exact paths are tried first, then the longest pattern, then the longest prefix. */
+/**
+ * The routes that one site already has. Exact paths are tried first, then the longest pattern, then the longest prefix.
+ */
 class SitePaths {
   private readonly exact = new Map<string, Origin>();
   private readonly others = new Map<string, Origin>();
@@ -166,7 +176,8 @@ class SitePaths {
     const isForeign = (origin: Origin | undefined) => origin !== undefined && !isRelated(origin, route.origin);
     const scope = scopeOf(route);
     if (route.match === 'regex') {
-      // `/(.*)` only gets what `/api/(.*)` leaves. But with an access control, a pattern can refuse any request in its scope.
+      // `/(.*)` only gets what `/api/(.*)` leaves. But with an access control, a pattern can refuse any request in its
+      // scope.
       const mayFollow = !hasAccessControl(route.options);
       const follows = (older: string) =>
         mayFollow && older.length > scope.length && (this.shortest.get(older) ?? 0) > route.path.length;
@@ -178,7 +189,10 @@ class SitePaths {
   }
 }
 
-/** A host gets the certificates of one party: its owner's, or if that has none, those of the oldest other party that serves it. */
+/**
+ * A host gets the certificates of one party: its owner's, or if that has none, those of the oldest other party that
+ * serves it.
+ */
 function allowedCertificates(
   certificates: readonly Certificate[],
   routes: readonly Route[],

@@ -1,7 +1,7 @@
 /**
- * Serves Ingresses and Gateways on this node by keeping HAProxy up to date. An object that HAProxy rejects is left out and gets an Event,
- * and a port that another program holds is skipped; everything else keeps being served. Without an Ingress or a Gateway no process runs
- * and the ports are free.
+ * Serves Ingresses and Gateways on this node by keeping HAProxy up to date. An object that HAProxy rejects is left out
+ * and gets an Event, and a port that another program holds is skipped; everything else keeps being served. Without an
+ * Ingress or a Gateway no process runs and the ports are free.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Command } from '../../host/command.js';

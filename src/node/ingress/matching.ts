@@ -1,7 +1,7 @@
 /**
- * How a request finds its route. `hosts.map` gives its site: port and host, preceded by the address if a Gateway has its own. Within the
- * site come exact paths, then patterns, then the longest prefix. If a path has routes with conditions, the map names a group and rules
- * choose within it. Pure.
+ * How a request finds its route. `hosts.map` gives its site: port and host, preceded by the address if a Gateway has
+ * its own. Within the site come exact paths, then patterns, then the longest prefix. If a path has routes with
+ * conditions, the map names a group and rules choose within it. Pure.
  */
 import {
   conf,
@@ -148,9 +148,9 @@ function keyOf(site: string, path: string, { match, strict = false }: Route, ste
 }
 
 /**
- * A pattern that runs out of steps does not match, so a crafted path could slip past a protected route to an open one. That is the case
- * when neither the pattern nor its negation matches. The guard runs before the patterns are tried, and spares a request that an exact path
- * has taken, which may be another namespace's.
+ * A pattern that runs out of steps does not match, so a crafted path could slip past a protected route to an open one.
+ * That is the case when neither the pattern nor its negation matches. The guard runs before the patterns are tried, and
+ * spares a request that an exact path has taken, which may be another namespace's.
  */
 function stepLimitGuard(site: string, { path, strict = false, origin }: Route, steps: number): Line {
   const end = strict ? '$' : '';
@@ -195,7 +195,10 @@ class Groups {
     return name;
   }
 
-  /** Those with more conditions first, up to one without any. A prefix continues with the shorter prefixes that cover it. */
+  /**
+   * Those with more conditions first, up to one without any. A prefix continues with the shorter prefixes that cover
+   * it.
+   */
   private choiceOf({ site, match, path, entries }: Place): Entry[] {
     const choice: Entry[] = [];
     const add = (more: readonly Entry[]) => {

@@ -1,6 +1,7 @@
 /**
- * After a reload, HAProxy's old worker keeps serving its open connections, such as WebSockets, for as long as they are in use. Their
- * number is limited instead of their age, so that memory stays bounded and an active connection is cut only as a last resort.
+ * After a reload, HAProxy's old worker keeps serving its open connections, such as WebSockets, for as long as they are
+ * in use. Their number is limited instead of their age, so that memory stays bounded and an active connection is cut
+ * only as a last resort.
  */
 import { conf } from './emitter.js';
 import type { Send } from './runtime-api.js';
@@ -15,8 +16,8 @@ export interface OldWorker {
 }
 
 /**
- * Those with the fewest connections. Among equals the newer one goes, so a long-lived connection outlasts any number of reloads. The
- * worker that was just replaced is spared: it is still finishing ordinary requests.
+ * Those with the fewest connections. Among equals the newer one goes, so a long-lived connection outlasts any number of
+ * reloads. The worker that was just replaced is spared: it is still finishing ordinary requests.
  */
 export function workersToStop(workers: readonly OldWorker[], limit = MAX_OLD_WORKERS): number[] {
   return workers

@@ -1,8 +1,13 @@
-/** Remembers which objects the emitter or HAProxy rejected, and removes them from the routing table until they change. */
+/**
+ * Remembers which objects the emitter or HAProxy rejected, and removes them from the routing table until they change.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { certificateOwner, hasAccessControl, type Problem, type Route, type RoutingTable } from './routes.js';
 
-/** A route with an access control answers 503 instead of disappearing: a shorter path could otherwise serve its requests unprotected. */
+/**
+ * A route with an access control answers 503 instead of disappearing: a shorter path could otherwise serve its requests
+ * unprotected.
+ */
 export function failClosed(route: Route): Route[] {
   return hasAccessControl(route.options)
     ? [{ ...route, canary: undefined, targets: [], options: { closed: true } }]

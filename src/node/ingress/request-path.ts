@@ -1,9 +1,9 @@
 /**
- * The two forms of a request's path. Routes match the normalized one, `txn.path`. Pods get the path as the client sent it, as with
- * ingress-nginx, because signed URLs and URLs within paths depend on every byte.
+ * The two forms of a request's path. Routes match the normalized one, `txn.path`. Pods get the path as the client sent
+ * it, as with ingress-nginx, because signed URLs and URLs within paths depend on every byte.
  *
- * Servers differ in how much they normalize, so a pod could read the path as one that belongs to another route, and to its access
- * rules. The pod gets the normalized path whenever that is possible:
+ * Servers differ in how much they normalize, so a pod could read the path as one that belongs to another route, and to
+ * its access rules. The pod gets the normalized path whenever that is possible:
  * - The path as it was sent matches other routes than the normalized one.
  * - It has a `..` segment, whose effect depends on whether slashes are merged and decoded first.
  * - It starts with `//`, which URL parsers take for the start of a host name.

@@ -1,4 +1,7 @@
-/** The routing table: what Ingresses and Gateway API objects are translated to, and what HAProxy's configuration is rendered from. */
+/**
+ * The routing table: what Ingresses and Gateway API objects are translated to, and what HAProxy's configuration is
+ * rendered from.
+ */
 
 /** The object that an entry of the table comes from. */
 export interface Origin {
@@ -62,7 +65,10 @@ export interface RouteOptions {
   };
   readonly cors?: {
     readonly origins: readonly string[];
-    /** ingress-nginx answers the origin `*` with `*` and lets a wildcard stand for one label; Gateway API echoes the origin and allows any depth. */
+    /**
+     * ingress-nginx answers the origin `*` with `*` and lets a wildcard stand for one label; Gateway API echoes the
+     * origin and allows any depth.
+     */
     readonly dialect: 'nginx' | 'gateway';
     readonly methods: string;
     readonly headers: string;
@@ -101,7 +107,7 @@ export interface ForwardAuth {
   readonly tls: boolean;
   /** `$host` is the request's own, which is served here too. */
   readonly host: string;
-  /** The usual one unless told. */
+  /** The usual one by default. */
   readonly port?: number;
   /** The pods behind that name; without them it is looked up. */
   readonly target?: Target;
@@ -141,7 +147,7 @@ export interface Route {
   readonly path: string;
   readonly match: 'exact' | 'prefix' | 'regex';
   readonly ports: readonly number[];
-  /** Only what is sent to this address; any that is nobody's own unless told. */
+  /** Only what is sent to this address; any that is nobody's own by default. */
   readonly at?: string | undefined;
   /** A wildcard is for names of any depth, a pattern for the whole path, in the letters' case. */
   readonly strict?: boolean;

@@ -54,7 +54,10 @@ export function needsReload(running: ProxyState, wanted: ProxyState): boolean {
   );
 }
 
-/** Returns the new state. What a route needs is added before it and removed after it. Throws if HAProxy refuses a command. */
+/**
+ * Returns the new state. What a route needs is added before it and removed after it. Throws if HAProxy refuses a
+ * command.
+ */
 export async function update(send: Send, running: ProxyState, wanted: ProxyState): Promise<ProxyState> {
   const servers = [...wanted.sections].flatMap(([id, section]) =>
     serverCommands(id, running.sections.get(id), section),

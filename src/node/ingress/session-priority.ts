@@ -1,8 +1,8 @@
 import { readFile, writeFile } from 'node:fs/promises';
 
 /**
- * Gives a daemon the priority of this process. It inherits the niceness, but has a session of its own, and where the kernel shares the
- * processor among sessions first (sched(7)) its clients would wait for whatever else the machine does.
+ * Gives a daemon the priority of this process. It inherits the niceness, but has a session of its own, and where the
+ * kernel shares the CPU among sessions first (sched(7)) its clients would wait for whatever else the machine does.
  */
 export async function keepSessionPriority(pid: number): Promise<void> {
   try {

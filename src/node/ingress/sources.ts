@@ -188,7 +188,9 @@ export class RoutingSources implements Running {
     };
   }
 
-  /** Only well-formed addresses, so one bad EndpointSlice does not take a route away. An ExternalName Service has none. */
+  /**
+   * Only well-formed addresses, so one bad EndpointSlice does not take a route away. An ExternalName Service has none.
+   */
   endpointsOf({ service: key, port }: Target): Endpoint[] {
     const service = this.serviceOf(key);
     const found = service?.spec?.ports?.find((one) => one.port === port || one.name === port);

@@ -54,7 +54,10 @@ function lacking(pod: Pod, active: readonly Pod[], node: Node): Verdict | undefi
 const amount = (name: string, quantity: string | number) =>
   name === 'cpu' ? parseQuantity(quantity).milliValue : parseQuantity(quantity).value;
 
-/** App containers and sidecars add up; plain init containers count by their maximum. A pod-level request replaces that. cpu in thousandths. */
+/**
+ * App containers and sidecars add up; plain init containers count by their maximum. A pod-level request replaces that.
+ * cpu in thousandths.
+ */
 export function requestOf(pod: Pod, name: string): number {
   const { containers, initContainers = [], overhead = {} } = pod.spec ?? { containers: [] };
   const of = (container: (typeof containers)[number]) => {

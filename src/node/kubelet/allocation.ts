@@ -1,6 +1,6 @@
 /**
- * The resources that this node has granted a pod. They differ from its spec while a resize is pending, and the kubelet works with them
- * alone: containers start with them, and other pods are admitted beside them. Pure.
+ * The resources that this node has granted a pod. They differ from its spec while a resize is pending, and the kubelet
+ * works with them alone: containers start with them, and other pods are admitted beside them. Pure.
  */
 import { sameJson } from '../../base/same-json.js';
 import { hasPodLevelResources } from '../../api/node-features.js';

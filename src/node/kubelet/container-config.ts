@@ -156,8 +156,8 @@ async function mountsOf(context: ConfigContext, env: Environment): Promise<Mount
 }
 
 /**
- * The agent copies as root and outside the pod's cgroup, so never to a path of the machine or to memory. In a user namespace the image's
- * owners are not those of the volume.
+ * The agent copies as root and outside the pod's cgroup, so never to a path of the machine or to memory. In a user
+ * namespace the image's owners are not those of the volume.
  */
 function isFilled(
   { metadata, spec }: Pod,

@@ -44,7 +44,7 @@ export interface BackoffRule {
   readonly baseMs: number;
   /** Longest wait in milliseconds. */
   readonly maxMs: number;
-  /** A run of this many milliseconds or more makes the back-off begin anew. */
+  /** A run of this many milliseconds or more makes the back-off start over. */
   readonly resetMs: number;
 }
 

@@ -1,4 +1,6 @@
-/** Makes sandboxes and containers; what goes wrong becomes a {@link Failure} with a time for the next try and an event. */
+/**
+ * Makes sandboxes and containers; what goes wrong becomes a {@link Failure} with a time for the next try and an event.
+ */
 import { readFile } from 'node:fs/promises';
 import { backoffMs } from '../../base/backoff.js';
 import type { Clock } from '../../base/clock.js';
@@ -80,10 +82,15 @@ type Start = Extract<Action, { type: 'start' }>;
 const RETRY = { baseMs: 1_000, maxMs: 30_000 };
 /** What a volume waits for, as the certificate of a new namespace, is often there a moment later. */
 const MOUNT_RETRY = { baseMs: 200, maxMs: 30_000 };
-/** A try to get a volume from another machine waits by itself: whoever waits longer between two is late when it is free. */
+/**
+ * A try to get a volume from another machine waits by itself: whoever waits longer between two is late when it is free.
+ */
 const AWAITED_RETRY = { baseMs: 1_000, maxMs: 1_000 };
 const INSPECTION_RETRY = { baseMs: 3_600_000, maxMs: 3_600_000 };
-/** A pod's first container takes the volumes as they were made for its sandbox, unless that was longer ago, in milliseconds. */
+/**
+ * A pod's first container takes the volumes as they were made for its sandbox, unless that was longer ago, in
+ * milliseconds.
+ */
 const VOLUMES_FRESH_MS = 2_000;
 
 export class ContainerStarter {

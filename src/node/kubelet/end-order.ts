@@ -1,6 +1,6 @@
 /**
- * In which order the containers of a pod end: all at once, but sidecars after everything that may still need them, the last
- * one first (KEP-753).
+ * In which order the containers of a pod end: all at once, but sidecars after everything that may still need them, the
+ * last one first (KEP-753).
  */
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Container } from '../runtime/runtime.js';

@@ -1,6 +1,7 @@
 /**
- * A pod that a Service sends requests to is asked to stop when they go elsewhere: until every node's proxies know that it ends, new connections still
- * come, and a program that has stopped listening refuses them. Kubernetes leaves that to `preStop` hooks that sleep.
+ * A pod that a Service sends requests to is asked to stop when they go elsewhere: until every node's proxies know that
+ * it ends, new connections still come, and a program that has stopped listening refuses them. Kubernetes leaves that to
+ * `preStop` hooks that sleep.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -27,7 +28,10 @@ export class EndpointDrain {
     slices.addHandler({ onUpsert: look, onDelete: look });
   }
 
-  /** Resolves when requests go elsewhere; at once for pods without any, and after a quarter of their grace at the latest. */
+  /**
+   * Resolves when requests go elsewhere; at once for pods without any, and after a quarter of their grace at the
+   * latest.
+   */
   async of(pod: Pod, graceSeconds: number): Promise<void> {
     if (this.stateOf(pod) === 'none') return;
     const lateMs = Math.min(MAX_WAIT_MS, graceSeconds * 250);

@@ -10,8 +10,8 @@ import { relativeSegments } from '../volumes/safe-paths.js';
 const MAX_FILE_BYTES = 1 << 20;
 
 /**
- * The value of the first line `KEY='value'`. A value is literal and may span lines; blank lines and those that begin with `#` are skipped. Errors
- * name the line and never its text, which may be a secret.
+ * The value of the first line `KEY='value'`. A value is literal and may span lines; blank lines and those that begin
+ * with `#` are skipped. Errors name the line and never its text, which may be a secret.
  */
 export function valueInEnvFile(text: string, key: string): string | undefined {
   const invalid = (at: number, why: string) =>

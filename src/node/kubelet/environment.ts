@@ -122,7 +122,10 @@ export function expandAll(words: readonly string[], env: Environment): string[] 
   return words.map((word) => spend(expand(word, (name) => values.get(name))));
 }
 
-/** Linux starts no program whose arguments and environment exceed 6 MiB. References to variables can multiply far beyond that. */
+/**
+ * Linux starts no program whose arguments and environment exceed 6 MiB. References to variables can multiply far beyond
+ * that.
+ */
 const MAX_CHARACTERS = 6 * 1024 * 1024;
 
 /** Counts the texts that pass through it, and throws once they are too long together. */

@@ -20,8 +20,8 @@ const LATE = 'timed out';
 const BEGIN_LIMIT_MS = 20_000;
 
 /**
- * Runs a command in a container and collects what it prints. Throws what the runtime throws. With `sinceBegun` its time counts from when
- * it runs: what an engine takes to begin it says nothing of the container.
+ * Runs a command in a container and collects what it prints. Throws what the runtime throws. With `sinceBegun` its time
+ * counts from when it runs: what an engine takes to begin it says nothing of the container.
  */
 export async function runCommand(
   runtime: Pick<Runtime, 'exec'>,

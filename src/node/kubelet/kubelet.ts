@@ -1,10 +1,10 @@
 /**
  * Runs the pods that are bound to this node.
  *
- * Level-triggered: the pod informer, runtime events, probe results and timers only queue a pod's uid; a worker then looks
- * at everything anew. One worker per pod at a time, `workers` pods at once. Stopping leaves all containers running; the
- * next start adopts them. What the runtime has of pods that the API does not know is ended, once the informer is synced
- * and `isCurrent` says that this peer's state can be believed.
+ * Level-triggered: the pod informer, runtime events, probe results and timers only queue a pod's uid; a worker then
+ * looks at everything again. One worker per pod at a time, `workers` pods at once. Stopping leaves all containers
+ * running; the next start adopts them. What the runtime has of pods that the API does not know is ended, once the
+ * informer is synced and `isCurrent` says that this peer's state can be believed.
  */
 import { waitAtMost } from '../../base/at-most.js';
 import type { Cancel, Clock } from '../../base/clock.js';
@@ -50,7 +50,9 @@ import { SyncSlots } from './sync-slots.js';
 /** Two ways to see this node: what is at hand, and what the API has now. */
 export interface NodeView {
   known(): Node | undefined;
-  /** Not older than any pod that this kubelet has been given. Throws what the API answers, except that it is not there. */
+  /**
+   * Not older than any pod that this kubelet has been given. Throws what the API answers, except that it is not there.
+   */
   read(): Promise<Node | undefined>;
 }
 
@@ -69,7 +71,7 @@ export interface KubeletDeps {
   readonly node?: NodeView;
   /** Why this node takes no such pod now, though it has room; undefined when it does. */
   readonly refusal?: (pod: Pod) => Verdict | undefined;
-  /** False while this peer's copy of the cluster's state may lag behind what it ran before. True unless told. */
+  /** False while this peer's copy of the cluster's state may lag behind what it ran before. True by default. */
   readonly isCurrent?: () => boolean;
   /** Makes what is behind claims usable for pods; without it, pods with claims wait. */
   readonly claims?: ClaimMounter;
@@ -79,7 +81,7 @@ export interface KubeletDeps {
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
   /** Without it, pods' tokens are replaced only when they are due. */
   readonly tokenKeys?: TokenKeys;
-  /** Where pods' files are kept; on this machine's disk unless told. */
+  /** Where pods' files are kept; on this machine's disk by default. */
   readonly files?: (sources: PodVolumesDeps) => PodFiles;
 }
 
@@ -89,13 +91,13 @@ export interface KubeletOptions {
   readonly root: string;
   /** Mount tmpfs for `emptyDir` with `medium: Memory`. */
   readonly tmpfs?: boolean;
-  /** Pods worked on at the same time; 10 unless told. */
+  /** Pods worked on at the same time; 10 by default. */
   readonly workers?: number;
-  /** Each pod is looked at again after so many milliseconds, and its volumes refreshed; 60 000 unless told. */
+  /** Each pod is looked at again after this many milliseconds, and its volumes refreshed; 60 000 by default. */
   readonly resyncMs?: number;
-  /** Orphans are looked for so often, in milliseconds; 60 000 unless told. */
+  /** Orphans are looked for this often, in milliseconds; 60 000 by default. */
   readonly sweepMs?: number;
-  /** Back-off of crashing containers; 10 s to 5 min, forgotten after 10 min, unless told. */
+  /** Back-off of crashing containers; 10 s to 5 min, forgotten after 10 min, by default. */
   readonly backoff?: BackoffRule;
 }
 
@@ -106,7 +108,10 @@ const kindOf = ({ pod, observed, removed }: PodState): SyncKind => {
 
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
 const FAILURES_BEFORE_REMOVAL = 3;
-/** More than a node has pods, since each pod may be waiting for a slow step. {@link SyncSlots} limits how many work at once. */
+/**
+ * More than a node has pods, since each pod may be waiting for a slow step. {@link SyncSlots} limits how many work at
+ * once.
+ */
 const QUEUE_WORKERS = 128;
 
 export class Kubelet implements Service {
@@ -284,7 +289,8 @@ export class Kubelet implements Service {
     } else {
       // Our own status write may be newer than what the informer brings on its way.
       learn(state, pod);
-      // Nothing new in our own words. The version before is the informer's: what came with an answer has not been acted on.
+      // Nothing new in our own words. The version before is the informer's: what came with an answer has not been acted
+      // on.
       const isEcho = previous && changesOnlyStatus(previous, pod) && sameStatus(pod.status, state.reported);
       if (isEcho && !state.removed) return;
       state.removed = false;
@@ -391,7 +397,8 @@ export class Kubelet implements Service {
 
   private async admitOnce(state: PodState): Promise<void> {
     const known = this.judge(state, this.deps.node?.known());
-    // A refusal is for ever. What the scheduler saw of the node, a label of a moment ago, the node at hand may not have yet.
+    // A refusal is for ever. What the scheduler saw of the node, a label of a moment ago, the node at hand may not have
+    // yet.
     const verdict = known && this.deps.node ? this.judge(state, await this.deps.node.read()) : known;
     if (state.admitted || state.removed) return;
     state.admitted = true;

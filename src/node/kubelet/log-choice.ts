@@ -1,4 +1,7 @@
-/** Which run of a container `kubectl logs` shows: what the pod's status says, in the kubelet's words where there is none. */
+/**
+ * Which run of a container `kubectl logs` shows: what the pod's status says, in the kubelet's words where there is
+ * none.
+ */
 import type { Pod } from '../../api/types/core-v1.js';
 import { statusOf } from './pod-model.js';
 

@@ -17,7 +17,10 @@ export interface NodeIdentityOptions {
   /** Only at the first registration. */
   readonly taints?: readonly Taint[];
   readonly providerId?: string | undefined;
-  /** With an external cloud provider: the address on this machine's interface, which may differ from a NAT address in `addresses`. */
+  /**
+   * With an external cloud provider: the address on this machine's interface, which may differ from a NAT address in
+   * `addresses`.
+   */
   readonly providedAddress?: string | undefined;
 }
 
@@ -71,7 +74,10 @@ export function identityPatch(present: Node, options: NodeIdentityOptions, archi
   };
 }
 
-/** A cloud provider owns the addresses. The node only writes the first ones, so that it can be reached before the provider runs. */
+/**
+ * A cloud provider owns the addresses. The node only writes the first ones, so that it can be reached before the
+ * provider runs.
+ */
 export function statusAddresses(present: Node, options: NodeIdentityOptions): NodeAddress[] {
   const known = present.status?.addresses ?? [];
   if (options.providedAddress !== undefined && known.length > 0) return known;

@@ -46,7 +46,7 @@ export interface NodeKubeletDeps
   readonly networkProblem?: () => string | undefined;
 }
 
-/** Address and resolvers are read anew each time: they change while the agent runs. */
+/** Address and resolvers are read again each time: they change while the agent runs. */
 export interface NodeKubeletSettings {
   readonly nodeName: string;
   readonly address: string;

@@ -1,6 +1,6 @@
 /**
- * The Lease by which Kubernetes' clients see that a node lives: made once for each Node, and again should somebody delete it. It is
- * not renewed here: whoever serves it shows in `renewTime` when the node was last heard.
+ * The Lease by which Kubernetes' clients see that a node lives: made once for each Node, and again should somebody
+ * delete it. It is not renewed here: whoever serves it shows in `renewTime` when the node was last heard.
  */
 import { rfc3339Micro, type Clock } from '../../base/clock.js';
 import { isAlreadyExists, isNotFound } from '../../api/errors.js';

@@ -22,15 +22,15 @@ export interface NodeRegistrationOptions extends NodeIdentityOptions {
   /** `v1.32.0+skein` */
   readonly kubeletVersion: string;
   readonly kubeletPort: number;
-  /** Pods at most; 110 unless told. */
+  /** Pods at most; 110 by default. */
   readonly maxPods?: number;
   /** Kept from pods, by resource name in base units (cpu in thousandths). */
   readonly reserved?: { readonly cpuMilli?: number; readonly memoryBytes?: number; readonly storageBytes?: number };
-  /** The status is looked at so often, in milliseconds; 10 000 unless told. */
+  /** The status is looked at this often, in milliseconds; 10 000 by default. */
   readonly checkMs?: number;
-  /** An unchanged status is written so often, in milliseconds; 300 000 unless told. */
+  /** An unchanged status is written this often, in milliseconds; 300 000 by default. */
   readonly heartbeatMs?: number;
-  /** Images named in the status; 50 unless told. */
+  /** Images named in the status; 50 by default. */
   readonly maxImages?: number;
 }
 
@@ -45,10 +45,12 @@ interface Deps {
   readonly networkProblem?: () => string | undefined;
 }
 
-/** After a failed write, in milliseconds: sooner than the controllers would evict the pods of a node that looks dead. */
+/**
+ * After a failed write, in milliseconds: sooner than the controllers would evict the pods of a node that looks dead.
+ */
 const RETRY_MS = 1_000;
 
-/** How often a status is made anew from a newer Node before it waits, as upstream's `nodeStatusUpdateRetry`. */
+/** How often a status is recreated from a newer Node before it waits, as upstream's `nodeStatusUpdateRetry`. */
 const CONFLICT_TRIES = 5;
 
 export class NodeRegistration implements Service {
@@ -60,7 +62,7 @@ export class NodeRegistration implements Service {
   private cancel: Cancel | undefined;
   private running: Promise<void> | undefined;
   private cancelRetry: Cancel | undefined;
-  /** Of the last write, if it failed. It is logged once: a worker may be without a peer for days. */
+  /** The error of the last write, if it failed. It is logged once: a worker may be without a peer for days. */
   private problem: string | undefined;
   private again = false;
   private stopped = false;
@@ -100,8 +102,8 @@ export class NodeRegistration implements Service {
   }
 
   /**
-   * Looks now instead of at the next turn; what changes while it looks is looked at again. Nothing before the start: a node whose pod
-   * network is back early must not call itself ready while its kubelet is not.
+   * Looks now instead of at the next turn; what changes while it looks is looked at again. Nothing before the start: a
+   * node whose pod network is back early must not call itself ready while its kubelet is not.
    */
   refresh(): void {
     if (!this.cancel || this.stopped) return;

@@ -1,6 +1,6 @@
 /**
- * Pods that ask for what this node does not allow or have: sysctls that reach beyond the pod, and AppArmor profiles on a
- * kernel without it. The kubelet refuses them for good, in upstream's words.
+ * Pods that ask for what this node does not allow or have: sysctls that reach beyond the pod, and AppArmor profiles on
+ * a kernel without it. The kubelet refuses them for good, in upstream's words.
  */
 import { readFileSync } from 'node:fs';
 import { SAFE_SYSCTLS } from '../../api/safe-sysctls.js';

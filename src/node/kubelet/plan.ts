@@ -6,7 +6,7 @@
  * | removed from the API         | remove       | kill, remove                                                      |
  * | being deleted                | after them   | kill with the grace left; then final status, then API delete      |
  * | finished (phase or verdict)  | stop         | kill what still runs, then give its volumes back                  |
- * | wished, no ready sandbox     | make anew    | kill what belongs to the old one                                  |
+ * | wished, no ready sandbox     | recreate    | kill what belongs to the old one                                  |
  * | wished, sandbox ready        | keep         | init in order, then sidecars gate by started, then app containers |
  */
 import type { Container as ContainerSpec, Pod } from '../../api/types/core-v1.js';

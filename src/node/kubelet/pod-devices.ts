@@ -1,4 +1,6 @@
-/** How the kubelet asks for a pod's devices and for its runtime handler. `node/devices` implements {@link PodDevices}. */
+/**
+ * How the kubelet asks for a pod's devices and for its runtime handler. `node/devices` implements {@link PodDevices}.
+ */
 import { isNotFound } from '../../api/errors.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
 import type { RuntimeClass } from '../../api/types/node-v1.js';
@@ -23,7 +25,10 @@ export class DeviceError extends Error {
 export type DeviceCounts = ReadonlyMap<string, { readonly capacity: number; readonly allocatable: number }>;
 
 export interface PodDevices {
-  /** Allocates and prepares all that the pod asks for, before its sandbox is made. Idempotent. Throws {@link DeviceError}. */
+  /**
+   * Allocates and prepares all that the pod asks for, before its sandbox is made. Idempotent. Throws
+   * {@link DeviceError}.
+   */
   prepare(pod: Pod): Promise<void>;
   /** The container with its devices, just before it is created. Throws {@link DeviceError}. */
   configure(pod: Pod, config: ContainerConfig): Promise<ContainerConfig>;
@@ -38,7 +43,9 @@ export interface PodDevices {
   counts(): DeviceCounts;
 }
 
-/** The names of a pod's ResourceClaims, which the control plane writes into the status that is otherwise the kubelet's. */
+/**
+ * The names of a pod's ResourceClaims, which the control plane writes into the status that is otherwise the kubelet's.
+ */
 export const claimStatusesOf = ({ resourceClaimStatuses, extendedResourceClaimStatus }: PodStatus = {}): PodStatus => ({
   ...(resourceClaimStatuses ? { resourceClaimStatuses } : {}),
   ...(extendedResourceClaimStatus ? { extendedResourceClaimStatus } : {}),

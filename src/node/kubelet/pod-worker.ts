@@ -1,6 +1,7 @@
 /**
- * Brings one pod a step closer to what is wished: observe, plan, report the status, act. Calls for one pod never overlap
- * (the kubelet's queue sees to it); slow ends of containers run beside it and bring the pod back when they are over.
+ * Brings one pod a step closer to what is wished: observe, plan, report the status, act. Calls for one pod never
+ * overlap (the kubelet's queue sees to it); slow ends of containers run beside it and bring the pod back when they are
+ * over.
  */
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -151,7 +152,7 @@ export class PodWorker {
     await this.starter.refresh(state);
   }
 
-  /** Statuses that wait are not written any more; a start makes them anew. */
+  /** Statuses that wait are not written any more; a start recreates them. */
   stop(): void {
     this.statuses.stop();
   }
@@ -173,7 +174,10 @@ export class PodWorker {
     return { sandboxes, containers: read };
   }
 
-  /** Whether the node ended it, since a volume may be written to elsewhere: it starts again without a wait as soon as it may. */
+  /**
+   * Whether the node ended it, since a volume may be written to elsewhere: it starts again without a wait as soon as it
+   * may.
+   */
   private async isExcused(pod: Pod, { id, exitCode, startedAtMs }: Container): Promise<boolean> {
     const known = this.excused.get(id);
     if (known !== undefined || exitCode === 0) return known ?? false;

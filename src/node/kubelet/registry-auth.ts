@@ -1,7 +1,7 @@
 /**
- * Registry credentials out of pull secrets (`kubernetes.io/dockerconfigjson` and `kubernetes.io/dockercfg`), found as the
- * kubelet finds them: an entry is a host, with `*` in its parts, and the beginning of a path; the most specific comes first,
- * and all that match are tried.
+ * Registry credentials out of pull secrets (`kubernetes.io/dockerconfigjson` and `kubernetes.io/dockercfg`), found as
+ * the kubelet finds them: an entry is a host, with `*` in its parts, and the beginning of a path; the most specific
+ * comes first, and all that match are tried.
  */
 import type { Secret } from '../../api/types/core-v1.js';
 import { parseReference } from '../images/reference.js';
@@ -66,8 +66,8 @@ function matches(pattern: Place, image: Place): boolean {
 }
 
 /**
- * `*` matches any characters of one part, `?` one character. A part of a host name has at most 63 characters, and only the last `*` is
- * ever retried, so the time is linear in the pattern.
+ * `*` matches any characters of one part, `?` one character. A part of a host name has at most 63 characters, and only
+ * the last `*` is ever retried, so the time is linear in the pattern.
  */
 function glob(pattern: string, text: string): boolean {
   let [at, next] = [0, 0];

@@ -1,4 +1,7 @@
-/** Decides about in-place resizes (KEP-1287): whether the node grants one, and what must be done to the running containers. Pure. */
+/**
+ * Decides about in-place resizes (KEP-1287): whether the node grants one, and what must be done to the running
+ * containers. Pure.
+ */
 import { sameJson } from '../../base/same-json.js';
 import { parseQuantity } from '../../api/quantity.js';
 import type { Container as ContainerSpec, Pod } from '../../api/types/core-v1.js';
@@ -76,7 +79,9 @@ const needsRestart = ({ resizePolicy = [] }: ContainerSpec, before: Granted, aft
       !sameJson(figuresOf(before, resourceName), figuresOf(after, resourceName)),
   );
 
-/** The running containers that do not have what is allocated to them. `actuatedOf` is undefined where that is not known. */
+/**
+ * The running containers that do not have what is allocated to them. `actuatedOf` is undefined where that is not known.
+ */
 export function containerResizes(
   pod: Pod,
   containers: readonly Container[],

@@ -1,8 +1,9 @@
 /**
  * Carries out in-place resizes: desired (the spec), then allocated ({@link PodState.pod}), then actuated (the cgroups).
  *
- * A container's annotation tells what it was created with. From a pod's first resize on, its allocation is also in a file, which is written before
- * any cgroup changes. A restarted agent that finds the file does not know how far the resize came, and applies the limits once more.
+ * A container's annotation tells what it was created with. From a pod's first resize on, its allocation is also in a
+ * file, which is written before any cgroup changes. A restarted agent that finds the file does not know how far the
+ * resize came, and applies the limits once more.
  */
 import type { Clock } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';

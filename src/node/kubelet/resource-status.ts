@@ -1,4 +1,7 @@
-/** The parts of a pod's status about its resources, mounts and users, and which generation of the spec they are about. Pure. */
+/**
+ * The parts of a pod's status about its resources, mounts and users, and which generation of the spec they are about.
+ * Pure.
+ */
 import { rfc3339 } from '../../base/clock.js';
 import { hasPodLevelResources } from '../../api/node-features.js';
 import { toQuantityMap } from '../../api/quota/amounts.js';

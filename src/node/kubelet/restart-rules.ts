@@ -1,8 +1,10 @@
 /**
- * Whether a container that has exited runs again: its `restartPolicyRules`, its own `restartPolicy`, then the pod's (KEP-5307). Pure.
+ * Whether a container that has exited runs again: its `restartPolicyRules`, its own `restartPolicy`, then the pod's
+ * (KEP-5307). Pure.
  *
- * `RestartAllContainers` (KEP-5532) needs no state of its own. Every container carries the round in which it was started. An exit that matches
- * such a rule ends its round: containers of ended rounds are killed, and start again in order whatever their policies say.
+ * `RestartAllContainers` (KEP-5532) needs no state of its own. Every container carries the round in which it was
+ * started. An exit that matches such a rule ends its round: containers of ended rounds are killed, and start again in
+ * order whatever their policies say.
  */
 import { containerAnnotation, RESTART } from '../../api/docker-annotations.js';
 import type { Container as ContainerSpec, Pod } from '../../api/types/core-v1.js';

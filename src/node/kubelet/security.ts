@@ -39,7 +39,7 @@ export function verifyNonRoot(pod: Pod, spec: Container, image: Pick<Image, 'use
 const seccompProfile = (pod: Pod, spec: Container): SeccompProfile | undefined =>
   spec.securityContext?.seccompProfile ?? pod.spec?.securityContext?.seccompProfile;
 
-/** As the runtime takes it. Without any wish a container is not confined, as upstream has it unless told otherwise. */
+/** As the runtime takes it. Without any wish a container is not confined, as upstream has it by default. */
 export async function seccompOf(
   pod: Pod,
   spec: Container,
@@ -90,8 +90,8 @@ export function appArmorOf(pod: Pod, spec: Container): string | undefined {
 }
 
 /**
- * Whether one container is all there ever is of the pod, ephemeral ones aside, and a program of ours can start it: profiles of the
- * machine's own might not let it, and something else at `/dev` would hide it.
+ * Whether one container is all there ever is of the pod, ephemeral ones aside, and a program of ours can start it:
+ * profiles of the machine's own might not let it, and something else at `/dev` would hide it.
  */
 export function isLone(pod: Pod): boolean {
   const [only, ...others] = podContainers(pod).filter(({ kind }) => kind !== 'ephemeral');

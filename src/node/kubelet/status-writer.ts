@@ -1,7 +1,7 @@
 /**
  * Brings pods' statuses to the API without holding up their work: at most one write of a pod at a time, the newest
- * status wins, and what only shows progress waits a moment for what matters, which supersedes it. Pods that begin to run
- * one shortly after the other say so together: each write by itself costs every peer a forced write to its disk.
+ * status wins, and what only shows progress waits a moment for what matters, which supersedes it. Pods that begin to
+ * run one shortly after the other say so together: each write by itself costs every peer a forced write to its disk.
  *
  * The kubelet goes on from its own newest status ({@link PodState.pod} carries it) while the write is on its way, as
  * upstream's status manager does. A write that fails is tried again after {@link RETRY_MS}.
@@ -26,11 +26,17 @@ export interface StatusWriterDeps {
   readonly log: Logger;
 }
 
-/** Milliseconds that a mere step of a start may wait for the next one: so many for each that waits, for pods that start together take longer … */
+/**
+ * Milliseconds that a mere step of a start may wait for the next one: this many for each that waits, for pods that
+ * start together take longer …
+ */
 const PROGRESS_DELAY_MS = 1_000;
-/** … more while the API is slow, so many times what the last write took: a busy cluster is not asked to write steps as well … */
+/**
+ * … more while the API is slow, this many times what the last write took: a busy cluster is not asked to write steps as
+ * well …
+ */
 const PROGRESS_SHARE = 20;
-/** … and so many at most. */
+/** … and this many at most. */
 const MAX_PROGRESS_DELAY_MS = 10_000;
 /** Milliseconds that a pod which has begun to run waits for each that is still starting, and at most. */
 const COMPANY_MS = 100;
@@ -178,7 +184,9 @@ export class StatusWriter {
     }
   }
 
-  /** Only over the version that is known: conditions that others set meanwhile, of an eviction say, must not be lost. */
+  /**
+   * Only over the version that is known: conditions that others set meanwhile, of an eviction say, must not be lost.
+   */
   private replaceStatus({ uid, known }: PodState, status: PodStatus): Promise<Pod> {
     const { namespace, name } = identityOf(known);
     const { resourceVersion } = known.metadata;
@@ -236,7 +244,10 @@ export function learn(state: PodState, pod: Pod): void {
 const hasBegun = ({ known }: PodState, { phase }: PodStatus) =>
   phase === 'Running' && (known.status?.phase ?? 'Pending') === 'Pending' && !known.metadata.deletionTimestamp;
 
-/** True for what others wait for: phases, readiness, running, ends, restarts, reasons of failure, resizes, a new generation. */
+/**
+ * True for what others wait for: phases, readiness, running, ends, restarts, reasons of failure, resizes, a new
+ * generation.
+ */
 function matters(before: PodStatus | undefined, after: PodStatus): boolean {
   const gist = (status: PodStatus | undefined) => ({
     phase: status?.phase ?? 'Pending',

@@ -1,6 +1,7 @@
 /**
- * Limits how many pods are synced at once. A pod decides how long some of its steps take (an image pull, a mount, a postStart hook), so
- * it gives up its slot while it waits for one: otherwise a few such pods would stop the work on all others of the node.
+ * Limits how many pods are synced at once. A pod decides how long some of its steps take (an image pull, a mount, a
+ * postStart hook), so it gives up its slot while it waits for one: otherwise a few such pods would stop the work on all
+ * others of the node.
  */
 import type { Clock } from '../../base/clock.js';
 

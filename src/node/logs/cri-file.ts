@@ -1,4 +1,7 @@
-/** One container's log in CRI format: `N.log`, and beside it those put aside as `N.log.YYYYMMDD-hhmmss`, as a kubelet does. */
+/**
+ * One container's log in CRI format: `N.log`, and beside it those put aside as `N.log.YYYYMMDD-hhmmss`, as a kubelet
+ * does.
+ */
 import { appendFile, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { Clock } from '../../base/clock.js';

@@ -1,6 +1,7 @@
 /**
- * Copies a container's log from the engine's file to one in CRI format, each line once, also over restarts of the agent. A container
- * that says nothing costs nothing: its file is watched by the kernel. One that says much is looked at a few times a second.
+ * Copies a container's log from the engine's file to one in CRI format, each line once, also over restarts of the
+ * agent. A container that says nothing costs nothing: its file is watched by the kernel. One that says much is looked
+ * at a few times a second.
  */
 import { existsSync, watch } from 'node:fs';
 import type { Clock } from '../../base/clock.js';

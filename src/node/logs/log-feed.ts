@@ -1,4 +1,7 @@
-/** What containers say here, for those who follow it. A follower that falls behind is told so, and reads the files again. */
+/**
+ * What containers say here, for those who follow it. A follower that falls behind is told so, and reads the files
+ * again.
+ */
 import { lineJoiner, sortable, type LogLine } from '../runtime/cri-lines.js';
 import type { LoggedPod } from './logged-pod.js';
 

@@ -95,8 +95,8 @@ export async function mergedLogs(folder: string, selection: LogSelection): Promi
 }
 
 /**
- * What is said from now on, in the order of its arrival; nothing is left out, however slowly it is taken. To be begun before the files are
- * read, and told of what was found there, which is not given again.
+ * What is said from now on, in the order of its arrival; nothing is left out, however slowly it is taken. To be begun
+ * before the files are read, and told of what was found there, which is not given again.
  */
 export class FollowedLogs {
   private waiting: MergedLine[] = [];

@@ -1,9 +1,10 @@
 /**
- * Keeps the logs of this node's pods where collectors look for them: `pods/NAMESPACE_NAME_UID/CONTAINER/N.log` and links to them in
- * `containers/`, as a kubelet with a CRI runtime has them. They outlive their pod for a while, within a size limit.
+ * Keeps the logs of this node's pods where collectors look for them: `pods/NAMESPACE_NAME_UID/CONTAINER/N.log` and
+ * links to them in `containers/`, as a kubelet with a CRI runtime has them. They outlive their pod for a while, within
+ * a size limit.
  *
- * A folder carries a file with the pod's labels and the node that wrote it: several agents may share a machine, and none removes what
- * another keeps.
+ * A folder carries a file with the pod's labels and the node that wrote it: several agents may share a machine, and
+ * none removes what another keeps.
  */
 import { mkdir, readdir, readFile, readlink, rm, rmdir, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -152,7 +153,9 @@ export class PodLogs implements Service {
     if (old.length > 0) await dropDeadLinks(this.options.folder);
   }
 
-  /** Removes logs of pods that are gone: those older than the time, then the oldest until the rest is within the limit. */
+  /**
+   * Removes logs of pods that are gone: those older than the time, then the oldest until the rest is within the limit.
+   */
   async sweep(): Promise<void> {
     const { containers } = await this.deps.runtime.list();
     const alive = new Set(containers.map(({ pod }) => pod.uid));

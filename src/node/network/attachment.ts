@@ -1,6 +1,6 @@
 /**
- * Puts a sandbox on the bridge: by netlink, or the same with one `ip -batch` on this side and one inside its network namespace.
- * The pod gets a /32 and sends everything to the gateway (see plan.ts for why).
+ * Puts a sandbox on the bridge: by netlink, or the same with one `ip -batch` on this side and one inside its network
+ * namespace. The pod gets a /32 and sends everything to the gateway (see plan.ts for why).
  */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
@@ -30,8 +30,9 @@ export function vethName(sandboxId: string): string {
 }
 
 /**
- * The hardware address that goes with an address, as the bridge plugin of CNI has it: who had the address before had the same, so what the
- * node remembers of it stays right. Otherwise a restarted server is out of reach until that memory fades, half a minute and more.
+ * The hardware address that goes with an address, as the bridge plugin of CNI has it: who had the address before had
+ * the same, so what the node remembers of it stays right. Otherwise a restarted server is out of reach until that
+ * memory fades, half a minute and more.
  */
 export function hardwareAddress(address: string): string {
   const digits = (parseIp(address) ?? 0).toString(16).padStart(8, '0');
@@ -60,7 +61,10 @@ export async function attachSandbox(
   }
 }
 
-/** Container engines switch IPv6 off where they made no network. Only the gateway that is told here routes, whoever claims to. */
+/**
+ * Container engines switch IPv6 off where they made no network. Only the gateway that is told here routes, whoever
+ * claims to.
+ */
 const IPV6_SETTINGS = ['net/ipv6/conf/all/disable_ipv6', 'net/ipv6/conf/eth0/accept_ra'] as const;
 
 async function attachByNetlink(netlink: Netlink, veth: string, to: Attachment): Promise<void> {

@@ -1,7 +1,7 @@
 /**
- * Firewalls of this machine. ufw writes iptables rules, before which ours come (packet-filter.ts); firewalld is told of pods
- * (firewalld.ts). What other machines and clients ask of this one is for its administrator to open, and so are rules that somebody wrote
- * for nftables (nftables-tables.ts): one line says how.
+ * Firewalls of this machine. ufw writes iptables rules, before which ours come (packet-filter.ts); firewalld is told of
+ * pods (firewalld.ts). What other machines and clients ask of this one is for its administrator to open, and so are
+ * rules that somebody wrote for nftables (nftables-tables.ts): one line says how.
  */
 import type { Command } from '../../host/command.js';
 import { Firewalld } from './firewalld.js';
@@ -74,8 +74,8 @@ export class Firewall {
   }
 
   /**
-   * Lets pods through, and returns in one line what a person has to do; undefined when there is nothing. `saved`: the filter table of
-   * iptables.
+   * Lets pods through, and returns in one line what a person has to do; undefined when there is nothing. `saved`: the
+   * filter table of iptables.
    */
   async admit(
     saved: string,

@@ -1,7 +1,8 @@
 /**
- * firewalld has tables of its own that judge after iptables, so it has to be told of pods: their bridge and addresses are a zone that
- * accepts everything, and what is forwarded to them is accepted from everywhere, as Docker does for its networks. Both are files in the
- * place that firewalld keeps for its administrator (firewalld.zone(5), firewalld.policy(5)), so that they outlast a reload.
+ * firewalld has tables of its own that judge after iptables, so it has to be told of pods: their bridge and addresses
+ * are a zone that accepts everything, and what is forwarded to them is accepted from everywhere, as Docker does for its
+ * networks. Both are files in the place that firewalld keeps for its administrator (firewalld.zone(5),
+ * firewalld.policy(5)), so that they outlast a reload.
  */
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -61,8 +62,8 @@ export class Firewalld {
   ) {}
 
   /**
-   * Whether it is on; to be called before the other methods. Its rules are not interpreted, for their layout changes between versions:
-   * they only tell when to ask firewall-cmd again, which takes a third of a second each time.
+   * Whether it is on; to be called before the other methods. Its rules are not interpreted, for their layout changes
+   * between versions: they only tell when to ask firewall-cmd again, which takes a third of a second each time.
    */
   async isOn(): Promise<boolean> {
     const table = await this.output('nft', ['list', 'table', 'inet', 'firewalld']);
@@ -71,7 +72,10 @@ export class Firewalld {
     return table !== undefined;
   }
 
-  /** Lets pods through. Returns why that failed. Reloads only when needed, and once: a reload drops the administrator's unsaved rules. */
+  /**
+   * Lets pods through. Returns why that failed. Reloads only when needed, and once: a reload drops the administrator's
+   * unsaved rules.
+   */
   async admit(ranges: readonly string[]): Promise<string | undefined> {
     const { bridge } = this.settings;
     const zone = (await this.zones()).get(ZONE);

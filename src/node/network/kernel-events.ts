@@ -1,7 +1,7 @@
 /**
- * Tells at once what others change in this machine's network: addresses and routes (DHCP, programs that tidy up), and rules (a firewall
- * that is read anew takes all of iptables away). Only a hint: whoever listens looks for itself, and now and then unasked, for events can
- * be lost and the program that tells them may not be there.
+ * Tells at once what others change in this machine's network: addresses and routes (DHCP, programs that tidy up), and
+ * rules (a firewall that is read again takes all of iptables away). Only a hint: whoever listens looks for itself, and
+ * now and then unasked, for events can be lost and the program that tells them may not be there.
  */
 import { backoffMs } from '../../base/backoff.js';
 import type { Cancel, Clock } from '../../base/clock.js';

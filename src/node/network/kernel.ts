@@ -57,7 +57,10 @@ export class Kernel {
     private readonly settings: NetworkSettings,
   ) {}
 
-  /** `withIpv6`: it is looked at too, where the kernel has it. The iptables rules of `known` are taken unread: there may be very many. */
+  /**
+   * `withIpv6`: it is looked at too, where the kernel has it. The iptables rules of `known` are taken unread: there may
+   * be very many.
+   */
   async observe(withIpv6 = false, known?: Observed): Promise<Observed> {
     const { command, settings } = this;
     const run = (program: string, ...args: string[]) => runOrThrow(command, program, args);
@@ -167,7 +170,10 @@ export class Kernel {
     if (iptables) await runOrThrow(command, 'ip6tables-restore', ['--noflush', '-w', '5'], { input: iptables });
   }
 
-  /** Clamps the TCP segment size to each route's MTU. Apart from the other rules, because the kernel may lack the module. */
+  /**
+   * Clamps the TCP segment size to each route's MTU. Apart from the other rules, because the kernel may lack the
+   * module.
+   */
   async clampMss(program: Program, clusterCidr: string, podCidr: string, clampsPods: boolean): Promise<void> {
     const saved = await runOrThrow(this.command, `${program}-save`, ['-t', 'mangle']);
     const input = planIptables({ ...this.settings, clusterCidr, clampsPods }, podCidr, saved, ['mangle']);

@@ -57,7 +57,10 @@ export interface NetworkSettings {
   readonly vxlanDevice: string;
   readonly vni: number;
   readonly vxlanPort: number;
-  /** TCP ports of this machine that pods must reach whatever its firewall says, besides DNS: the API's and the kubelet's. */
+  /**
+   * TCP ports of this machine that pods must reach whatever its firewall says, besides DNS: the API's and the
+   * kubelet's.
+   */
   readonly hostPorts: readonly number[];
   /** TCP ports at which agents talk to each other, outside the tunnels. */
   readonly agentPorts?: readonly number[];
@@ -73,11 +76,17 @@ export interface Peer {
   readonly podCIDR: IpNetwork;
   /** Its IPv6 network, in a cluster that has both families. */
   readonly podCIDR6?: IpNetwork;
-  /** The route that was chosen for it, or null for none. Absent where nothing probes: its address and the mode decide then. */
+  /**
+   * The route that was chosen for it, or null for none. Absent where nothing probes: its address and the mode decide
+   * then.
+   */
   readonly route?: Route | null;
   /** No agent registered it, so none will announce anything. */
   readonly isForeign?: boolean;
-  /** It stays a peer of the VXLAN device whatever its route: that path is being probed, or was in use until a moment ago. */
+  /**
+   * It stays a peer of the VXLAN device whatever its route: that path is being probed, or was in use until a moment
+   * ago.
+   */
   readonly keepsVxlan?: boolean;
 }
 
@@ -87,7 +96,7 @@ export type Routed = Peer & { readonly route: Route };
 export interface Self {
   /** Where the others reach it. */
   readonly address: string;
-  /** The address that the machine itself has, where the other one is mapped to it (NAT); the same unless told. */
+  /** The address that the machine itself has, where the other one is mapped to it (NAT); the same by default. */
   readonly own?: string;
   readonly podCIDR: string;
   readonly ipv6?: Ipv6Network;

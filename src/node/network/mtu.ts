@@ -13,7 +13,10 @@ export interface Mtus {
   readonly wireguard: number;
 }
 
-/** Linux turns IPv6 off on a device below 1280 bytes. With IPv6, pods and VXLAN stay at that size and the outer packets are fragmented. */
+/**
+ * Linux turns IPv6 off on a device below 1280 bytes. With IPv6, pods and VXLAN stay at that size and the outer packets
+ * are fragmented.
+ */
 export function mtusOf(settings: NetworkSettings, uplink: ObservedInterface | undefined, withIpv6: boolean): Mtus {
   const link = uplink?.mtu ?? INTERNET_MTU;
   const least = withIpv6 ? IPV6_MIN_MTU : 0;

@@ -1,7 +1,7 @@
 /**
  * The pod network of one node: a bridge with this node's pod CIDR, and routes to every other node's, learnt from Node
- * objects. One level-triggered loop: whatever changed, it compares the kernel with what must be and mends the difference,
- * also on an interval in case others changed it.
+ * objects. One level-triggered loop: whatever changed, it compares the kernel with what must be and mends the
+ * difference, also on an interval in case others changed it.
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -31,31 +31,34 @@ import { Reconciler } from './reconciler.js';
 
 export interface NetworkOptions {
   readonly nodeName: string;
-  /** All nodes' pod CIDRs are in here; traffic that leaves it is masqueraded. `10.244.0.0/16` unless told. */
+  /** All nodes' pod CIDRs are in here; traffic that leaves it is masqueraded. `10.244.0.0/16` by default. */
   readonly clusterCidr?: string;
-  /** `auto` unless told. */
+  /** `auto` by default. */
   readonly mode?: RouteMode;
   /** Address claims and the pod CIDR are kept here; survives restarts. */
   readonly stateDir: string;
-  /** `skein0` unless told. */
+  /** `skein0` by default. */
   readonly bridge?: string;
-  /** `skein.vxlan` unless told. */
+  /** `skein.vxlan` by default. */
   readonly vxlanDevice?: string;
-  /** VXLAN network identifier; 1 unless told. */
+  /** VXLAN network identifier; 1 by default. */
   readonly vni?: number;
-  /** UDP port of VXLAN; 8472 unless told. */
+  /** UDP port of VXLAN; 8472 by default. */
   readonly vxlanPort?: number;
-  /** UDP port of WireGuard; 7444 unless told. */
+  /** UDP port of WireGuard; 7444 by default. */
   readonly wireguardPort?: number;
-  /** See `NetworkSettings`; none unless told. */
+  /** See `NetworkSettings`; none by default. */
   readonly hostPorts?: readonly number[];
-  /** See `NetworkSettings`; none unless told. */
+  /** See `NetworkSettings`; none by default. */
   readonly unmasqueradedPorts?: readonly number[];
-  /** TCP ports at which other machines ask this one: its firewall is looked at for them, and for {@link NetworkDeps.servedPorts}. */
+  /**
+   * TCP ports at which other machines ask this one: its firewall is looked at for them, and for
+   * {@link NetworkDeps.servedPorts}.
+   */
   readonly openPorts?: readonly number[];
   /** MTU of pods in bytes; 0, the default, derives it from the uplink. */
   readonly mtu?: number;
-  /** How often the kernel's state is verified when nothing changed, in milliseconds; 30,000 unless told. */
+  /** How often the kernel's state is verified when nothing changed, in milliseconds; 30,000 by default. */
   readonly verifyIntervalMs?: number;
 }
 
@@ -64,7 +67,9 @@ export interface NetworkDeps extends ProblemReporterDeps {
   readonly log: Logger;
   readonly metrics: Metrics;
   readonly command: Command;
-  /** A faster way to connect pods, whose program may be kept at that path. Where it cannot be had, `command` does it. */
+  /**
+   * A faster way to connect pods, whose program may be kept at that path. Where it cannot be had, `command` does it.
+   */
   readonly openNetlink?: (path: string) => Promise<Netlink & { close(): void }>;
   /** Started and stopped by the caller. */
   readonly nodes: Informer<Node>;
@@ -78,7 +83,10 @@ export interface NetworkDeps extends ProblemReporterDeps {
   readonly ipv6?: { readonly current: ClusterIpv6 | undefined; onChange(listener: () => void): () => void };
   /** What probes and tunnels need. Without it, routes go by the nodes' addresses and nothing is encrypted. */
   readonly paths?: PathSupport;
-  /** Called with the bridge's address when the bridge was made or found in place, and when {@link NodeNetwork.address6} changes. */
+  /**
+   * Called with the bridge's address when the bridge was made or found in place, and when {@link NodeNetwork.address6}
+   * changes.
+   */
   readonly onReady?: (gateway: string) => void;
 }
 
@@ -112,7 +120,7 @@ export class NodeNetwork implements Service, PathView {
   private mtu: number | undefined;
   private hasIpv6 = false;
   private reportedAddress6: string | undefined;
-  /** Of this run, by sandbox. */
+  /** The attachments of this run, by sandbox. */
   private readonly attached = new Map<string, { readonly pid: number; readonly addresses: readonly string[] }>();
   private readonly problems: ProblemReporter;
   private ignoreEvents: () => void = () => undefined;
@@ -152,8 +160,8 @@ export class NodeNetwork implements Service, PathView {
   }
 
   /**
-   * On a machine that had pods before, resolves when they can have their addresses again. Else the bridge is made in the background as soon
-   * as the pod CIDR is known.
+   * On a machine that had pods before, resolves when they can have their addresses again. Else the bridge is made in
+   * the background as soon as the pod CIDR is known.
    */
   async start(): Promise<void> {
     await mkdir(this.options.stateDir, { recursive: true, mode: 0o700 });
@@ -217,7 +225,10 @@ export class NodeNetwork implements Service, PathView {
     return ipv6 && gatewayOf6(ipv6.podCIDR);
   }
 
-  /** The addresses that a sandbox gets when it is attached. Throws {@link NetworkNotReadyError} or `AddressesExhaustedError`. */
+  /**
+   * The addresses that a sandbox gets when it is attached. Throws {@link NetworkNotReadyError} or
+   * `AddressesExhaustedError`.
+   */
   async reserve(sandboxId: string): Promise<readonly string[]> {
     const { identity, cidr } = this.usable();
     const address = await this.pool.claim(sandboxId, cidr);
@@ -227,7 +238,8 @@ export class NodeNetwork implements Service, PathView {
 
   /**
    * Connects the network namespace of process `pid` and returns the pod's addresses. Idempotent. Throws
-   * {@link NetworkNotReadyError}, `AddressesExhaustedError` or `CommandError`; a failure holds no more addresses than before.
+   * {@link NetworkNotReadyError}, `AddressesExhaustedError` or `CommandError`; a failure holds no more addresses than
+   * before.
    */
   async attach(sandboxId: string, pid: number): Promise<readonly string[]> {
     const { command, clock, log, metrics } = this.deps;
@@ -261,8 +273,8 @@ export class NodeNetwork implements Service, PathView {
   }
 
   /**
-   * What runs here from before, and is in no list (somebody deleted the data directory), keeps its address until it is gone: given to
-   * another pod, both would answer to it.
+   * What runs here from before, and is in no list (somebody deleted the data directory), keeps its address until it is
+   * gone: given to another pod, both would answer to it.
    */
   private async adopt(sandboxId: string, pid: number): Promise<string | undefined> {
     const [address] = await attachedAddresses(pid);

@@ -1,7 +1,7 @@
 /**
- * iptables keeps its rules in one of two places of the kernel, by which program it is (nf_tables or legacy), and the kernel goes by both:
- * what either refuses is refused. A machine has rules in both when an engine or another program brings an iptables of its own. Where the
- * place that is not ours refuses anything, pods are let through there too.
+ * iptables keeps its rules in one of two places of the kernel, by which program it is (nf_tables or legacy), and the
+ * kernel goes by both: what either refuses is refused. A machine has rules in both when an engine or another program
+ * brings an iptables of its own. Where the place that is not ours refuses anything, pods are let through there too.
  */
 import { runOrThrow, type Command } from '../../host/command.js';
 import { planIptables, planIptablesRemoval, type FilterSettings } from './packet-filter.js';

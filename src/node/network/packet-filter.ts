@@ -1,9 +1,9 @@
 /**
- * What the pod network needs of iptables and, for IPv6, of ip6tables, and the transaction that leads there from what `iptables-save`
- * shows. Pure.
+ * What the pod network needs of iptables and, for IPv6, of ip6tables, and the transaction that leads there from what
+ * `iptables-save` shows. Pure.
  *
- * Docker and firewalls refuse what they do not know. Traffic of pods is forwarded (FORWARD); what they ask of this machine itself, DNS
- * above all, is delivered (INPUT).
+ * Docker and firewalls refuse what they do not know. Traffic of pods is forwarded (FORWARD); what they ask of this
+ * machine itself, DNS above all, is delivered (INPUT).
  */
 import { hostNetwork, parseAddress, requireNetwork, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
 import { ipt, iptablesComment, type Iptables } from '../../host/network-languages.js';
@@ -41,8 +41,8 @@ const AGENT_MSS = 1240;
 const LOCAL_NETWORKS = ['10.0.0.0/8', '127.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'].map(requireNetwork);
 
 /**
- * Between sites, a link may drop large packets without ICMP, and TCP then hangs after its handshake. Both directions are clamped, so
- * the rules of one machine also serve a machine that is only joining, or a witness.
+ * Between sites, a link may drop large packets without ICMP, and TCP then hangs after its handshake. Both directions
+ * are clamped, so the rules of one machine also serve a machine that is only joining, or a witness.
  */
 function agentMssChains(ports: readonly number[]): OwnChain[] {
   if (ports.length === 0) return [];
@@ -73,8 +73,9 @@ function vxlanChains(nodes: readonly IpAddress[]): OwnChain[] {
 }
 
 /**
- * What a neighbour sends itself or masquerades has its address on the link, and the other end of a tunnel accepts only addresses of the pod
- * network. So its relay gives such a connection the source that it would have had in the neighbour's own tunnel.
+ * What a neighbour sends itself or masquerades has its address on the link, and the other end of a tunnel accepts only
+ * addresses of the pod network. So its relay gives such a connection the source that it would have had in the
+ * neighbour's own tunnel.
  */
 const relayRule = ({ address, gateway }: Neighbour): Iptables =>
   ipt`-A SKEIN-POSTROUTING -s ${hostNetwork(address)} -o ${ipt.identifier(TUNNEL_PREFIX)}+ -j SNAT --to-source ${gateway}`;

@@ -31,7 +31,10 @@ export const isForeign = (node: Node): boolean => node.status?.nodeInfo?.kubelet
 
 const routingOf = (node: Node) => [internalIps(node), node.spec?.podCIDR, node.spec?.podCIDRs, isForeign(node)];
 
-/** Whether the pod network reads the same in both. Most changes of a Node are of its conditions, and a pass reads all routes and rules. */
+/**
+ * Whether the pod network reads the same in both. Most changes of a Node are of its conditions, and a pass reads all
+ * routes and rules.
+ */
 export const isRoutedAlike = (one: Node, other: Node): boolean => sameJson(routingOf(one), routingOf(other));
 
 /** Where another node's pods may be: within the cluster's range and apart from this node's. */

@@ -1,6 +1,7 @@
 /**
- * The IPv6 half of the pod network, in a cluster that has both families. Pure. It is made as the other half is (plan.ts): /128 addresses,
- * a gateway on the bridge, a route to every other node; but all of them through VXLAN or WireGuard, whose outside is IPv4.
+ * The IPv6 half of the pod network, in a cluster that has both families. Pure. It is made as the other half is
+ * (plan.ts): /128 addresses, a gateway on the bridge, a route to every other node; but all of them through VXLAN or
+ * WireGuard, whose outside is IPv4.
  */
 import { ipv6Of } from '../../api/cluster-ipv6.js';
 import { prefixLength, requireAddress, requireNetwork } from '../../base/ip-address.js';
@@ -130,8 +131,8 @@ export function planIpv6(
 }
 
 /**
- * A machine that forwards does not listen to routers any more, and would lose its own addresses and default route after a while, unless
- * `accept_ra` is 2 (the kernel's ip-sysctl documentation). Where it is 0 somebody else listens.
+ * A machine that forwards does not listen to routers any more, and would lose its own addresses and default route after
+ * a while, unless `accept_ra` is 2 (the kernel's ip-sysctl documentation). Where it is 0 somebody else listens.
  */
 function planSysctls(devices: readonly string[], sysctls: ReadonlyMap<string, string>): string[] {
   const listening = [...sysctls].filter(([key, value]) => key.endsWith('/accept_ra') && value === '1');

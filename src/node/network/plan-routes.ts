@@ -27,7 +27,8 @@ function lineOf({ dst, gateway, dev, mtu }: WantedRoute): Iproute {
   // Older kernels forward IPv6 by a route's MTU only if it is locked.
   const lock = dst.includes(':') ? iproute` lock` : iproute``;
   const limit = mtu === undefined ? iproute`` : iproute` mtu${lock} ${mtu}`;
-  // With `route_localnet`, a route of scope link would take a tunnel's probe address as its source, which no relay forwards.
+  // With `route_localnet`, a route of scope link would take a tunnel's probe address as its source, which no relay
+  // forwards.
   const scope = gateway === undefined && !dst.includes(':') ? iproute` scope global` : iproute``;
   return iproute`route replace ${dst}${via}${device}${limit} proto ${ROUTE_PROTOCOL}${scope}`;
 }

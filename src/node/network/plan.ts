@@ -1,5 +1,6 @@
 /**
- * What must be true in the kernel for pods to reach pods on every node, and the steps from what is to what must be. Pure.
+ * What must be true in the kernel for pods to reach pods on every node, and the steps from what is to what must be.
+ * Pure.
  *
  * Pods get /32 addresses and send everything to the gateway on the bridge. So traffic between two pods of one node is
  * routed, not bridged: replies of Services pass conntrack whether `br_netfilter` is loaded or not, and a pod reaches
@@ -103,7 +104,8 @@ export function planNetwork(
   const nextHops = new Set(routed.filter(takesVxlan).map(({ name, route }) => route.relay?.name ?? name));
   const behind = (peers ?? []).filter(({ name, keepsVxlan }) => nextHops.has(name) || keepsVxlan === true);
   const tunnels = [self.devices?.wireguard, self.devices?.stream].filter((name) => name !== undefined);
-  // Without this route, packets for a tunnel that is gone or not yet there would follow the default route in clear text.
+  // Without this route, packets for a tunnel that is gone or not yet there would follow the default route in clear
+  // text.
   const needsGuard = ({ route }: Peer) =>
     route === null || route?.carrier === 'wireguard' || route?.carrier === 'stream';
   const guarded = settings.mode === 'wireguard' || tunnels.length > 0 || (peers ?? []).some(needsGuard);
@@ -178,7 +180,7 @@ function planBridge(settings: NetworkSettings, own: Cidr, mtu: number, observed:
   if (!link?.up) ip.push(iproute`link set ${bridge} up`);
 }
 
-/** False when the device is made anew, so that nothing hangs on it. */
+/** False when the device is recreated, so that nothing hangs on it. */
 function planVxlan(
   settings: NetworkSettings,
   self: Pick<Self, 'address' | 'own'>,
@@ -196,11 +198,12 @@ function planVxlan(
   }
   const mac = macOf(self.address);
   const endpoint = hostNetwork(requireAddress(formatIp(own.base)));
-  // The MAC says for which node address the device was made: another one means to make it anew.
+  // The MAC says for which node address the device was made: another one means to recreate it.
   const keep = link?.mac === mac;
   if (link && !keep) ip.push(iproute`link del ${device}`);
   if (!keep) {
-    // A mapped address (NAT) is no one that packets can leave by; the kernel finds the one behind it, also when that changes.
+    // A mapped address (NAT) is no one that packets can leave by; the kernel finds the one behind it, also when that
+    // changes.
     const local =
       (self.own ?? self.address) === self.address ? iproute`local ${requireAddress(self.address)} ` : iproute``;
     const vxlan = iproute`type vxlan id ${settings.vni} ${local}dstport ${settings.vxlanPort} nolearning`;

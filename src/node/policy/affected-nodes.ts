@@ -1,4 +1,7 @@
-/** Which other nodes must know a pod's address before it speaks: those with a pod whose policies let this one through. Pure. */
+/**
+ * Which other nodes must know a pod's address before it speaks: those with a pod whose policies let this one through.
+ * Pure.
+ */
 import { Ledger } from '../../api/namespace-budget.js';
 import { DIRECTIONS, isolates, rulesOf } from './compile.js';
 import type { PolicyWorld } from './compiler.js';
@@ -6,7 +9,10 @@ import { POLICY_BUDGET, SELECTOR_BUDGET, sizeOf } from './cost.js';
 import type { PolicyPod } from './pod-directory.js';
 import { selectedPods, selects } from './selection.js';
 
-/** Policies past their namespace's budgets are not looked at. Their nodes learn the address from the API, a moment later. */
+/**
+ * Policies past their namespace's budgets are not looked at. Their nodes learn the address from the API, a moment
+ * later.
+ */
 export function affectedNodes(world: PolicyWorld, pod: PolicyPod): ReadonlySet<string> {
   const home = world.namespaces.find(({ metadata }) => metadata.name === pod.namespace)?.metadata.labels;
   const nodes = new Set<string>();

@@ -1,8 +1,9 @@
 /**
- * From NetworkPolicies and this node's pods to the rules of its packet filter, and which sets of addresses they need. Pure.
+ * From NetworkPolicies and this node's pods to the rules of its packet filter, and which sets of addresses they need.
+ * Pure.
  *
- * Policies of a pod's own namespace isolate it, each in the directions of its `policyTypes`; what any of them allows is allowed. Only
- * this node's pods are enforced here, so only policies that select one of them cost anything.
+ * Policies of a pod's own namespace isolate it, each in the directions of its `policyTypes`; what any of them allows is
+ * allowed. Only this node's pods are enforced here, so only policies that select one of them cost anything.
  */
 import type { IpAddress } from '../../base/ip-address.js';
 import { forgetOldest } from '../../base/oldest-first.js';

@@ -1,6 +1,6 @@
 /**
- * The {@link PolicyTable} of a node, over and over, namespace by namespace. What a change does not touch is kept: in a large cluster most
- * changes are pods that come and go on other nodes, and cost this one a look at its selectors.
+ * The {@link PolicyTable} of a node, over and over, namespace by namespace. What a change does not touch is kept: in a
+ * large cluster most changes are pods that come and go on other nodes, and cost this one a look at its selectors.
  */
 import { groupBy } from '../../base/group-by.js';
 import { atOnce } from '../../base/steps.js';
@@ -27,7 +27,7 @@ export interface PolicyWorld extends Population {
 
 export interface Compiled {
   readonly table: PolicyTable;
-  /** Of the policies that are left out. */
+  /** The problems of the policies that are left out. */
   readonly problems: readonly Problem[];
   readonly suspect: Suspect | undefined;
 }
@@ -45,7 +45,10 @@ interface CompiledNamespace extends Inputs {
   readonly rules: PolicyRules;
 }
 
-/** The cost of a policy grows with the pods that it names elsewhere, so it is estimated again after so many changes of pods. */
+/**
+ * The cost of a policy grows with the pods that it names elsewhere, so it is estimated again after this many changes of
+ * pods.
+ */
 const CHANGES_PER_ESTIMATE = 50;
 
 export class PolicyCompiler {
@@ -58,7 +61,10 @@ export class PolicyCompiler {
     return atOnce(this.steps(world, world.pods.takeChanges())).table;
   }
 
-  /** `changed`: the pods that changed since the last pass began. Those that change between two steps are left for the next. */
+  /**
+   * `changed`: the pods that changed since the last pass began. Those that change between two steps are left for the
+   * next.
+   */
   *steps(world: PolicyWorld, changed: readonly PolicyPod[], isQuarantined = NONE_QUARANTINED): ObjectSteps<Compiled> {
     const { last } = this;
     // A pass that fails has used up its changes.
@@ -95,7 +101,7 @@ export class PolicyCompiler {
 /** The table of a world, computed from nothing. */
 export const compileOnce = (world: PolicyWorld): PolicyTable => atOnce(new PolicyCompiler().steps(world, [])).table;
 
-/** Of the namespaces that have both policies and pods on this node. */
+/** The inputs of the namespaces that have both policies and pods on this node. */
 function inputsOf(
   { node, policies: all, pods: directory }: PolicyWorld,
   isQuarantined: IsQuarantined,

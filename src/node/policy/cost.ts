@@ -1,8 +1,9 @@
 /**
- * What the NetworkPolicies of one namespace cost a node, estimated before they are compiled, and which of them fit in its budgets. Pure.
+ * What the NetworkPolicies of one namespace cost a node, estimated before they are compiled, and which of them fit in
+ * its budgets. Pure.
  *
- * A policy that does not fit fails closed: it still isolates its pods, and allows nothing. If even its pod selector is too costly to
- * evaluate, it isolates all pods of the namespace.
+ * A policy that does not fit fails closed: it still isolates its pods, and allows nothing. If even its pod selector is
+ * too costly to evaluate, it isolates all pods of the namespace.
  */
 import { groupBy } from '../../base/group-by.js';
 import { compareAge, Ledger, namespaceOf, type Budget } from '../../api/namespace-budget.js';
@@ -31,9 +32,12 @@ export const SELECTOR_BUDGET: Budget = { name: 'NetworkPolicy selectors on a nod
 
 /** A set in the kernel, without its elements. */
 const SET_COST = 20;
-/** The most that the pods of the whole cluster count for, so that a budget that was enough stays enough when the cluster grows. */
+/**
+ * The most that the pods of the whole cluster count for, so that a budget that was enough stays enough when the cluster
+ * grows.
+ */
 const CLUSTER_COST = 2_000;
-/** So many requirements of a selector take as long as adding a pod to a set. */
+/** This many requirements of a selector take as long as adding a pod to a set. */
 const TERMS_PER_ELEMENT = 20;
 /** Writing compiled rules into a chain takes this share of compiling them. */
 const COPY_SHARE = 1 / 4;
@@ -125,7 +129,9 @@ class Estimate {
     return [...new Map(sets.map((set) => [set.key, set])).values()].filter(({ key }) => !this.sets.has(key));
   }
 
-  /** A policy that selects only some pods of a chain splits it, and each part has a copy of the older policies' rules. */
+  /**
+   * A policy that selects only some pods of a chain splits it, and each part has a copy of the older policies' rules.
+   */
   plan(size: PolicySize, selected: readonly PolicyPod[]): { readonly cost: number; commit(): void } {
     const variants = groupBy(selected, ({ ports }) => (size.namedRules > 0 ? portsKey(ports) : ''));
     const moves: { from: Chain; to: Chain; pods: PolicyPod[] }[] = [];

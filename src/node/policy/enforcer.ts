@@ -1,11 +1,11 @@
 /**
- * Enforces NetworkPolicies on this node's pods by a table of nftables. Level-triggered: whatever changed, the table that must be is
- * compiled anew and the difference to what was written last is applied, as one transaction. Without any policy nothing is in the packet
- * filter, and no pod is watched.
+ * Enforces NetworkPolicies on this node's pods by a table of nftables. Level-triggered: whatever changed, the table
+ * that must be is compiled again and the difference to what was written last is applied, as one transaction. Without
+ * any policy nothing is in the packet filter, and no pod is watched.
  *
- * Guarantee: {@link PolicyEnforcer.ready} resolves once the pod's address is where its own policies and those of this node's other pods
- * want it; a container started afterwards sends and receives nothing that they refuse. Rules stay when the agent stops, and are taken
- * over by the next.
+ * Guarantee: {@link PolicyEnforcer.ready} resolves once the pod's address is where its own policies and those of this
+ * node's other pods want it; a container started afterwards sends and receives nothing that they refuse. Rules stay
+ * when the agent stops, and are taken over by the next.
  */
 import type { Clock } from '../../base/clock.js';
 import { CommandError, type Command } from '../../host/command.js';
@@ -41,13 +41,13 @@ export interface PolicyEnforcerDeps extends ProblemReporterDeps, SharedWorkDeps 
   /** All nodes; started and stopped by the caller. */
   readonly nodes: Pick<Informer<Node>, 'list' | 'addHandler' | 'synced'>;
   /**
-   * Pods that run here: the API may not show the addresses of those that an earlier life of this agent started last. Undefined while that
-   * is not known.
+   * Pods that run here: the API may not show the addresses of those that an earlier life of this agent started last.
+   * Undefined while that is not known.
    */
   readonly sandboxes: () => Promise<readonly { readonly uid: string; readonly ips: readonly string[] }[] | undefined>;
   /** False while this peer's copy of the cluster's state may lack policies that the packet filter still has. */
   readonly isCurrent: () => boolean;
-  /** Of {@link TABLE_EVENTS}; followed while there are policies. */
+  /** The listener of {@link TABLE_EVENTS}; followed while there are policies. */
   readonly tableEvents: Pick<Service, 'start' | 'stop'> & { onChange(listener: () => void): void };
   /** A Warning on the node. */
   readonly nodeEvent: (reason: string, message: string) => void;
@@ -55,9 +55,9 @@ export interface PolicyEnforcerDeps extends ProblemReporterDeps, SharedWorkDeps 
 
 export interface PolicyEnforcerOptions {
   readonly nodeName: string;
-  /** A pod's containers wait so long for its policies, in milliseconds, and then fail to start; 10,000 unless told. */
+  /** A pod's containers wait this long for its policies, in milliseconds, and then fail to start; 10,000 by default. */
   readonly waitMs?: number;
-  /** Whether the rules are still there is looked at so often unasked, in milliseconds; 300,000 unless told. */
+  /** Whether the rules are still there is looked at this often unasked, in milliseconds; 300,000 by default. */
   readonly verifyMs?: number;
 }
 
@@ -197,7 +197,9 @@ export class PolicyEnforcer implements Service {
     return this.directory.get(uid)?.node;
   }
 
-  /** Other nodes whose policies let this pod through to or from pods of theirs. To be asked once it is {@link ready}. */
+  /**
+   * Other nodes whose policies let this pod through to or from pods of theirs. To be asked once it is {@link ready}.
+   */
   affected({ uid }: PodName): ReadonlySet<string> {
     const pod = this.directory.get(uid);
     return pod ? affectedNodes(this.world(), pod) : new Set();

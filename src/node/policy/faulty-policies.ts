@@ -1,6 +1,7 @@
 /**
- * NetworkPolicies that cannot be enforced as written. They fail closed and alone: an invalid port or ipBlock allows nothing, and a policy
- * that is too large, or whose rules nft refuses, isolates its pods without allowing anything. All other policies hold.
+ * NetworkPolicies that cannot be enforced as written. They fail closed and alone: an invalid port or ipBlock allows
+ * nothing, and a policy that is too large, or whose rules nft refuses, isolates its pods without allowing anything. All
+ * other policies hold.
  */
 import { parseNetwork, quoted } from '../../base/ip-address.js';
 import { excessOf } from '../../api/network-policy-limits.js';

@@ -1,4 +1,7 @@
-/** What `ipBlock`s come to, as ranges of addresses without overlaps: one look-up for the packet filter, however many there are. Pure. */
+/**
+ * What `ipBlock`s come to, as ranges of addresses without overlaps: one look-up for the packet filter, however many
+ * there are. Pure.
+ */
 import { firstAddress, parseNetwork, prefixLength, requireAddress, type IpAddress } from '../../base/ip-address.js';
 import { formatIp, parseIp } from '../../base/ipv4.js';
 import { formatIp6, parseIp6 } from '../../base/ipv6.js';

@@ -1,10 +1,11 @@
 /**
- * A {@link PolicyTable} as input of `nft -f`, whole or as the difference to the one before. Each is one transaction: a packet sees all of
- * it or nothing. Pure.
+ * A {@link PolicyTable} as input of `nft -f`, whole or as the difference to the one before. Each is one transaction: a
+ * packet sees all of it or nothing. Pure.
  *
- * The table hooks into what is forwarded, after Services are translated. What a node sends to its own pods, and they to it, is not
- * forwarded: upstream has it always allowed. Replies belong to their connection, whoever began it. All that the side sends which began it
- * is judged, not only its first packet: so a policy that quarantines a pod also ends the connections it has.
+ * The table hooks into what is forwarded, after Services are translated. What a node sends to its own pods, and they to
+ * it, is not forwarded: upstream has it always allowed. Replies belong to their connection, whoever began it. All that
+ * the side sends which began it is judged, not only its first packet: so a policy that quarantines a pod also ends the
+ * connections it has.
  */
 import type { IpAddress } from '../../base/ip-address.js';
 import { nft, type Nftables } from '../../host/network-languages.js';
@@ -13,7 +14,7 @@ import type { AddressSet, AllowRule, Chain, Family, Peer, PolicyTable, PortRange
 
 export const TABLE = nft`inet skein-policy`;
 
-/** Tells that somebody has taken the table away, as firewalls do that start anew; also of changes that replace it. */
+/** Tells that somebody has taken the table away, as firewalls do that restart; also of changes that replace it. */
 export const TABLE_EVENTS = {
   argv: ['nft', 'monitor', 'destroy', 'tables'],
   changeOf: (line: string) => (line.trim() === `delete table ${TABLE}` ? 'table-gone' : undefined),

@@ -1,4 +1,7 @@
-/** The kernel's side of a {@link PolicyTable}: what was written last, and nft(8) to bring it in line. One call at a time. */
+/**
+ * The kernel's side of a {@link PolicyTable}: what was written last, and nft(8) to bring it in line. One call at a
+ * time.
+ */
 import { CommandError, runOrThrow, type Command } from '../../host/command.js';
 import { complaintOf } from '../../host/rejected-input.js';
 import { removeTable, renderDifference, renderTable, TABLE } from './nftables.js';
@@ -13,7 +16,7 @@ export class PacketFilterUnusableError extends Error {
 const TIMEOUT_MS = 60_000;
 
 export class PacketFilter {
-  /** Undefined: not known, so everything is written anew. */
+  /** Undefined: not known, so everything is rewritten. */
   private written: PolicyTable | undefined;
   private absent = false;
 
@@ -49,7 +52,10 @@ export class PacketFilter {
     this.absent = true;
   }
 
-  /** Looks whether another program has taken the rules away, as `nft flush ruleset` does; the next {@link apply} then writes them all. */
+  /**
+   * Looks whether another program has taken the rules away, as `nft flush ruleset` does; the next {@link apply} then
+   * writes them all.
+   */
   async verify(): Promise<void> {
     if (!this.written) return;
     const { code, stdout } = await this.command.run('nft', ['list', 'chain', ...TABLE.split(' '), 'forward']);

@@ -1,8 +1,9 @@
 /**
- * The pods that NetworkPolicies speak of, found by namespace and label, with their addresses. A pod's address is known as soon as its
- * sandbox has it ({@link PodDirectory.claim}), which is before the API shows it.
+ * The pods that NetworkPolicies speak of, found by namespace and label, with their addresses. A pod's address is known
+ * as soon as its sandbox has it ({@link PodDirectory.claim}), which is before the API shows it.
  *
- * Pods on the host's network and pods that are over are left out: the former are seen as their node, the latter send nothing.
+ * Pods on the host's network and pods that are over are left out: the former are seen as their node, the latter send
+ * nothing.
  */
 import { isPort, parseAddress, type IpAddress } from '../../base/ip-address.js';
 import { sameJson } from '../../base/same-json.js';

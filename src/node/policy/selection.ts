@@ -38,9 +38,9 @@ export interface Population {
 export const EVERY: Selector = Object.freeze({});
 
 /**
- * The HTTP proxies for Ingresses run on the nodes themselves. So that a policy can let them through without naming every node's address,
- * they can be selected as if they were pods: in this namespace, and only by this label, for a selector of all pods must not mean nodes,
- * by which traffic from outside comes as well.
+ * The HTTP proxies for Ingresses run on the nodes themselves. So that a policy can let them through without naming
+ * every node's address, they can be selected as if they were pods: in this namespace, and only by this label, for a
+ * selector of all pods must not mean nodes, by which traffic from outside comes as well.
  */
 export const INGRESS_PROXIES = {
   namespace: 'kube-system',

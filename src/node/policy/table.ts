@@ -1,7 +1,8 @@
 /**
- * What the packet filter of one node must hold so that its pods are protected as NetworkPolicies say: decided by compile.ts, written by
- * nftables.ts. The names of sets and chains tell their content apart: equal content has the same name on every node and after every
- * start, so a chain never changes. What changes is which pod's address leads to which chain, and which addresses are in a set.
+ * What the packet filter of one node must hold so that its pods are protected as NetworkPolicies say: decided by
+ * compile.ts, written by nftables.ts. The names of sets and chains tell their content apart: equal content has the same
+ * name on every node and after every start, so a chain never changes. What changes is which pod's address leads to
+ * which chain, and which addresses are in a set.
  */
 import type { IpAddress } from '../../base/ip-address.js';
 import type { Nftables } from '../../host/network-languages.js';
@@ -13,7 +14,10 @@ export type Direction = 'ingress' | 'egress';
 /** Both ends included. */
 export type PortRange = readonly [from: number, to: number];
 
-/** What is at the other end: anything, the addresses of a set, or ranges of them (`10.0.0.0-10.0.3.255`) in order and apart. */
+/**
+ * What is at the other end: anything, the addresses of a set, or ranges of them (`10.0.0.0-10.0.3.255`) in order and
+ * apart.
+ */
 export type Peer = { readonly set: string } | { readonly ranges: readonly Nftables[] } | { readonly anywhere: true };
 
 /** One way for a packet to be let through. */

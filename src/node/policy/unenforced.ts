@@ -1,6 +1,6 @@
 /**
- * Says where people look that this node cannot enforce NetworkPolicies, and why: the condition `skein.dev/NetworkPolicyUnenforced` of its
- * Node, and one Event. A node that always could has no such condition.
+ * Says where people look that this node cannot enforce NetworkPolicies, and why: the condition
+ * `skein.dev/NetworkPolicyUnenforced` of its Node, and one Event. A node that always could has no such condition.
  */
 import { rfc3339, type Clock } from '../../base/clock.js';
 import { NODES } from '../../api/resource.js';

@@ -1,6 +1,6 @@
 /**
- * One probe, one answer: TCP connect and gRPC health (grpc.health.v1) from this node; HTTP is in http-check.ts. Exec goes
- * through the runtime. Every check ends within its time limit, whatever the peer does.
+ * One probe, one answer: TCP connect and gRPC health (grpc.health.v1) from this node; HTTP is in http-check.ts. Exec
+ * goes through the runtime. Every check ends within its time limit, whatever the peer does.
  */
 import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';

@@ -1,6 +1,6 @@
 /**
- * HTTP GET as the kubelet does it for probes and hooks: redirects on the same host are followed and the last answer counts;
- * one that leads to another host is not, and counts as it is. Certificates are not verified.
+ * HTTP GET as the kubelet does it for probes and hooks: redirects on the same host are followed and the last answer
+ * counts; one that leads to another host is not, and counts as it is. Certificates are not verified.
  */
 import { request as httpRequest, type ClientRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';

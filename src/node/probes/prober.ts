@@ -1,6 +1,6 @@
 /**
- * Runs the probes of the containers that run here. One worker per probe, on the clock; at most one check of a probe at a
- * time. Results are level-triggered: whoever asks gets the newest, and `onChange` says when to ask again.
+ * Runs the probes of the containers that run here. One worker per probe, on the clock; at most one check of a probe at
+ * a time. Results are level-triggered: whoever asks gets the newest, and `onChange` says when to ask again.
  *
  * Rules (Kubernetes, "Liveness, Readiness and Startup Probes"): nothing but the startup probe runs before it succeeded;
  * a container without readiness probe is ready when started; liveness and startup condemn a container once. While a pod

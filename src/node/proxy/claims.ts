@@ -1,9 +1,9 @@
 /**
- * Decides who gets an address and port that several objects ask for, and keeps Services and host ports away from the cluster's own
- * addresses and ports. Pure.
+ * Decides who gets an address and port that several objects ask for, and keeps Services and host ports away from the
+ * cluster's own addresses and ports. Pure.
  *
- * Between namespaces: node ports come first, then assigned load balancer addresses, then host ports, then external IPs; among equals the
- * older Service wins.
+ * Between namespaces: node ports come first, then assigned load balancer addresses, then host ports, then external IPs;
+ * among equals the older Service wins.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { inNetwork, specialRangeOf, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
@@ -114,7 +114,10 @@ export function* settleClaims(
 
 const lastNarrowed = new WeakMap<ServicePortState, ServicePortState>();
 
-/** The same object as the last time if it has lost the same addresses, so that a lasting conflict is not rendered at every sync. */
+/**
+ * The same object as the last time if it has lost the same addresses, so that a lasting conflict is not rendered at
+ * every sync.
+ */
 function narrowed(port: ServicePortState, next: ServicePortState): ServicePortState {
   const last = lastNarrowed.get(port);
   if (last && isDeepStrictEqual(last, next)) return last;

@@ -18,7 +18,10 @@ type Argument = `--${string}` | IpAddress | number;
 
 const forget = (...args: Argument[]): string[] => ['-D', '-p', 'udp', ...args.map(String)];
 
-/** Per Service or pod and sync: each call starts a process, and the next change of any Service waits for them. Further flows time out. */
+/**
+ * Per Service or pod and sync: each call starts a process, and the next change of any Service waits for them. Further
+ * flows time out.
+ */
 const MAX_CALLS = 256;
 const CALL_BUDGET: Budget = { name: 'deletions of UDP flows', limit: 1_024 };
 
@@ -37,7 +40,7 @@ function collector(calls: string[][]): (owner: string, ...args: Argument[]) => b
 
 /** Arguments of the `conntrack -D` calls for a change. Pure. */
 export function staleFlows(before: FlowTargets | undefined, after: FlowTargets): string[][] {
-  // What changed while nobody looked is not known: all translated flows begin anew, by the rules of now.
+  // What changed while nobody looked is not known: all translated flows start over, by the rules of now.
   if (!before) return [forget('--dst-nat'), ...staleHostPorts([], after.hostPorts)];
   return [...staleServices(before.ports, after.ports), ...staleHostPorts(before.hostPorts, after.hostPorts)];
 }
@@ -94,7 +97,9 @@ const TIMEOUTS = [
   { key: 'net/netfilter/nf_conntrack_tcp_timeout_close_wait', kernel: 60, wanted: 3_600 },
 ] as const;
 
-/** Sets kube-proxy's timeouts where the kernel's defaults are in force; an administrator's values stay. Never rejects. */
+/**
+ * Sets kube-proxy's timeouts where the kernel's defaults are in force; an administrator's values stay. Never rejects.
+ */
 export async function setConntrackTimeouts(command: Command, log: Logger): Promise<void> {
   try {
     for (const { key, kernel, wanted } of TIMEOUTS) {

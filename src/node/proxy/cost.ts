@@ -6,7 +6,10 @@ import { MAX_SERVICE_SIZE, sizeOf, type ServiceDimensions } from './model.js';
 /** For each address family. */
 export const PROXY_BUDGET: Budget = { name: 'Service rules', limit: 150_000 };
 
-/** A rule in a chain that all Services share counts for more: new connections pass it, and it is rewritten when any Service is added. */
+/**
+ * A rule in a chain that all Services share counts for more: new connections pass it, and it is rewritten when any
+ * Service is added.
+ */
 const SHARED_RULE = 5;
 const RULES_PER_HOST_PORT = 3;
 

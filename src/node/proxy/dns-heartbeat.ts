@@ -1,7 +1,7 @@
 /**
- * The agent answers for some Services itself: the cluster's DNS. So that pods go on while it is stopped, upgraded, frozen or without
- * processor time, the kernel keeps in a list of its `recent` match when the agent last said that it answers. Rules lead to other nodes'
- * agents when that was too long ago; nobody has to change them.
+ * The agent answers for some Services itself: the cluster's DNS. So that pods go on while it is stopped, upgraded,
+ * frozen or without CPU time, the kernel keeps in a list of its `recent` match when the agent last said that it
+ * answers. Rules lead to other nodes' agents when that was too long ago; nobody has to change them.
  */
 import { writeFileSync } from 'node:fs';
 import { access } from 'node:fs/promises';
@@ -25,7 +25,7 @@ export class DnsHeartbeat {
 
   constructor(
     private readonly deps: { readonly clock: Clock; readonly command: Command },
-    /** Of the Service. */
+    /** The address of the Service. */
     private readonly address: string,
     private readonly folder = '/proc/net/xt_recent',
   ) {}

@@ -1,6 +1,6 @@
 /**
- * The endpoints of a Service port, parsed from EndpointSlices. Pure. The choice is kube-proxy's (`CategorizeEndpoints`): ready endpoints
- * first; when there are none, those that are serving while terminating.
+ * The endpoints of a Service port, parsed from EndpointSlices. Pure. The choice is kube-proxy's
+ * (`CategorizeEndpoints`): ready endpoints first; when there are none, those that are serving while terminating.
  */
 import {
   inNetwork,
@@ -108,8 +108,9 @@ export function chooseAny(candidates: readonly Candidate[]): EndpointState[] {
 }
 
 /**
- * The ready endpoints that are hinted for this node, else those for its zone, else all candidates. Hints of a kind count only when every
- * ready endpoint has them: while they are being added or removed, a few endpoints would get all the traffic.
+ * The ready endpoints that are hinted for this node, else those for its zone, else all candidates. Hints of a kind
+ * count only when every ready endpoint has them: while they are being added or removed, a few endpoints would get all
+ * the traffic.
  */
 export function nearest(
   candidates: readonly Candidate[],

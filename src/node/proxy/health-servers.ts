@@ -1,6 +1,7 @@
 /**
- * What external load balancers ask a node, answered as kube-proxy does: `/healthz` and `/livez` on the proxy's own port, and at the
- * `healthCheckNodePort` of each Service with `externalTrafficPolicy: Local` whether this node has a ready endpoint of it.
+ * What external load balancers ask a node, answered as kube-proxy does: `/healthz` and `/livez` on the proxy's own
+ * port, and at the `healthCheckNodePort` of each Service with `externalTrafficPolicy: Local` whether this node has a
+ * ready endpoint of it.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
@@ -17,9 +18,9 @@ export interface HealthServersDeps {
 export interface HealthServersOptions {
   /** The proxy's own port; 0 for none. */
   readonly port: number;
-  /** All addresses of both families unless told. */
+  /** All addresses of both families by default. */
   readonly host: string | undefined;
-  /** The proxy is unhealthy when a change has waited so long to be written. */
+  /** The proxy is unhealthy when a change has waited this long to be written. */
   readonly timeoutMs: number;
 }
 

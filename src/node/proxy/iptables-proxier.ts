@@ -1,6 +1,7 @@
 /**
- * Writes the rules of one address family with `iptables-restore` or `ip6tables-restore`, atomically per Service port. The first sync, and any after a failure, writes everything
- * and deletes chains of earlier runs; later ones only what changed since.
+ * Writes the rules of one address family with `iptables-restore` or `ip6tables-restore`, atomically per Service port.
+ * The first sync, and any after a failure, writes everything and deletes chains of earlier runs; later ones only what
+ * changed since.
  */
 import { CommandError, runOrThrow, type Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
@@ -191,8 +192,8 @@ export class IptablesProxier implements Proxier {
   }
 
   /**
-   * All rules, with missing jumps put in front and chains that nothing wants any more deleted. Before them come the changes, in the
-   * order that leaves no gap, unless others removed what they build on.
+   * All rules, with missing jumps put in front and chains that nothing wants any more deleted. Before them come the
+   * changes, in the order that leaves no gap, unless others removed what they build on.
    */
   private async everything(rules: Rules, changes: Iterable<string>): Promise<Iterable<string>[]> {
     const { command } = this.deps;

@@ -1,9 +1,9 @@
 /**
- * From Services, EndpointSlices and Pods to what a proxier needs: one {@link ServicePortState} per Service port with its endpoints already
- * chosen by the traffic policies. Pure.
+ * From Services, EndpointSlices and Pods to what a proxier needs: one {@link ServicePortState} per Service port with
+ * its endpoints already chosen by the traffic policies. Pure.
  *
- * Every value is parsed here, whatever the API has checked: stores hold objects from before a rule. What does not parse is left out and
- * reported.
+ * Every value is parsed here, whatever the API has checked: stores hold objects from before a rule. What does not parse
+ * is left out and reported.
  */
 import {
   ipFamilyOf,
@@ -44,7 +44,10 @@ export interface ServicePortState {
   readonly name: string;
   readonly protocol: Protocol;
   readonly clusterIp: IpAddress;
-  /** {@link ANY_PORT} for the ports that the Service does not list; its endpoints have it too, and UDP then stands for all but TCP. */
+  /**
+   * {@link ANY_PORT} for the ports that the Service does not list; its endpoints have it too, and UDP then stands for
+   * all but TCP.
+   */
   readonly port: number;
   /** 0 without. */
   readonly nodePort: number;
@@ -98,7 +101,10 @@ const SERVICE_PROXY_NAME = 'service.kubernetes.io/service-proxy-name';
 const HEADLESS = 'service.kubernetes.io/headless';
 const DEFAULT_AFFINITY_SECONDS = 10_800;
 const MAX_AFFINITY_SECONDS = 86_400;
-/** Rules grow with a Service's ports times its addresses, source ranges and endpoints; an object of a few kilobytes can ask for millions. */
+/**
+ * Rules grow with a Service's ports times its addresses, source ranges and endpoints; an object of a few kilobytes can
+ * ask for millions.
+ */
 export const MAX_SERVICE_SIZE = 100_000;
 
 const ignore: Report = () => undefined;
@@ -130,7 +136,10 @@ function clusterIpOf(service: Service, family: IpFamily, report: Report): IpAddr
   return addressesOf([...clusterIPs, clusterIP], family, 'cluster IP', report)[0];
 }
 
-/** False for headless and ExternalName Services, those without an address of that family, and those another proxy serves. */
+/**
+ * False for headless and ExternalName Services, those without an address of that family, and those another proxy
+ * serves.
+ */
 export const isProxied = (service: Service, family: IpFamily = 'IPv4'): boolean =>
   clusterIpOf(service, family, ignore) !== undefined;
 
@@ -322,7 +331,10 @@ export function atOwnAddress(port: ServicePortState, place: MappedAddress): Serv
   return { ...port, externalIps: also(port.externalIps), loadBalancerIps: also(port.loadBalancerIps) };
 }
 
-/** Where requests for a port may go, wherever it is: ready endpoints, else those that serve while they end. By IPv4 where they have it. */
+/**
+ * Where requests for a port may go, wherever it is: ready endpoints, else those that serve while they end. By IPv4
+ * where they have it.
+ */
 export function usableEndpoints(
   port: ServicePort,
   slices: readonly EndpointSlice[],

@@ -1,4 +1,7 @@
-/** How long the network took to follow a change of endpoints, from the time that their slices tell: one figure for each change and Service. */
+/**
+ * How long the network took to follow a change of endpoints, from the time that their slices tell: one figure for each
+ * change and Service.
+ */
 import type { Clock } from '../../base/clock.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';

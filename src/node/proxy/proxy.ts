@@ -1,7 +1,7 @@
 /**
- * The service proxy of one node: watches Services, EndpointSlices and this node's Pods, and keeps the proxier's rules as
- * they must be. Changes are gathered for a short window; everything is written anew on an interval, since other programs
- * change rules too.
+ * The service proxy of one node: watches Services, EndpointSlices and this node's Pods, and keeps the proxier's rules
+ * as they must be. Changes are gathered for a short window; everything is rewritten on an interval, since other
+ * programs change rules too.
  */
 import type { Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
@@ -56,7 +56,7 @@ export interface ProxyOptions {
   /** `none` does nothing at all. */
   readonly mode: 'iptables' | 'userspace' | 'none';
   readonly nodeName: string;
-  /** All pods; `10.244.0.0/16` unless told. Traffic to cluster IPs from elsewhere is masqueraded. */
+  /** All pods; `10.244.0.0/16` by default. Traffic to cluster IPs from elsewhere is masqueraded. */
   readonly clusterCidr?: string;
   /** All cluster IPs; no external IP may be among them. */
   readonly serviceCidr?: string;
@@ -66,23 +66,23 @@ export interface ProxyOptions {
   readonly peerPort?: number;
   /** The same for the UDP port of WireGuard, which host ports may not take either. */
   readonly wireguardPort?: number;
-  /** Port of `/healthz` and `/livez`; none unless told. */
+  /** Port of `/healthz` and `/livez`; none by default. */
   readonly healthPort?: number;
-  /** Where health checks are answered; all addresses unless told. */
+  /** Where health checks are answered; all addresses by default. */
   readonly healthHost?: string;
-  /** Masquerade all traffic to cluster IPs; false unless told. */
+  /** Masquerade all traffic to cluster IPs; false by default. */
   readonly masqueradeAll?: boolean;
-  /** Bit of the packet mark that asks for masquerading; 0x4000 unless told. */
+  /** Bit of the packet mark that asks for masquerading; 0x4000 by default. */
   readonly masqueradeMark?: number;
-  /** NodePorts and host ports answer on 127.0.0.1 too; true unless told. */
+  /** NodePorts and host ports answer on 127.0.0.1 too; true by default. */
   readonly localhostNodePorts?: boolean;
-  /** Changes within so many milliseconds are written together; 10 unless told. */
+  /** Changes within this many milliseconds are written together; 10 by default. */
   readonly coalesceMs?: number;
-  /** Everything is written anew after so many milliseconds; 60,000 unless told. */
+  /** Everything is rewritten after this many milliseconds; 60,000 by default. */
   readonly resyncIntervalMs?: number;
-  /** Userspace: most connections and UDP flows at once, over all Services; 4,096 unless told. */
+  /** Userspace: most connections and UDP flows at once, over all Services; 4,096 by default. */
   readonly maxConnections?: number;
-  /** Userspace: an idle UDP flow ends after so many milliseconds; 30,000 unless told. */
+  /** Userspace: an idle UDP flow ends after this many milliseconds; 30,000 by default. */
   readonly udpIdleMs?: number;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Keeps the objects whose rules iptables or the kernel refuses (SCTP without its module, say) out of the transaction, which would otherwise
- * fail as a whole. They are found by writing rules into a chain that no packet reaches: `--test` does not ask the kernel.
+ * Keeps the objects whose rules iptables or the kernel refuses (SCTP without its module, say) out of the transaction,
+ * which would otherwise fail as a whole. They are found by writing rules into a chain that no packet reaches: `--test`
+ * does not ask the kernel.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { CommandResult } from '../../host/command.js';

@@ -10,8 +10,8 @@
  * filter: INPUT, FORWARD, OUTPUT -> KUBE-PROXY-FIREWALL, KUBE-SERVICES, KUBE-EXTERNAL-SERVICES; FORWARD -> KUBE-FORWARD
  * ```
  *
- * A Service port's own chains are a {@link Block}; a partial transaction rewrites the blocks that changed and, when they
- * did, the small set of common chains.
+ * A Service port's own chains are a {@link Block}; a partial transaction rewrites the blocks that changed and, when
+ * they did, the small set of common chains.
  */
 import { createHash } from 'node:crypto';
 import { hostNetwork, ipFamilyOf, requireNetwork, specialRangeOf, type IpAddress } from '../../base/ip-address.js';
@@ -36,7 +36,7 @@ export interface RenderOptions {
   readonly masqueradeAll: boolean;
   /** NodePorts answer on 127.0.0.1 too (needs `route_localnet`). */
   readonly localhostNodePorts: boolean;
-  /** For ip6tables: there NodePorts never answer on loopback. IPv4 unless told. */
+  /** For ip6tables: there NodePorts never answer on loopback. IPv4 by default. */
   readonly ipv6?: boolean;
   /** The kernel knows whether this node's agent answers ({@link WHILE_AGENT_ALIVE}). */
   readonly fallbacks?: boolean;
@@ -109,7 +109,9 @@ function names(port: ServicePortState): ChainNames {
   return made;
 }
 
-/** All rules of a state. What a port adds to the common chains is taken from `before` if the port is the same object. */
+/**
+ * All rules of a state. What a port adds to the common chains is taken from `before` if the port is the same object.
+ */
 export function* ruleSteps(state: ProxyState, options: RenderOptions, before?: Rules): Steps<Rules> {
   const shares = new Map<ServicePortState, Share>();
   for (const port of state.services) {
@@ -337,7 +339,10 @@ function forwardRules(mark: Iptables): Iptables[] {
   ];
 }
 
-/** Of "unreachable" messages the kernel soon sends each client only one a second, and others wait for a retry; resets are not limited. */
+/**
+ * Of "unreachable" messages the kernel soon sends each client only one a second, and others wait for a retry; resets
+ * are not limited.
+ */
 const refusal = ({ protocol }: ServicePortState) =>
   protocol === 'TCP' ? ipt`-j REJECT --reject-with tcp-reset` : ipt`-j REJECT`;
 
@@ -419,23 +424,27 @@ function write(
     deletions.push(`-X ${chain}`);
   }
   if (declared.length === 0) return '';
-  // iptables' nf_tables backend keeps the chains it is told of in a sorted list and searches it from the front for every
-  // one: 11,000 chains in no order take it half a minute, from last to first three seconds.
+  // iptables' nf_tables backend keeps the chains it is told of in a sorted list and searches it from the front for
+  // every one: 11,000 chains in no order take it half a minute, from last to first three seconds.
   declared.sort().reverse();
   return [`*${table}`, ...declared, ...rules, ...deletions, 'COMMIT', ''].join('\n');
 }
 
-/** A transaction ends after the block that brings it to so many chains, about 1 MB of text. */
+/** A transaction ends after the block that brings it to this many chains, about 1 MB of text. */
 export const CHAINS_PER_TRANSACTION = 2_000;
 
-/** An empty transaction. It lets the caller pause while many blocks are compared or removed, which adds nothing to write. */
+/**
+ * An empty transaction. It lets the caller pause while many blocks are compared or removed, which adds nothing to
+ * write.
+ */
 const PAUSE = '';
 
 type Chains = readonly (readonly [string, readonly Iptables[]])[];
 
 /**
- * Transactions of the nat table, to be written in this order. A block is whole in one of them. The last has the `common` chains, which lead to
- * the blocks, and deletes what is in `removed` by then. The others have the chains of `needed`, to which blocks jump.
+ * Transactions of the nat table, to be written in this order. A block is whole in one of them. The last has the
+ * `common` chains, which lead to the blocks, and deletes what is in `removed` by then. The others have the chains of
+ * `needed`, to which blocks jump.
  */
 function* natTransactions(
   blocks: Iterable<Chains | typeof PAUSE>,
@@ -472,7 +481,9 @@ export function* fullTransactions(rules: Rules, present: Iterable<string> = []):
 
 const TRIAL = 'KUBE-TRIAL';
 
-/** The rules of a state in one chain per table that nothing jumps to: the kernel judges them, and no packet meets them. */
+/**
+ * The rules of a state in one chain per table that nothing jumps to: the kernel judges them, and no packet meets them.
+ */
 export function trialTransaction(state: ProxyState, options: RenderOptions): string {
   const { ports, nat, filter } = renderRules(state, options);
   const blocks = Array.from(ports.values(), (port) => renderBlock(port, options));
@@ -489,11 +500,12 @@ const same = (a: readonly string[] | undefined, b: readonly string[]) =>
   a !== undefined && a.length === b.length && a.every((line, i) => line === b[i]);
 
 /**
- * Only the chains that differ between two sets of rules; empty when none does. A port that is the same object is not rendered.
+ * Only the chains that differ between two sets of rules; empty when none does. A port that is the same object is not
+ * rendered.
  *
- * Tables change one after the other. What refuses traffic to a Service (filter) sees only what is not translated (nat), so it is
- * written before the translation ends, and taken away after it has begun: in between a packet would get no answer, and its sender
- * would try again after a second.
+ * Tables change one after the other. What refuses traffic to a Service (filter) sees only what is not translated (nat),
+ * so it is written before the translation ends, and taken away after it has begun: in between a packet would get no
+ * answer, and its sender would try again after a second.
  */
 export function* partialTransactions(before: Rules, after: Rules): Generator<string> {
   const removed: string[] = [];

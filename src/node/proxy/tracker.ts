@@ -1,7 +1,7 @@
 /**
- * Keeps {@link ProxyState} up to date from informers. Only what changed is computed anew: a Service port whose chains stay
- * the same stays the same object, which is how the proxier tells cheaply what to rewrite. Services and host ports that do not fit in
- * their namespace's budget, or are quarantined, are left out before anything is computed for them.
+ * Keeps {@link ProxyState} up to date from informers. Only what changed is computed again: a Service port whose chains
+ * stay the same stays the same object, which is how the proxier tells cheaply what to rewrite. Services and host ports
+ * that do not fit in their namespace's budget, or are quarantined, are left out before anything is computed for them.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';

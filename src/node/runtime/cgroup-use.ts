@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readPressures, type Pressures } from './pressure.js';
 
-/** Of one disk. */
+/** The usage of one disk. */
 export interface DiskUse {
   /** `/dev/sda`; its numbers where it has no name. */
   readonly device: string;
@@ -49,7 +49,7 @@ async function disksIn(proc: string): Promise<(numbers: string) => string> {
   return (numbers) => names.get(numbers) ?? numbers;
 }
 
-/** Of version 2: `8:0 rbytes=1 wbytes=2 rios=3 wios=4 …`. */
+/** Parses the format of version 2: `8:0 rbytes=1 wbytes=2 rios=3 wios=4 …`. */
 const disksOf = (text: string, nameOf: (numbers: string) => string): DiskUse[] =>
   text.split('\n').flatMap((line) => {
     const [numbers = '', ...pairs] = line.split(' ');
@@ -60,7 +60,7 @@ const disksOf = (text: string, nameOf: (numbers: string) => string): DiskUse[] =
     return [{ device: nameOf(numbers), readBytes, writtenBytes, reads: figure('rios'), writes: figure('wios') }];
   });
 
-/** Of version 1: `8:0 Read 1` in one file for bytes and one for operations. */
+/** Parses the format of version 1: `8:0 Read 1` in one file for bytes and one for operations. */
 function throttledDisks(bytes: string, operations: string, nameOf: (numbers: string) => string): DiskUse[] {
   const figure = (text: string, numbers: string, kind: string) =>
     // regex-exempt: made of device numbers and constants.

@@ -27,7 +27,10 @@ const rowOf = (rows: readonly string[][], wanted: string): string[] | undefined 
   return rows.find((row) => (id === undefined ? row[0] === wanted : Number(row[2]) === id));
 };
 
-/** `wanted` is `user` or `user:group`, each a name or a number. With `strict`, the user's groups in the image do not count. */
+/**
+ * `wanted` is `user` or `user:group`, each a name or a number. With `strict`, the user's groups in the image do not
+ * count.
+ */
 export function resolveUser(
   files: { readonly passwd: string; readonly group: string },
   wanted: string,

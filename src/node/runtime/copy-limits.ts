@@ -1,6 +1,6 @@
 /**
- * Refuses a copy of an image's directory before it begins. The agent copies outside the pod's limits, and hard links or holes let a small
- * image stand for any amount of data.
+ * Refuses a copy of an image's directory before it begins. The agent copies outside the pod's limits, and hard links or
+ * holes let a small image stand for any amount of data.
  */
 import { lstat, opendir, statfs } from 'node:fs/promises';
 import { RuntimeError } from './runtime.js';
@@ -38,7 +38,10 @@ async function measure(source: string, maxBytes: number): Promise<{ bytes: numbe
 /** A disk that is nearly full already still takes a small copy. */
 const usable = (total: number, free: number) => free - Math.min(total * FREE_SHARE, free / 2);
 
-/** What the copies in progress may still write, counted against every disk: btrfs volumes of one pool differ in their device numbers. */
+/**
+ * What the copies in progress may still write, counted against every disk: btrfs volumes of one pool differ in their
+ * device numbers.
+ */
 const promised = { bytes: 0, files: 0 };
 
 /** Runs `copy` if all of `source` fits on the file system of `target`. Nobody may be able to change `source`. */

@@ -1,6 +1,6 @@
 /**
- * Lines of a container's log as collectors expect them (CRI): `TIME STREAM F text`, or `P` where the line goes on in the next one; and
- * as Docker writes them.
+ * Lines of a container's log as collectors expect them (CRI): `TIME STREAM F text`, or `P` where the line goes on in
+ * the next one; and as Docker writes them.
  */
 export interface LogLine {
   /** RFC 3339 with up to nine digits; times of one container can be compared as text once they are {@link sortable}. */
@@ -49,7 +49,10 @@ function inUtc(time: string): string {
 /** Characters of a line that was written in parts; what is longer stays in parts. */
 const MAX_LINE = 1024 * 1024;
 
-/** Puts together what one container wrote in parts: gives the text of a line that is whole, by the time of its last part. */
+/**
+ * Puts together what one container wrote in parts: gives the text of a line that is whole, by the time of its last
+ * part.
+ */
 export function lineJoiner(): (line: LogLine) => string | undefined {
   let begun = '';
   return ({ text, partial }) => {

@@ -4,7 +4,7 @@
 export interface DeviceNode {
   readonly hostPath: string;
   readonly containerPath: string;
-  /** Of `r`, `w` and `m`, as the device cgroup takes them; empty for a node that cannot be opened. */
+  /** Any of `r`, `w` and `m`, as the device cgroup takes them; empty for a node that cannot be opened. */
   readonly permissions: string;
   readonly type?: 'b' | 'c' | 'u' | 'p' | undefined;
   readonly major?: number | undefined;

@@ -1,4 +1,7 @@
-/** The runtime with its operations counted and timed, by the names that upstream's kubelet has for them, and shown in traces. */
+/**
+ * The runtime with its operations counted and timed, by the names that upstream's kubelet has for them, and shown in
+ * traces.
+ */
 import type { Clock } from '../../base/clock.js';
 import type { Metrics } from '../../base/metrics.js';
 import { currentSpan, traced } from '../../base/tracing.js';

@@ -1,4 +1,6 @@
-/** Out-of-memory kills of containers: killing all of a container's processes together, and finding out that it happened. */
+/**
+ * Out-of-memory kills of containers: killing all of a container's processes together, and finding out that it happened.
+ */
 import { constants } from 'node:fs';
 import { open, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -22,8 +24,8 @@ export interface MemoryCgroup {
 const read = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '');
 
 /**
- * The memory cgroup of a container, found through one of its processes. Only a cgroup named after the container counts: the process
- * may have moved into a child cgroup, or have exited and left its pid to another.
+ * The memory cgroup of a container, found through one of its processes. Only a cgroup named after the container counts:
+ * the process may have moved into a child cgroup, or have exited and left its pid to another.
  */
 export async function memoryCgroupOf(id: string, pid: number, kernel = KERNEL): Promise<MemoryCgroup | undefined> {
   const lines = (await read(join(kernel.proc, String(pid), 'cgroup'))).split('\n').map((line) => line.split(':'));
@@ -34,7 +36,10 @@ export async function memoryCgroupOf(id: string, pid: number, kernel = KERNEL): 
   return { version: v1 ? 1 : 2, directory: join(kernel.cgroups, v1 ? 'memory' : '', ...parts.slice(0, own + 1)) };
 }
 
-/** Sets `memory.oom.group`, as the kubelet does. Does nothing on cgroup v1, without the memory controller, or once the container is gone. */
+/**
+ * Sets `memory.oom.group`, as the kubelet does. Does nothing on cgroup v1, without the memory controller, or once the
+ * container is gone.
+ */
 export async function enableGroupKill(id: string, pid: number, kernel = KERNEL): Promise<void> {
   const cgroup = await memoryCgroupOf(id, pid, kernel);
   if (cgroup?.version !== 2) return;
@@ -45,7 +50,10 @@ export async function enableGroupKill(id: string, pid: number, kernel = KERNEL):
   }
 }
 
-/** Whether the kernel killed a process of this container. systemd removes an empty cgroup at once; the kernel's log then still knows. */
+/**
+ * Whether the kernel killed a process of this container. systemd removes an empty cgroup at once; the kernel's log then
+ * still knows.
+ */
 export async function wasOomKilled(id: string, cgroup: MemoryCgroup | undefined, kernel = KERNEL): Promise<boolean> {
   const file = cgroup && join(cgroup.directory, cgroup.version === 1 ? 'memory.oom_control' : 'memory.events');
   const kills = /^oom_kill (\d+)$/m.exec(file === undefined ? '' : await read(file))?.[1];

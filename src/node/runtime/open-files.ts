@@ -1,6 +1,6 @@
 /**
- * The limit of open files (RLIMIT_NOFILE) of containers. Kubernetes has no field for it, and the runtimes' own defaults range from 1,024
- * (Docker 29, containerd 2) to a billion, so every container gets the same.
+ * The limit of open files (RLIMIT_NOFILE) of containers. Kubernetes has no field for it, and the runtimes' own defaults
+ * range from 1,024 (Docker 29, containerd 2) to a billion, so every container gets the same.
  */
 import { readFile } from 'node:fs/promises';
 import type { Ulimit } from './runtime.js';

@@ -1,6 +1,7 @@
 /**
- * The cgroup that holds all containers of a pod with pod-level resources. The OCI runtime creates it as the parent of the sandbox's cgroup;
- * here it gets its limits, and is removed. Where it is, is kept in a file for each sandbox: at the removal no process is left to tell.
+ * The cgroup that holds all containers of a pod with pod-level resources. The OCI runtime creates it as the parent of
+ * the sandbox's cgroup; here it gets its limits, and is removed. Where it is, is kept in a file for each sandbox: at
+ * the removal no process is left to tell.
  */
 import { constants, existsSync } from 'node:fs';
 import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';

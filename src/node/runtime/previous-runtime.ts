@@ -1,6 +1,6 @@
 /**
- * A machine may be told to run its pods by another program than before. Whatever the former one still runs is ended first: nobody would look after it,
- * and it may write to volumes of pods that begin now.
+ * A machine may be told to run its pods by another program than before. Whatever the former one still runs is ended
+ * first: nobody would look after it, and it may write to volumes of pods that begin now.
  */
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,6 +1,6 @@
 /**
- * Reads what is added to a log file that is put aside and begun anew under way (`x`, then `x.1`, `x.2` with older ones), without
- * losing a line as long as the one it reads is kept. The open file outlives its removal.
+ * Reads what is added to a log file that is put aside and started over under way (`x`, then `x.1`, `x.2` with older
+ * ones), without losing a line as long as the one it reads is kept. The open file outlives its removal.
  */
 import { open, stat, type FileHandle } from 'node:fs/promises';
 

@@ -26,7 +26,7 @@ export interface SeLinuxLabel {
 }
 
 export interface SandboxConfig extends PodIdentity {
-  /** Increases when the sandbox of a pod has to be made anew. */
+  /** Increases when the sandbox of a pod has to be recreated. */
   readonly attempt: number;
   readonly hostname: string;
   /** Share the host's network instead of having one of its own. */
@@ -39,9 +39,14 @@ export interface SandboxConfig extends PodIdentity {
   readonly seLinux?: SeLinuxLabel | undefined;
   /** One container is all there ever is in it, but for others that join that one: it may hold the namespaces itself. */
   readonly lone?: boolean;
-  /** Of the pod's RuntimeClass; absent for the runtime's default. A runtime that does not have it refuses the sandbox. */
+  /**
+   * The handler of the pod's RuntimeClass; absent for the runtime's default. A runtime that does not have it refuses
+   * the sandbox.
+   */
   readonly handler?: string | undefined;
-  /** Its containers share a user namespace of their own. Not with `lone`; needs {@link RuntimeFeatures.userNamespaces}. */
+  /**
+   * Its containers share a user namespace of their own. Not with `lone`; needs {@link RuntimeFeatures.userNamespaces}.
+   */
   readonly userNamespace?: boolean;
   /** Limits of all its containers together, which then are in a cgroup of the pod. Not with `lone`. */
   readonly limits?: CgroupLimits | undefined;
@@ -80,7 +85,10 @@ export interface Mount {
   readonly propagation: 'private' | 'rslave' | 'rshared';
   /** A device, which the container may use as such. */
   readonly isDevice?: boolean;
-  /** While it is empty, it gets the image's files at `containerPath` before the container starts. Docker and containerd only. */
+  /**
+   * While it is empty, it gets the image's files at `containerPath` before the container starts. Docker and containerd
+   * only.
+   */
   readonly fromImage?: boolean;
   /** An image on this node is mounted, read-only, instead of `hostPath`. Needs {@link RuntimeFeatures.imageVolumes}. */
   readonly image?: { readonly id: string; readonly subPath: string };
@@ -139,9 +147,9 @@ export interface ContainerConfig {
   readonly addCapabilities: readonly string[];
   readonly dropCapabilities: readonly string[];
   readonly noNewPrivileges: boolean;
-  /** Filter of system calls: `unconfined`, or a profile as JSON; the engine's own unless told. */
+  /** Filter of system calls: `unconfined`, or a profile as JSON; the engine's own by default. */
   readonly seccomp?: string | undefined;
-  /** `unconfined`, or a profile that the kernel has, by name; the engine's own unless told. */
+  /** `unconfined`, or a profile that the kernel has, by name; the engine's own by default. */
   readonly appArmor?: string | undefined;
   /** The pod asked for the runtime's default AppArmor profile: the container must not run without one. */
   readonly requiresAppArmor?: boolean;
@@ -222,7 +230,10 @@ export interface Image {
   readonly id: string;
   readonly tags: readonly string[];
   readonly digests: readonly string[];
-  /** The engine makes up a digest for every tag (Docker's containerd image store), so having one does not mean that a registry has it. */
+  /**
+   * The engine makes up a digest for every tag (Docker's containerd image store), so having one does not mean that a
+   * registry has it.
+   */
   readonly hasLocalDigests?: boolean;
   readonly sizeBytes: number;
   /** The image's configured user, may be empty. */
@@ -252,7 +263,10 @@ export interface LogChunk {
   readonly data: Uint8Array;
 }
 
-/** Takes a piece of output. Nothing more is read of the program until a promise that it returns is settled: so a slow reader slows it. */
+/**
+ * Takes a piece of output. Nothing more is read of the program until a promise that it returns is settled: so a slow
+ * reader slows it.
+ */
 export type TakeOutput = (data: Uint8Array) => unknown;
 
 export interface ExecOptions {
@@ -283,8 +297,8 @@ export interface PodNetwork {
   /** The addresses that {@link attach} will give the sandbox. Idempotent. */
   reserve(sandboxId: string): Promise<readonly string[]>;
   /**
-   * Connects the network namespace of process `pid` and returns the pod's addresses (IPv4 first). Idempotent. Another process than
-   * before takes over the addresses.
+   * Connects the network namespace of process `pid` and returns the pod's addresses (IPv4 first). Idempotent. Another
+   * process than before takes over the addresses.
    */
   attach(sandboxId: string, pid: number): Promise<readonly string[]>;
   /** Frees what {@link attach} and {@link reserve} took. Does nothing for an unknown sandbox. */
@@ -328,7 +342,10 @@ export interface Runtime {
   removeContainer(id: string): Promise<void>;
 
   logs(id: string, options: LogOptions): AsyncIterable<LogChunk>;
-  /** The file on this machine that the container's log is written to, put aside as `.1` and so on; absent where there is none. */
+  /**
+   * The file on this machine that the container's log is written to, put aside as `.1` and so on; absent where there is
+   * none.
+   */
   logFile?(id: string): Promise<string | undefined>;
   /** Resolves with the exit code. */
   exec(id: string, options: ExecOptions): Promise<number>;

@@ -2,8 +2,8 @@
  * The addresses of sandboxes. `PodNetwork.attach` is idempotent, so nothing is stored: a runtime that starts again
  * attaches what runs once more and learns the addresses from the answer. One attach at a time per sandbox.
  *
- * Where the pod's container holds its namespaces itself, the network outlives it here until the next one is connected: who calls
- * the pod meanwhile is refused, and need not wait in vain.
+ * Where the pod's container holds its namespaces itself, the network outlives it here until the next one is connected:
+ * who calls the pod meanwhile is refused, and need not wait in vain.
  */
 import { open, type FileHandle } from 'node:fs/promises';
 import type { PodNetwork } from './runtime.js';

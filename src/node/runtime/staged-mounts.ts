@@ -1,6 +1,7 @@
 /**
- * Mounts that Docker, containerd and runc of Debian 12 cannot make themselves: images as volumes, and idmapped layers and volumes for a container in
- * a user namespace. They are made in a directory of the container's just before its process is, and unmounted when that has its own copies.
+ * Mounts that Docker, containerd and runc of Debian 12 cannot make themselves: images as volumes, and idmapped layers
+ * and volumes for a container in a user namespace. They are made in a directory of the container's just before its
+ * process is, and unmounted when that has its own copies.
  *
  * Nothing here deletes recursively: what is mounted is other people's data.
  */
@@ -39,8 +40,8 @@ export class StagedMounts {
   }
 
   /**
-   * `snapshots` is the directory of all image layers. With `pid`, a process in a user namespace, everything is idmapped for that namespace;
-   * otherwise only images are mounted. Resolves with where `snapshots` is for the container.
+   * `snapshots` is the directory of all image layers. With `pid`, a process in a user namespace, everything is idmapped
+   * for that namespace; otherwise only images are mounted. Resolves with where `snapshots` is for the container.
    */
   async stage(id: string, mounts: readonly StagedMount[], snapshots: string, pid: number | undefined): Promise<string> {
     await this.release(id);
@@ -68,7 +69,10 @@ export class StagedMounts {
     await rmdir(folder);
   }
 
-  /** Releases what an agent left that ended while it started a container. What cannot be released must not keep the node from starting. */
+  /**
+   * Releases what an agent left that ended while it started a container. What cannot be released must not keep the node
+   * from starting.
+   */
   async sweep(): Promise<void> {
     for (const id of await readdir(this.directory).catch(() => [])) {
       await this.release(id).catch(() => undefined);

@@ -1,8 +1,9 @@
 /**
  * Copies an image's directory into an empty volume, with owners, modes and times, as Docker does for a new volume.
  *
- * Containers may use the volume meanwhile and swap its directories for symbolic links. Every write therefore goes through the descriptor of
- * its directory and follows no link. Devices, sockets and pipes are left out; hard links become separate files.
+ * Containers may use the volume meanwhile and swap its directories for symbolic links. Every write therefore goes
+ * through the descriptor of its directory and follows no link. Devices, sockets and pipes are left out; hard links
+ * become separate files.
  */
 import { constants, createReadStream, type Stats } from 'node:fs';
 import {
@@ -35,7 +36,10 @@ const ignoring = (code: string) => (error: NodeJS.ErrnoException) => {
 export const mountPointsIn = (path: string, mounts: readonly { readonly containerPath: string }[]): string[] =>
   mounts.map(({ containerPath }) => posix.relative(path, containerPath)).filter((one) => !/^(\.\.(\/|$)|$)/.test(one));
 
-/** Directories that only lead to an empty one of the `mountPoints` do not count: a subPath of the volume is made before it is filled. */
+/**
+ * Directories that only lead to an empty one of the `mountPoints` do not count: a subPath of the volume is made before
+ * it is filled.
+ */
 async function isEmpty(directory: FileHandle, mountPoints: readonly string[], isRoot = false): Promise<boolean> {
   for await (const entry of await opendir(inside(directory, '.'))) {
     if (isRoot && entry.name === 'lost+found') continue;

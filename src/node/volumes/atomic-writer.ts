@@ -44,8 +44,8 @@ export class PayloadPathError extends Error {
 }
 
 /**
- * Writes the payload; does nothing when the same is there. Returns whether anything changed. One call at a time. A directory that is
- * known to be empty takes half the work.
+ * Writes the payload; does nothing when the same is there. Returns whether anything changed. One call at a time. A
+ * directory that is known to be empty takes half the work.
  */
 export async function writePayload(
   directory: string,

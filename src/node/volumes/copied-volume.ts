@@ -1,4 +1,7 @@
-/** A projected volume as plain files that its pod may change. It is written once, before any container has it, and never touched again. */
+/**
+ * A projected volume as plain files that its pod may change. It is written once, before any container has it, and never
+ * touched again.
+ */
 import { chmod, chown, lstat, mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { FILE_PART } from '../../api/docker-annotations.js';

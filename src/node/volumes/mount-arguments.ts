@@ -1,6 +1,6 @@
 /**
- * Command lines of mount(8). Options and sources are parsed before they get here, whatever the API has validated: stored objects may be
- * invalid. Pure.
+ * Command lines of mount(8). Options and sources are parsed before they get here, whatever the API has validated:
+ * stored objects may be invalid. Pure.
  */
 import { isIP } from 'node:net';
 import { VolumeError } from './volume-error.js';

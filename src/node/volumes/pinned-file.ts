@@ -1,8 +1,10 @@
 /**
- * A file or directory held by its descriptor, for work as root in a tree that containers can change at the same time. Its path leads to
- * the same inode whatever is renamed or replaced meanwhile, and no step from it follows a symbolic link.
+ * A file or directory held by its descriptor, for work as root in a tree that containers can change at the same time.
+ * Its path leads to the same inode whatever is renamed or replaced meanwhile, and no step from it follows a symbolic
+ * link.
  *
- * Node.js has no openat(2); `/proc/self/fd` does the same. Systems other than Linux run no containers, and use plain paths.
+ * Node.js has no openat(2); `/proc/self/fd` does the same. Systems other than Linux run no containers, and use plain
+ * paths.
  */
 import { constants, type Stats } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';

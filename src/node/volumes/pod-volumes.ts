@@ -67,7 +67,9 @@ export interface PodFiles {
   read(uid: string, file: string): Promise<string>;
   /** The end of a file, at most `bytes` of it; empty when it cannot be read. */
   readEnd(path: string, bytes: number): Promise<string>;
-  /** Removes the volumes of a pod that has ended, and lets others have what is behind its claims. Its other files stay. */
+  /**
+   * Removes the volumes of a pod that has ended, and lets others have what is behind its claims. Its other files stay.
+   */
   free(uid: string): Promise<void>;
   /** Removes everything of a pod. */
   clean(uid: string): Promise<void>;
@@ -78,7 +80,10 @@ export interface PodFiles {
 export interface PodVolumesOptions {
   /** The node's data directory. */
   readonly root: string;
-  /** Make mounts, which only root can: tmpfs for `medium: Memory`, and bind mounts that pin a `subPath`. Otherwise plain paths are used. */
+  /**
+   * Make mounts, which only root can: tmpfs for `medium: Memory`, and bind mounts that pin a `subPath`. Otherwise plain
+   * paths are used.
+   */
   readonly tmpfs: boolean;
 }
 
@@ -121,7 +126,10 @@ export class PodVolumes implements PodFiles {
     return join(this.options.root, 'pods', uid);
   }
 
-  /** Fails with upstream's text. Tokens and files of API objects are brought up to date whatever volume before them has failed. */
+  /**
+   * Fails with upstream's text. Tokens and files of API objects are brought up to date whatever volume before them has
+   * failed.
+   */
   async mount(pod: Pod, facts: DownwardFacts): Promise<ReadonlyMap<string, MountedVolume>> {
     const mounted = new Map<string, MountedVolume>();
     let failure: VolumeError | undefined;
@@ -233,7 +241,8 @@ export class PodVolumes implements PodFiles {
     const { objects, tokens } = this.deps;
     if (volume.projected && annotatedList(pod.metadata, COPIED_VOLUMES).includes(name)) {
       const { copyOnce } = await import('./copied-volume.js');
-      // Not at `path`: the annotation can be removed, and nothing may then write to a directory that a container has changed.
+      // Not at `path`: the annotation can be removed, and nothing may then write to a directory that a container has
+      // changed.
       const copy = join(path, '../..', `kubernetes.io~${PLUGIN.emptyDir}`, name);
       await copyOnce(copy, pod, () =>
         payloadOf(volume, { pod, objects, facts, tokens, present: async () => undefined }),

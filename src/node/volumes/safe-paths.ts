@@ -1,4 +1,7 @@
-/** Names and paths from API objects, parsed before they become part of a path on this machine: stored objects may be invalid. Pure. */
+/**
+ * Names and paths from API objects, parsed before they become part of a path on this machine: stored objects may be
+ * invalid. Pure.
+ */
 import { VolumeError } from './volume-error.js';
 
 const shown = (text: string) => JSON.stringify(text.slice(0, 300));

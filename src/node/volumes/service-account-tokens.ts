@@ -1,7 +1,7 @@
 /**
- * The token files of projected volumes. A token is asked of the API, bound to its pod, and kept as the file it was written
- * to: that file says itself when it is due to be replaced, so a restarted agent asks for nothing, and a machine that boots
- * while no API is in reach starts its pods with what is on its disk.
+ * The token files of projected volumes. A token is asked of the API, bound to its pod, and kept as the file it was
+ * written to: that file says itself when it is due to be replaced, so a restarted agent asks for nothing, and a machine
+ * that boots while no API is in reach starts its pods with what is on its disk.
  */
 import type { Clock } from '../../base/clock.js';
 import { SERVICEACCOUNTS } from '../../api/resource.js';
@@ -29,7 +29,7 @@ export interface TokenKeys {
   onChange(listener: () => void): () => void;
 }
 
-/** As the kubelet: a token is replaced when so much of its life is over, */
+/** As the kubelet: a token is replaced when this much of its life is over, */
 const REFRESH_SHARE = 0.8;
 /** and in any case after a day. */
 const MAX_AGE_SECONDS = 24 * 3600;

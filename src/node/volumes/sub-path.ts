@@ -1,7 +1,8 @@
 /**
- * `subPath` mounts, as the kubelet makes them. A running container can replace any part of the path with a symbolic link, and the runtime
- * would follow it on the host. So the path is opened without following links, and the descriptor is bind-mounted at
- * `<pod>/volume-subpaths/<volume>/<container>/<index>`, which no container can reach. The runtime is given that place.
+ * `subPath` mounts, as the kubelet makes them. A running container can replace any part of the path with a symbolic
+ * link, and the runtime would follow it on the host. So the path is opened without following links, and the descriptor
+ * is bind-mounted at `<pod>/volume-subpaths/<volume>/<container>/<index>`, which no container can reach. The runtime is
+ * given that place.
  */
 import { chmod, chown, mkdir, readdir, readlink, realpath, rmdir, stat, unlink, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
@@ -21,8 +22,8 @@ const MAX_PATH_BYTES = 4096;
 const codeOf = (error: unknown) => (error as NodeJS.ErrnoException).code;
 
 /**
- * Opens `subPath` below a volume; what is missing is made as directories. Links are resolved once and must stay in the volume. The caller
- * closes the file. Throws {@link VolumeError} for a path that leaves the volume.
+ * Opens `subPath` below a volume; what is missing is made as directories. Links are resolved once and must stay in the
+ * volume. The caller closes the file. Throws {@link VolumeError} for a path that leaves the volume.
  */
 export async function openSubPath(
   volumePath: string,
@@ -119,7 +120,9 @@ async function unbind(command: Command, path: string, levels: number): Promise<v
   await removePlaces(path, levels);
 }
 
-/** Never deletes what is in a mount point: a bind mount that is still there looks like any directory of the same disk. */
+/**
+ * Never deletes what is in a mount point: a bind mount that is still there looks like any directory of the same disk.
+ */
 async function removePlaces(path: string, levels: number): Promise<void> {
   if (levels > 0) {
     const names = await ignoring(['ENOENT'], readdir(path));

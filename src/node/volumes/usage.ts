@@ -1,6 +1,6 @@
 /**
- * Says how full the volumes of this machine are: the kubelet's `kubelet_volume_stats_*`, and before one is full a condition on its claim and
- * an Event. A volume counts for as long as it is bound.
+ * Says how full the volumes of this machine are: the kubelet's `kubelet_volume_stats_*`, and before one is full a
+ * condition on its claim and an Event. A volume counts for as long as it is bound.
  */
 import { rfc3339, type Cancel, type Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -28,7 +28,7 @@ export interface VolumeUsageDeps {
   readonly events: EventRecorder;
   readonly claims: Lister<PersistentVolumeClaim>;
   readonly volumes: Lister<PersistentVolume>;
-  /** Of volumes that others made; undefined when they are not here, or nobody knows. */
+  /** The usage of volumes that others made; undefined when they are not here, or nobody knows. */
   readonly otherUse?: (volume: PersistentVolume) => Promise<VolumeUse | undefined>;
 }
 
@@ -107,7 +107,7 @@ export class VolumeUsage implements Service {
           const value = of(use);
           if (value !== undefined) gauge.set(value, labels);
         }
-        // Of a device, drivers tell the size alone.
+        // For a block device, drivers report only the size.
         if (volume.spec.volumeMode !== 'Block') await this.judge(claim, use);
       } catch (error) {
         this.deps.log.warn('failed to measure volume usage', { claim: keyOf(claim), error: errorText(error) });

@@ -1,4 +1,7 @@
-/** Keeps the address book in step with whom the dialer knows. A machine that nobody can dial depends on it after a restart. */
+/**
+ * Keeps the address book in step with whom the dialer knows. A machine that nobody can dial depends on it after a
+ * restart.
+ */
 import type { Cancel, Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { AddressBook, AddressBookEntry } from './admission.js';
@@ -21,7 +24,9 @@ export class AddressBookWriter {
     private readonly known: () => readonly AddressBookEntry[],
   ) {}
 
-  /** Tells what the book holds. Resolves when it also holds what was known before, such as the peers that a join named. */
+  /**
+   * Tells what the book holds. Resolves when it also holds what was known before, such as the peers that a join named.
+   */
   async open(learn: (entry: AddressBookEntry) => void): Promise<void> {
     const entries = await this.book.load();
     this.held = JSON.stringify(entries);

@@ -18,8 +18,8 @@ export interface Admission {
   /** Which boot of its machine a hello comes from; undefined if it does not say. */
   instanceIn?(hello: Uint8Array): SaidInstance | undefined;
   /**
-   * Why that peer is not to be talked to at all (it was revoked), or no longer; undefined when it may. Its connection is refused
-   * before this side says hello, and it is told why.
+   * Why that peer is not to be talked to at all (it was revoked), or no longer; undefined when it may. Its connection
+   * is refused before this side says hello, and it is told why.
    */
   denied?(peer: Pick<PeerInfo, 'id' | 'formats'>): string | undefined;
 }

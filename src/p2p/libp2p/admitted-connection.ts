@@ -1,6 +1,6 @@
 /**
- * One admitted connection: a stream for each channel and direction, opened when it is first needed. A stream that breaks
- * takes its connection along, so there are no gaps in a channel while the connection lasts.
+ * One admitted connection: a stream for each channel and direction, opened when it is first needed. A stream that
+ * breaks takes its connection along, so there are no gaps in a channel while the connection lasts.
  */
 import type { Connection, Stream } from '@libp2p/interface';
 import type { Clock } from '../../base/clock.js';

@@ -1,9 +1,10 @@
 /**
- * Fewer and larger writes on a connection between peers. libp2p's noise hands the socket each message's length, header, body
- * and tag as writes of their own, and yamux answers every message with a window update: some 22 writes on the peer that
- * orders a write and 11 on each that stores it, each of which wakes the process at the other end twice. Here everything
- * that one turn of the event loop sends is one noise message and one write, and windows are announced when half is used, as
- * the yamux specification suggests. The bytes on the wire are those of the protocols; peers without this understand them.
+ * Fewer and larger writes on a connection between peers. libp2p's noise hands the socket each message's length, header,
+ * body and tag as writes of their own, and yamux answers every message with a window update: some 22 writes on the peer
+ * that orders a write and 11 on each that stores it, each of which wakes the process at the other end twice. Here
+ * everything that one turn of the event loop sends is one noise message and one write, and windows are announced when
+ * half is used, as the yamux specification suggests. The bytes on the wire are those of the protocols; peers without
+ * this understand them.
  */
 import type { ConnectionEncrypter, SecuredConnection, Stream } from '@libp2p/interface';
 
@@ -97,7 +98,10 @@ export function batchedSends<Components>(
 /** Half of yamux' first window (256 KiB): the sender is never stopped by an announcement that waits. */
 const ANNOUNCE_BYTES = 128 * 1024;
 
-/** Announces this stream's window when half of it is used, not after each message. The result is to be told how many bytes arrive. */
+/**
+ * Announces this stream's window when half of it is used, not after each message. The result is to be told how many
+ * bytes arrive.
+ */
 export function announceHalfWindows(stream: Stream): (bytes: number) => void {
   const muxed = stream as Stream & { sendWindowUpdate?: () => void };
   const announce = muxed.sendWindowUpdate?.bind(muxed);

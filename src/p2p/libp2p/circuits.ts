@@ -1,9 +1,11 @@
 /**
- * libp2p's circuit relay (v2) between admitted peers. The two ends of a circuit run their own Noise handshake and hello through it,
- * so a relay can neither read nor forge what it carries. The code of either part, end or relay, is loaded when it is first needed.
+ * libp2p's circuit relay (v2) between admitted peers. The two ends of a circuit run their own Noise handshake and hello
+ * through it, so a relay can neither read nor forge what it carries. The code of either part, end or relay, is loaded
+ * when it is first needed.
  *
- * Admission takes the place of reservations: every connected member has one, without limits on time or data, for as long as its
- * connection lasts. That includes members that are themselves connected through a relay, so circuits can be chained.
+ * Admission takes the place of reservations: every connected member has one, without limits on time or data, for as
+ * long as its connection lasts. That includes members that are themselves connected through a relay, so circuits can be
+ * chained.
  */
 import type { CircuitRelayTransportComponents } from '@libp2p/circuit-relay-v2';
 import type { Connection, PeerId as Libp2pPeerId, Startable, Stream, StreamHandler } from '@libp2p/interface';

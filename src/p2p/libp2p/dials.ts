@@ -8,7 +8,9 @@ import { relayOf, type Circuits } from './circuits.js';
 import { HANDSHAKE_MS, type Node } from './node.js';
 
 export class Dials {
-  /** @param connectMs how long a TCP connect may take. The handshake after it has its own time, which long links need. */
+  /**
+   * @param connectMs how long a TCP connect may take. The handshake after it has its own time, which long links need.
+   */
   constructor(
     private readonly clock: Clock,
     private readonly node: Node,

@@ -1,6 +1,6 @@
 /**
- * The Noise handshakes that a node offers. `/noise` is bound to the secret that the peer uses. While that secret is being replaced,
- * peers switch at different times, so they prefer a second protocol that is bound to the new one.
+ * The Noise handshakes that a node offers. `/noise` is bound to the secret that the peer uses. While that secret is
+ * being replaced, peers switch at different times, so they prefer a second protocol that is bound to the new one.
  */
 import type { ConnectionEncrypter } from '@libp2p/interface';
 import { noise, type NoiseComponents } from '@libp2p/noise';

@@ -1,6 +1,6 @@
 /**
- * Messages on a byte stream: a 4-byte big-endian length, then that many bytes. Large messages are handed to the stream in
- * slices, and only while it takes them, so that the streams of other channels get their turn in between.
+ * Messages on a byte stream: a 4-byte big-endian length, then that many bytes. Large messages are handed to the stream
+ * in slices, and only while it takes them, so that the streams of other channels get their turn in between.
  */
 import type { Stream } from '@libp2p/interface';
 import { pooledBuffer } from '../../base/buffer-pool.js';
@@ -84,7 +84,10 @@ export class FrameWriter {
     this.pump();
   }
 
-  /** Goes out when the code that runs now has ended: each write costs far more than its bytes, so its messages share one. */
+  /**
+   * Goes out when the code that runs now has ended: each write costs far more than its bytes, so its messages share
+   * one.
+   */
   push(message: Uint8Array): void {
     this.queue.push(message);
     if (this.due) return;

@@ -1,8 +1,8 @@
 /**
- * Gossip on top of gossipsub, with what it lacks: an envelope with a nonce (it drops repeated payloads) and the sender's
- * id (as the sender claims it: every peer that gets this far is admitted), duplicate removal across both ways of
- * delivery, and direct delivery over streams where gossipsub has no way yet or any more (it loses early messages in small
- * clusters, and everything beyond its message limit, without a word).
+ * Gossip on top of gossipsub, with what it lacks: an envelope with a nonce (it drops repeated payloads) and the
+ * sender's id (as the sender claims it: every peer that gets this far is admitted), duplicate removal across both ways
+ * of delivery, and direct delivery over streams where gossipsub has no way yet or any more (it loses early messages in
+ * small clusters, and everything beyond its message limit, without a word).
  */
 import type { GossipSub } from '@libp2p/gossipsub';
 import type { Random } from '../../base/random.js';

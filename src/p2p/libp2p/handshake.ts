@@ -1,6 +1,6 @@
 /**
- * The first words on a connection: each side says hello and judges the other's; a connection without a good one in time ends.
- * Whoever dialled begins. Who is denied gets the reason in place of a hello.
+ * The first words on a connection: each side says hello and judges the other's; a connection without a good one in time
+ * ends. Whoever dialled begins. Who is denied gets the reason in place of a hello.
  */
 import type { Connection, Stream } from '@libp2p/interface';
 import type { Clock } from '../../base/clock.js';
@@ -129,8 +129,8 @@ export class Handshake {
 const textOf = (refusal: Uint8Array): string => Buffer.from(refusal.subarray(1)).toString();
 
 /**
- * Ends a connection at once. The muxer throws when it cannot say goodbye any more, before the socket is closed; it counts
- * as closed from then on, and a second call reaches the socket.
+ * Ends a connection at once. The muxer throws when it cannot say goodbye any more, before the socket is closed; it
+ * counts as closed from then on, and a second call reaches the socket.
  */
 export function abortConnection(connection: Connection, error: Error): void {
   try {

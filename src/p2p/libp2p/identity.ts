@@ -15,7 +15,9 @@ export function peerIdOf(privateKey: Uint8Array): PeerId {
   return peerIdFromPrivateKey(privateKeyFromProtobuf(privateKey)).toString() as PeerId;
 }
 
-/** What both derive from the cluster's secret: all that a peer needs to take part which must not know the secret itself. */
+/**
+ * What both derive from the cluster's secret: all that a peer needs to take part which must not know the secret itself.
+ */
 export interface MeshKeys {
   readonly prologue: Uint8Array;
   readonly tag: string;

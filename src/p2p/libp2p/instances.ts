@@ -1,8 +1,10 @@
 /**
- * Keeps out a second running instance of a connected peer, such as a clone of its machine. The instance that booted first stays.
+ * Keeps out a second running instance of a connected peer, such as a clone of its machine. The instance that booted
+ * first stays.
  *
- * A peer that has rebooted looks the same as long as its old connection lingers. So the connected instance is asked for a sign of life, and
- * only its answer makes the newcomer a duplicate. A restart of the agent keeps the instance, and is not looked at.
+ * A peer that has rebooted looks the same as long as its old connection lingers. So the connected instance is asked for
+ * a sign of life, and only its answer makes the newcomer a duplicate. A restart of the agent keeps the instance, and is
+ * not looked at.
  */
 import type { Clock } from '../../base/clock.js';
 import type { PeerId } from '../transport.js';
@@ -11,9 +13,12 @@ export const INSTANCE_CHANNEL = 'instance-probe';
 /** The reason of the refusal, by which the duplicate knows it. It is part of the protocol. */
 export const SECOND_INSTANCE = 'another running machine has the identity of this peer';
 const UNDECIDED = 'the earlier connection of this peer is being checked';
-/** A connected instance that is silent for so long is replaced. If it is alive after all, it comes back as the older one. */
+/**
+ * A connected instance that is silent for this long is replaced. If it is alive after all, it comes back as the older
+ * one.
+ */
 const ANSWER_MS = 2_000;
-/** An answer counts for so long: the instance may have been switched off since. */
+/** An answer counts for this long: the instance may have been switched off since. */
 const PROOF_MS = 10_000;
 /** Uptimes that differ by less are equal, and the connected instance stays. */
 const SAME_AGE_MS = 5_000;

@@ -1,6 +1,6 @@
 /**
- * Looks for peers of the cluster on the local link by multicast DNS, and answers those that look. Who is found still has to prove that
- * it belongs.
+ * Looks for peers of the cluster on the local link by multicast DNS, and answers those that look. Who is found still
+ * has to prove that it belongs.
  */
 import { mdns, type MulticastDNSComponents } from '@libp2p/mdns';
 import type { ComponentLogger, PeerDiscovery, Startable } from '@libp2p/interface';

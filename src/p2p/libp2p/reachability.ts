@@ -18,8 +18,8 @@ export const dialledAt = (connection: Connection): string | undefined =>
     : undefined;
 
 /**
- * Adds {@link PeerInfo.reachableAt} when the connection does not end at one of the peer's own addresses. Those may then belong to
- * another machine here: every home has a 192.168.1.10.
+ * Adds {@link PeerInfo.reachableAt} when the connection does not end at one of the peer's own addresses. Those may then
+ * belong to another machine here: every home has a 192.168.1.10.
  */
 export function withReachability(
   peer: PeerInfo,

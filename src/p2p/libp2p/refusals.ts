@@ -1,4 +1,6 @@
-/** Connections that did not come about because one side did not want the other: for the log, in bounds, and for status. */
+/**
+ * Connections that did not come about because one side did not want the other: for the log, in bounds, and for status.
+ */
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
 
@@ -16,7 +18,7 @@ export interface Refusal {
 const MAX_PEERS = 64;
 /** They try again for ever: the same reason is said in the log once in this time, in milliseconds. */
 const REPEAT_MS = 60_000;
-/** What has not happened for so long is over, in milliseconds: dials come every few seconds. */
+/** What has not happened for this long is over, in milliseconds: dials come every few seconds. */
 const STALE_MS = 30_000;
 
 export class Refusals {

@@ -1,7 +1,8 @@
 /**
- * Connects through a relay to peers that are heard of and cannot be dialled. It asks its direct neighbours which of them is connected
- * to such a peer, and prefers the first that is connected directly. A neighbour with only a relayed connection will do otherwise, so
- * every connected graph of peers becomes a full mesh. A circuit only runs over connections that are older than itself: no loops.
+ * Connects through a relay to peers that are heard of and cannot be dialled. It asks its direct neighbours which of
+ * them is connected to such a peer, and prefers the first that is connected directly. A neighbour with only a relayed
+ * connection will do otherwise, so every connected graph of peers becomes a full mesh. A circuit only runs over
+ * connections that are older than itself: no loops.
  *
  * A full mesh sends nothing here. Older builds do not answer, and are never chosen as relays.
  */
@@ -14,11 +15,11 @@ import type { PeerId, PeerPath } from '../transport.js';
 
 export const RELAY_CHANNEL = 'skein.relays';
 
-/** All in milliseconds. A peer is looked for so long after it was last heard of; each announces itself every 10 s. */
+/** All in milliseconds. A peer is looked for this long after it was last heard of; each announces itself every 10 s. */
 const WANTED_MS = 25_000;
 /** A direct dial gets this head start once a relay is found. */
 const DIRECT_FIRST_MS = 1_000;
-/** The peer with the higher id waits so much longer. */
+/** The peer with the higher id waits this much longer. */
 const POLITENESS_MS = 750;
 const ANSWER_MS = 1_000;
 const BACKOFF = { baseMs: 100, maxMs: 2_000, jitter: 0.5 };

@@ -1,8 +1,9 @@
 /**
- * The relay's side of libp2p's circuit relay v2 (libp2p/specs, relay/circuit-v2.md): a CONNECT on the hop protocol is passed to its
- * destination on the stop protocol, and the two streams are joined.
+ * The relay's side of libp2p's circuit relay v2 (libp2p/specs, relay/circuit-v2.md): a CONNECT on the hop protocol is
+ * passed to its destination on the stop protocol, and the two streams are joined.
  *
- * The library's server is not used. It has no backpressure, and keeps all that the source sends in memory until the circuit ends.
+ * The library's server is not used. It has no backpressure, and keeps all that the source sends in memory until the
+ * circuit ends.
  */
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';

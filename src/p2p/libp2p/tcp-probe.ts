@@ -3,10 +3,12 @@ import { connect } from 'node:net';
 import type { Clock } from '../../base/clock.js';
 import { parseHostPort } from './address.js';
 
-/** `open`: somebody accepts; `refused`: the machine answers that nobody listens; `silent`: no answer, or no way there. */
+/**
+ * `open`: somebody accepts; `refused`: the machine answers that nobody listens; `silent`: no answer, or no way there.
+ */
 export type ProbeResult = 'open' | 'refused' | 'silent';
 
-/** What arrived while this process had no processor is read before an answer counts as missing, in milliseconds. */
+/** What arrived while this process had no CPU is read before an answer counts as missing, in milliseconds. */
 const READ_FIRST_MS = 20;
 
 export function probeTcp(clock: Clock, address: string, timeoutMs: number): Promise<ProbeResult> {
@@ -32,8 +34,8 @@ const LOOKS = 6;
 const PAUSE_MS = 15;
 
 /**
- * Whether a process is gone: every one of its addresses refuses. A dying process' connections may close before its listener does,
- * so a few looks are taken, as long as `wanted` holds.
+ * Whether a process is gone: every one of its addresses refuses. A dying process' connections may close before its
+ * listener does, so a few looks are taken, as long as `wanted` holds.
  */
 export async function allRefuse(
   clock: Clock,

@@ -10,7 +10,7 @@ export interface Libp2pTransportOptions {
   readonly name: string;
   /** Where to listen; port 0 takes a free one. */
   readonly listen: HostPort;
-  /** `host:port` pairs to tell others; where it listens unless told. */
+  /** `host:port` pairs to tell others; where it listens by default. */
   readonly announce?: readonly string[];
   /** At least 32 random bytes that all peers share, or what a witness has of them. */
   readonly clusterSecret: MeshSecret;
@@ -18,18 +18,18 @@ export interface Libp2pTransportOptions {
   readonly witness?: boolean;
   readonly admission: Admission;
   readonly book?: AddressBook;
-  /** Look for peers of this cluster on the local link all the time; off unless told. */
+  /** Look for peers of this cluster on the local link all the time; off by default. */
   readonly mdns?: boolean;
-  /** Bytes that may wait for one peer before `send` refuses; 64 MiB unless told. */
+  /** Bytes that may wait for one peer before `send` refuses; 64 MiB by default. */
   readonly sendBufferBytes?: number;
-  /** The longest message, in bytes; 256 MiB unless told. */
+  /** The longest message, in bytes; 256 MiB by default. */
   readonly maxMessageBytes?: number;
-  /** First and longest wait between dials of a peer in milliseconds; 100 and 2000 unless told. */
+  /** First and longest wait between dials of a peer in milliseconds; 100 and 2000 by default. */
   readonly redialMs?: { readonly base: number; readonly max: number };
-  /** For the TCP connects of one attempt, which tries two addresses, in milliseconds; 2000 unless told. */
+  /** For the TCP connects of one attempt, which tries two addresses, in milliseconds; 2000 by default. */
   readonly dialTimeoutMs?: number;
-  /** How long a connection may go without a hello, in milliseconds; 5000 unless told. */
+  /** How long a connection may go without a hello, in milliseconds; 5000 by default. */
   readonly helloTimeoutMs?: number;
-  /** Connections at most; 300 unless told. */
+  /** Connections at most; 300 by default. */
   readonly maxConnections?: number;
 }

@@ -1,6 +1,7 @@
 /**
  * The `Transport` on libp2p. A connection counts once both sides have sent their hello and found it good; of two
- * connections between the same peers one is kept, a direct one rather than a relayed one. See `transport.ts` for the guarantees, `admission.ts` for who gets in.
+ * connections between the same peers one is kept, a direct one rather than a relayed one. See `transport.ts` for the
+ * guarantees, `admission.ts` for who gets in.
  *
  * Stronger than promised: while a connection lasts there are no gaps in a channel either (a broken stream ends the
  * connection). A message must not be changed after it was given to `send` or `publish`.
@@ -241,8 +242,8 @@ export class Libp2pTransport implements Transport {
   }
 
   /**
-   * From now on this peer is reached at these `host:port` pairs. Connections begin anew: those that went by an address which this
-   * machine lost would only time out.
+   * From now on this peer is reached at these `host:port` pairs. Connections start over: those that went by an address
+   * which this machine lost would only time out.
    */
   announce(addresses: readonly string[]): void {
     if (addresses.join() === this.addresses.join()) return;
@@ -257,7 +258,10 @@ export class Libp2pTransport implements Transport {
       .catch((error: unknown) => this.deps.log.debug('mDNS discovery is not available', { error: errorText(error) }));
   }
 
-  /** For connections from now on. `next` is the new secret while two are trusted. Not to be called while the transport starts. */
+  /**
+   * For connections from now on. `next` is the new secret while two are trusted. Not to be called while the transport
+   * starts.
+   */
   useSecrets(active: MeshSecret, next?: MeshSecret): void {
     this.secrets = [active, next];
     if (this.node) replaceEncrypters(this.node.services.parts.components, active, next);

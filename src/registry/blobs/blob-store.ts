@@ -1,4 +1,7 @@
-/** The registry's files on this machine, named by their digests. A file appears only when it is complete, verified and on disk. */
+/**
+ * The registry's files on this machine, named by their digests. A file appears only when it is complete, verified and
+ * on disk.
+ */
 import { createHash, type Hash } from 'node:crypto';
 import { createWriteStream } from 'node:fs';
 import { mkdir, open, readdir, rename, rm, stat, statfs, truncate } from 'node:fs/promises';
@@ -39,7 +42,9 @@ export class PartialBlob {
     private readonly store: Pick<BlobStore, 'adopt' | 'checkSpace'>,
   ) {}
 
-  /** Appends all of `source` or, if that fails, nothing. `admit` is told the size as it grows, and throws to refuse it. */
+  /**
+   * Appends all of `source` or, if that fails, nothing. `admit` is told the size as it grows, and throws to refuse it.
+   */
   async append(source: AsyncIterable<Buffer>, admit: (size: number) => void): Promise<void> {
     const [before, hash, { store }] = [this.size, this.hash.copy(), this];
     const grow = (bytes: number) => admit((this.size += bytes));
@@ -121,7 +126,10 @@ export class BlobStore {
     return (await stat(this.pathOf(digest)).catch(() => undefined))?.size;
   }
 
-  /** A file that turns out to be damaged fails the stream before its last chunk, and is deleted so that it gets copied again. */
+  /**
+   * A file that turns out to be damaged fails the stream before its last chunk, and is deleted so that it gets copied
+   * again.
+   */
   async read(digest: string): Promise<Blob | undefined> {
     const path = this.pathOf(digest);
     const size = await this.sizeOf(digest);

@@ -1,4 +1,7 @@
-/** Keeps this machine's share of the registry's blobs: fetches those it is to have, and deletes those it has not needed for an hour. */
+/**
+ * Keeps this machine's share of the registry's blobs: fetches those it is to have, and deletes those it has not needed
+ * for an hour.
+ */
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { BlobStore } from './blob-store.js';
@@ -24,7 +27,10 @@ export class BlobKeeper {
     deps.store.onAdded = (digest) => void this.unneededSince.delete(digest);
   }
 
-  /** `referenced` has the sizes of all blobs in the catalog. Resolves with the number that this machine lacks and could not get. */
+  /**
+   * `referenced` has the sizes of all blobs in the catalog. Resolves with the number that this machine lacks and could
+   * not get.
+   */
   async sweep(referenced: ReadonlyMap<string, number>): Promise<number> {
     const { store, blobs, self, log } = this.deps;
     const present = new Set(await store.list());

@@ -1,6 +1,7 @@
 /**
- * The registry as this node's container runtime sees it: read-only, on loopback, without TLS. Runtimes fetch only the layers they lack,
- * and need no configuration for it. Pods on the host's network reach the port too, so it wants a password that only the runtime is told.
+ * The registry as this node's container runtime sees it: read-only, on loopback, without TLS. Runtimes fetch only the
+ * layers they lack, and need no configuration for it. Pods on the host's network reach the port too, so it wants a
+ * password that only the runtime is told.
  */
 import { timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -32,7 +33,10 @@ export class LoopbackRegistry {
     this.server.on('error', (error) => deps.log.warn("the registry's loopback port failed", { error: error.message }));
   }
 
-  /** `host:port`; begins to listen when first asked. Whoever holds the usual port must not be sent the password, so another is taken then. */
+  /**
+   * `host:port`; begins to listen when first asked. Whoever holds the usual port must not be sent the password, so
+   * another is taken then.
+   */
   address(): Promise<string> {
     return (this.listening ??= this.listen(this.port).catch(() => this.listen(0)));
   }

@@ -1,4 +1,7 @@
-/** Removes unused images from the cluster's registry. Each machine then deletes the blobs that nothing refers to any more. */
+/**
+ * Removes unused images from the cluster's registry. Each machine then deletes the blobs that nothing refers to any
+ * more.
+ */
 import { rfc3339 } from '../../base/clock.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import { RECORD_LABEL, RECORD_NAMESPACE, UNUSED_SINCE } from '../../api/registry/records.js';

@@ -31,8 +31,8 @@ function imagesOf({
 }
 
 /**
- * Upstream kubelets pull from `PEER:6443`, under any name or address of a peer, and a pull secret may be for another namespace. So every
- * other host counts: a wrong match only keeps an image.
+ * Upstream kubelets pull from `PEER:6443`, under any name or address of a peer, and a pull secret may be for another
+ * namespace. So every other host counts: a wrong match only keeps an image.
  */
 function usedImage(namespace: string, image: string): ReturnType<typeof parseImageName> {
   const own = parseClusterImage(image);

@@ -174,7 +174,10 @@ export class DistributionApi implements RegistryHandlers {
     reply(call, 201, { ...headers, ...(isRedundant ? {} : { Warning: ONE_COPY }) });
   }
 
-  /** POST begins an upload, PATCH appends, and a request with `digest` ends it. Cross-repository mounts begin an ordinary upload. */
+  /**
+   * POST begins an upload, PATCH appends, and a request with `digest` ends it. Cross-repository mounts begin an
+   * ordinary upload.
+   */
   private async upload(call: RouteCall, { repository: { namespace, path }, reference }: RegistryPath): Promise<void> {
     const { uploads, catalog } = this.deps;
     const { method = '' } = call.request;

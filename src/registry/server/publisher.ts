@@ -1,4 +1,7 @@
-/** Accepts a manifest: checks that the namespace has all it refers to, copies that to a second machine, and only then records it. */
+/**
+ * Accepts a manifest: checks that the namespace has all it refers to, copies that to a second machine, and only then
+ * records it.
+ */
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { RegistryError } from '../../api/registry/errors.js';

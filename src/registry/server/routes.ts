@@ -1,4 +1,6 @@
-/** The routes of the OCI distribution API. Each is authorized as a request for the images of the repository's namespace. */
+/**
+ * The routes of the OCI distribution API. Each is authorized as a request for the images of the repository's namespace.
+ */
 import { IMAGES } from '../../api/registry/names.js';
 import { parseRegistryPath, REGISTRY_ROOT } from '../../api/registry/paths.js';
 import type { Target } from '../../control/apiserver/http/access.js';
@@ -20,7 +22,9 @@ const target = (verb: Target['verb'], namespace: string): Target => ({
   path: { ...IMAGES, namespace, name: '', subresource: '', rest: '' },
 });
 
-/** Clients try `/v2/` to check their credentials, so every user may; other paths without a repository only get an error. */
+/**
+ * Clients try `/v2/` to check their credentials, so every user may; other paths without a repository only get an error.
+ */
 export function registryRoutes(handlers: () => Promise<RegistryHandlers>): Route[] {
   const route = (methods: string[], verb: Target['verb'], body: Route['body']): Route => ({
     methods,

@@ -1,6 +1,6 @@
 /**
- * Blob uploads at this peer, and the finished ones that no manifest names yet. They are not shared: a push must go to one peer.
- * Their `owner` is the uid of a namespace, so that a later namespace of the same name cannot read them.
+ * Blob uploads at this peer, and the finished ones that no manifest names yet. They are not shared: a push must go to
+ * one peer. Their `owner` is the uid of a namespace, so that a later namespace of the same name cannot read them.
  */
 import { RegistryError } from '../../api/registry/errors.js';
 import type { Cancel, Clock } from '../../base/clock.js';
@@ -10,7 +10,9 @@ import type { BlobStore, PartialBlob } from '../blobs/blob-store.js';
 const MAX_UPLOADS_PER_NAMESPACE = 32;
 const MAX_FINISHED_PER_NAMESPACE = 1000;
 const IDLE_MS = 600_000;
-/** An upload that has been idle for this long makes room for a new one. A client that is still pushing goes on sooner. */
+/**
+ * An upload that has been idle for this long makes room for a new one. A client that is still pushing goes on sooner.
+ */
 const ABANDONED_MS = 10_000;
 /** Shorter than the time for which the keeper leaves a blob that nothing refers to. */
 const FINISHED_MS = 3_000_000;
@@ -126,7 +128,10 @@ export class Uploads {
     this.namespaces.clear();
   }
 
-  /** containerd neither resumes nor cancels an upload that was interrupted, so one whose last request failed counts at once. */
+  /**
+   * containerd neither resumes nor cancels an upload that was interrupted, so one whose last request failed counts at
+   * once.
+   */
   private longestAbandoned({ open }: OfNamespace): readonly [string, Upload] | undefined {
     const nowMs = this.deps.clock.monotonicMs();
     return [...open]

@@ -1,6 +1,6 @@
 /**
- * Admission: what the cluster adds to, and refuses about, a decoded and defaulted object before it is stored. Plugins run
- * inside the write on the sequencer: synchronously, on the newest state, all mutations before all validations.
+ * Admission: what the cluster adds to, and refuses about, a decoded and defaulted object before it is stored. Plugins
+ * run inside the write on the sequencer: synchronously, on the newest state, all mutations before all validations.
  */
 import type { KubeObject } from '../../api/object.js';
 import type { ResourceVersion } from './policy/matching.js';
@@ -28,7 +28,7 @@ export interface AdmissionAttributes {
   readonly group: string;
   readonly version: string;
   readonly resource: string;
-  /** Of the resource, also where a subresource is meant. */
+  /** The kind of the resource, also where a subresource is meant. */
   readonly kind: string;
   /** Empty for the object itself. */
   readonly subresource: string;
@@ -40,7 +40,10 @@ export interface AdmissionAttributes {
   /** The object has been through mutation once, before webhooks were asked about it. */
   readonly isReinvocation?: boolean;
   readonly effects: AdmissionEffects;
-  /** The object to be stored, or the body of a subresource that has its own; plugins change it in place. Absent for DELETE. */
+  /**
+   * The object to be stored, or the body of a subresource that has its own; plugins change it in place. Absent for
+   * DELETE.
+   */
   readonly object?: KubeObject;
   /** The present, frozen object. Absent for CREATE. */
   readonly oldObject?: KubeObject;
@@ -59,7 +62,10 @@ export interface AdmissionPlugin {
   readonly name: string;
   /** Whether the plugin has anything to do; asked first, must be cheap. */
   handles(attributes: AdmissionAttributes): boolean;
-  /** Changes `attributes.object` in place. Throws an `ApiError` to refuse. `reinvokeEarlier` runs the plugins before this one again. */
+  /**
+   * Changes `attributes.object` in place. Throws an `ApiError` to refuse. `reinvokeEarlier` runs the plugins before
+   * this one again.
+   */
   admit?(attributes: AdmissionAttributes, lookups: AdmissionLookups, reinvokeEarlier?: () => void): void;
   /** Throws an `ApiError` to refuse. */
   validate?(attributes: AdmissionAttributes, lookups: AdmissionLookups): void;

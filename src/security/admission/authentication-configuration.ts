@@ -1,6 +1,7 @@
 /**
- * Guards the ConfigMaps of OIDC sign-in. Whoever writes the issuers or their keys can be any user, so it takes all of cluster-admin's
- * permissions, not only the one to write ConfigMaps in kube-system. A configuration that cannot be used is refused.
+ * Guards the ConfigMaps of OIDC sign-in. Whoever writes the issuers or their keys can be any user, so it takes all of
+ * cluster-admin's permissions, not only the one to write ConfigMaps in kube-system. A configuration that cannot be used
+ * is refused.
  */
 import {
   readAuthenticators,

@@ -1,7 +1,8 @@
 /**
  * DefaultTolerationSeconds. Upstream waits 300 s; here a lost machine is noticed and replaced within seconds.
  *
- * Works on updates as well: the list is replaced as a whole, and who applies a pod anew does not mean to take away what was added.
+ * Works on updates as well: the list is replaced as a whole, and who applies a pod again does not mean to take away
+ * what was added.
  */
 import type { Pod, Toleration } from '../../api/types/core-v1.js';
 import type { AdmissionPlugin } from './admission.js';

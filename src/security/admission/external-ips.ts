@@ -1,6 +1,7 @@
 /**
- * ExternalIPs: a port of an external IP belongs to the namespace that claimed it first. Kubernetes has no such rule, so there any Service
- * can take the traffic of another (CVE-2020-8554). The proxy checks again, for stored objects and for the merge after a partition.
+ * ExternalIPs: a port of an external IP belongs to the namespace that claimed it first. Kubernetes has no such rule, so
+ * there any Service can take the traffic of another (CVE-2020-8554). The proxy checks again, for stored objects and for
+ * the merge after a partition.
  */
 import { parseAddress } from '../../base/ip-address.js';
 import { invalid } from '../../api/errors.js';

@@ -1,6 +1,6 @@
 /**
- * While a peer has an older build, refuses new values of old fields that it could not act on once it orders writes or runs the
- * controllers. What is stored already stays storable.
+ * While a peer has an older build, refuses new values of old fields that it could not act on once it orders writes or
+ * runs the controllers. What is stored already stays storable.
  */
 import { usesNewerCel } from '../../api/cel/newer-features.js';
 import { forbidden } from '../../api/errors.js';

@@ -1,6 +1,7 @@
 /**
- * NodeRestriction: a kubelet changes its own Node, Lease and CSINode, the status of its own pods, and mirror pods of its own,
- * and nothing that would draw other workloads to it (taints, restricted labels). Applies to users of the group `system:nodes`.
+ * NodeRestriction: a kubelet changes its own Node, Lease and CSINode, the status of its own pods, and mirror pods of
+ * its own, and nothing that would draw other workloads to it (taints, restricted labels). Applies to users of the group
+ * `system:nodes`.
  */
 import { forbidden } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
@@ -205,8 +206,8 @@ export const nodeRestriction: AdmissionPlugin = {
 };
 
 /**
- * The same rule for tokens, which are not stored: a node asks for those of pods that run on it. `pod` finds one of the account's
- * namespace. Throws a 403.
+ * The same rule for tokens, which are not stored: a node asks for those of pods that run on it. `pod` finds one of the
+ * account's namespace. Throws a 403.
  */
 export function restrictNodeToken(
   user: Requester,

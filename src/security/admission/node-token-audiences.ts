@@ -1,4 +1,7 @@
-/** A node gets a pod's token only for an audience that the pod or one of its CSI drivers asks for (ServiceAccountNodeAudienceRestriction). */
+/**
+ * A node gets a pod's token only for an audience that the pod or one of its CSI drivers asks for
+ * (ServiceAccountNodeAudienceRestriction).
+ */
 import { forbidden } from '../../api/errors.js';
 import { claimNamesOf } from '../../api/storage/claims.js';
 import type { TokenRequest } from '../../api/types/authentication-v1.js';
@@ -30,7 +33,10 @@ function audiencesOf(pod: Pod, lookups: Lookups): string[] {
   return [...projected, ...byDrivers].map(({ audience }) => audience ?? '');
 }
 
-/** Other audiences take the verb `request-serviceaccounts-token-audience` on a resource named as the audience. Throws a 403. */
+/**
+ * Other audiences take the verb `request-serviceaccounts-token-audience` on a resource named as the audience. Throws a
+ * 403.
+ */
 export function restrictNodeAudiences(
   { lookups, authorizer }: { readonly lookups: Lookups; readonly authorizer: Authorizer },
   user: Requester,

@@ -1,6 +1,6 @@
 /**
- * What depends on a pod's node: upstream's PodTopologyLabels, PodResizeValidator and NodeDeclaredFeatureValidator. Also keeps pods off nodes
- * of earlier releases, which would ignore fields instead of refusing the pod.
+ * What depends on a pod's node: upstream's PodTopologyLabels, PodResizeValidator and NodeDeclaredFeatureValidator. Also
+ * keeps pods off nodes of earlier releases, which would ignore fields instead of refusing the pod.
  */
 import { forbidden } from '../../api/errors.js';
 import { declares, isOldNode, missingFeature, neededFeatures } from '../../api/node-features.js';

@@ -1,6 +1,6 @@
 /**
- * Priority: resolves a pod's `priorityClassName` (or the cluster's default class) to the number and the preemption policy
- * that the scheduler uses, and keeps the default class single.
+ * Priority: resolves a pod's `priorityClassName` (or the cluster's default class) to the number and the preemption
+ * policy that the scheduler uses, and keeps the default class single.
  */
 import { forbidden } from '../../api/errors.js';
 import type { Pod, PodSpec } from '../../api/types/core-v1.js';

@@ -1,7 +1,7 @@
 /**
- * Refuses roles and bindings that would grant more than their writer holds; see `authz/rbac/escalation`. Runs inside the
- * write, so that rights taken away by an earlier write no longer count. Cost: the bindings of the cluster and of the
- * namespace are looked through, for writes of roles and bindings by others than administrators only.
+ * Refuses roles and bindings that would grant more than their writer holds; see `authz/rbac/escalation`. Runs inside
+ * the write, so that rights taken away by an earlier write no longer count. Cost: the bindings of the cluster and of
+ * the namespace are looked through, for writes of roles and bindings by others than administrators only.
  */
 import { ApiError, forbidden } from '../../api/errors.js';
 import type { DeepReadonly, KubeObject } from '../../api/object.js';

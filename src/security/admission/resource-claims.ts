@@ -1,6 +1,7 @@
 /**
- * Who may write what of ResourceClaims. Admin access needs a label on the namespace. In the status, allocating and reserving needs the
- * right `resourceclaims/binding`, and reporting on a driver's devices `resourceclaims/driver` (KEP-4817).
+ * Who may write what of ResourceClaims. Admin access needs a label on the namespace. In the status, allocating and
+ * reserving needs the right `resourceclaims/binding`, and reporting on a driver's devices `resourceclaims/driver`
+ * (KEP-4817).
  */
 import { rfc3339 } from '../../base/clock.js';
 import { resultsOf } from '../../api/devices/claims.js';
@@ -129,7 +130,7 @@ function onlyNodeOf({ status }: ResourceClaim): string | undefined {
     : undefined;
 }
 
-/** Of the devices that are allocated: the others' reports are dropped by whoever deallocates. */
+/** The drivers of the devices that are allocated: the others' reports are dropped by whoever deallocates. */
 function changedDrivers(claim: ResourceClaim, old: ResourceClaim): Set<string> {
   const reportOf = ({ status }: ResourceClaim, id: string) =>
     status?.devices?.find((device) => shareIdOf(device) === id);

@@ -1,10 +1,10 @@
 /**
- * ResourceQuota: refuses what a quota of the namespace does not allow, and charges what it does. Check and charge happen in
- * the transaction that stores the object, so a quota is exact among the peers of one component; after a split the
- * controller counts anew. What is given back by deletions and by pods that end is the controller's to notice.
+ * ResourceQuota: refuses what a quota of the namespace does not allow, and charges what it does. Check and charge
+ * happen in the transaction that stores the object, so a quota is exact among the peers of one component; after a split
+ * the controller counts again. What is given back by deletions and by pods that end is the controller's to notice.
  *
- * Costs O(quotas of the namespace): usage is read from `status.used`, never counted here. As upstream, a quota takes effect
- * once the controller has filled in its status.
+ * Costs O(quotas of the namespace): usage is read from `status.used`, never counted here. As upstream, a quota takes
+ * effect once the controller has filled in its status.
  */
 import { forbidden } from '../../api/errors.js';
 import { hasPodLevelResources } from '../../api/node-features.js';

@@ -1,6 +1,6 @@
 /**
- * ServiceAccount: names the `default` account where none is named, requires the account, takes over its image pull secrets,
- * gives each container the account's token, and holds pods to the secrets of an account that says so.
+ * ServiceAccount: names the `default` account where none is named, requires the account, takes over its image pull
+ * secrets, gives each container the account's token, and holds pods to the secrets of an account that says so.
  */
 import { safeSuffix, type Random } from '../../base/random.js';
 import { forbidden } from '../../api/errors.js';
@@ -85,8 +85,8 @@ function accountOf(
   lookups: AdmissionLookups,
 ): ServiceAccount | undefined {
   const account = lookups.get('', 'serviceaccounts', namespace, name) as ServiceAccount | undefined;
-  // A controller makes it a moment after the namespace; upstream refuses pods until it is there, and workload controllers
-  // retry. Until somebody has changed it, `default` says nothing about pods, so they need not wait.
+  // A controller makes it a moment after the namespace; upstream refuses pods until it is there, and workload
+  // controllers retry. Until somebody has changed it, `default` says nothing about pods, so they need not wait.
   if (account || name === DEFAULT_ACCOUNT) return account;
   const why = `error looking up service account ${namespace}/${name}: serviceaccount "${name}" not found`;
   throw forbidden(PODS, podName, why);

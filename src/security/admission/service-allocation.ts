@@ -1,9 +1,11 @@
 /**
- * Addresses, of both families where the cluster has them, and node ports of Services. What is in use is kept in an index that is fed by this plugin's own commits and
- * by {@link ServiceAllocation.observe}; every hit is checked against the state of the write, and the index is rebuilt
- * from that state whenever it may have missed something. So two Services never share an address in one component.
+ * Addresses, of both families where the cluster has them, and node ports of Services. What is in use is kept in an
+ * index that is fed by this plugin's own commits and by {@link ServiceAllocation.observe}; every hit is checked against
+ * the state of the write, and the index is rebuilt from that state whenever it may have missed something. So two
+ * Services never share an address in one component.
  *
- * Addresses come from the cluster's own ranges, and when those are full from added ServiceCIDRs, in the order of their names.
+ * Addresses come from the cluster's own ranges, and when those are full from added ServiceCIDRs, in the order of their
+ * names.
  */
 import { parseAddress } from '../../base/ip-address.js';
 import type { Random } from '../../base/random.js';
@@ -60,8 +62,8 @@ function claimsOf(object: KubeObject): Claims {
 type Holders = Map<string, Set<string>>;
 
 /**
- * Who may hold what. Changes arrive twice (when they are committed and when they are applied) and not in one order, so an
- * entry is a suspicion with several holders that every hit has to confirm.
+ * Who may hold what. Changes arrive twice (when they are committed and when they are applied) and not in one order, so
+ * an entry is a suspicion with several holders that every hit has to confirm.
  */
 class ClaimIndex {
   readonly ips: Holders = new Map();
@@ -156,7 +158,8 @@ export class ServiceAllocation implements AdmissionPlugin {
     name: string,
     lookups: AdmissionLookups,
   ): void {
-    // Addresses that contradict each other or the stored ones are validation's to refuse. None is left after a merge took it back.
+    // Addresses that contradict each other or the stored ones are validation's to refuse. None is left after a merge
+    // took it back.
     const [primary = spec.clusterIP] = spec.clusterIPs ?? [];
     const isChanged = Boolean(primary && old?.clusterIP) && old?.clusterIP !== primary;
     if (!hasAddress(spec) || primary !== spec.clusterIP || isChanged) return;

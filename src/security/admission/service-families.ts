@@ -1,6 +1,7 @@
 /**
- * Which address families a Service has, by its policy and what the cluster offers; the rules are those of upstream's registry
- * (`core/service`). A Service gets or gives up its second family only when its own fields say so, never because the cluster changed.
+ * Which address families a Service has, by its policy and what the cluster offers; the rules are those of upstream's
+ * registry (`core/service`). A Service gets or gives up its second family only when its own fields say so, never
+ * because the cluster changed.
  */
 import { FieldErrors } from '../../api/validation/field-errors.js';
 import { validateServiceFamilies } from '../../api/validation/service-families.js';

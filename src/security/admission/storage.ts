@@ -1,4 +1,7 @@
-/** DefaultStorageClass, StorageObjectInUseProtection, PersistentVolumeClaimResize, and the attributes of skein's own volumes. */
+/**
+ * DefaultStorageClass, StorageObjectInUseProtection, PersistentVolumeClaimResize, and the attributes of skein's own
+ * volumes.
+ */
 import { ownValue } from '../../base/own-value.js';
 import { forbidden } from '../../api/errors.js';
 import { amountsOf } from '../../api/quota/amounts.js';

@@ -1,6 +1,6 @@
 /**
- * UpstreamKubelets: labels a Node that Kubernetes' own kubelet registers, before anything can be scheduled on it. Such a kubelet may not
- * change what other machines act on: skein's labels and annotations, and its pod range.
+ * UpstreamKubelets: labels a Node that Kubernetes' own kubelet registers, before anything can be scheduled on it. Such
+ * a kubelet may not change what other machines act on: skein's labels and annotations, and its pod range.
  */
 import { forbidden } from '../../api/errors.js';
 import { KUBELET_LABEL, UPSTREAM_KUBELET } from '../../api/node-kinds.js';

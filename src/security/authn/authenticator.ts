@@ -1,7 +1,7 @@
 /**
- * Authentication: from a connection and its headers to a user. Client certificates that the cluster's CA signed name the
- * user (CN) and its groups (O), as in Kubernetes; without any credential the user is anonymous; a credential that is
- * given and wrong is a 401, never anonymous.
+ * Authentication: from a connection and its headers to a user. Client certificates that the cluster's CA signed name
+ * the user (CN) and its groups (O), as in Kubernetes; without any credential the user is anonymous; a credential that
+ * is given and wrong is a 401, never anonymous.
  */
 import type { PeerCertificate } from 'node:tls';
 import { unauthorized } from '../../api/errors.js';
@@ -25,7 +25,10 @@ export interface Credentials {
     readonly expiresMs?: number;
     /** The peer that it was made for, of a peer's own. */
     readonly peer?: string;
-    /** It has several common names. Earlier releases approved such a request by one name and authenticated it by another. */
+    /**
+     * It has several common names. Earlier releases approved such a request by one name and authenticated it by
+     * another.
+     */
     readonly isAmbiguous?: true;
   };
   /** The token of `Authorization: Bearer …`. */
@@ -46,7 +49,8 @@ export class TokenRefusal extends Error {
 /** Recognises one kind of bearer token. */
 export interface TokenAuthenticator {
   /**
-   * Undefined: not mine. Rejects with a {@link TokenRefusal}. The token must be for one of `audiences`; absent: for the API.
+   * Undefined: not mine. Rejects with a {@link TokenRefusal}. The token must be for one of `audiences`; absent: for the
+   * API.
    */
   authenticate(token: string, audiences?: readonly string[]): Promise<TokenAnswer | undefined>;
 }
@@ -95,7 +99,10 @@ export class Authenticator {
     return verdict.user;
   }
 
-  /** A kubelet can get a certificate for a free node name. That must not open the Secrets of a peer or worker that takes the name later. */
+  /**
+   * A kubelet can get a certificate for a free node name. That must not open the Secrets of a peer or worker that takes
+   * the name later.
+   */
   private isForReusedName({ commonName, organizations, peer }: NonNullable<Credentials['certificate']>): boolean {
     if (peer !== undefined || organizations.includes(WORKERS_GROUP) || !commonName.startsWith(NODE_USER)) return false;
     const node = this.nodeOf(commonName.slice(NODE_USER.length));

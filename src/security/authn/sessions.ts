@@ -1,8 +1,8 @@
 /**
- * Tokens for users who have a certificate, for programs that cannot show one: pages in a browser. Whoever holds the certificate
- * is given a token that stands for the same user for some hours. Every peer issues and verifies, by a key that follows from the
- * cluster's secret; nothing is stored, so a session cannot be taken back before its end. What a removed peer's certificate got
- * counts no more, as the certificate itself.
+ * Tokens for users who have a certificate, for programs that cannot show one: pages in a browser. Whoever holds the
+ * certificate is given a token that stands for the same user for some hours. Every peer issues and verifies, by a key
+ * that follows from the cluster's secret; nothing is stored, so a session cannot be taken back before its end. What a
+ * removed peer's certificate got counts no more, as the certificate itself.
  */
 import { hkdfSync } from 'node:crypto';
 import { decodeJwt, errors, jwtVerify, SignJWT } from 'jose';

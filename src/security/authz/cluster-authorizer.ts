@@ -1,6 +1,6 @@
 /**
- * Who may do what in a cluster: administrators, then workers and other nodes, then roles. Each peer decides by itself from its own replica.
- * Another authorizer (a webhook's answers, say) is one more entry of the chain.
+ * Who may do what in a cluster: administrators, then workers and other nodes, then roles. Each peer decides by itself
+ * from its own replica. Another authorizer (a webhook's answers, say) is one more entry of the chain.
  */
 import { workerOf } from '../../api/workers/nodes.js';
 import {
@@ -47,8 +47,8 @@ export function createClusterAuthorization(
   const grants = new GrantIndex();
   const pods = new NodePods(lookup);
   const workers = forWorkers(lookup, pods);
-  // A load balancer must be able to tell that a peer lives before the first sequencer has written the roles that say so, and
-  // while a machine that joins has not got them yet. From then on the roles alone decide.
+  // A load balancer must be able to tell that a peer lives before the first sequencer has written the roles that say
+  // so, and while a machine that joins has not got them yet. From then on the roles alone decide.
   const beforePolicy: Authorizer = {
     authorize: (attributes) => (grants.isEmpty ? publicPathsAuthorizer.authorize(attributes) : NO_OPINION),
   };

@@ -1,4 +1,7 @@
-/** How authorizers keep indexes of the store's objects without knowing the store: whoever composes them does the following. */
+/**
+ * How authorizers keep indexes of the store's objects without knowing the store: whoever composes them does the
+ * following.
+ */
 import type { KubeObject } from '../../api/object.js';
 
 export interface ObjectChange {

@@ -1,7 +1,8 @@
 /**
- * Authorization on this machine's kubelet port. Peers and administrators may do everything: an API server reaches other kubelets with
- * its peer certificate. Everybody else, holders of other `system:nodes` certificates included, needs the right to the subresource of
- * this Node that the kubelet server names for the request, as upstream. The table of node methods says what a worker may call.
+ * Authorization on this machine's kubelet port. Peers and administrators may do everything: an API server reaches other
+ * kubelets with its peer certificate. Everybody else, holders of other `system:nodes` certificates included, needs the
+ * right to the subresource of this Node that the kubelet server names for the request, as upstream. The table of node
+ * methods says what a worker may call.
  */
 import type { IncomingMessage } from 'node:http';
 import type { TLSSocket } from 'node:tls';
@@ -53,8 +54,8 @@ async function userOf(
 }
 
 /**
- * Only a peer's certificate is for both a server and a client: no signer of CertificateSigningRequests issues that combination, a
- * worker has one of each, and the TLS layer has verified the client usage.
+ * Only a peer's certificate is for both a server and a client: no signer of CertificateSigningRequests issues that
+ * combination, a worker has one of each, and the TLS layer has verified the client usage.
  */
 function hasPeerCertificate(request: IncomingMessage, user: UserInfo): boolean {
   const socket = request.socket as TLSSocket;

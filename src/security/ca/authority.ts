@@ -1,6 +1,7 @@
 /**
  * The cluster's certificate authority. Every full peer holds its key (there are no masters), so any of them can admit
- * others and renew its own certificates. Names and groups are Kubernetes' (its "PKI certificates and requirements" page).
+ * others and renew its own certificates. Names and groups are Kubernetes' (its "PKI certificates and requirements"
+ * page).
  */
 import 'reflect-metadata';
 import { isIP } from 'node:net';
@@ -40,8 +41,8 @@ import {
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
 /**
- * Certificates count from well before they are made: clocks differ, and some are hours ahead until somebody sets them right. An
- * authority cannot be made anew, so it counts from a year before.
+ * Certificates count from well before they are made: clocks differ, and some are hours ahead until somebody sets them
+ * right. An authority cannot be recreated, so it counts from a year before.
  */
 const CA_BACKDATE_MS = YEAR_MS;
 const CA_LIFE_MS = 10 * YEAR_MS;
@@ -62,16 +63,16 @@ export interface ServingRequest {
   readonly peerId?: string;
   /** The ClusterIP of the Service `kubernetes`. */
   readonly serviceIp?: string;
-  /** The cluster's DNS domain; `cluster.local` unless told. */
+  /** The cluster's DNS domain; `cluster.local` by default. */
   readonly clusterDomain?: string;
-  /** Milliseconds; a year unless told. */
+  /** Milliseconds; a year by default. */
   readonly lifeMs?: number;
 }
 
 export interface ClientRequest {
   readonly commonName: string;
   readonly organizations: readonly string[];
-  /** Milliseconds; a year unless told. */
+  /** Milliseconds; a year by default. */
   readonly lifeMs?: number;
 }
 
@@ -80,7 +81,7 @@ export interface SigningOrder {
   readonly names: CertificateNames;
   /** Kubernetes' names, e.g. `client auth` (`certificates.k8s.io/v1 KeyUsage`). */
   readonly usages: readonly string[];
-  /** Milliseconds; a year unless told. */
+  /** Milliseconds; a year by default. */
   readonly lifeMs?: number;
 }
 
@@ -108,8 +109,8 @@ export class ClusterCa {
   }
 
   /**
-   * The authority of a key that is there already, valid for ten years from now. Certificates that it signs are verified by any other
-   * of the same key and name.
+   * The authority of a key that is there already, valid for ten years from now. Certificates that it signs are verified
+   * by any other of the same key and name.
    */
   static async ofKey(deps: { clock: Clock; random: Random }, keyPem: string, commonName: string): Promise<ClusterCa> {
     const keys = { privateKey: await importKey(keyPem), publicKey: await importPublicKey(keyPem) };
@@ -148,7 +149,10 @@ export class ClusterCa {
     return new ClusterCa(certPem, keyPem, new X509Certificate(certPem), await importKey(keyPem), deps);
   }
 
-  /** Another CA's name and key, signed by this one: with it, clients that trust only this CA can verify what the other signs. */
+  /**
+   * Another CA's name and key, signed by this one: with it, clients that trust only this CA can verify what the other
+   * signs.
+   */
   async crossSign(otherPem: string): Promise<string> {
     const other = new X509Certificate(otherPem);
     const certificate = await X509CertificateGenerator.create({
@@ -188,9 +192,9 @@ export class ClusterCa {
   }
 
   /**
-   * A worker's two certificates, for its key (SubjectPublicKeyInfo). Neither is for both a server and a client, as a peer's is, and the
-   * serving one has no host name or address: it is verified by its subject, and cannot stand in for the API. Throws for a key that is
-   * not P-256.
+   * A worker's two certificates, for its key (SubjectPublicKeyInfo). Neither is for both a server and a client, as a
+   * peer's is, and the serving one has no host name or address: it is verified by its subject, and cannot stand in for
+   * the API. Throws for a key that is not P-256.
    */
   async issueWorker(
     publicKey: Uint8Array,
@@ -204,8 +208,9 @@ export class ClusterCa {
   }
 
   /**
-   * Signs the key of a certificate request. Nothing else is copied from the request, so the certificate has only the names that
-   * the caller has judged. Throws when the request's own signature is wrong, or a name or a use cannot be expressed.
+   * Signs the key of a certificate request. Nothing else is copied from the request, so the certificate has only the
+   * names that the caller has judged. Throws when the request's own signature is wrong, or a name or a use cannot be
+   * expressed.
    */
   async signRequest(csrPem: string, { names, usages, lifeMs }: SigningOrder): Promise<string> {
     const csr = new Pkcs10CertificateRequest(csrPem);
@@ -267,7 +272,9 @@ export class ClusterCa {
   }
 }
 
-/** A key for a peer's certificate and the request that proves it, to be signed by a peer that is in the cluster already. */
+/**
+ * A key for a peer's certificate and the request that proves it, to be signed by a peer that is in the cluster already.
+ */
 export async function newServingRequest(nodeName: string): Promise<{ csrPem: string; keyPem: string }> {
   const { keys, keyPem } = await newKeyPair();
   const csr = await Pkcs10CertificateRequestGenerator.create({

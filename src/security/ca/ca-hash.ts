@@ -18,8 +18,8 @@ export interface KnownCas {
 }
 
 /**
- * What a join token is to a machine that has joined already: one for its present keys, one from before a rotation, one for keys that
- * the cluster got while the machine was away, or one of another cluster.
+ * What a join token is to a machine that has joined already: one for its present keys, one from before a rotation, one
+ * for keys that the cluster got while the machine was away, or one of another cluster.
  */
 export function tokenStanding(
   { clusterId, caCertPem, formerCaHashes = [] }: KnownCas,

@@ -22,7 +22,10 @@ export interface CertificateNames extends Subject {
 const UNSAFE = /[\p{Cc}\p{Cs}]/u;
 const VISIBLE_ASCII = /^[!-~]+$/;
 
-/** The library parses quotes, backslashes and a leading `#` in a plain string, so each value is passed with its string type. */
+/**
+ * The library parses quotes, backslashes and a leading `#` in a plain string, so each value is passed with its string
+ * type.
+ */
 function literal(value: string) {
   if (UNSAFE.test(value)) throw new Error(`the subject has a control character in ${JSON.stringify(value)}`);
   return Name.isPrintableString(value) ? { printableString: value } : { utf8String: value };

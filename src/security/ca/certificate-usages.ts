@@ -1,4 +1,7 @@
-/** The names that Kubernetes gives to the uses of a certificate (`certificates.k8s.io/v1 KeyUsage`), as X.509 extensions. */
+/**
+ * The names that Kubernetes gives to the uses of a certificate (`certificates.k8s.io/v1 KeyUsage`), as X.509
+ * extensions.
+ */
 import { ExtendedKeyUsage, ExtendedKeyUsageExtension, KeyUsageFlags, KeyUsagesExtension } from '@peculiar/x509';
 import type { Extension } from '@peculiar/x509';
 import { ownValue } from '../../base/own-value.js';

@@ -36,7 +36,7 @@ export async function foundCluster(
     readonly serviceIp: string;
     readonly addresses: readonly string[];
     readonly dnsNames?: readonly string[];
-    /** How long the peer's certificate lives, in milliseconds; a year unless told. */
+    /** How long the peer's certificate lives, in milliseconds; a year by default. */
     readonly lifeMs?: number;
     readonly keys?: ClusterKeys;
   },
@@ -88,8 +88,8 @@ export function joinedIdentity(peer: PeerKeys, result: JoinResult): NodeIdentity
 }
 
 /**
- * Renews the peer's certificate when two thirds of its life are over, or when it lacks a name or address that is asked for. Gives
- * back the identity to use from now on; saved before it is returned.
+ * Renews the peer's certificate when two thirds of its life are over, or when it lacks a name or address that is asked
+ * for. Gives back the identity to use from now on; saved before it is returned.
  */
 export async function renewCertificate(
   deps: Deps,

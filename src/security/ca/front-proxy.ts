@@ -1,8 +1,8 @@
 /**
  * How a peer proves to an aggregated API server that it speaks for the user that it names (Kubernetes' request-header
- * authentication, "Authenticating Proxy"): by a client certificate of an authority that signs nothing else. It is not the
- * cluster's own, since everybody may have a certificate of that one in which he chose his name. Its key is derived from the
- * cluster's secret, so any peer can sign for itself, alone and after a restart.
+ * authentication, "Authenticating Proxy"): by a client certificate of an authority that signs nothing else. It is not
+ * the cluster's own, since everybody may have a certificate of that one in which he chose his name. Its key is derived
+ * from the cluster's secret, so any peer can sign for itself, alone and after a restart.
  */
 import type { Clock } from '../../base/clock.js';
 import { DerivedKeys, type SecretSource } from '../../base/derived-keys.js';

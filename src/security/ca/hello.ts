@@ -15,12 +15,12 @@ interface HelloInstance {
   readonly uptimeMs: number;
 }
 
-/** Of builds that do not say it. */
+/** The formats of builds that do not report theirs. */
 const UNSAID: PeerFormats = { formats: { oldest: 1, newest: 1 }, level: 1 };
 
 /**
- * What peers say to each other when they connect; JSON with the membership record in base64. Every build can read the hello
- * of every other: fields are added, and none is ever changed.
+ * What peers say to each other when they connect; JSON with the membership record in base64. Every build can read the
+ * hello of every other: fields are added, and none is ever changed.
  */
 export function membershipHello(
   identity: Pick<NodeIdentity, 'membership'>,

@@ -1,6 +1,7 @@
 /**
  * Who this machine is, on disk: `<data>/pki/`, files 0600, folder 0700. `identity.json` is written last, so that a
- * directory either holds a whole identity or none. An identity is replaced through a journal, which the agent's next start replays.
+ * directory either holds a whole identity or none. An identity is replaced through a journal, which the agent's next
+ * start replays.
  */
 import { chmod, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,7 +16,10 @@ export interface KeySet {
   readonly clusterSecret: Uint8Array;
   readonly caCertPem: string;
   readonly caKeyPem: string;
-  /** After rotations: this CA signed by the one before, that one by its predecessor, and so on. Sent with a peer's certificate. */
+  /**
+   * After rotations: this CA signed by the one before, that one by its predecessor, and so on. Sent with a peer's
+   * certificate.
+   */
   readonly caChain?: readonly string[];
 }
 
@@ -67,7 +71,10 @@ const BINARY_FILES = {
   clusterSecret: 'cluster.secret',
 } as const;
 
-/** What only rotated clusters have. The other files always hold the active keys, so releases without rotation can read them. */
+/**
+ * What only rotated clusters have. The other files always hold the active keys, so releases without rotation can read
+ * them.
+ */
 const ROTATION_FILE = 'rotation.json';
 const JOURNAL_FILE = 'replacement.json';
 

@@ -39,12 +39,13 @@ export interface JoinResult extends JoinReply, Reached {
   readonly keyPem: string;
 }
 
-/** The first address of a token is tried alone for so long, then all at once, in milliseconds. */
+/** The first address of a token is tried alone for this long, then all at once, in milliseconds. */
 const HEAD_START_MS = 500;
 
 /**
- * Joins with a token, at the first of its addresses that proves to be of the cluster. Rejects with a {@link JoinError}; a refusal by a
- * peer that was reached and verified is final, an address that cannot be reached or verified is passed over.
+ * Joins with a token, at the first of its addresses that proves to be of the cluster. Rejects with a {@link JoinError};
+ * a refusal by a peer that was reached and verified is final, an address that cannot be reached or verified is passed
+ * over.
  * @param listen where to wait for a peer, if the token says that one dials this machine.
  */
 export async function join(clock: Clock, tokenText: string, joiner: Joiner, listen?: ListenAt): Promise<JoinResult> {
@@ -73,7 +74,9 @@ export async function joinAsWitness(
   return { ...reply, peers, localAddress: answer.localAddress };
 }
 
-/** The peer that answered comes first. It may not know the address that it was reached at: a cloud's NAT, a DNS name. */
+/**
+ * The peer that answered comes first. It may not know the address that it was reached at: a cloud's NAT, a DNS name.
+ */
 function withReached(peers: readonly PeerAddress[], address: string): readonly PeerAddress[] {
   const hostOf = (one: string) => one.slice(0, one.lastIndexOf(':'));
   const host = hostOf(address);
@@ -99,8 +102,8 @@ const peerFields = ({ formats, ...joiner }: Joiner, csrPem: string) => ({
 });
 
 /**
- * Any peer will do, under whatever address the token knows it. But the CA also signs the serving certificates of workers and other
- * kubelets, who must not get the token: only a peer's has the API's name.
+ * Any peer will do, under whatever address the token knows it. But the CA also signs the serving certificates of
+ * workers and other kubelets, who must not get the token: only a peer's has the API's name.
  */
 const isAnyPeer = (_host: string, certificate: PeerCertificate) => checkServerIdentity('kubernetes', certificate);
 

@@ -1,6 +1,7 @@
 /**
- * Serves the join protocol, and nothing else of the API, on a connection that did not arrive at the API port: one that a witness
- * forwards, or that this peer opened to a joining machine. TLS ends here, so whoever forwards it learns nothing.
+ * Serves the join protocol, and nothing else of the API, on a connection that did not arrive at the API port: one that
+ * a witness forwards, or that this peer opened to a joining machine. TLS ends here, so whoever forwards it learns
+ * nothing.
  */
 import type { IncomingMessage } from 'node:http';
 import { createServer } from 'node:https';

@@ -48,7 +48,9 @@ class SilenceError extends Error {
   readonly code = 'ETIMEDOUT';
 }
 
-/** A machine without that port answers that it has none; firewalls say nothing, or that the machine cannot be reached. */
+/**
+ * A machine without that port answers that it has none; firewalls say nothing, or that the machine cannot be reached.
+ */
 const isRefusedOnTheWay = (error: unknown) =>
   ['ETIMEDOUT', 'EHOSTUNREACH', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '');
 

@@ -1,4 +1,7 @@
-/** Takes the connections of a peer that cannot be reached itself, and dials the joining machine instead (`skein token create --dial`). */
+/**
+ * Takes the connections of a peer that cannot be reached itself, and dials the joining machine instead
+ * (`skein token create --dial`).
+ */
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import type { Clock } from '../../base/clock.js';
@@ -15,7 +18,10 @@ export interface ListenAt {
   readonly port: number;
 }
 
-/** Runs `use` with a source of incoming connections, which rejects once the time is up. The port is free again afterwards. */
+/**
+ * Runs `use` with a source of incoming connections, which rejects once the time is up. The port is free again
+ * afterwards.
+ */
 export async function withIncoming<T>(
   clock: Clock,
   at: ListenAt,

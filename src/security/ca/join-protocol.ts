@@ -5,15 +5,18 @@
  * 2. POST /skein/v1/join  over TLS that is verified with that CA: token, node name, peer id and a certificate request.
  *    The answer makes the machine a full peer, with the CA's key: there are no masters.
  *
- * The token's secret itself is sent, inside the verified TLS connection, because the cluster keeps only its hash: a proof
- * made with the hash could be made by anybody who may read the Secret.
+ * The token's secret itself is sent, inside the verified TLS connection, because the cluster keeps only its hash: a
+ * proof made with the hash could be made by anybody who may read the Secret.
  */
 import { parseRange, type VersionRange } from '../../base/version-range.js';
 import { JoinError, type JoinErrorCode } from './token.js';
 
 export const CA_PATH = '/skein/v1/ca';
 export const JOIN_PATH = '/skein/v1/join';
-/** The same for a witness, which gets neither the CA's key nor any certificate. A path of its own: builds that do not know it give nothing away. */
+/**
+ * The same for a witness, which gets neither the CA's key nor any certificate. A path of its own: builds that do not
+ * know it give nothing away.
+ */
 export const WITNESS_PATH = '/skein/v1/witness';
 /** The longest body of a request or an answer, in bytes. */
 export const MAX_JOIN_BODY_BYTES = 1024 * 1024;
@@ -63,7 +66,9 @@ export interface JoinReply extends ClusterFacts {
   readonly peers: readonly PeerAddress[];
 }
 
-/** What a peer mixes into its handshakes with others; derived from the cluster's secret, which cannot be told from it. */
+/**
+ * What a peer mixes into its handshakes with others; derived from the cluster's secret, which cannot be told from it.
+ */
 export interface HandshakeKeys {
   readonly prologue: Uint8Array;
   readonly tag: string;

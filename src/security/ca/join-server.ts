@@ -19,7 +19,7 @@ import { checkToken, JoinError, type JoinErrorCode, type TokenStore } from './to
 /** How long a membership record counts: as long as the CA, for removal is by denial, not by expiry. */
 const MEMBERSHIP_LIFE_MS = 10 * 365 * 24 * 3_600_000;
 
-/** Of builds that do not say what they know. */
+/** The formats of builds that do not report theirs. */
 const FIRST_FORMATS: VersionRange = { oldest: 1, newest: 1 };
 
 export interface JoinServerDeps {

@@ -1,6 +1,6 @@
 /**
- * The proof that a peer belongs to the cluster: its node name and peer id, signed with the CA's key. Shown at the start of
- * every connection, whose handshake has proved the peer id.
+ * The proof that a peer belongs to the cluster: its node name and peer id, signed with the CA's key. Shown at the start
+ * of every connection, whose handshake has proved the peer id.
  */
 import { createPublicKey, createPrivateKey, sign, verify, X509Certificate } from 'node:crypto';
 import { Packr } from 'msgpackr';

@@ -46,8 +46,8 @@ export function keyMatches(certPem: string, keyPem: string): boolean {
 export const BACKDATE_MS = 24 * 3_600_000;
 
 /**
- * From when on a certificate should be renewed: when less than a third of its life is left (the share that kubelet's certificate
- * manager leaves at the earliest).
+ * From when on a certificate should be renewed: when less than a third of its life is left (the share that kubelet's
+ * certificate manager leaves at the earliest).
  */
 export function renewalDueMs(certPem: string): number {
   const certificate = new X509Certificate(certPem);

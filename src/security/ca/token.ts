@@ -1,6 +1,6 @@
 /**
- * Join tokens: `skein1.` and base64url of JSON. A token says where to join, pins the CA's hash, and carries a secret that
- * the cluster keeps only as a hash, in a Secret of the form of Kubernetes' bootstrap tokens.
+ * Join tokens: `skein1.` and base64url of JSON. A token says where to join, pins the CA's hash, and carries a secret
+ * that the cluster keeps only as a hash, in a Secret of the form of Kubernetes' bootstrap tokens.
  */
 import { rfc3339, type Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
@@ -41,7 +41,7 @@ export interface JoinToken {
   readonly dials?: true;
   /** Whoever joins with it becomes a worker. */
   readonly worker?: true;
-  /** Of a cluster whose keys were rotated: a machine that missed this recognizes its cluster by it. */
+  /** The id of a cluster whose keys were rotated: a machine that missed this recognizes its cluster by it. */
   readonly clusterId?: string;
 }
 

@@ -1,7 +1,8 @@
 /**
- * This peer's certificate (for its API, its kubelet and as a client of others) and the one in `admin.kubeconfig`, renewed in
- * time while the agent runs, as kubelet's certificate rotation does, and when this machine gets another address or name. Connections go on with what they began with; new ones get
- * the new certificate. Renewals that fail are tried again at the next look. One look at a time.
+ * This peer's certificate (for its API, its kubelet and as a client of others) and the one in `admin.kubeconfig`,
+ * renewed in time while the agent runs, as kubelet's certificate rotation does, and when this machine gets another
+ * address or name. Connections go on with what they began with; new ones get the new certificate. Renewals that fail
+ * are tried again at the next look. One look at a time.
  */
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -25,7 +26,7 @@ export interface CertificateSettings {
   readonly apiUrl: () => string;
   /** What this machine is called now. */
   readonly request: () => Pick<ServingRequest, 'addresses' | 'dnsNames' | 'serviceIp'>;
-  /** Of new certificates, in milliseconds: they are renewed when a third of it is left. */
+  /** The lifetime of new certificates, in milliseconds: they are renewed when a third of it is left. */
   readonly lifeMs: number;
 }
 
@@ -82,8 +83,8 @@ export class Certificates implements Service, TlsRenewals {
   }
 
   /**
-   * Writes `admin.kubeconfig` anew, since addresses may have changed. To be called when the store of the data directory is this
-   * agent's: a second one started by mistake must not spoil it for the first.
+   * Writes `admin.kubeconfig` again, since addresses may have changed. To be called when the store of the data
+   * directory is this agent's: a second one started by mistake must not spoil it for the first.
    */
   async start(): Promise<void> {
     await this.writeAdmin();

@@ -1,4 +1,7 @@
-/** The steps of a key rotation on a full peer. Each replaces the identity on the disk as a whole, and can be repeated after a crash. */
+/**
+ * The steps of a key rotation on a full peer. Each replaces the identity on the disk as a whole, and can be repeated
+ * after a crash.
+ */
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
 import type { RotationPeer } from '../../api/key-rotation.js';

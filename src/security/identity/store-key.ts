@@ -1,6 +1,6 @@
 /**
- * The key by which Secrets are encrypted in this machine's store: `D/store.key`. Made together with the store; one that an earlier
- * build made has none and stays readable for that build.
+ * The key by which Secrets are encrypted in this machine's store: `D/store.key`. Made together with the store; one that
+ * an earlier build made has none and stays readable for that build.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
@@ -30,7 +30,10 @@ export async function storeKeyFor(dataDir: string): Promise<Uint8Array | undefin
 
 export const readNextStoreKey = (dataDir: string) => readStoreKey(dataDir, NEXT_STORE_KEY_FILE);
 
-/** Continues where an interrupted call ended. `reseal` must leave nothing on the disk that needs the old key. A store without a key stays so. */
+/**
+ * Continues where an interrupted call ended. `reseal` must leave nothing on the disk that needs the old key. A store
+ * without a key stays so.
+ */
 export async function replaceStoreKey(dataDir: string, reseal: (key: Uint8Array) => Promise<void>): Promise<void> {
   if (!(await readStoreKey(dataDir))) return;
   const next = join(dataDir, NEXT_STORE_KEY_FILE);

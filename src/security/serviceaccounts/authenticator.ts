@@ -1,10 +1,10 @@
 /**
  * Recognises service account tokens: bound ones (`serviceaccounts/token`) and those of Secrets.
  *
- * A signature is verified once and remembered, by the token's hash, until the token expires. That the account and what the
- * token is bound to still exist is looked up for every request in this peer's memory, so a deletion counts at once, not
- * after upstream's 10 s. Before a token is refused for something that is missing, this peer catches up: a token may arrive
- * before the news of its account does.
+ * A signature is verified once and remembered, by the token's hash, until the token expires. That the account and what
+ * the token is bound to still exist is looked up for every request in this peer's memory, so a deletion counts at once,
+ * not after upstream's 10 s. Before a token is refused for something that is missing, this peer catches up: a token may
+ * arrive before the news of its account does.
  */
 import { forgetOldest } from '../../base/oldest-first.js';
 import { hash } from 'node:crypto';
@@ -28,7 +28,7 @@ export interface ServiceAccountAuthenticatorOptions {
   readonly issuer: string;
   /** Tokens for one of these are tokens for the API. */
   readonly audiences: readonly string[];
-  /** Tokens whose verified claims are remembered; 4,096 unless told. */
+  /** Tokens whose verified claims are remembered; 4,096 by default. */
   readonly cacheEntries?: number;
 }
 
@@ -46,7 +46,7 @@ interface Verified {
 const DEFAULT_CACHE_ENTRIES = 4096;
 /** How far clocks may differ (upstream's leeway). */
 const LEEWAY_SECONDS = 60;
-/** A refused token makes this peer catch up at most so often, in milliseconds. */
+/** A refused token makes this peer catch up at most this often, in milliseconds. */
 const REFUSAL_MS = 1_000;
 
 export class ServiceAccountAuthenticator implements TokenAuthenticator {
@@ -160,8 +160,8 @@ const hashOf = (token: string) => hash('sha256', token, 'base64');
 const quoted = (texts: readonly string[]) => `[${texts.map((text) => JSON.stringify(text)).join(' ')}]`;
 
 /**
- * The time for which a token is judged. One of ours that is not valid yet was signed before a clock was set back: whoever holds
- * it must not wait for that time to come again.
+ * The time for which a token is judged. One of ours that is not valid yet was signed before a clock was set back:
+ * whoever holds it must not wait for that time to come again.
  */
 function judgedAt(token: string, nowMs: number): Date {
   return new Date(Math.max(nowMs, (decodeJwt(token).nbf ?? 0) * 1000));

@@ -20,9 +20,9 @@ export interface ServiceAccountsDeps {
 }
 
 export interface ServiceAccountsOptions {
-  /** The cluster's DNS domain; `cluster.local` unless told. */
+  /** The cluster's DNS domain; `cluster.local` by default. */
   readonly clusterDomain?: string;
-  /** Longest life of a token in seconds; no limit unless told. */
+  /** Longest life of a token in seconds; no limit by default. */
   readonly maxTokenSeconds?: number;
 }
 

@@ -1,11 +1,12 @@
 /**
- * The keys that service account tokens are signed with: ES256 pairs derived from the cluster's secret (HKDF, RFC 5869), so
- * that every peer can issue and verify alone, also cut off and after a restart, with nothing more to hand out or to store.
+ * The keys that service account tokens are signed with: ES256 pairs derived from the cluster's secret (HKDF, RFC 5869),
+ * so that every peer can issue and verify alone, also cut off and after a restart, with nothing more to hand out or to
+ * store.
  *
  * Keys are numbered. The ConfigMap `kube-system/skein-service-account-keys` may say which number signs and which is the
  * oldest that still verifies; without it the first key does both. The key behind the signing one verifies already, so a
- * peer that hears late of a rotation refuses nothing. Pairs are made when first needed; at most
- * {@link MAX_KEYS} are accepted at a time. While the cluster's secret is being replaced, the keys of both secrets verify.
+ * peer that hears late of a rotation refuses nothing. Pairs are made when first needed; at most {@link MAX_KEYS} are
+ * accepted at a time. While the cluster's secret is being replaced, the keys of both secrets verify.
  */
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
 import { DerivedKeys, type SecretSource } from '../../base/derived-keys.js';

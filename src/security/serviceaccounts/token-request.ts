@@ -1,6 +1,6 @@
 /**
- * `serviceaccounts/token`: makes tokens that are bound to an account and, if asked, to a pod, a secret or a node. Nothing is
- * stored: any peer issues from its own memory.
+ * `serviceaccounts/token`: makes tokens that are bound to an account and, if asked, to a pod, a secret or a node.
+ * Nothing is stored: any peer issues from its own memory.
  */
 import { rfc3339, type Clock } from '../../base/clock.js';
 import { uuid, type Random } from '../../base/random.js';
@@ -23,11 +23,11 @@ export interface TokenRequestsOptions {
   readonly issuer: string;
   /** The API's own audiences: those of tokens that ask for none. */
   readonly audiences: readonly string[];
-  /** Longest life of a token in seconds; requests for more are shortened with a warning. No limit unless told. */
+  /** Longest life of a token in seconds; requests for more are shortened with a warning. No limit by default. */
   readonly maxSeconds?: number;
   /**
    * Whether tokens of pods for the API count longer than they say, with a warning mark, as upstream's
-   * `--service-account-extend-token-expiration`: for programs that read their token only once. True unless told.
+   * `--service-account-extend-token-expiration`: for programs that read their token only once. True by default.
    */
   readonly extended?: boolean;
 }

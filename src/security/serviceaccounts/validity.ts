@@ -27,7 +27,7 @@ export interface LegacyClaims {
 
 type Payload = Readonly<Record<string, unknown>>;
 
-/** Objects that are being deleted count so long after their `deletionTimestamp`. */
+/** Objects that are being deleted count this long after their `deletionTimestamp`. */
 const DELETION_LEEWAY_MS = 60_000;
 const INVALIDATED = 'service account token has been invalidated';
 
@@ -108,7 +108,10 @@ export function boundProblem(claims: BoundClaims, lookups: ObjectLookups, nowMs:
   return node ? bound('nodes', '', 'node', node) : undefined;
 }
 
-/** The same for the token of a Secret: it counts while the Secret holds just this token, or a key rotation has just replaced it. */
+/**
+ * The same for the token of a Secret: it counts while the Secret holds just this token, or a key rotation has just
+ * replaced it.
+ */
 export function secretProblem(
   { namespace, account, secretName }: LegacyClaims,
   lookups: ObjectLookups,

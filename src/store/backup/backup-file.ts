@@ -5,8 +5,9 @@
  * magic    "skein backup 1\n"
  * section  kind (1 byte: H header, R record, E end), length (4 bytes, little-endian), sealed bytes (format, CRC-32, msgpack)
  * ```
- * One header, the records, one end that carries their number and the SHA-256 of all bytes before it: a file that is cut off,
- * damaged or put together differently is told from a whole one. Written and read in one pass, with memory for one section.
+ * One header, the records, one end that carries their number and the SHA-256 of all bytes before it: a file that is cut
+ * off, damaged or put together differently is told from a whole one. Written and read in one pass, with memory for one
+ * section.
  */
 import { createHash } from 'node:crypto';
 import { seal, unseal, type Epoch } from '../log-entry.js';
@@ -36,7 +37,7 @@ export interface BackupHeader {
   readonly epoch: Epoch;
   /** Wall-clock time in milliseconds. */
   readonly createdMs: number;
-  /** Of the program that made it. */
+  /** The version of the program that made it. */
   readonly version: string;
   readonly clusterCidr: string;
   readonly serviceCidr: string;
@@ -97,8 +98,8 @@ function sectionOf(kind: number, sealed: Uint8Array): [Uint8Array, Uint8Array] {
 
 /**
  * Reads a backup as it comes. `onHeader` is called once, before the first record. Ends normally only for a whole and
- * undamaged backup; otherwise throws {@link BackupUnreadable}, perhaps after records were given out: whoever must not act on a
- * part reads it to its end first.
+ * undamaged backup; otherwise throws {@link BackupUnreadable}, perhaps after records were given out: whoever must not
+ * act on a part reads it to its end first.
  */
 export async function* readBackup(
   source: AsyncIterable<Uint8Array>,

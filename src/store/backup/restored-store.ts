@@ -1,8 +1,9 @@
 /**
- * Which part of a store goes into a backup, and how an empty disk becomes the store that a restored cluster begins with.
+ * Which part of a store goes into a backup, and how an empty disk becomes the store that a restored cluster begins
+ * with.
  *
- * What belongs to the peers of the old cluster stays behind: who is registered, what was deleted and how far deletions are
- * forgotten. A restored cluster has peers of its own, and none of them can be late.
+ * What belongs to the peers of the old cluster stays behind: who is registered, what was deleted and how far deletions
+ * are forgotten. A restored cluster has peers of its own, and none of them can be late.
  */
 import type { Disk } from '../disk.js';
 import type { Epoch } from '../log-entry.js';
@@ -13,9 +14,9 @@ import { REGISTRY_OBJECT } from '../replication/peer-registry.js';
 import { ReplicaStorage } from '../replication/storage.js';
 
 /**
- * Revisions left out before a restored cluster goes on: far more than the old one can have given out after the backup was made,
- * so that no `resourceVersion` means two states (as `etcdutl snapshot restore --bump-revision`). A watch that was open goes on
- * with 410 Gone and lists again.
+ * Revisions left out before a restored cluster goes on: far more than the old one can have given out after the backup
+ * was made, so that no `resourceVersion` means two states (as `etcdutl snapshot restore --bump-revision`). A watch that
+ * was open goes on with 410 Gone and lists again.
  */
 export const REVISION_GAP = 1_000_000_000;
 

@@ -1,7 +1,7 @@
 /**
- * What can still be had of a damaged store: every record that its checksum vouches for, and what the frames of the log say beyond
- * them. Not a state that ever was: of what cannot be read an older version may come back, or nothing. Good enough where nobody
- * else has the data, and never without a word (see `Replica`).
+ * What can still be had of a damaged store: every record that its checksum vouches for, and what the frames of the log
+ * say beyond them. Not a state that ever was: of what cannot be read an older version may come back, or nothing. Good
+ * enough where nobody else has the data, and never without a word (see `Replica`).
  */
 import { parseJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';

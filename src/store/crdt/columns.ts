@@ -1,6 +1,6 @@
 /**
- * The columns of Automerge's binary format (automerge.org/automerge-binary-format-spec): values of one kind one after the other, runs
- * of equal ones as one. Numbers are LEB128.
+ * The columns of Automerge's binary format (automerge.org/automerge-binary-format-spec): values of one kind one after
+ * the other, runs of equal ones as one. Numbers are LEB128.
  */
 
 /** Grows as it is written to. */
@@ -57,7 +57,7 @@ export class ByteWriter {
     this.end += this.bytes.write(value, this.end, 'hex');
   }
 
-  /** Takes back what comes after so many bytes. */
+  /** Takes back what comes after this many bytes. */
   cut(length: number): void {
     this.end = length;
   }
@@ -163,7 +163,7 @@ type Reader<T> = () => T | undefined;
 
 function readerOf<T>(column: Buffer | undefined, read: (source: ByteSource) => T): Reader<T> {
   const source = new ByteSource(column ?? Buffer.alloc(0));
-  /** So many more times `value`, or so many more to be read. */
+  /** This many more times `value`, or this many more to be read. */
   let again = 0;
   let more = 0;
   let value: T | undefined;

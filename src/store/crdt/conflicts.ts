@@ -1,6 +1,6 @@
 /**
- * What a merge overrode, in words that outlive it: which field, the value that stands and those that do not, with who wrote
- * each of them, when, and on which side. Pure.
+ * What a merge overrode, in words that outlive it: which field, the value that stands and those that do not, with who
+ * wrote each of them, when, and on which side. Pure.
  */
 import { parseJson, stringifyJson } from '../../base/json.js';
 import type { FieldSet } from '../../api/apply/field-set.js';
@@ -45,7 +45,7 @@ export interface Sides {
 const sideOf = ({ ours, theirs }: Sides, side: Side): KubeObject | undefined =>
   side === 'theirs' ? theirs.value : ours.value;
 
-/** Of a kind that merges field by field. */
+/** A conflict of a kind that merges field by field. */
 export function conflictOfField(conflict: FieldConflict, root: Layout, sides: Sides): Conflict {
   const { text, steps, layout } = locate(conflict.path, root);
   const shown = ({ shaped, stamp, side }: FieldValue): ConflictValue => ({
@@ -125,8 +125,8 @@ function partOf(record: ObjectRecord, part: Part): unknown {
 }
 
 /**
- * What one side did to an object that lives on a node of the other yields, whenever it was written: it was a guess. What people
- * or programs wrote there is told nevertheless.
+ * What one side did to an object that lives on a node of the other yields, whenever it was written: it was a guess.
+ * What people or programs wrote there is told nevertheless.
  */
 export function conflictsAtHome(
   sides: Sides,
@@ -141,9 +141,9 @@ export function conflictsAtHome(
 }
 
 /**
- * Of parts that are one value each, of which the later stands (or, as told, one side's in any case): what of the other differs,
- * if that was written since the two had been one. A field that only the side that stands has changed counts too: nobody
- * remembers what there was before.
+ * Of parts that are one value each, of which the later stands (or, as told, one side's in any case): what of the other
+ * differs, if that was written since the two had been one. A field that only the side that stands has changed counts
+ * too: nobody remembers what there was before.
  */
 export function conflictsOfParts(sides: Sides, parts: readonly Part[], kept?: 'ours' | 'theirs'): Conflict[] {
   const { ours, theirs, since } = sides;

@@ -1,6 +1,7 @@
 /**
- * Automerge documents as bytes (automerge.org/automerge-binary-format-spec), as far as documents here need it: maps and strings.
- * [Written](document-writer.ts) and [read](document-reader.ts) without the engine, which takes many times as long.
+ * Automerge documents as bytes (automerge.org/automerge-binary-format-spec), as far as documents here need it: maps and
+ * strings. [Written](document-writer.ts) and [read](document-reader.ts) without the engine, which takes many times as
+ * long.
  */
 import type { Stamp } from '../stamp.js';
 
@@ -24,9 +25,12 @@ export interface MapChange {
 
 export interface DocumentFile {
   readonly actors: readonly Stamp[];
-  /** Of the first change. */
+  /** The message of the first change. */
   readonly message: string | undefined;
-  /** All that nothing has replaced or removed. Parents come before what is in them, and what is under one key in order of ids. */
+  /**
+   * All that nothing has replaced or removed. Parents come before what is in them, and what is under one key in order
+   * of ids.
+   */
   readonly operations: readonly MapOperation[];
 }
 

@@ -17,8 +17,8 @@ import {
 } from './document-format.js';
 
 /**
- * Columns are deflated from so many bytes on: mostly that of the values, which pays where the record is written to logs and disks.
- * What a large compressor prepares would be most of the work for so little.
+ * Columns are deflated from this many bytes on: mostly that of the values, which pays where the record is written to
+ * logs and disks. What a large compressor prepares would be most of the work for so little.
  */
 const WORTH_DEFLATING = 1024;
 const DEFLATION = { level: 1, windowBits: 12, memLevel: 5 };
@@ -238,8 +238,8 @@ function writeState(changes: readonly MapChange[]): void {
 }
 
 /**
- * A document made by these changes, one after the other, in order of their actors. The first one's message may name a digest of what the
- * document holds.
+ * A document made by these changes, one after the other, in order of their actors. The first one's message may name a
+ * digest of what the document holds.
  */
 export function writeDocument(changes: readonly MapChange[], messageWith: (digest: string) => string): Uint8Array {
   writeState(changes);

@@ -3,14 +3,16 @@
  * and frees, so WASM memory stays small (it degrades past 64 MB). The engine is used through its low-level handle: the
  * public view copies whole documents into JavaScript and back.
  *
- * Every document starts from one deterministic first change that creates the parents, and every write is one change whose
- * actor id is the write's stamp. So replaying the same writes gives the same bytes on every peer, two unrelated creations
- * of one object merge field by field, and each conflicting value tells when it was written: the later stamp is shown.
+ * Every document starts from one deterministic first change that creates the parents, and every write is one change
+ * whose actor id is the write's stamp. So replaying the same writes gives the same bytes on every peer, two unrelated
+ * creations of one object merge field by field, and each conflicting value tells when it was written: the later stamp
+ * is shown.
  *
- * Past {@link DocumentLimits} a document is squashed: begun anew with what it shows (and what that overrode without having
- * seen it), one change for each write of which something is left. Its first change tells which writes it had seen, and
- * that is what a merge with any other document of the object needs; see field-tree.ts. A merge joins fields, which comes to
- * what the engine would make of all the history, and does without it: only appending writes needs the engine.
+ * Past {@link DocumentLimits} a document is squashed: started over with what it shows (and what that overrode without
+ * having seen it), one change for each write of which something is left. Its first change tells which writes it had
+ * seen, and that is what a merge with any other document of the object needs; see field-tree.ts. A merge joins fields,
+ * which comes to what the engine would make of all the history, and does without it: only appending writes needs the
+ * engine.
  */
 import { createRequire } from 'node:module';
 import type * as Automerge from '@automerge/automerge';
@@ -44,7 +46,7 @@ type Handle = ReturnType<typeof Automerge.getBackend>;
 export interface DocumentLimits {
   /** Changes appended to a document before it is squashed. */
   readonly changes: number;
-  /** A document is squashed too when it has so many bytes more than twice the text of what it shows. */
+  /** A document is squashed too when it has this many bytes more than twice the text of what it shows. */
   readonly bytes: number;
 }
 
@@ -52,7 +54,9 @@ export const DOCUMENT_LIMITS: DocumentLimits = { changes: 32, bytes: 32 * 1024 }
 
 const ROOT = '_root';
 
-/** Created by the first change of every document, so that two sides do not create them separately. Dropped when empty. */
+/**
+ * Created by the first change of every document, so that two sides do not create them separately. Dropped when empty.
+ */
 const PARENTS: Fields = new Map(
   Object.entries({ metadata: ['annotations', 'labels'], spec: [], data: [] }).map(([name, inner]) => [
     name,
@@ -99,7 +103,8 @@ function readFields(handle: Handle, map: string, settled: boolean): Fields {
     keys.map((key) => {
       const all = handle.getAll(map, key);
       const entries = (settled ? all.slice(-1) : all).map((found): Entry => {
-        // `['map', id]` or `['str', text, operation]`; ids and operations are `counter@actor`, and our actors are stamps.
+        // `['map', id]` or `['str', text, operation]`; ids and operations are `counter@actor`, and our actors are
+        // stamps.
         const [type, value, operation = value] = found as [string, string, string?];
         const stamp = operation.slice(operation.indexOf('@') + 1) as Stamp;
         return type === 'map' ? { stamp, fields: readFields(handle, value, settled) } : { stamp, text: value };
@@ -214,7 +219,10 @@ function withoutParents({ metadata, spec, data, ...rest }: ShapedMap): ShapedMap
 const unlessEmpty = (name: string, value: Shaped | undefined): ShapedMap =>
   value === undefined || (typeof value === 'object' && Object.keys(value).length === 0) ? {} : { [name]: value };
 
-/** What a peer has of one object: the document's bytes (undefined: nothing was appended yet), and what is to be appended. */
+/**
+ * What a peer has of one object: the document's bytes (undefined: nothing was appended yet), and what is to be
+ * appended.
+ */
 export interface DocumentSide {
   readonly bytes: Uint8Array | undefined;
   readonly pending: readonly DocumentWrite[];
@@ -288,7 +296,10 @@ function shownAfter(before: ShownTree, writes: readonly DocumentWrite[]): ShownT
   return { tree, shown };
 }
 
-/** Those of two sides, which mostly have their first writes in common: that part is made once, and is one object in both. */
+/**
+ * Those of two sides, which mostly have their first writes in common: that part is made once, and is one object in
+ * both.
+ */
 function treesOf(ours: DocumentSide, theirs: DocumentSide): [FieldTree, FieldTree] {
   if (!goOnFromSame(ours, theirs)) return [treeWith(ours), treeWith(theirs)];
   const parted = ours.pending.findIndex(({ stamp }, i) => theirs.pending[i]?.stamp !== stamp);
@@ -298,7 +309,9 @@ function treesOf(ours: DocumentSide, theirs: DocumentSide): [FieldTree, FieldTre
   return [after(ours), after(theirs)];
 }
 
-/** The functions that read and write documents: pure, so that what one of them made may stand for what another would. */
+/**
+ * The functions that read and write documents: pure, so that what one of them made may stand for what another would.
+ */
 export interface DocumentEngine {
   readonly append: typeof appendWrites;
   readonly merge: typeof mergeDocuments;

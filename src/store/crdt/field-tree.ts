@@ -1,12 +1,13 @@
 /**
- * What a document holds, without its engine: every field with the stamp of the write that brought it, and which writes the
- * document has seen. This is all that a merge needs, so a document whose history was squashed merges as one with all of it.
+ * What a document holds, without its engine: every field with the stamp of the write that brought it, and which writes
+ * the document has seen. This is all that a merge needs, so a document whose history was squashed merges as one with
+ * all of it.
  *
  * It is an observed-remove set (Shapiro et al., 2011; kept small by a causal context as in Almeida et al., "Delta state
  * replicated data types", 2018). An entry that one side lacks was either removed there, if that side has seen the write
- * that made it, or is new. So no removed field has to be remembered. A write makes one entry under a key and removes those
- * it saw there; concurrent ones stay side by side, and the latest is shown. Maps are entries too: a map's removal takes
- * along what others changed in it meanwhile.
+ * that made it, or is new. So no removed field has to be remembered. A write makes one entry under a key and removes
+ * those it saw there; concurrent ones stay side by side, and the latest is shown. Maps are entries too: a map's removal
+ * takes along what others changed in it meanwhile.
  *
  * Joining is commutative, associative and idempotent. Pure.
  */
@@ -31,7 +32,9 @@ export interface FieldTree {
 
 export type ShapedMap = { [key: string]: Shaped };
 
-/** Writers remembered; beyond, the one whose last write is oldest is forgotten, and what it wrote counts as not seen. */
+/**
+ * Writers remembered; beyond, the one whose last write is oldest is forgotten, and what it wrote counts as not seen.
+ */
 export const MAX_WRITERS = 64;
 
 export const isBranch = (entry: Entry): entry is Branch => 'fields' in entry;
@@ -85,7 +88,10 @@ function joinFields(ours: Fields, ourContext: Context, theirs: Fields, theirCont
   return out;
 }
 
-/** The tree, which shows `shown`, after a write that made it show `wanted`: only what differs is written, as the engine does it. */
+/**
+ * The tree, which shows `shown`, after a write that made it show `wanted`: only what differs is written, as the engine
+ * does it.
+ */
 export function written(tree: FieldTree, shown: ShapedMap, stamp: Stamp, wanted: ShapedMap): FieldTree {
   const { fields, context } = tree;
   if (sameShape(shown, wanted)) return tree;
@@ -94,8 +100,8 @@ export function written(tree: FieldTree, shown: ShapedMap, stamp: Stamp, wanted:
 }
 
 /**
- * The maps that together show `present`, changed so that they show `wanted`. There are several where both sides of a split made one:
- * the latest, which comes first, gets what is new.
+ * The maps that together show `present`, changed so that they show `wanted`. There are several where both sides of a
+ * split made one: the latest, which comes first, gets what is new.
  */
 function assigned(maps: readonly Fields[], present: ShapedMap, wanted: ShapedMap, stamp: Stamp): Fields[] {
   const out = maps.map((map) => new Map(map));

@@ -1,6 +1,6 @@
 /**
- * Decides a field that controllers write about a node which they cannot reach. The field is one value, so without this rule their
- * later write would replace everything that the node's own side wrote there. Pure.
+ * Decides a field that controllers write about a node which they cannot reach. The field is one value, so without this
+ * rule their later write would replace everything that the node's own side wrote there. Pure.
  */
 import { freezeObject } from '../frozen-object.js';
 import type { KindPolicy } from '../kind-policy.js';

@@ -1,6 +1,6 @@
 /**
- * Merges two records of one key without mixing what must stay apart. An incarnation is one object from its creation to its
- * deletion; a name can have several, one after the other or on two sides of a partition. Pure.
+ * Merges two records of one key without mixing what must stay apart. An incarnation is one object from its creation to
+ * its deletion; a name can have several, one after the other or on two sides of a partition. Pure.
  *
  * Unlike `mergeRecords`, the outcome depends on which side leads and on what the sides knew of each other.
  *
@@ -61,8 +61,9 @@ export function mergeIncarnations(sides: Sides, policy: KindPolicy, version: Sta
 }
 
 /**
- * A record remembers only the newest incarnation that was deleted under its name, and implies that older ones were deleted too.
- * An older one may as well have been created on the other side of a partition, so for data that is not enough.
+ * A record remembers only the newest incarnation that was deleted under its name, and implies that older ones were
+ * deleted too. An older one may as well have been created on the other side of a partition, so for data that is not
+ * enough.
  */
 function wasDeleted(sides: Sides, side: OneSide, { holdsData }: IdentityRule, { seenUpTo }: Meeting): boolean {
   const { birth } = sides[side];

@@ -1,10 +1,11 @@
 /**
- * Merges who owns what (`metadata.managedFields`) after a split. The list is one value: no document keeps it, and writing it
- * does not count as writing the metadata, or every status would win over the other side's labels.
+ * Merges who owns what (`metadata.managedFields`) after a split. The list is one value: no document keeps it, and
+ * writing it does not count as writing the metadata, or every status would win over the other side's labels.
  *
- * Every entry of either side is kept; of one writer's entries on both sides the paths are united and the later time stands.
- * Commutative and idempotent. What was given up on one side only comes back: an entry that claims more than it should
- * costs at most a conflict that a forced apply resolves, one that claims less would let others' fields be pruned.
+ * Every entry of either side is kept; of one writer's entries on both sides the paths are united and the later time
+ * stands. Commutative and idempotent. What was given up on one side only comes back: an entry that claims more than it
+ * should costs at most a conflict that a forced apply resolves, one that claims less would let others' fields be
+ * pruned.
  */
 import { union } from '../../api/apply/field-set.js';
 import { setOf, sortEntries, withSet, type Managers } from '../../api/apply/managers.js';

@@ -38,8 +38,9 @@ export interface MergeResult {
 const keep = (record: ObjectRecord): MergeResult => ({ record, conflicts: [] });
 
 /**
- * `version` becomes the version of a record that is neither `ours` nor `theirs`. `since`: until when the two had been one, as far
- * as anybody knows; it decides nothing but whether a part that is one value was written by both, and so is worth a report.
+ * `version` becomes the version of a record that is neither `ours` nor `theirs`. `since`: until when the two had been
+ * one, as far as anybody knows; it decides nothing but whether a part that is one value was written by both, and so is
+ * worth a report.
  */
 export function mergeRecords(
   ours: ObjectRecord | undefined,
@@ -81,11 +82,16 @@ function mergeWithTombstone(sides: Sides, version: Stamp): MergeResult {
   return keep(live.buried >= dead.buried ? live : { ...live, version, buried: dead.buried });
 }
 
-/** Whether the live side has a write that the deleter had not seen. A tombstone carries the stamps of what it deleted. */
+/**
+ * Whether the live side has a write that the deleter had not seen. A tombstone carries the stamps of what it deleted.
+ */
 const knowsMore = ({ parts: live }: ObjectRecord, { parts: deleted }: ObjectRecord) =>
   live.metadata > deleted.metadata || live.spec > deleted.spec || live.status > deleted.status;
 
-/** Of two live records. The result has the uid and creation time of `identity`, by default the earlier one. */
+/**
+ * Merges a pair of two live records. The result has the uid and creation time of `identity`, by default the earlier
+ * one.
+ */
 export function mergeLive(sides: Sides, policy: KindPolicy, version: Stamp, identity?: OneSide): MergeResult {
   const { ours, theirs } = sides;
   const mine = ours.value as KubeObject;
@@ -172,8 +178,8 @@ function mergeDesired(sides: Sides, policy: KindPolicy): MergedDesire {
 }
 
 /**
- * Prefers one of the records as it is when it holds the whole result, so that no needless write happens. `sides` are those
- * whose documents hold all of the other's.
+ * Prefers one of the records as it is when it holds the whole result, so that no needless write happens. `sides` are
+ * those whose documents hold all of the other's.
  */
 function preferred(sides: readonly ObjectRecord[], record: ObjectRecord): ObjectRecord {
   for (const side of sides) {

@@ -1,10 +1,11 @@
 /**
- * Which writes leave nothing in a document. Objects that are written often are mostly written in the same place: a write whose
- * every field the next one changed again need not be appended, for the next one's entries stand where its own would. Then ten
- * such writes cost as much as one.
+ * Which writes leave nothing in a document. Objects that are written often are mostly written in the same place: a
+ * write whose every field the next one changed again need not be appended, for the next one's entries stand where its
+ * own would. Then ten such writes cost as much as one.
  *
- * Exact: what {@link isOverwritten} says of is what appending both, or the later one only, turns into the same fields with the
- * same stamps, whatever the document holds (`field-tree.ts`), and the later one is seen in both. It may say no where that would be so too.
+ * Exact: what {@link isOverwritten} says of is what appending both, or the later one only, turns into the same fields
+ * with the same stamps, whatever the document holds (`field-tree.ts`), and the later one is seen in both. It may say no
+ * where that would be so too.
  */
 import { sameShape, toShape, type Layout, type Shaped } from './shape.js';
 import { isRecord } from '../../base/is-record.js';
@@ -12,7 +13,8 @@ import { isRecord } from '../../base/is-record.js';
 /** Of three states that follow each other, laid out: whether nothing of the second write is left after the third. */
 function isCovered(before: Shaped | undefined, between: Shaped | undefined, after: Shaped | undefined): boolean {
   if (before === between) return true;
-  // What is removed leaves no entry; but the third write must change something, else it is not seen to have been (see `written`).
+  // What is removed leaves no entry; but the third write must change something, else it is not seen to have been (see
+  // `written`).
   if (after === undefined) return !isEmpty(before) && !isEmpty(between);
   if (typeof after === 'string') return after !== between && after !== before;
   const hadMap = typeof before === 'object';
@@ -28,8 +30,8 @@ const isEmpty = (shaped: Shaped | undefined): boolean =>
   shaped === undefined || (typeof shaped === 'object' && Object.keys(shaped).length === 0);
 
 /**
- * Of three states that follow each other: whether nothing of the second write is left after the third, so that the document comes
- * to be the same without it. The values are JSON.
+ * Of three states that follow each other: whether nothing of the second write is left after the third, so that the
+ * document comes to be the same without it. The values are JSON.
  */
 export function isOverwritten(before: unknown, between: unknown, after: unknown, layout: Layout): boolean {
   if (before === between) return true;

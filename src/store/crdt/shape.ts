@@ -1,7 +1,7 @@
 /**
- * How an object is laid out for merging. The schema's merge keys decide: maps merge field by field, associative lists are
- * maps keyed by their merge keys with the order beside them, everything else (scalars, atomic lists, entries that only
- * make sense whole, such as a port or a toleration) is one leaf, kept as JSON text.
+ * How an object is laid out for merging. The schema's merge keys decide: maps merge field by field, associative lists
+ * are maps keyed by their merge keys with the order beside them, everything else (scalars, atomic lists, entries that
+ * only make sense whole, such as a port or a toleration) is one leaf, kept as JSON text.
  *
  * `toShape` and `fromShape` are inverse for every value; pure.
  */

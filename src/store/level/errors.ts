@@ -10,8 +10,8 @@ const causeOf = (error: unknown): LevelCause =>
   (error as { cause?: LevelCause }).cause ?? (error as LevelCause | undefined) ?? {};
 
 /**
- * A failure to open or to read: {@link DiskCorrupt} only for what LevelDB calls corruption. A store that cannot be read because of
- * permissions, or opened because the disk is full, is whole.
+ * A failure to open or to read: {@link DiskCorrupt} only for what LevelDB calls corruption. A store that cannot be read
+ * because of permissions, or opened because the disk is full, is whole.
  */
 export function plainError(path: string, error: unknown, openedAs = path): Error {
   const { code, message: text = String(error) } = causeOf(error);

@@ -1,11 +1,12 @@
 /**
  * Checks the files of a LevelDB directory, every byte that counts by its checksum, without opening or changing anything
- * (LevelDB's doc/log_format.md, table_format.md and impl.md). LevelDB itself looks at checksums only in part when it reads, and
- * skips what it cannot read of its write-ahead log: what is missing then looks like what was never written.
+ * (LevelDB's doc/log_format.md, table_format.md and impl.md). LevelDB itself looks at checksums only in part when it
+ * reads, and skips what it cannot read of its write-ahead log: what is missing then looks like what was never written.
  *
- * Found: a file that is missing, cut off or longer; a changed bit in tables, manifest or log; a hole in the log, by the sequence
- * numbers of its batches. Not found: a log whose end is missing as a whole, which looks like one that was written less far; the
- * caller keeps count. The end of a log that cannot be read is no damage: a write that did not get to its end.
+ * Found: a file that is missing, cut off or longer; a changed bit in tables, manifest or log; a hole in the log, by the
+ * sequence numbers of its batches. Not found: a log whose end is missing as a whole, which looks like one that was
+ * written less far; the caller keeps count. The end of a log that cannot be read is no damage: a write that did not get
+ * to its end.
  */
 import { open, readdir, readFile, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -242,7 +243,8 @@ async function checkBlocks(table: Table): Promise<void> {
   const handles = readFooter(footer, name);
   const index = contentOf(await readBlock(table, handles.index), name);
   const meta = contentOf(await readBlock(table, handles.meta), name);
-  // Written one after the other (table_builder.cc): what they leave out is no part of the table, and was checked by nobody.
+  // Written one after the other (table_builder.cc): what they leave out is no part of the table, and was checked by
+  // nobody.
   let offset = 0;
   const inOrder = [...blockHandles(index, name), ...blockHandles(meta, name)].toSorted((a, b) => a.offset - b.offset);
   for (const handle of [...inOrder, handles.meta, handles.index]) {

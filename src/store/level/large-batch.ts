@@ -1,6 +1,7 @@
 /**
- * LevelDB collects a batch in one piece of memory, which it doubles and copies as the batch grows: with tens of megabytes that stops the
- * thread for longer than heartbeats can wait. So a thread of its own collects and writes such a batch, through the same open store.
+ * LevelDB collects a batch in one piece of memory, which it doubles and copies as the batch grows: with tens of
+ * megabytes that stops the thread for longer than heartbeats can wait. So a thread of its own collects and writes such
+ * a batch, through the same open store.
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
@@ -56,8 +57,8 @@ async function startThread(path: string): Promise<Worker | undefined> {
 }
 
 /**
- * All or nothing; false when no thread could be had for it. The store must be open in this process, with `multithreading`; when this settles,
- * the thread has let go of it.
+ * All or nothing; false when no thread could be had for it. The store must be open in this process, with
+ * `multithreading`; when this settles, the thread has let go of it.
  */
 export async function writeLargeBatch(
   path: string,

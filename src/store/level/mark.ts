@@ -1,7 +1,8 @@
 /**
- * How many batches of a store are known to be on the medium, noted in a file beside it (`store.mark`): a store that has fewer, or
- * is gone, was cut off or rolled back, however whole it looks. Written some milliseconds after the batch is durable, and never waited
- * for: what the end of a process or a loss of power takes of it makes the check weaker, not wrong.
+ * How many batches of a store are known to be on the medium, noted in a file beside it (`store.mark`): a store that has
+ * fewer, or is gone, was cut off or rolled back, however whole it looks. Written some milliseconds after the batch is
+ * durable, and never waited for: what the end of a process or a loss of power takes of it makes the check weaker, not
+ * wrong.
  */
 import { constants } from 'node:fs';
 import { open, readFile, type FileHandle } from 'node:fs/promises';
@@ -28,7 +29,7 @@ export async function readMark(path: string): Promise<number | undefined> {
   return text === lineOf(batches) ? batches : 0;
 }
 
-/** At most one note in so many milliseconds: under load each would cost as much as a tenth of a small write. */
+/** At most one note in this many milliseconds: under load each would cost as much as a tenth of a small write. */
 const NOTE_MS = 100;
 
 export class Mark {

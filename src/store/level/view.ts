@@ -1,7 +1,7 @@
 /**
- * Looks at a LevelDB directory that nobody uses, without changing it. LevelDB has no way of opening for reading only: it
- * writes its log into a table, and a new manifest. So it gets a directory of its own, with links to the files; what it writes stays
- * there. The link to `LOCK` keeps everybody else out for as long as the view is open.
+ * Looks at a LevelDB directory that nobody uses, without changing it. LevelDB has no way of opening for reading only:
+ * it writes its log into a table, and a new manifest. So it gets a directory of its own, with links to the files; what
+ * it writes stays there. The link to `LOCK` keeps everybody else out for as long as the view is open.
  */
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, rm, symlink } from 'node:fs/promises';
@@ -19,8 +19,8 @@ export interface StoreView {
 }
 
 /**
- * Keeps other processes from opening the store until the returned function is called. Throws when one has it open. The links are made
- * below `within`: by whoever may write there, beside the store, since elsewhere there may be no room.
+ * Keeps other processes from opening the store until the returned function is called. Throws when one has it open. The
+ * links are made below `within`: by whoever may write there, beside the store, since elsewhere there may be no room.
  */
 export async function lockStore(path: string, within = tmpdir()): Promise<() => Promise<void>> {
   const { close } = await openLinked(path, (name) => name === 'LOCK', { within, repair: false });

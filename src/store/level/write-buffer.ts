@@ -1,14 +1,14 @@
 /**
  * When LevelDB's write buffer becomes a table, and its log gives way to a new one. That is not left to LevelDB:
  *
- * - It does not force the old log to the medium, so a loss of power may take that one's end and keep what came after it.
- *   Here the last batch of a log is always forced.
- * - It knows one size. Each table is merged with most of those before it, so a busy peer wants few and large ones, and one that
- *   rests wants the memory.
+ * - It does not force the old log to the medium, so a loss of power may take that one's end and keep what came after
+ *   it. Here the last batch of a log is always forced.
+ * - It knows one size. Each table is merged with most of those before it, so a busy peer wants few and large ones, and
+ *   one that rests wants the memory.
  */
 import type { DiskOperation } from '../disk.js';
 
-/** What is buffered at most, unless told, in bytes. There may be two buffers. */
+/** What is buffered at most, by default, in bytes. There may be two buffers. */
 export const BUFFER_BYTES = 24 * 2 ** 20;
 /** Where little is written, this share of it, in bytes. */
 const RESTING_BYTES = 1.5 * 2 ** 20;
@@ -27,7 +27,10 @@ export class WriteBuffer {
 
   constructor(private readonly limitBytes: number) {}
 
-  /** For LevelDB, which is never to reach it first: its blocks of memory have some waste, and it may pass over a request to empty it. */
+  /**
+   * For LevelDB, which is never to reach it first: its blocks of memory have some waste, and it may pass over a request
+   * to empty it.
+   */
   get ownLimitBytes(): number {
     return 8 * this.limitBytes;
   }

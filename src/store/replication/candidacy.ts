@@ -1,6 +1,6 @@
 /**
- * One attempt to become the sequencer: who was asked, what they said, and what follows from it. Pure; the replica sends,
- * waits and acts.
+ * One attempt to become the sequencer: who was asked, what they said, and what follows from it. Pure; the replica
+ * sends, waits and acts.
  */
 import type { Cancel } from '../../base/clock.js';
 import { comparePositions, type Epoch, type Position } from '../log-entry.js';
@@ -19,8 +19,8 @@ export type Outcome =
   /** Somebody else is ahead: its log is fuller. */
   | { readonly type: 'yield'; readonly to: string }
   /**
-   * Others object. `led`: they follow a living sequencer, which will take us in. `overtaken`: they promised a higher epoch.
-   * `stubborn`: they follow one that only we know to be dead; it is worth asking again soon.
+   * Others object. `led`: they follow a living sequencer, which will take us in. `overtaken`: they promised a higher
+   * epoch. `stubborn`: they follow one that only we know to be dead; it is worth asking again soon.
    */
   | { readonly type: 'refused'; readonly why: 'led' | 'overtaken' | 'stubborn' };
 
@@ -54,8 +54,8 @@ export class Candidacy {
   }
 
   /**
-   * What to do with the answers there are. `patient`: stubborn peers are still given time. To one that cannot lead nobody yields: what
-   * its log has beyond the candidate's is merged.
+   * What to do with the answers there are. `patient`: stubborn peers are still given time. To one that cannot lead
+   * nobody yields: what its log has beyond the candidate's is merged.
    */
   outcome(alive: readonly string[], head: Position, patient: boolean, mayLead: (peer: string) => boolean): Outcome {
     const refusals = [...this.refusals].filter(([peer]) => alive.includes(peer)).map(([, refusal]) => refusal);

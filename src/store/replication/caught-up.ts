@@ -1,6 +1,7 @@
 /**
- * Which voters have caught up with this peer, and this peer with them. A peer votes as soon as its log is a prefix of the
- * sequencer's, although it may lack weeks of writes. Whoever noted it as in step then would later take those writes for deleted.
+ * Which voters have caught up with this peer, and this peer with them. A peer votes as soon as its log is a prefix of
+ * the sequencer's, although it may lack weeks of writes. Whoever noted it as in step then would later take those writes
+ * for deleted.
  */
 import { sameEpoch, type Epoch, type Position } from '../log-entry.js';
 import type { Revision } from '../object-store.js';

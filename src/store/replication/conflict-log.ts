@@ -1,9 +1,10 @@
 /**
- * What merges overrode, kept as records of the replicated state, one for each field: written by the sequencer in the frame that
- * holds the merge, so every peer has the same list, finds it again after a restart, and gets it when it comes late. No API kind
- * shows them.
+ * What merges overrode, kept as records of the replicated state, one for each field: written by the sequencer in the
+ * frame that holds the merge, so every peer has the same list, finds it again after a restart, and gets it when it
+ * comes late. No API kind shows them.
  *
- * A record's name is made of the values that met. So it is written once, however many peers of the other side bring the same.
+ * A record's name is made of the values that met. So it is written once, however many peers of the other side bring the
+ * same.
  */
 import { hash } from 'node:crypto';
 import { stringifyJson } from '../../base/json.js';
@@ -29,7 +30,10 @@ export interface MergeReport {
   /** Names of the nodes in the part that took the other in, and in that one. */
   readonly parts: { readonly ours: readonly string[]; readonly theirs: readonly string[] };
   readonly conflicts: readonly Conflict[];
-  /** Of a kind that controllers make anew from what they observe, as statuses are: counted, and told to nobody. */
+  /**
+   * Whether the object is of a kind that controllers recreate from what they observe, as statuses are: counted, and
+   * told to nobody.
+   */
   readonly isDerived: boolean;
 }
 
@@ -54,7 +58,7 @@ function nameOf(key: string, { path, kept, dropped }: Conflict): string {
   return hash('sha256', stringifyJson([key, path, values])).slice(0, 32);
 }
 
-/** A status tells what is, and is told anew. */
+/** A status tells what is, and is told again. */
 export const isTold = ({ isDerived }: MergeReport, { path }: Conflict) =>
   !isDerived && path.split('.', 1)[0] !== 'status';
 
@@ -73,8 +77,8 @@ const keptOf = ({ metadata, mergedAtMs, bytes }: MergeConflict): Kept => ({
 });
 
 /**
- * The sequencer's hand in the list, for one term. It knows what the list holds, so that a merge of thousands of objects does
- * not go through all of it for each few of them; whatever else puts records there has to {@link add} them.
+ * The sequencer's hand in the list, for one term. It knows what the list holds, so that a merge of thousands of objects
+ * does not go through all of it for each few of them; whatever else puts records there has to {@link add} them.
  */
 export class ConflictLog {
   /** The oldest first; read from the state when it is needed first. */

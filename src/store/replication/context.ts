@@ -27,7 +27,10 @@ export interface PeerNetwork {
   formatsOf(peer: string): VersionRange | undefined;
   /** The minor version of Kubernetes that a peer's build has; undefined while it is not known. */
   kubernetesOf?(peer: string): number | undefined;
-  /** Whether a peer, or this one, is a witness: it votes and keeps what is ordered, and never orders itself. Nobody is unless told. */
+  /**
+   * Whether a peer, or this one, is a witness: it votes and keeps what is ordered, and never orders itself. Nobody is
+   * by default.
+   */
   isWitness?(peer: string): boolean;
   /** Whether a peer would not run a control-plane role that it was given. */
   declinesRoles?(peer: string): boolean;
@@ -49,15 +52,15 @@ export interface ReplicaOptions {
   readonly tickMs: number;
   /** … while nothing is under way; less than any timeout that begins then, so that none is noticed later. */
   readonly restMs: number;
-  /** So long after peers came or went it is not said that nothing is under way, in milliseconds. */
+  /** This long after peers came or went it is not said that nothing is under way, in milliseconds. */
   readonly calmMs: number;
   /** How often every peer tells the others whom it follows, changes apart, in milliseconds. */
   readonly stateMs: number;
-  /** An unanswered append is followed by a question after so many milliseconds. */
+  /** An unanswered append is followed by a question after this many milliseconds. */
   readonly probeMs: number;
-  /** A candidate waits so long for answers, in milliseconds. */
+  /** A candidate waits this long for answers, in milliseconds. */
   readonly gatherMs: number;
-  /** Each further peer in the order of succession waits so much longer, in milliseconds. */
+  /** Each further peer in the order of succession waits this much longer, in milliseconds. */
   readonly successionMs: number;
   /** After a start, how long to wait for the peers of the last view, in milliseconds. */
   readonly bootGraceMs: number;
@@ -77,11 +80,11 @@ export interface ReplicaOptions {
   readonly syncChunkBytes: number;
   /** Records handled in one go; heartbeats and requests are served in between. */
   readonly sliceRecords: number;
-  /** A synchronisation without progress for so long starts over, in milliseconds. */
+  /** A synchronisation without progress for this long starts over, in milliseconds. */
   readonly syncIdleMs: number;
   /** Requests waiting for an answer at once; more are refused. */
   readonly pendingRequests: number;
-  /** What merges overrode: so much of it is kept to be shown. */
+  /** What merges overrode: this much of it is kept to be shown. */
   readonly conflicts: ConflictLimits;
 }
 

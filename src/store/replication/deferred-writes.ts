@@ -1,4 +1,7 @@
-/** Records that changed and are not on the disk yet. They are written together some time later: the log has them until then. */
+/**
+ * Records that changed and are not on the disk yet. They are written together some time later: the log has them until
+ * then.
+ */
 import type { Clock } from '../../base/clock.js';
 import type { ObjectRecord } from '../record.js';
 

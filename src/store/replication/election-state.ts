@@ -1,6 +1,6 @@
 /**
- * Whom this peer obeys: the state that election, following and leading share, the one way out of each mode, and what other
- * peers are told of it.
+ * Whom this peer obeys: the state that election, following and leading share, the one way out of each mode, and what
+ * other peers are told of it.
  *
  * | mode | meaning | leaves when |
  * |---|---|---|
@@ -43,7 +43,7 @@ export class ElectionState {
   private isOnLine = false;
   /** Set while this peer is the sequencer. */
   term: LeaderTerm | undefined;
-  /** Of the sequencer that is followed. */
+  /** The view of the sequencer that is followed. */
   followedView: View | undefined;
   /** Who was in step with this peer before it came to the group it is in. */
   formerVoters: readonly string[] = [];
@@ -106,9 +106,9 @@ export class ElectionState {
   }
 
   /**
-   * The term that this peer's requests go to, led by `leader`; undefined while there is none. While this peer is brought over to a
-   * line it asks nothing: a sequencer does not know yet what was acknowledged here, nor does this peer show what it would
-   * answer.
+   * The term that this peer's requests go to, led by `leader`; undefined while there is none. While this peer is
+   * brought over to a line it asks nothing: a sequencer does not know yet what was acknowledged here, nor does this
+   * peer show what it would answer.
    */
   get answering(): Epoch | undefined {
     if (this.mode === 'leading') return this.term?.epoch;
@@ -215,8 +215,8 @@ export class ElectionState {
   }
 
   /**
-   * A peer says that the sequencer of this one was removed. Nobody who knows that talks to it, so this part of the cluster would
-   * stay apart as long as it was the larger.
+   * A peer says that the sequencer of this one was removed. Nobody who knows that talks to it, so this part of the
+   * cluster would stay apart as long as it was the larger.
    */
   bar(removed: string): void {
     if (this.mode !== 'following' || this.following !== removed) return;

@@ -1,9 +1,10 @@
 /**
- * How a group of peers gets its sequencer: who stands when, whom a peer gives its promise, and what comes of a candidacy.
+ * How a group of peers gets its sequencer: who stands when, whom a peer gives its promise, and what comes of a
+ * candidacy.
  *
- * Any group of peers that reach each other gets a sequencer, down to a single one; when two groups meet, the larger takes
- * the other in (`compareComponents`), object by object (`sync-server.ts`). A peer only ever obeys the highest epoch it
- * promised, and the promise is on disk before it is given.
+ * Any group of peers that reach each other gets a sequencer, down to a single one; when two groups meet, the larger
+ * takes the other in (`compareComponents`), object by object (`sync-server.ts`). A peer only ever obeys the highest
+ * epoch it promised, and the promise is on disk before it is given.
  */
 import { compareEpochs, sameEpoch, type Epoch, type Position } from '../log-entry.js';
 import type { ElectionState } from './election-state.js';
@@ -60,8 +61,8 @@ export class Election {
   }
 
   /**
-   * Asks all living peers to follow a new epoch of this peer. Whoever waits for an answer asks the next term. A peer that knows
-   * that it was removed does not: alone, it would acknowledge what nobody will ever take from it.
+   * Asks all living peers to follow a new epoch of this peer. Whoever waits for an answer asks the next term. A peer
+   * that knows that it was removed does not: alone, it would acknowledge what nobody will ever take from it.
    */
   stand(component: Component | null, succeeds?: Epoch): void {
     const { electionState, context } = this;

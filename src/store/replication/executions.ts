@@ -77,7 +77,9 @@ export class Executions {
     return { reply, logged, revision };
   }
 
-  /** A copy of a request that changed nothing may come when it would change something: it gets the first one's answer. */
+  /**
+   * A copy of a request that changed nothing may come when it would change something: it gets the first one's answer.
+   */
   private remember(id: string, answer: Promise<Answer>): void {
     this.unlogged.set(id, answer);
     forgetOldest(this.unlogged, UNLOGGED_ANSWERS);

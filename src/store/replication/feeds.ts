@@ -1,9 +1,9 @@
 /**
- * How the sequencer's log reaches its members: how far each of them is, and what it is sent next. A member whose log is on
- * another line is not fed; it has to be brought over first.
+ * How the sequencer's log reaches its members: how far each of them is, and what it is sent next. A member whose log is
+ * on another line is not fed; it has to be brought over first.
  *
- * At most `window` frames are under way to a member. What is lost with a connection is noticed by silence (`probe`), and
- * begun again from the last position that is certain.
+ * At most `window` frames are under way to a member. What is lost with a connection is noticed by silence (`probe`),
+ * and begun again from the last position that is certain.
  */
 import { samePosition, type Epoch, type Position } from '../log-entry.js';
 import type { Revision } from '../object-store.js';
@@ -30,7 +30,7 @@ interface Progress {
 export interface FeedEvents {
   /** A member's log is on another line: bring it over. */
   onDiverged(peer: string): void;
-  /** A synchronisation under way means nothing any more: the peer left, came anew, or is on the line. */
+  /** A synchronisation under way means nothing any more: the peer left, came again, or is on the line. */
   onSyncVoid(peer: string): void;
   /** The log does not reach back any more to where a member is: it is on no line. */
   onOutrun(): void;
@@ -60,7 +60,7 @@ export class Feeds {
     return Math.min(...[...this.members.values()].map(({ match }) => match?.revision ?? Infinity));
   }
 
-  /** A member tells where its log ends, for the first time or anew. */
+  /** A member tells where its log ends, for the first time or again. */
   track(peer: string, head: Position, confirmed = false): void {
     const match = this.context.state.log.has(head) ? head : undefined;
     const heardMs = this.context.clock.monotonicMs();
@@ -149,7 +149,10 @@ export class Feeds {
     return confirmed && match?.revision === this.context.state.head.revision;
   }
 
-  /** Repairs what was lost with a connection: speaks to members that were silent for too long, also to those that have all if told. */
+  /**
+   * Repairs what was lost with a connection: speaks to members that were silent for too long, also to those that have
+   * all if told.
+   */
   probe(all: boolean): void {
     const now = this.context.clock.monotonicMs();
     const { head } = this.context.state;

@@ -1,4 +1,7 @@
-/** Obeying a sequencer: takes its views and frames, tells how far they are on disk, and is brought over when on another line. */
+/**
+ * Obeying a sequencer: takes its views and frames, tells how far they are on disk, and is brought over when on another
+ * line.
+ */
 import { samePosition, type Epoch, type Position } from '../log-entry.js';
 import type { Revision } from '../object-store.js';
 import type { ElectionState } from './election-state.js';

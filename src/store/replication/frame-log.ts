@@ -32,7 +32,10 @@ export class KeptFrame {
     return lastRead.frame;
   }
 
-  /** It is applied, and hardly read again: only its bytes are kept, which is half the memory and nothing for the garbage collector. */
+  /**
+   * It is applied, and hardly read again: only its bytes are kept, which is half the memory and nothing for the garbage
+   * collector.
+   */
   rest(): void {
     this.decoded = undefined;
   }
@@ -89,7 +92,10 @@ export class FrameLog {
     return kept !== undefined && samePosition(kept.end, position);
   }
 
-  /** Where each term ends in the kept part of the log, the newest first, at most `limit` of them; and where that part begins. */
+  /**
+   * Where each term ends in the kept part of the log, the newest first, at most `limit` of them; and where that part
+   * begins.
+   */
   ends(limit: number): Position[] {
     const ends: Position[] = [];
     for (let i = this.frames.length - 1; i >= 0 && ends.length < limit; i--) {

@@ -1,9 +1,11 @@
 /**
- * Moves the sequencer to the peer that reaches a majority soonest, as Raft's leadership transfer does (Ongaro, "Consensus: Bridging
- * Theory and Practice", 3.10): the sequencer stops taking requests, waits until its successor has the whole log, ends its term and asks
- * the successor to stand. Requests wait at the peers that took them, as during any election.
+ * Moves the sequencer to the peer that reaches a majority soonest, as Raft's leadership transfer does (Ongaro,
+ * "Consensus: Bridging Theory and Practice", 3.10): the sequencer stops taking requests, waits until its successor has
+ * the whole log, ends its term and asks the successor to stand. Requests wait at the peers that took them, as during
+ * any election.
  *
- * Against flapping: the gain must be large and must last, and a peer waits twice as long after each handover before it makes another.
+ * Against flapping: the gain must be large and must last, and a peer waits twice as long after each handover before it
+ * makes another.
  */
 import type { ReplicaContext } from './context.js';
 import type { ElectionState } from './election-state.js';

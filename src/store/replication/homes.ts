@@ -66,7 +66,9 @@ export class Homes {
     }
   }
 
-  /** Whether this side's record stands against the peer's, which is undefined if the peer has forgotten its deletion. */
+  /**
+   * Whether this side's record stands against the peer's, which is undefined if the peer has forgotten its deletion.
+   */
   isOurs(ours: ObjectRecord, theirs: ObjectRecord | undefined, policy: KindPolicy): boolean {
     const { theirHomes, ourHomes } = this.other;
     const home = ours.value && policy.homeOf?.(ours.value);
@@ -80,7 +82,9 @@ export class Homes {
     return isEvicted && (this.own.members().includes(home) || (isGivenUpThere && this.own.heardElsewhere.has(home)));
   }
 
-  /** Whether the peer's record undoes an eviction by this side. `ours` is undefined if the deletion is forgotten here. */
+  /**
+   * Whether the peer's record undoes an eviction by this side. `ours` is undefined if the deletion is forgotten here.
+   */
   isTheirs(ours: ObjectRecord | undefined, theirs: ObjectRecord, policy: KindPolicy): boolean {
     const home = theirs.value && policy.homeOf?.(theirs.value);
     if (home === undefined || !this.theirs.has(home) || !isEvictionOf(theirs, ours, policy)) return false;

@@ -33,13 +33,15 @@ import { watermark, WATERMARK_KEY, WATERMARK_OBJECT } from './watermark.js';
 import { acknowledgers, assignRoles, quorum, type PeerState, type RoleHolder, type View } from './view.js';
 
 /**
- * Numbers left out, at least, when a registered peer cannot be asked what it has: on its line of the log they may be taken.
- * More than can be under way at once, so that a `resourceVersion` of a majority-only object never means two states of it.
+ * Numbers left out, at least, when a registered peer cannot be asked what it has: on its line of the log they may be
+ * taken. More than can be under way at once, so that a `resourceVersion` of a majority-only object never means two
+ * states of it.
  */
 const UNSEEN_TAIL = 2 ** 20;
 /**
- * Up to so many more are left out then, at random: two parts of a split that both begin a term give out different numbers, so that after
- * the merge a watch that comes with a number of the lost line is seen to. 53 bits last for 2^23 such terms.
+ * Up to this many more are left out then, at random: two parts of a split that both begin a term give out different
+ * numbers, so that after the merge a watch that comes with a number of the lost line is seen to. 53 bits last for 2^23
+ * such terms.
  */
 const UNSEEN_SPREAD = 2 ** 30;
 
@@ -138,8 +140,8 @@ export class LeaderTerm {
   }
 
   /**
-   * The newest state says that this peer was removed: what this term began is completed, and nothing else is answered. Not even from
-   * the log: alone, this peer brings to an end what the others may never have had.
+   * The newest state says that this peer was removed: what this term began is completed, and nothing else is answered.
+   * Not even from the log: alone, this peer brings to an end what the others may never have had.
    */
   private get isLast(): boolean {
     return isRevoked(this.writer, this.context.self);
@@ -331,7 +333,10 @@ export class LeaderTerm {
     return isAnswered && this.persistedBy(peer) >= newest;
   }
 
-  /** Repairs what was lost with a connection, and lets old deletions be forgotten. `all`: speaks to members that lack nothing, too. */
+  /**
+   * Repairs what was lost with a connection, and lets old deletions be forgotten. `all`: speaks to members that lack
+   * nothing, too.
+   */
   tick(all: boolean): void {
     this.moveWatermark();
     // A peer may have come back with another build before it was missed.

@@ -76,7 +76,10 @@ export class Leader {
     term.stop();
   }
 
-  /** Level-triggered: lets dead members go, and takes in living peers outside, or their whole group if ours is the larger. */
+  /**
+   * Level-triggered: lets dead members go, and takes in living peers outside, or their whole group if ours is the
+   * larger.
+   */
   tend(): void {
     const { context, electionState } = this;
     const { term } = electionState;

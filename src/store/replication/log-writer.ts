@@ -1,10 +1,10 @@
 /**
- * The sequencer's end of the log: gives each change its revision and stamp, shows the newest state, groups what is written
- * into frames, and appends those here.
+ * The sequencer's end of the log: gives each change its revision and stamp, shows the newest state, groups what is
+ * written into frames, and appends those here.
  *
  * Guarantees: revisions rise in the order of writing, and are above all that the log or anybody asked has seen. At most
- * `framesInFlight` frames are under way; what comes meanwhile shares the next one (group commit), which is the larger the more
- * write at once (`group-commit-delay.ts`). Single-threaded: no method yields in the middle.
+ * `framesInFlight` frames are under way; what comes meanwhile shares the next one (group commit), which is the larger
+ * the more write at once (`group-commit-delay.ts`). Single-threaded: no method yields in the middle.
  */
 import type { KubeObject } from '../../api/object.js';
 import { GroupCommitDelay } from '../group-commit-delay.js';
@@ -133,7 +133,9 @@ export class LogWriter {
     return !this.over && !this.batch.isEmpty;
   }
 
-  /** As {@link flushWhenBatchIsFull}, when the code that runs now has ended: requests that came together go together. */
+  /**
+   * As {@link flushWhenBatchIsFull}, when the code that runs now has ended: requests that came together go together.
+   */
   flushSoon(): void {
     if (this.isFlushDue) return;
     this.isFlushDue = true;

@@ -1,4 +1,7 @@
-/** Answers already given, by request: a retry after a takeover is answered again instead of executed again. The oldest go first. */
+/**
+ * Answers already given, by request: a retry after a takeover is answered again instead of executed again. The oldest
+ * go first.
+ */
 import { forgetOldest } from '../../base/oldest-first.js';
 import type { LoggedReply } from '../log-entry.js';
 

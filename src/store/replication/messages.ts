@@ -15,8 +15,9 @@ export type Message =
   /** Who I follow; sent on contact, on change and now and then. */
   | { readonly t: 'state'; readonly state: PeerState }
   /**
-   * Follow me. `component` is the group the candidate leads already, when it does; `removed` the sequencer that the receiver said to
-   * follow, when it was removed from the cluster; `succeeds` the term whose sequencer handed over to the candidate.
+   * Follow me. `component` is the group the candidate leads already, when it does; `removed` the sequencer that the
+   * receiver said to follow, when it was removed from the cluster; `succeeds` the term whose sequencer handed over to
+   * the candidate.
    */
   | {
       readonly t: 'prepare';
@@ -101,7 +102,9 @@ type SyncStep =
       readonly leaves: readonly Uint8Array[];
     }
   | { readonly t: 'sync-leaves'; readonly session: number; readonly leaves: readonly number[] }
-  /** All records in these buckets and leaves. Parts follow one another, each when the last was answered with an offer. */
+  /**
+   * All records in these buckets and leaves. Parts follow one another, each when the last was answered with an offer.
+   */
   | {
       readonly t: 'sync-differ';
       readonly session: number;
@@ -142,7 +145,10 @@ type SyncStep =
       readonly records: readonly Uint8Array[];
       /** More of them, packed. */
       readonly packs?: readonly PackedRecords[];
-      /** For each of the records, and then of the packed ones, what is remembered of its changes; from an older peer there is none. */
+      /**
+       * For each of the records, and then of the packed ones, what is remembered of its changes; from an older peer
+       * there is none.
+       */
       readonly pasts?: readonly Uint8Array[];
       /** Keys that do not exist at `position`. */
       readonly absent: readonly string[];
@@ -156,7 +162,9 @@ export const encodeMessage = (message: Message, format: number = FIRST_FORMAT): 
 export const formatFor = (theirs: VersionRange | undefined, own: VersionRange = FORMATS): number =>
   (theirs && commonVersion(own, theirs)) ?? FIRST_FORMAT;
 
-/** Undefined for a format that this build does not know, or garbage: such a message is dropped and told by the caller. */
+/**
+ * Undefined for a format that this build does not know, or garbage: such a message is dropped and told by the caller.
+ */
 export function decodeMessage(bytes: Uint8Array, known: VersionRange = FORMATS): Message | undefined {
   try {
     const decoded = unpack(bytes);

@@ -1,12 +1,13 @@
 /**
- * Who belongs to the cluster for good: the registered peers, of which a component must hold a majority to change what must
- * never exist twice. One record in the store, below no API kind, that only sequencers write.
+ * Who belongs to the cluster for good: the registered peers, of which a component must hold a majority to change what
+ * must never exist twice. One record in the store, below no API kind, that only sequencers write.
  *
  * Peers come and go one at a time, and the next change waits until the last is on the disks of a majority: then any
  * majority of the peers before a change and any majority after it share a peer, so no two components hold one at once
- * (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §4.1). `epoch` is the newest term that held a majority on this
- * line of the log. A term writes it before anything that needs the majority, and is bound to have merged what a peer of
- * every earlier majority holds; so of two lines the one with the higher epoch has all such writes that were acknowledged.
+ * (Ongaro, "Consensus: Bridging Theory and Practice", 2014, §4.1). `epoch` is the newest term that held a majority on
+ * this line of the log. A term writes it before anything that needs the majority, and is bound to have merged what a
+ * peer of every earlier majority holds; so of two lines the one with the higher epoch has all such writes that were
+ * acknowledged.
  */
 import type { VersionRange } from '../../base/version-range.js';
 import type { KubeObject } from '../../api/object.js';
@@ -21,7 +22,9 @@ export interface RegisteredPeer {
   readonly name: string;
   /** The newest format that its build knows, as it said last; the first when absent. */
   readonly newest?: number;
-  /** The minor version of Kubernetes that its build has, as it said last. Absent where only older builds have seen it. */
+  /**
+   * The minor version of Kubernetes that its build has, as it said last. Absent where only older builds have seen it.
+   */
   readonly kubernetes?: number;
   /** It votes, and is no node. */
   readonly witness?: true;
@@ -31,13 +34,13 @@ export interface PeerRegistry extends KubeObject {
   readonly peers: readonly RegisteredPeer[];
   readonly epoch: Epoch;
   /**
-   * The level: the format in which the log and records are written (`formats.ts`), the lowest that all registered peers have
-   * said to know. It never falls, for what was written in it stays. The first when absent.
+   * The level: the format in which the log and records are written (`formats.ts`), the lowest that all registered peers
+   * have said to know. It never falls, for what was written in it stays. The first when absent.
    */
   readonly level?: number;
   /**
-   * Ids of peers whose name another one has: they came back after a new machine had taken their place, or came while the other was
-   * there. The other is the node of that name; these are peers like all, until the name is theirs alone.
+   * Ids of peers whose name another one has: they came back after a new machine had taken their place, or came while
+   * the other was there. The other is the node of that name; these are peers like all, until the name is theirs alone.
    */
   readonly displaced?: readonly string[];
 }
@@ -68,7 +71,10 @@ export function holdsMajority(registry: PeerRegistry | undefined, voters: readon
   return registry.peers.filter(({ id }) => voters.includes(id)).length * 2 > registry.peers.length;
 }
 
-/** How long a majority that was lost must be back before it counts: informers first have to deliver what the merge undid. */
+/**
+ * How long a majority that was lost must be back before it counts: informers first have to deliver what the merge
+ * undid.
+ */
 export const MAJORITY_SETTLE_MS = 3_000;
 
 /** Whether the last change of the register is on the disks of a majority: the next may follow. */
@@ -106,8 +112,8 @@ const release = (kubernetes: number | undefined) => (kubernetes === undefined ? 
 const nameIn = (peers: readonly RegisteredPeer[], name: string) => peers.find((peer) => peer.name === name);
 
 /**
- * The next step towards a registry that knows this term and its voters: one change, or undefined when there is nothing to
- * do yet. A peer that came anew under the name of one that is not here takes its place, in two steps.
+ * The next step towards a registry that knows this term and its voters: one change, or undefined when there is nothing
+ * to do yet. A peer that came again under the name of one that is not here takes its place, in two steps.
  */
 export function nextRegistry(
   registry: PeerRegistry | undefined,
@@ -177,7 +183,9 @@ function nextReleases(registry: PeerRegistry, kubernetesOf: PeerFacts['kubernete
   return peers.some((peer, i) => peer !== registry.peers[i]) ? { ...registry, peers } : undefined;
 }
 
-/** Notes what builds the peers run now, and only then, in a step of its own, raises the level to what all of them know. */
+/**
+ * Notes what builds the peers run now, and only then, in a step of its own, raises the level to what all of them know.
+ */
 function nextLevel(registry: PeerRegistry, formatsOf: PeerFacts['formatsOf']): PeerRegistry | undefined {
   const known = ({ newest = FIRST_FORMAT }: RegisteredPeer) => newest;
   const peers = registry.peers.map((peer) => {

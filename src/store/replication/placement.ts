@@ -1,11 +1,13 @@
 /** Which peer should be the sequencer, by round-trip times. Pure. */
 import { quorum } from './view.js';
 
-/** A move must save at least so many milliseconds, and this share of the round trip. */
+/** A move must save at least this many milliseconds, and this share of the round trip. */
 const LEAST_GAIN_MS = 15;
 const LEAST_GAIN = 1 / 3;
 
-/** The round trip within which a peer has the answers of a majority, itself included. Undefined unless all are known. */
+/**
+ * The round trip within which a peer has the answers of a majority, itself included. Undefined unless all are known.
+ */
 export function majorityRtt(othersMs: readonly (number | undefined)[]): number | undefined {
   const known = othersMs.filter((ms) => ms !== undefined);
   if (known.length < othersMs.length) return undefined;

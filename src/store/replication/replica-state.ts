@@ -1,6 +1,6 @@
 /**
- * What one replica holds: the log, the applied table, the answers already given, and their way to the disk. Knows nothing
- * of peers. Entries become visible (table, watches, waiters) when they are committed, in order.
+ * What one replica holds: the log, the applied table, the answers already given, and their way to the disk. Knows
+ * nothing of peers. Entries become visible (table, watches, waiters) when they are committed, in order.
  */
 import { parseJson } from '../../base/json.js';
 import type { Clock } from '../../base/clock.js';
@@ -30,7 +30,7 @@ import type { ReplicaStorage } from './storage.js';
 import { TableContents } from '../table-contents.js';
 import { stampAt, upToOf, WATERMARK_KEY } from './watermark.js';
 
-/** So much of the log is kept beyond its limits for those who need it at present. */
+/** This much of the log is kept beyond its limits for those who need it at present. */
 export const HELD_LOG_BYTES = 64 * 2 ** 20;
 
 /** Records and changes encoded in one go. */
@@ -54,7 +54,7 @@ export interface StateLimits {
   readonly flushDelayMs: number;
   /** Records are packed again as soon as they are on the disk: where nobody reads them. */
   readonly packs?: boolean;
-  /** Changes of objects kept to be shown; `HISTORY_LIMITS` unless told. */
+  /** Changes of objects kept to be shown; `HISTORY_LIMITS` by default. */
   readonly objectHistory?: HistoryLimits;
 }
 
@@ -230,8 +230,8 @@ export class ReplicaState {
   }
 
   /**
-   * The records with all that is in the log, committed or not, without showing it to anybody: what this peer brings to a
-   * merge.
+   * The records with all that is in the log, committed or not, without showing it to anybody: what this peer brings to
+   * a merge.
    */
   withTail(): RecordsView {
     const { table } = this;
@@ -269,8 +269,9 @@ export class ReplicaState {
   }
 
   /**
-   * Ends a synchronisation: what was received is all in which the sequencer's state at `position` differs from this peer's, with
-   * the tail of its log. Resolves with true when it is durable, with false when `isWanted` said no before anything was done.
+   * Ends a synchronisation: what was received is all in which the sequencer's state at `position` differs from this
+   * peer's, with the tail of its log. Resolves with true when it is durable, with false when `isWanted` said no before
+   * anything was done.
    */
   async install(installation: SnapshotInstall, position: Position, isWanted: () => boolean): Promise<boolean> {
     await this.later.flush();

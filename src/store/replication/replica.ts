@@ -1,9 +1,11 @@
 /**
- * One peer's replica of the cluster's state: what it holds, whom it follows, and the `ObjectStore` that the API server sees.
+ * One peer's replica of the cluster's state: what it holds, whom it follows, and the `ObjectStore` that the API server
+ * sees.
  *
- * Its parts: `election-state.ts` (which mode it is in), `election.ts` (how a group gets its sequencer), `follower.ts` (applying
- * what the sequencer orders), `leader.ts` (being the sequencer), `requests.ts` (what this peer asks of it). This one puts
- * them together, hands each message to the part it is for, and carries them through start, failure and stop.
+ * Its parts: `election-state.ts` (which mode it is in), `election.ts` (how a group gets its sequencer), `follower.ts`
+ * (applying what the sequencer orders), `leader.ts` (being the sequencer), `requests.ts` (what this peer asks of it).
+ * This one puts them together, hands each message to the part it is for, and carries them through start, failure and
+ * stop.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -48,7 +50,7 @@ export interface ReplicaDeps {
   readonly network: PeerNetwork;
   readonly policies: KindPolicies;
   readonly executor: WriteExecutor;
-  /** What another build than this one knows, which is tried out; `FORMATS` unless told. */
+  /** What another build than this one knows, which is tried out; `FORMATS` by default. */
   readonly formats?: VersionRange;
 }
 
@@ -331,8 +333,9 @@ export class Replica implements Service, ObjectStore {
   }
 
   /**
-   * A peer that cannot write would keep the others waiting, so it leaves them, and neither promises nor stands until there is
-   * room. Alone it goes on as far as it can: reads are answered, writes refused. True while it has no part in anything.
+   * A peer that cannot write would keep the others waiting, so it leaves them, and neither promises nor stands until
+   * there is room. Alone it goes on as far as it can: reads are answered, writes refused. True while it has no part in
+   * anything.
    */
   private leaveForWantOfRoom(): boolean {
     const { electionState, deps } = this;

@@ -1,10 +1,10 @@
 /**
- * Requests that this peer brings to the sequencer, wherever it is: writes and the question for the newest revision. They
- * outlive takeovers: a request goes to each new sequencer with the same id until it is answered or its time is up.
+ * Requests that this peer brings to the sequencer, wherever it is: writes and the question for the newest revision.
+ * They outlive takeovers: a request goes to each new sequencer with the same id until it is answered or its time is up.
  *
- * Guarantees: an answer is given once what it tells of shows at this peer and is on its disk, so whoever stays here reads its
- * own writes, whatever becomes of the sequencer; only the sequencer on whose line this peer is is asked and heard. What is refused as unavailable
- * has no effect anywhere. Every wait ends by itself.
+ * Guarantees: an answer is given once what it tells of shows at this peer and is on its disk, so whoever stays here
+ * reads its own writes, whatever becomes of the sequencer; only the sequencer on whose line this peer is is asked and
+ * heard. What is refused as unavailable has no effect anywhere. Every wait ends by itself.
  */
 import type { Cancel } from '../../base/clock.js';
 import { StoreUnavailable, type Revision, type WriteReply } from '../object-store.js';
@@ -74,8 +74,8 @@ export class Requests {
   ) {}
 
   /**
-   * Resolves with the answer once it is certain and shows here. Rejects with {@link StoreUnavailable}: unless it says that the
-   * request was refused, the outcome is unknown.
+   * Resolves with the answer once it is certain and shows here. Rejects with {@link StoreUnavailable}: unless it says
+   * that the request was refused, the outcome is unknown.
    */
   write(id: string, request: unknown): Promise<WriteReply> {
     const { options, clock } = this.context;
@@ -157,8 +157,8 @@ export class Requests {
   }
 
   /**
-   * This peer is about to end. Its parts stop one after the other, each when its requests have ended: after the time that a
-   * takeover needs, none of them waits for a sequencer any more. One that is there is asked as ever.
+   * This peer is about to end. Its parts stop one after the other, each when its requests have ended: after the time
+   * that a takeover needs, none of them waits for a sequencer any more. One that is there is asked as ever.
    */
   windDown(): void {
     if (this.hopeless !== undefined) return;

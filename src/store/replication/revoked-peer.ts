@@ -1,7 +1,7 @@
 /**
- * Peers that were removed from the cluster and may not come back under their identity: one record each, below no API kind,
- * written by the sequencer when it strikes the peer off the register and never changed. So a merge of two parts has those of
- * both. A record may go when the cluster's CA has expired: what it signed proves nothing then.
+ * Peers that were removed from the cluster and may not come back under their identity: one record each, below no API
+ * kind, written by the sequencer when it strikes the peer off the register and never changed. So a merge of two parts
+ * has those of both. A record may go when the cluster's CA has expired: what it signed proves nothing then.
  */
 import type { KubeObject } from '../../api/object.js';
 import { keyString, type ObjectKey } from '../object-store.js';

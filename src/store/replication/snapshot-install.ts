@@ -1,9 +1,9 @@
 /**
- * A sequencer's state on its way to a peer: comes in pieces, is prepared beside the present state in slices that let others work
- * in between, and shows all at once.
+ * A sequencer's state on its way to a peer: comes in pieces, is prepared beside the present state in slices that let
+ * others work in between, and shows all at once.
  *
- * An empty peer writes the pieces as they come: what is on its disk counts only once something is applied. Any other writes
- * them in one batch at the end, for its disk must hold one line's state or the other's.
+ * An empty peer writes the pieces as they come: what is on its disk counts only once something is applied. Any other
+ * writes them in one batch at the end, for its disk must hold one line's state or the other's.
  */
 import type { Clock } from '../../base/clock.js';
 import { WorkSlices } from '../work-slices.js';
@@ -79,7 +79,8 @@ export class SnapshotInstall {
   }
 
   /**
-   * Takes encoded records, and then packed ones, each with what led to it as far as that is known. Resolves when there is room for more.
+   * Takes encoded records, and then packed ones, each with what led to it as far as that is known. Resolves when there
+   * is room for more.
    */
   async add(
     encoded: readonly Uint8Array[],

@@ -31,7 +31,7 @@ const RECORD_PREFIX = 'o/';
 const RECORD_END = 'o0';
 export const RECORD_RANGE = [RECORD_PREFIX, RECORD_END] as const;
 const DROPPED_AT_ONCE = 1_000;
-/** Of the note itself: every build can read which formats the rest has. */
+/** The format of the note itself: every build can read which formats the rest has. */
 const META_FORMAT = { oldest: FIRST_FORMAT, newest: FIRST_FORMAT };
 
 export interface StoredMeta {
@@ -88,7 +88,10 @@ export class ReplicaStorage {
     return this.meta;
   }
 
-  /** Reads everything: records go to `take` one by one, frames to `log`. Throws {@link DiskCorrupt} for damage that it cannot cut off. */
+  /**
+   * Reads everything: records go to `take` one by one, frames to `log`. Throws {@link DiskCorrupt} for damage that it
+   * cannot cut off.
+   */
   async load(log: FrameLog, take: (record: HeldRecord) => void = () => undefined): Promise<LoadedState> {
     try {
       const raw = await this.disk.get(META);
@@ -131,8 +134,8 @@ export class ReplicaStorage {
   }
 
   /**
-   * The last frame may be torn: its write never ended, so it was never acknowledged by this peer, and it is cut off. One
-   * that cannot be read though others follow was whole once: damage, which throws.
+   * The last frame may be torn: its write never ended, so it was never acknowledged by this peer, and it is cut off.
+   * One that cannot be read though others follow was whole once: damage, which throws.
    */
   private async loadFrames(log: FrameLog): Promise<void> {
     log.reset(this.meta.base);
@@ -157,15 +160,18 @@ export class ReplicaStorage {
     else if (entry.op === 'merge') this.checkLevel(registryOf(decodeRecord(entry.record, this.formats)));
   }
 
-  /** The cluster may have come to a level that nothing here was written in yet: what an older build would write would pass for it. */
+  /**
+   * The cluster may have come to a level that nothing here was written in yet: what an older build would write would
+   * pass for it.
+   */
   private checkLevel(registry: PeerRegistry | undefined): void {
     const level = levelOf(registry);
     if (level > this.formats.newest) throw new WrongFormat(wrongFormatText(level, this.formats));
   }
 
   /**
-   * Damaged data was set aside: until the other peers have given it everything, this store stands for nothing. A promise that
-   * could be read holds.
+   * Damaged data was set aside: until the other peers have given it everything, this store stands for nothing. A
+   * promise that could be read holds.
    */
   async beginRebuilding(): Promise<void> {
     this.meta = { ...NO_META, promised: this.meta.promised, rebuilding: true };
@@ -229,8 +235,9 @@ export class ReplicaStorage {
   }
 
   /**
-   * Writes records (a tombstone without memory is a removal) and notes that the log is applied up to `applied`. Not durable
-   * by itself unless `durable`: what a loss of power takes of it is still in the log, for the disk keeps the order.
+   * Writes records (a tombstone without memory is a removal) and notes that the log is applied up to `applied`. Not
+   * durable by itself unless `durable`: what a loss of power takes of it is still in the log, for the disk keeps the
+   * order.
    */
   flush(
     records: readonly ObjectRecord[],

@@ -50,7 +50,10 @@ export class SyncClient {
     private readonly context: ReplicaContext,
     /** Names of the nodes in the part of the cluster that this peer comes from. */
     private readonly homes: () => readonly string[],
-    /** Until when this peer had everything in common with any, and with all, of the peers that are in step with the sequencer. */
+    /**
+     * Until when this peer had everything in common with any, and with all, of the peers that are in step with the
+     * sequencer.
+     */
     private readonly common: () => { readonly withAny: Stamp; readonly withAll: Stamp },
     /** The state is now that of the sequencer's line at this position, durably. */
     private readonly onInstalled: (from: string, position: Position) => void,

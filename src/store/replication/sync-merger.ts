@@ -1,4 +1,7 @@
-/** What becomes of the records that a peer brings to a synchronisation: the sequencer's judgement, before anything is written. */
+/**
+ * What becomes of the records that a peer brings to a synchronisation: the sequencer's judgement, before anything is
+ * written.
+ */
 import { conflictsAtHome, conflictsOfLoser, otherSide, type OneSide, type Sides } from '../crdt/conflicts.js';
 import { withdrawGuess } from '../crdt/guesses.js';
 import { mergeIncarnations, type Meeting } from '../crdt/incarnations.js';
@@ -85,7 +88,8 @@ export class SyncMerger {
     const lines = this.linesOf(newcomer);
     if (this.isMajorityOnly(sides, newcomer)) {
       const newer = lines === 0 ? compareDecisions(theirs, ours) : -lines;
-      // A later write of the other side is then one that ignored the policy: of an earlier build, or from before it was set.
+      // A later write of the other side is then one that ignored the policy: of an earlier build, or from before it was
+      // set.
       const kept = newer < 0 || (lines === 0 && this.isMajorityTerm) ? 'ours' : 'theirs';
       if (newer !== 0) return this.byMajority(sides, kept, policy, newcomer);
     }
@@ -135,8 +139,8 @@ export class SyncMerger {
   }
 
   /**
-   * Whether a side without the majority may have acknowledged this write, because the object, or what gives it its policy, came to
-   * need a majority only during the partition.
+   * Whether a side without the majority may have acknowledged this write, because the object, or what gives it its
+   * policy, came to need a majority only during the partition.
    */
   private mayBeAcknowledged(loser: ObjectRecord, winner: ObjectRecord, newcomer: SyncPeer): boolean {
     const since = seenByPeer(newcomer);
@@ -152,7 +156,10 @@ export class SyncMerger {
     return !this.needsMajority(loser.value ? loser : winner, unchanged);
   }
 
-  /** Tombstones of what was deleted in the peer's part longer ago than that part remembers, and was not written here since. */
+  /**
+   * Tombstones of what was deleted in the peer's part longer ago than that part remembers, and was not written here
+   * since.
+   */
   buriedNow(newcomer: SyncPeer): ObjectRecord[] {
     const { state, stamps, policies } = this.context;
     return newcomer.buried.flatMap(([key, version]) => {
@@ -167,15 +174,17 @@ export class SyncMerger {
     });
   }
 
-  /** Positive when this line has what a majority wrote, negative when the peer's has; zero when both come from one term. */
+  /**
+   * Positive when this line has what a majority wrote, negative when the peer's has; zero when both come from one term.
+   */
   linesOf({ registry }: SyncPeer): number {
     return registry ? compareLines(this.term.registry, registryOf(registry)) : 0;
   }
 
   /**
    * Of what only a majority changes there are no two versions to merge: one line has the newest, and what the other has
-   * besides was never acknowledged. A status is no such change: any part of the cluster writes it, so it does not tell which is
-   * the newest.
+   * besides was never acknowledged. A status is no such change: any part of the cluster writes it, so it does not tell
+   * which is the newest.
    */
   private isMajorityOnly({ ours, theirs }: Pick<Sides, OneSide>, { offered }: SyncPeer): boolean {
     if (ours.key === REGISTRY_KEY) return true;
@@ -201,8 +210,8 @@ function livesThere({ value }: ObjectRecord, policy: KindPolicy, { ourHomes, the
 }
 
 /**
- * The other part showed this object under a higher revision than the one that stands, which gets a new one: whoever compares
- * versions of an object, as kubelets and controllers do, would take it for old.
+ * The other part showed this object under a higher revision than the one that stands, which gets a new one: whoever
+ * compares versions of an object, as kubelets and controllers do, would take it for old.
  */
 const wasShownLater = (ours: ObjectRecord, theirs: ObjectRecord) =>
   ours.key !== REGISTRY_KEY && ours.value !== undefined && theirs.revision > ours.revision;

@@ -1,6 +1,7 @@
 /**
- * What a sequencer sends to a peer that it brings over: all records of some keys as of one position, in pieces that are encoded
- * when they go out. Records are immutable, so holding on to those of a position costs nothing but what changes meanwhile.
+ * What a sequencer sends to a peer that it brings over: all records of some keys as of one position, in pieces that are
+ * encoded when they go out. Records are immutable, so holding on to those of a position costs nothing but what changes
+ * meanwhile.
  */
 import type { Clock } from '../../base/clock.js';
 import { WorkSlices } from '../work-slices.js';
@@ -12,7 +13,7 @@ import type { ReplicaState } from './replica-state.js';
 export interface SyncPiece {
   readonly records: Uint8Array[];
   readonly packs: PackedRecords[];
-  /** Of the records, then of the packed ones. */
+  /** The histories of the records, then of the packed ones. */
   readonly pasts: Uint8Array[];
   readonly absent: string[];
 }
@@ -46,8 +47,8 @@ export class SyncOutbox {
   }
 
   /**
-   * Collects the records of `keys` (undefined: all there are), and of `changed`, to which is added whatever changes meanwhile, as they
-   * are when it resolves.
+   * Collects the records of `keys` (undefined: all there are), and of `changed`, to which is added whatever changes
+   * meanwhile, as they are when it resolves.
    */
   static async collect(
     state: ReplicaState,
@@ -78,7 +79,9 @@ export class SyncOutbox {
     return !this.isOpen;
   }
 
-  /** The next piece, as large as one slice of work makes it; undefined when there is none. The last one may be empty. */
+  /**
+   * The next piece, as large as one slice of work makes it; undefined when there is none. The last one may be empty.
+   */
   next(): (SyncPiece & { readonly last: boolean }) | undefined {
     if (!this.isOpen) return undefined;
     const { state, limits, entries } = this;
@@ -130,14 +133,14 @@ export class SyncOutbox {
   }
 }
 
-/** Looking a record up is cheap beside encoding it: so many slices of them at once. */
+/** Looking a record up is cheap beside encoding it: this many slices of them at once. */
 const SLICES = 16;
-/** All records are gone through for one in so many. */
+/** All records are gone through for one in this many. */
 const WORTH_ORDERING = 16;
 
 /**
- * Many of them in the order in which the table has them: neighbours there are packed together, and unpacking is most of the work. Then the
- * peer packs, indexes and writes them in order too.
+ * Many of them in the order in which the table has them: neighbours there are packed together, and unpacking is most of
+ * the work. Then the peer packs, indexes and writes them in order too.
  */
 async function recordsOf(
   { table }: ReplicaState,

@@ -1,6 +1,7 @@
 /**
- * Keeps one side of a synchronisation in step with the other: what is said is numbered, and what is heard counts only when its
- * turn has come. Whatever comes twice, or too early, would be taken for an answer to something else: records would be left out.
+ * Keeps one side of a synchronisation in step with the other: what is said is numbered, and what is heard counts only
+ * when its turn has come. Whatever comes twice, or too early, would be taken for an answer to something else: records
+ * would be left out.
  */
 import type { SyncMessage } from './messages.js';
 

@@ -14,8 +14,8 @@
  *   sync-install … (records)      ──────▶   replaces its state and log position, durably
  *                                 ◀──────   ack
  * ```
- * One session a peer; a lost message or a new term starts a new session. What comes twice or late is not heard (`sync-sequence.ts`).
- * Merging twice changes nothing.
+ * One session a peer; a lost message or a new term starts a new session. What comes twice or late is not heard
+ * (`sync-sequence.ts`). Merging twice changes nothing.
  */
 import { errorText } from '../../base/log.js';
 import { differingBuckets, leavesIn, type RecordState } from '../digest-tree.js';
@@ -40,14 +40,14 @@ const MERGE_SLICE = 64;
 const SLICE_MS = 10;
 const SLICES_AHEAD = 2;
 
-/** So many slices of keys are told in one part of what differs, at least: a key is small beside its record. */
+/** This many slices of keys are told in one part of what differs, at least: a key is small beside its record. */
 const SLICES_PER_PART = 4;
 /** A bucket's leaves are asked for when it has more records than a slice divided by this. */
 const LEAVES_WORTH = 16;
 /** The digest of an empty bucket. */
 const EMPTY = '0';
 
-/** A session that is given up is followed by one that waits twice as long, up to so many times the first. */
+/** A session that is given up is followed by one that waits twice as long, up to this many times the first. */
 const MOST_PATIENCE = 16;
 
 interface Session extends SyncPeer {
@@ -72,7 +72,10 @@ interface Session extends SyncPeer {
   readonly replies: LoggedReply[];
   /** Of the peer's answers, those that are not known here; undefined when it did not say which it has. */
   unknown: readonly string[] | undefined;
-  /** What the peer last wrote up to here is known on this line; zero when that cannot be told, or does not settle what stands. */
+  /**
+   * What the peer last wrote up to here is known on this line; zero when that cannot be told, or does not settle what
+   * stands.
+   */
   parted: Revision;
   outbox: SyncOutbox | undefined;
 }
@@ -96,7 +99,7 @@ export class SyncServer {
   start(peer: string): void {
     const { clock, options } = this.context;
     const present = this.sessions.get(peer);
-    // Begun anew, everything is compared and merged again: a slow machine would never come to an end.
+    // Started over, everything is compared and merged again: a slow machine would never come to an end.
     if (present && (present.merging || clock.monotonicMs() - present.heardMs < present.idleMs)) return;
     const longestMs = options.syncIdleMs * MOST_PATIENCE;
     const session: Session = {
@@ -183,13 +186,18 @@ export class SyncServer {
     return true;
   }
 
-  /** Zero where the peer's line has what a majority wrote: then even what it did not change may stand against what was written here. */
+  /**
+   * Zero where the peer's line has what a majority wrote: then even what it did not change may stand against what was
+   * written here.
+   */
   private partedFrom({ ends, majority = NO_EPOCH }: SyncMessage & { t: 'sync-digest' }): Revision {
     if (!ends || compareEpochs(this.term.registry?.epoch ?? NO_EPOCH, majority) < 0) return 0;
     return divergedAt(this.context.state.log, ends);
   }
 
-  /** Finds the buckets that differ, and has the peer say which of their leaves do when that spares more than it costs. */
+  /**
+   * Finds the buckets that differ, and has the peer say which of their leaves do when that spares more than it costs.
+   */
   private compare(peer: string, session: Session, theirs: readonly string[], narrows: boolean): void {
     const { state, options } = this.context;
     const { digests } = state.table;
@@ -210,7 +218,8 @@ export class SyncServer {
       this.tellPart(peer, session);
       return;
     }
-    // What one side has nothing of differs in all leaves; and the keys of a few records take less than a bucket's leaves.
+    // What one side has nothing of differs in all leaves; and the keys of a few records take less than a bucket's
+    // leaves.
     const few = options.sliceRecords / LEAVES_WORTH;
     const narrowed = differ.filter((i) => ours[i] !== EMPTY && theirs[i] !== EMPTY && digests.sizeOf(i) > few);
     session.buckets = differ.filter((bucket) => !narrowed.includes(bucket));
@@ -355,8 +364,8 @@ export class SyncServer {
   }
 
   /**
-   * The peer's answers that hold here. Those to what only a majority changes hold when what it wrote does, acknowledged or not: then who
-   * asks again is told what became of the request, instead of being refused for what it did itself.
+   * The peer's answers that hold here. Those to what only a majority changes hold when what it wrote does, acknowledged
+   * or not: then who asks again is told what became of the request, instead of being refused for what it did itself.
    */
   private standingReplies(session: Session): readonly LoggedReply[] {
     const lines = this.merger.linesOf(session);

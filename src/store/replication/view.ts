@@ -2,8 +2,8 @@
  * Views: who orders for whom. A view is one term of one sequencer over the peers that promised to follow it. Pure
  * decisions; the state machine that uses them is `replica.ts`.
  *
- * There is no quorum of the registered peers: any group that can talk elects a sequencer and goes on. Fencing makes that
- * safe inside a group: a peer follows exactly one epoch, the highest it promised, and refuses every lower one.
+ * There is no quorum of the registered peers: any group that can talk elects a sequencer and goes on. Fencing makes
+ * that safe inside a group: a peer follows exactly one epoch, the highest it promised, and refuses every lower one.
  */
 import { compareEpochs, comparePositions, type Epoch, type Position } from '../log-entry.js';
 
@@ -52,8 +52,8 @@ export function quorum(voters: number, policy: AckPolicy): number {
 }
 
 /**
- * Whose disks count for acknowledgements. A witness stands in only for a second peer that is away: what is acknowledged while both are
- * there is on a disk of one that can go on alone.
+ * Whose disks count for acknowledgements. A witness stands in only for a second peer that is away: what is acknowledged
+ * while both are there is on a disk of one that can go on alone.
  */
 export function acknowledgers(voters: readonly string[], isWitness: (peer: string) => boolean): readonly string[] {
   const full = voters.filter((peer) => !isWitness(peer));
@@ -74,7 +74,10 @@ export interface PeerState {
   /** Members of its view; 0 without one. */
   readonly size: number;
   readonly head: Position;
-  /** The round trip within which it reaches a majority of its view, in milliseconds; absent when it is not to become the sequencer. */
+  /**
+   * The round trip within which it reaches a majority of its view, in milliseconds; absent when it is not to become the
+   * sequencer.
+   */
   readonly majorityRttMs?: number;
 }
 

@@ -27,7 +27,10 @@ export class Waiters {
     return new Promise((resolve, reject) => this.acknowledgements.push({ revision, resolve, reject }));
   }
 
-  /** Resolves once a majority of the registered peers is known to have the revision, or to be lost. Rejects with {@link TermEnded}. */
+  /**
+   * Resolves once a majority of the registered peers is known to have the revision, or to be lost. Rejects with
+   * {@link TermEnded}.
+   */
   byMajority(revision: Revision): Promise<boolean> {
     if (this.over) return Promise.reject(new TermEnded());
     return new Promise((resolve, reject) => this.majorities.push({ revision, resolve, reject }));

@@ -1,9 +1,10 @@
 /**
- * How far deletions have been forgotten: the stamp up to which tombstones were collected, kept as a record of the replicated
- * state, so that every peer forgets the same ones. The sequencer moves it.
+ * How far deletions have been forgotten: the stamp up to which tombstones were collected, kept as a record of the
+ * replicated state, so that every peer forgets the same ones. The sequencer moves it.
  *
- * A peer that was away longer brings objects whose deletion nobody remembers. What both sides knew when they last met, and
- * only one side has now, was deleted on the other since; what was written after they met is a side's own, and stays.
+ * A peer that was away longer brings objects whose deletion nobody remembers. What both sides knew when they last met,
+ * and only one side has now, was deleted on the other since; what was written after they met is a side's own, and
+ * stays.
  */
 import type { KubeObject } from '../../api/object.js';
 import { keyString, type ObjectKey } from '../object-store.js';
@@ -44,8 +45,8 @@ export function commonUntil(contacts: Readonly<Record<string, Stamp>>, others: r
 }
 
 /**
- * Until when a peer had everything in common with each of `others`. One that returned from the peer's own partition a moment ago
- * was in contact until now, but the objects that it received from the rest were never here.
+ * Until when a peer had everything in common with each of `others`. One that returned from the peer's own partition a
+ * moment ago was in contact until now, but the objects that it received from the rest were never here.
  */
 export function commonWithAll(contacts: Readonly<Record<string, Stamp>>, others: readonly string[]): Stamp {
   return others.length === 0 ? NO_STAMP : others.map((peer) => commonUntil(contacts, [peer])).reduce(earlierStamp);

@@ -1,7 +1,7 @@
 /**
- * Decides whether the records that a witness offers are merged. They cannot be verified, so they are taken only when the witness may hold
- * the sole copy of an acknowledged write: from this peer's start, or from when a full peer was away or had to be resynchronized, until
- * the witness has been in step together with all full peers.
+ * Decides whether the records that a witness offers are merged. They cannot be verified, so they are taken only when
+ * the witness may hold the sole copy of an acknowledged write: from this peer's start, or from when a full peer was
+ * away or had to be resynchronized, until the witness has been in step together with all full peers.
  */
 import { decodeRecord } from '../record.js';
 import type { SyncMessage } from './messages.js';

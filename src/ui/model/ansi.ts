@@ -2,7 +2,7 @@
 
 export interface Span {
   readonly text: string;
-  /** Of 0 to 7, as terminals number them. */
+  /** A colour from 0 to 7, as terminals number them. */
   readonly colour?: number | undefined;
   readonly bold?: boolean | undefined;
 }

@@ -11,7 +11,7 @@ export interface Peer {
   readonly version?: string;
 }
 
-/** Of `GET /skein/v1/status`, what is used here. */
+/** The fields of `GET /skein/v1/status` that are used here. */
 export interface Status {
   readonly self: { readonly id: string; readonly name: string };
   readonly leader: string | null;

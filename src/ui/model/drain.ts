@@ -1,11 +1,14 @@
-/** Which pods a drain moves off a node, and what it loses: as `kubectl drain --ignore-daemonsets --delete-emptydir-data --force`. */
+/**
+ * Which pods a drain moves off a node, and what it loses: as `kubectl drain --ignore-daemonsets --delete-emptydir-data
+ * --force`.
+ */
 import type { Pod } from '../../api/types/core-v1.js';
 
 export interface DrainPlan {
   readonly evict: readonly Pod[];
   /** They stay: each node has its own. */
   readonly daemons: number;
-  /** Nobody makes these anew. */
+  /** Nobody recreates these. */
   readonly lost: readonly Pod[];
   /** What these keep in emptyDir volumes is gone. */
   readonly scratch: readonly Pod[];

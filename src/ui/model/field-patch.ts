@@ -23,7 +23,10 @@ function placeIn(value: unknown, step: string): string | undefined {
   return index < 0 ? undefined : String(index);
 }
 
-/** A JSON patch, with the objects that are missing on the way; undefined when an entry of a list on the way is not there. */
+/**
+ * A JSON patch, with the objects that are missing on the way; undefined when an entry of a list on the way is not
+ * there.
+ */
 export function fieldPatch(live: unknown, path: string, value: unknown): PatchStep[] | undefined {
   const patch: PatchStep[] = [];
   let at: unknown = live;

@@ -1,10 +1,13 @@
-/** What keeps one pod from doing its work. Pure: judged at the time that is given, so that what just began is no trouble yet. */
+/**
+ * What keeps one pod from doing its work. Pure: judged at the time that is given, so that what just began is no trouble
+ * yet.
+ */
 import type { Container, ContainerStatus, Event, Pod } from '../../api/types/core-v1.js';
 import { endText, endWayOut } from './exit-code.js';
 import { placementFinding } from './placement.js';
 import { timeOf, type Finding } from './trouble.js';
 
-/** Starting and becoming ready may take so long before somebody should look. */
+/** Starting and becoming ready may take this long before somebody should look. */
 const PATIENCE_MS = 30_000;
 const MANY_RESTARTS = 3;
 /** A container that ended so lately is still worth a word. */

@@ -43,7 +43,7 @@ export function versionsOfDeployment(uid: string | undefined, sets: readonly Rep
     .sort((a, b) => b.revision - a.revision);
 }
 
-/** Of a StatefulSet or a DaemonSet. The newest first. */
+/** The versions of a StatefulSet or a DaemonSet. The newest first. */
 export function versionsOfSet(uid: string | undefined, revisions: readonly ControllerRevision[]): Version[] {
   return revisions
     .filter(isOf(uid))

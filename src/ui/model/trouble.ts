@@ -23,7 +23,7 @@ export interface Subject {
 
 export interface Trouble extends Finding {
   readonly about: Subject;
-  /** Of the workload, those that have it. */
+  /** The workload's pods that have this problem. */
   readonly pods: readonly string[];
 }
 

@@ -19,7 +19,7 @@ export class ApiFailure extends Error {
 export interface Ask {
   readonly method?: string;
   readonly body?: unknown;
-  /** Of the body; JSON unless told. */
+  /** The content type of the body; JSON by default. */
   readonly type?: string;
   readonly accept?: string;
   readonly signal?: AbortSignal;
@@ -111,7 +111,7 @@ export class Api {
     return tokens.idToken;
   }
 
-  /** Of that peer, and no other. */
+  /** Asks that peer, and no other. */
   async jsonAt<T>(url: string, path: string, ended: AbortSignal): Promise<T> {
     const token = this.token.value;
     const headers = { Accept: 'application/json', Authorization: `Bearer ${token ?? ''}` };

@@ -7,7 +7,7 @@ import { ApiFailure, type Api } from './api.js';
 
 const EVERY_MS = 2_000;
 const PATIENCE_MS = 2_000;
-/** Of what happened. */
+/** This many past events are kept. */
 const KEPT = 200;
 
 export interface Happening {

@@ -1,4 +1,6 @@
-/** The objects of one kind as they are now: listed page by page, then followed by a watch, at whichever peer answers. */
+/**
+ * The objects of one kind as they are now: listed page by page, then followed by a watch, at whichever peer answers.
+ */
 import { signal } from '@preact/signals';
 import { parseJson } from '../../base/json.js';
 import type { PageClock } from '../page-clock.js';
@@ -7,7 +9,7 @@ import { ApiFailure, type Api } from './api.js';
 import { eachLine } from './json-lines.js';
 
 const PAGE = 500;
-/** What changes within so many milliseconds is shown at once. */
+/** What changes within this many milliseconds is shown at once. */
 const TOGETHER_MS = 80;
 const AGAIN_MS = 1_000;
 /** What is refused may be allowed later. */

@@ -40,7 +40,7 @@ export class LogMerge {
 
   constructor(
     private readonly deps: { readonly api: Api; readonly clock: PageClock },
-    /** Of the run before. */
+    /** Whether to read the log of the previous run. */
     private readonly previous = false,
   ) {}
 

@@ -1,6 +1,7 @@
 /**
- * What a manifest would change, and doing it. A manifest that somebody wrote is applied by the server (what it does not name stays);
- * the whole state of an object, as it comes from the cluster with its uid, takes the place of what is there.
+ * What a manifest would change, and doing it. A manifest that somebody wrote is applied by the server (what it does not
+ * name stays); the whole state of an object, as it comes from the cluster with its uid, takes the place of what is
+ * there.
  */
 import type { KubeObject } from '../../api/object.js';
 import { LAST_APPLIED } from '../model/annotations.js';

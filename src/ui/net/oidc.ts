@@ -1,4 +1,6 @@
-/** Sign-in with the cluster's identity provider: the authorization code flow with PKCE, and renewal by a refresh token. */
+/**
+ * Sign-in with the cluster's identity provider: the authorization code flow with PKCE, and renewal by a refresh token.
+ */
 import {
   authorizationUrl,
   LOGIN_PATH,

@@ -1,6 +1,6 @@
 /**
- * Which peer the page talks to. It begins with the one that served the page; when that one does not answer, the first other that
- * does takes its place, and whoever was reading goes on there: all peers show the same revisions.
+ * Which peer the page talks to. It begins with the one that served the page; when that one does not answer, the first
+ * other that does takes its place, and whoever was reading goes on there: all peers show the same revisions.
  */
 import { signal } from '@preact/signals';
 import type { PageClock } from '../page-clock.js';
@@ -15,7 +15,10 @@ interface Known {
   readonly peers: readonly Peer[];
 }
 
-/** How often the peer in use is looked at, how long it may take to answer, and how long to wait before all are asked again. */
+/**
+ * How often the peer in use is looked at, how long it may take to answer, and how long to wait before all are asked
+ * again.
+ */
 const BEAT_MS = 3_000;
 const PATIENCE_MS = 3_000;
 const AGAIN_MS = 700;
@@ -54,7 +57,10 @@ export class PeerConnection {
     void this.beat();
   }
 
-  /** Rejects with a {@link LostAnswer}, or as `fetch` does when the signal aborts. What only reads is asked of another peer instead. */
+  /**
+   * Rejects with a {@link LostAnswer}, or as `fetch` does when the signal aborts. What only reads is asked of another
+   * peer instead.
+   */
   async request(path: string, init: RequestInit & { readonly signal?: AbortSignal } = {}): Promise<Response> {
     const { method = 'GET', signal: asked } = init;
     for (;;) {

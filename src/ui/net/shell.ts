@@ -1,4 +1,7 @@
-/** A program in a container, over WebSocket: subprotocol `v5.channel.k8s.io`, whose messages begin with the number of their channel. */
+/**
+ * A program in a container, over WebSocket: subprotocol `v5.channel.k8s.io`, whose messages begin with the number of
+ * their channel.
+ */
 import { pathOf } from '../model/kinds.js';
 import { PODS } from '../kinds.js';
 import type { Api } from './api.js';

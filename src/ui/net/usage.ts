@@ -1,4 +1,4 @@
-/** How much processor and memory nodes and pods use, as `kubectl top` tells, with what was seen since the page was opened. */
+/** How much CPU and memory nodes and pods use, as `kubectl top` tells, with what was seen since the page was opened. */
 import { signal } from '@preact/signals';
 import type { PageClock } from '../page-clock.js';
 import { cpuOf, bytesOf } from '../model/quantities.js';
@@ -9,7 +9,7 @@ const EVERY_MS = 15_000;
 const KEPT_VALUES = 60_000;
 
 export interface Use {
-  /** Of a core. */
+  /** The CPU usage, in cores. */
   readonly cpu: number;
   readonly bytes: number;
 }

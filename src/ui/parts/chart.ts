@@ -13,7 +13,7 @@ export interface Line {
 export type Points = readonly [times: readonly number[], ...values: (readonly (number | null)[])[]];
 
 const HEIGHT = 120;
-/** Of the time that is shown. */
+/** The shortest time span that a chart shows. */
 const SHORTEST_S = 60;
 
 const STEPS = {

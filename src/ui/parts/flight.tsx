@@ -1,4 +1,7 @@
-/** The cluster as a skein of geese: each part flies behind the peer that orders its writes; who is missing has fallen behind. */
+/**
+ * The cluster as a skein of geese: each part flies behind the peer that orders its writes; who is missing has fallen
+ * behind.
+ */
 import type { JSX } from 'preact';
 import type { ClusterState, Part } from '../model/cluster-state.js';
 

@@ -29,7 +29,7 @@ interface Past {
 
 const historyOf = (path: string, query = '') => `/skein/v1/history${path}${query}`;
 
-/** Asked again so often while it is shown: nobody tells of changes of the past. */
+/** Asked again this often while it is shown: nobody tells of changes of the past. */
 const EVERY_MS = 5_000;
 
 export function ObjectPast({ path }: { readonly path: string }): JSX.Element {

@@ -1,4 +1,6 @@
-/** A table of any length: only the rows in sight are in the page. Rows are links; arrow keys go from one to the next. */
+/**
+ * A table of any length: only the rows in sight are in the page. Rows are links; arrow keys go from one to the next.
+ */
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';

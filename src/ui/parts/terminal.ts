@@ -1,4 +1,7 @@
-/** xterm.js in a page whose policy allows no styles but its own files: what it would write into the page goes into sheets of scripts. */
+/**
+ * xterm.js in a page whose policy allows no styles but its own files: what it would write into the page goes into
+ * sheets of scripts.
+ */
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal } from '@xterm/xterm';
 

@@ -12,7 +12,7 @@ import { Dim, Link, Meter } from './small.js';
 
 const EVERY_MS = 30_000;
 
-/** Of the claims in use on a node; nothing where the user may not ask it. */
+/** The fullness of the claims in use on a node; nothing where the user may not ask it. */
 function useFullness(node: string | undefined, namespace: string): ReadonlyMap<string, Fullness> {
   const { api, clock } = useApp();
   const [known, setKnown] = useState<ReadonlyMap<string, Fullness>>(new Map());

@@ -29,7 +29,7 @@ export function SignIn(): JSX.Element {
 
   const signIn = async (wanted: string, refused: string, refreshToken?: string) => {
     try {
-      // Of everybody who is somebody; a wrong token is refused here.
+      // Every authenticated user may ask this, so a wrong token is refused here.
       await api.json('/apis/authentication.k8s.io/v1/selfsubjectreviews', {
         method: 'POST',
         body: { apiVersion: 'authentication.k8s.io/v1', kind: 'SelfSubjectReview' },

@@ -1,4 +1,6 @@
-/** Which storage objects name which node. Always current, so that decisions about workers need no list of the cluster. */
+/**
+ * Which storage objects name which node. Always current, so that decisions about workers need no list of the cluster.
+ */
 import { keyOf, type KubeObject } from '../../api/object.js';
 import {
   groupResourceOf,

@@ -1,6 +1,7 @@
 /**
- * The objects that are a worker's own: its pods, what they refer to, and the volumes on its machine. The feed sends exactly these, and
- * the authorizer decides by them. An object that is referred to but absent is in the scope too, so that its arrival is noticed.
+ * The objects that are a worker's own: its pods, what they refer to, and the volumes on its machine. The feed sends
+ * exactly these, and the authorizer decides by them. An object that is referred to but absent is in the scope too, so
+ * that its arrival is noticed.
  */
 import { FENCING_NAMESPACE, permitLeaseName } from '../../api/federation/fencing.js';
 import type { KubeObject } from '../../api/object.js';

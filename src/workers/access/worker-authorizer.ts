@@ -1,7 +1,7 @@
 /**
- * What a worker may do, asked before the node authorizer. A worker whose Node is gone, or has another key, may do nothing. Otherwise it
- * has the rights of a kubelet, less those by which it could outlive its removal or draw traffic, plus those for the volumes on its
- * machine. WorkerRestriction limits what it may change in them.
+ * What a worker may do, asked before the node authorizer. A worker whose Node is gone, or has another key, may do
+ * nothing. Otherwise it has the rights of a kubelet, less those by which it could outlive its removal or draw traffic,
+ * plus those for the volumes on its machine. WorkerRestriction limits what it may change in them.
  */
 import { TRANSFER_GROUP } from '../../api/node-calls/method.js';
 import type { KubeObject } from '../../api/object.js';

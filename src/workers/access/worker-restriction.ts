@@ -1,6 +1,6 @@
 /**
- * WorkerRestriction: what a worker may change beyond NodeRestriction's rules, and what it may not although a kubelet may. The authorizer
- * has decided which existing objects are its own; this decides about new objects and about fields.
+ * WorkerRestriction: what a worker may change beyond NodeRestriction's rules, and what it may not although a kubelet
+ * may. The authorizer has decided which existing objects are its own; this decides about new objects and about fields.
  */
 import { asksForProvider, CLOUD_PROVIDER, INTERNAL_IPS } from '../../api/cloud-nodes.js';
 import { forbidden } from '../../api/errors.js';
@@ -119,7 +119,9 @@ const checkNode: Check = ({ object, oldObject }, { name }, lookups) => {
   return field === undefined ? undefined : `may not change spec.${field}`;
 };
 
-/** NetworkPolicies know a pod by its address. Pods of a runtime without a pod network have addresses of no node's range. */
+/**
+ * NetworkPolicies know a pod by its address. Pods of a runtime without a pod network have addresses of no node's range.
+ */
 const checkPodStatus: Check = ({ object, oldObject }, { name }, lookups) => {
   const addressesOf = ({ status }: Pod) => [status?.podIP ?? [], ...(status?.podIPs ?? []).map(({ ip }) => ip)].flat();
   const own = lookups.get('', 'nodes', '', name) as Node | undefined;
@@ -273,7 +275,7 @@ export const workerRestriction: AdmissionPlugin = {
     const worker = workerOf(user);
     const isNode = group === '' && resource === 'nodes';
     const isJoin = worker !== undefined && isNode && operation === 'CREATE' && user.groups.includes(JOINING_GROUP);
-    // Again, on the newest state: an apply that was authorized just before the removal would create the Node anew.
+    // Again, on the newest state: an apply that was authorized just before the removal would create the Node again.
     if (worker && !isJoin && workerIdOf(lookups.get('', 'nodes', '', worker.name)) !== worker.id)
       throw forbidden(attributes, attributes.name, `the worker ${worker.name} is not registered`);
     if (isJoin && object) {

@@ -1,4 +1,7 @@
-/** Who may use a worker's kubelet port. It knows certificates itself; about tokens and rights it asks its peer, as a kubelet does. */
+/**
+ * Who may use a worker's kubelet port. It knows certificates itself; about tokens and rights it asks its peer, as a
+ * kubelet does.
+ */
 import { unauthorized } from '../../api/errors.js';
 import type { TokenReview } from '../../api/types/authentication-v1.js';
 import type { SubjectAccessReview } from '../../api/types/authorization-v1.js';

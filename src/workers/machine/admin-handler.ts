@@ -1,6 +1,6 @@
 /**
- * What `skein upgrade` and `skein peer promote` ask of a worker. A peer forwards it to the kubelet port with an administrator's
- * certificate; the right to `nodes/proxy` is not enough.
+ * What `skein upgrade` and `skein peer promote` ask of a worker. A peer forwards it to the kubelet port with an
+ * administrator's certificate; the right to `nodes/proxy` is not enough.
  */
 import { once } from 'node:events';
 import type { Upgrades } from '../../admin/upgrades.js';

@@ -1,4 +1,7 @@
-/** Keeps a worker's identity current: it follows the CA certificates and addresses that its peer names, and renews its certificates. */
+/**
+ * Keeps a worker's identity current: it follows the CA certificates and addresses that its peer names, and renews its
+ * certificates.
+ */
 import { X509Certificate } from 'node:crypto';
 import { WORKER_CERTIFICATES_PATH, type FeedInfo, type WorkerCertificates } from '../../api/workers/protocol.js';
 import type { Cancel } from '../../base/clock.js';
@@ -19,7 +22,7 @@ const KEY = 'credentials';
 const LOOK_MS = 10 * 60_000;
 /** A clock that is far off must not make it ask without end. */
 const LEAST_RENEWAL_MS = 10_000;
-/** Certificates count from so long before they are made. */
+/** Certificates count from this long before they are made. */
 const BACKDATE_MS = 24 * 3_600_000;
 
 /** When a third of its life is left, as a peer's. */

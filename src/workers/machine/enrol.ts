@@ -35,7 +35,7 @@ export interface WorkerJoinSettings extends PreflightSettings, AddressSettings, 
 export interface WorkerJoin {
   readonly node: Node;
   readonly keyPem: string;
-  /** Of a worker that joins again, and keeps its Node. */
+  /** The earlier identity of a worker that joins again, and keeps its Node. */
   readonly previous?: WorkerIdentity | undefined;
 }
 

@@ -1,4 +1,7 @@
-/** What a worker tells the cluster about itself besides its Node's status: that it lives, by its Lease, and its annotations. */
+/**
+ * What a worker tells the cluster about itself besides its Node's status: that it lives, by its Lease, and its
+ * annotations.
+ */
 import { isNotFound } from '../../api/errors.js';
 import { LEASES, NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';

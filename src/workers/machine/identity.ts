@@ -8,13 +8,15 @@ import { writePrivate } from './files.js';
 
 export interface WorkerIdentity extends WorkerJoinReply {
   readonly nodeName: string;
-  /** Of its certificates; new at each renewal. */
+  /** The private key of its certificates; new at each renewal. */
   readonly keyPem: string;
   /** The key that it joined with, whose hash is its id. With a new token it proves that the Node is this machine's. */
   readonly joinKeyPem: string;
-  /** Of the token that it joined with. */
+  /** The id of the token that it joined with. */
   readonly tokenId: string;
-  /** `host:port` of that token. Kept for good: peers do not know a DNS name or NAT address by which they are reached. */
+  /**
+   * `host:port` of that token. Kept for good: peers do not know a DNS name or NAT address by which they are reached.
+   */
   readonly joinedAt: readonly string[];
 }
 

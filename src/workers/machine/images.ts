@@ -1,4 +1,7 @@
-/** The images of the cluster's registry on a worker, which keeps no blobs. The code is loaded when a pod first names one. */
+/**
+ * The images of the cluster's registry on a worker, which keeps no blobs. The code is loaded when a pod first names
+ * one.
+ */
 import { join } from 'node:path';
 import { RegistryError } from '../../api/registry/errors.js';
 import type { Service } from '../../base/lifecycle.js';

@@ -1,6 +1,7 @@
 /**
- * Notices a second running instance of this worker, such as a clone of its machine. Each writes a claim into the Node, and answers a claim of
- * another boot by naming it. An earlier boot cannot have named this process, so such an answer proves that both run. The younger one yields.
+ * Notices a second running instance of this worker, such as a clone of its machine. Each writes a claim into the Node,
+ * and answers a claim of another boot by naming it. An earlier boot cannot have named this process, so such an answer
+ * proves that both run. The younger one yields.
  */
 import type { KubeObject } from '../../api/object.js';
 import { MESH_ANNOTATION } from '../../api/workers/nodes.js';

@@ -1,4 +1,7 @@
-/** Saves the mirror, so that a worker that boots with no peer in reach starts its pods, with their Secrets, Services and policies. */
+/**
+ * Saves the mirror, so that a worker that boots with no peer in reach starts its pods, with their Secrets, Services and
+ * policies.
+ */
 import { createReadStream, existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -20,7 +23,10 @@ const MAX_LINE_BYTES = 16 * 2 ** 20;
 const PIECE_LENGTH = 64 * 1024;
 const KEY = 'save';
 
-/** What restricts pods is saved at once: policies, and the shared Leases that fence a namespace. Own Leases are renewed all the time. */
+/**
+ * What restricts pods is saved at once: policies, and the shared Leases that fence a namespace. Own Leases are renewed
+ * all the time.
+ */
 function delayOf(layer: Layer, resource: string): number {
   if (resource === groupResourceOf(LEASES)) return layer === 'shared' ? 0 : DELAY_MS.shared;
   return resource === groupResourceOf(NETWORKPOLICIES) ? 0 : DELAY_MS[layer];

@@ -115,7 +115,9 @@ export class Mirror {
     this.changed(key, layer);
   }
 
-  /** Throws when the slice is not the one that the peer has changed: the feed then ends, and the next one catches up. */
+  /**
+   * Throws when the slice is not the one that the peer has changed: the feed then ends, and the next one catches up.
+   */
   private changeEndpoints({
     key,
     from,

@@ -1,4 +1,6 @@
-/** Wires a worker's pod network to what it knows of the others: the peers from its feed, the workers from their Nodes. */
+/**
+ * Wires a worker's pod network to what it knows of the others: the peers from its feed, the workers from their Nodes.
+ */
 import { NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
 import type { Cancel, Clock } from '../../base/clock.js';

@@ -1,4 +1,7 @@
-/** A worker's API port. Bytes pass unchanged to the peer in use: TLS ends there, so the worker sees no credential and no object. */
+/**
+ * A worker's API port. Bytes pass unchanged to the peer in use: TLS ends there, so the worker sees no credential and no
+ * object.
+ */
 import type { Socket } from 'node:net';
 import type { Service } from '../../base/lifecycle.js';
 import { ConnectionLimit, dialTcp, resetConnection, TcpForwarder, type TcpAddress } from '../../net/tcp-forwarder.js';

@@ -1,9 +1,9 @@
 /**
  * A worker's connection to one peer at a time: the feed, and a client for requests to the same peer.
  *
- * When the feed ends or is silent, the other addresses are tried, a little apart and without waiting for each other. The silent feed stays
- * open meanwhile, so a peer that was only busy loses no workers. After each silence it waits longer for the next: the handshakes of a
- * thousand workers would keep busy peers busy.
+ * When the feed ends or is silent, the other addresses are tried, a little apart and without waiting for each other.
+ * The silent feed stays open meanwhile, so a peer that was only busy loses no workers. After each silence it waits
+ * longer for the next: the handshakes of a thousand workers would keep busy peers busy.
  */
 import { PassThrough } from 'node:stream';
 import { createSecureContext, type SecureContext } from 'node:tls';
@@ -43,8 +43,8 @@ export interface PeerConnectionDeps {
 }
 
 /**
- * Connections to the peer, by what they carry. They are few, since each costs the peer a handshake and memory, times its workers. Leases
- * have their own: a renewal must not wait behind the status of a hundred pods, or a download.
+ * Connections to the peer, by what they carry. They are few, since each costs the peer a handshake and memory, times
+ * its workers. Leases have their own: a renewal must not wait behind the status of a hundred pods, or a download.
  */
 const CONNECTIONS = { requests: 3, leases: 2, streams: 16 } as const;
 export type Lane = keyof typeof CONNECTIONS;

@@ -1,6 +1,6 @@
 /**
- * The last service account tokens of this node's pods. Their volumes are in memory, and a worker cannot sign new ones: after a reboot
- * with no peer in reach a pod starts with the saved token, which the kubelet replaces as soon as it can.
+ * The last service account tokens of this node's pods. Their volumes are in memory, and a worker cannot sign new ones:
+ * after a reboot with no peer in reach a pod starts with the saved token, which the kubelet replaces as soon as it can.
  */
 import { ApiError } from '../../api/errors.js';
 import type { TokenRequest } from '../../api/types/authentication-v1.js';

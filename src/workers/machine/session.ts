@@ -1,4 +1,7 @@
-/** A worker's membership of its cluster, put together: the link to a peer, the mirror that it fills, and the client over both. */
+/**
+ * A worker's membership of its cluster, put together: the link to a peer, the mirror that it fills, and the client over
+ * both.
+ */
 import { LEASES, NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { CA_ANNOTATION, MESH_ANNOTATION } from '../../api/workers/nodes.js';
@@ -89,7 +92,10 @@ export class WorkerSession {
     this.services = [link, credentials, this.heartbeat];
   }
 
-  /** For the kubelet. Listeners are also called after each new connection, because a request for a token may have been cut off. */
+  /**
+   * For the kubelet. Listeners are also called after each new connection, because a request for a token may have been
+   * cut off.
+   */
   readonly tokenKeys = {
     isCurrent: (token: string): boolean => this.info?.tokenKeys?.includes(keyIdOf(token) ?? '') ?? true,
     onChange: (listener: () => void): Cancel => {

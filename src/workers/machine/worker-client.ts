@@ -1,6 +1,7 @@
 /**
- * The `Client` of a worker's components. What a peer's components read from the local replica (watches, and lists at revision 0) is
- * read from the mirror, also with no peer in reach. Everything else is a request to the peer in use, and fails at once without one.
+ * The `Client` of a worker's components. What a peer's components read from the local replica (watches, and lists at
+ * revision 0) is read from the mirror, also with no peer in reach. Everything else is a request to the peer in use, and
+ * fails at once without one.
  */
 import { expired, isForbidden, notFound } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';

@@ -1,4 +1,7 @@
-/** A worker's side of its membership: the session with a peer, the copy of its objects, and what its node gets from them. */
+/**
+ * A worker's side of its membership: the session with a peer, the copy of its objects, and what its node gets from
+ * them.
+ */
 import { EventEmitter } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';

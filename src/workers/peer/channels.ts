@@ -1,7 +1,9 @@
 /**
- * Messages and streams of the pod network between a worker and any other node, carried by the workers' feeds and the peers' mesh.
+ * Messages and streams of the pod network between a worker and any other node, carried by the workers' feeds and the
+ * peers' mesh.
  *
- * Any message may be lost. So may any write to a stream, but only as a whole: streams are for WireGuard's datagrams, one to a write.
+ * Any message may be lost. So may any write to a stream, but only as a whole: streams are for WireGuard's datagrams,
+ * one to a write.
  */
 import { Duplex } from 'node:stream';
 import type { Envelope } from '../../api/workers/protocol.js';

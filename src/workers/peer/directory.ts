@@ -1,6 +1,6 @@
 /**
- * The workers as members of the pod network. They are not in the mesh: each writes its attributes to its own Node, which NodeRestriction
- * lets no other node change.
+ * The workers as members of the pod network. They are not in the mesh: each writes its attributes to its own Node,
+ * which NodeRestriction lets no other node change.
  */
 import { readyCondition } from '../../api/readiness.js';
 import type { Node } from '../../api/types/core-v1.js';
@@ -77,7 +77,10 @@ export class WorkerDirectory implements InformerHandler<Node> {
     ));
   }
 
-  /** The peers and the workers. A worker that announces the WireGuard key of a peer or an older worker counts as announcing nothing. */
+  /**
+   * The peers and the workers. A worker that announces the WireGuard key of a peer or an older worker counts as
+   * announcing nothing.
+   */
   beside(peers: readonly MeshMember[]): readonly MeshMember[] {
     const keys = new Set(peers.map(publicKeyOf));
     const workers = this.list().map((worker) => {

@@ -1,9 +1,9 @@
 /**
- * Sends each connected worker its view of the cluster. The store is followed once for all of them: a change of a shared object is encoded
- * once, and any other change costs work only for the workers that it concerns.
+ * Sends each connected worker its view of the cluster. The store is followed once for all of them: a change of a shared
+ * object is encoded once, and any other change costs work only for the workers that it concerns.
  *
- * A worker gets policies, Services and classes before its own objects, and what a pod refers to before the pod. So no pod starts ahead of
- * its NetworkPolicies or its Secrets.
+ * A worker gets policies, Services and classes before its own objects, and what a pod refers to before the pod. So no
+ * pod starts ahead of its NetworkPolicies or its Secrets.
  */
 import type { KubeObject } from '../../api/object.js';
 import { CONFIGMAPS, NODES, PODS, SECRETS, type ResourceRef } from '../../api/resource.js';
@@ -46,9 +46,12 @@ interface Session {
   waitingBytes: number;
 }
 
-/** Changes are gathered for so long. */
+/** Changes are gathered for this long. */
 const GATHER_MS = 10;
-/** These change all the time in a large cluster. They are gathered for longer the more workers there are, which bounds the writes. */
+/**
+ * These change all the time in a large cluster. They are gathered for longer the more workers there are, which bounds
+ * the writes.
+ */
 const FREQUENT = /^(?:endpointslices\.|nodes\/|pods\/)/;
 const GATHER_MS_PER_WORKER = 2;
 const MAX_GATHER_MS = 1_000;
@@ -97,7 +100,10 @@ export class FeedHub implements Service {
     return this.observer.stop();
   }
 
-  /** Sends the worker what it lacks, and then every change, until the result is called. Ends an earlier feed of that node. */
+  /**
+   * Sends the worker what it lacks, and then every change, until the result is called. Ends an earlier feed of that
+   * node.
+   */
   attach(worker: WorkerName, digests: readonly unknown[], observed: string, sink: FeedSink): Cancel {
     const earlier = this.sessions.get(worker.name);
     if (earlier) this.end(earlier);

@@ -1,4 +1,7 @@
-/** Admits a worker: its Node is created with the hash of its key, and it gets certificates for that key and nothing secret. */
+/**
+ * Admits a worker: its Node is created with the hash of its key, and it gets certificates for that key and nothing
+ * secret.
+ */
 import { createPublicKey, verify } from 'node:crypto';
 import { ApiError, isAlreadyExists, isNotFound } from '../../api/errors.js';
 import { KUBELET_LABEL } from '../../api/node-kinds.js';

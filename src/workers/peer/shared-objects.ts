@@ -1,6 +1,6 @@
 /**
- * The objects that all workers get: what routing, Services, DNS and NetworkPolicies need, reduced to the fields that they read. Each is
- * encoded once for all workers.
+ * The objects that all workers get: what routing, Services, DNS and NetworkPolicies need, reduced to the fields that
+ * they read. Each is encoded once for all workers.
  */
 import { ADDRESS_HOLDERS } from '../../api/address-holders.js';
 import { IPV6_NAME, IPV6_NAMESPACE } from '../../api/cluster-ipv6.js';

@@ -1,4 +1,7 @@
-/** A peer's part in the workers' pod network: it passes their messages on, and shows its own pod network peers and workers as one mesh. */
+/**
+ * A peer's part in the workers' pod network: it passes their messages on, and shows its own pod network peers and
+ * workers as one mesh.
+ */
 import { parseEnvelope, type Envelope } from '../../api/workers/protocol.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { PathMesh } from '../../node/network/paths/mesh.js';
@@ -7,7 +10,7 @@ import type { WorkerDirectory, WorkerMember } from './directory.js';
 import { WorkerChannels } from './channels.js';
 
 const CHANNEL = 'worker-message';
-/** For so long after a message of a worker came through a peer, messages to it go only there. */
+/** For this long after a message of a worker came through a peer, messages to it go only there. */
 const ROUTE_MS = 2_000;
 
 export interface SwitchboardDeps {

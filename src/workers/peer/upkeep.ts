@@ -15,7 +15,9 @@ const CERTIFY_AFTER_MS = 500;
 /** A certificate with many addresses is slow to make, so more joins are gathered for it. */
 const CERTIFY_MS_PER_WORKER = 200;
 
-/** A worker's API port passes connections on to a peer, whose certificate must then be valid for the worker's address. */
+/**
+ * A worker's API port passes connections on to a peer, whose certificate must then be valid for the worker's address.
+ */
 export const workerAddresses = (directory: WorkerDirectory): string[] =>
   directory
     .list()

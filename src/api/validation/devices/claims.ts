@@ -12,12 +12,15 @@ import { validateAnnotations, validateLabels } from '../metadata.js';
 import type { Sent } from '../sent.js';
 import { EFFECTS, validateAttributeName, validateDriverName, validateJsonObject, validateList } from './parts.js';
 
-/** Of selectors, constraints and configurations. */
+/** The greatest number of selectors, constraints and configurations. */
 export const MAX_ENTRIES = 32;
 const MAX_ALTERNATIVES = 8;
 const MAX_TOLERATIONS = 16;
 const MAX_EXPRESSION_BYTES = 10 * 1024;
-/** Of all selectors of a claim. They are compiled inside the write, and any user of a namespace can send them. */
+/**
+ * The total length of all selectors of a claim. They are compiled inside the write, and any user of a namespace can
+ * send them.
+ */
 const MAX_CLAIM_EXPRESSION_LENGTH = 32 * 1024;
 const MAX_EXPRESSION_COST = 1_000_000;
 

@@ -1,7 +1,7 @@
 /**
- * Aggregated API servers, as kube-aggregator serves them: requests for a version whose APIService names a Service go there, in the
- * name of who asks. Authentication, authorization, audit and fairness come before, here; admission is the other server's. Each
- * peer forwards what it is asked itself, by what its own store knows.
+ * Aggregated API servers, as kube-aggregator serves them: requests for a version whose APIService names a Service go
+ * there, in the name of who asks. Authentication, authorization, audit and fairness come before, here; admission is the
+ * other server's. Each peer forwards what it is asked itself, by what its own store knows.
  */
 import type { Duplex } from 'node:stream';
 import type { Logger } from '../../../base/log.js';
@@ -98,8 +98,8 @@ export class Aggregation implements Service {
   }
 
   /**
-   * Passes a request on and its answer back: with 503 when the server is not available or does not answer. False: this server is the
-   * one to answer, and nothing was done.
+   * Passes a request on and its answer back: with 503 when the server is not available or does not answer. False: this
+   * server is the one to answer, and nothing was done.
    */
   async forward(asked: AggregatedRequest, response: ApiResponse): Promise<boolean> {
     const api = this.apis.at(asked.url.pathname);
@@ -168,7 +168,10 @@ export class Aggregation implements Service {
     }
   }
 
-  /** What this peer knows may be older than what the client has seen at another one: looked at once more before it is refused. */
+  /**
+   * What this peer knows may be older than what the client has seen at another one: looked at once more before it is
+   * refused.
+   */
   private async open(api: RemoteApi) {
     const opener = async (candidate: RemoteApi | undefined) => {
       if (candidate?.isAvailable !== true) throw new Unreachable(UNAVAILABLE);

@@ -2,7 +2,9 @@
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { UserInfo } from '../../../security/authn/user.js';
 
-/** What says so at kube-apiserver, and what an aggregated server reads of it in `extension-apiserver-authentication`. */
+/**
+ * What says so at kube-apiserver, and what an aggregated server reads of it in `extension-apiserver-authentication`.
+ */
 export const USERNAME_HEADER = 'X-Remote-User';
 export const UID_HEADER = 'X-Remote-Uid';
 export const GROUP_HEADER = 'X-Remote-Group';

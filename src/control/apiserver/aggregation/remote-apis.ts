@@ -12,7 +12,7 @@ import type { ServiceTarget } from '../proxy/service-resolver.js';
 
 /** A version of a group that an aggregated server serves. */
 export interface RemoteApi {
-  /** Of the APIService. */
+  /** The name of the APIService. */
   readonly name: string;
   readonly group: string;
   readonly version: string;
@@ -100,8 +100,8 @@ export class RemoteApis implements ObservedResource {
   }
 
   /**
-   * Groups by the highest `groupPriorityMinimum` of their versions, those versions by `versionPriority`; what is equal in that by
-   * name, the more stable version first (as kube-aggregator sorts them).
+   * Groups by the highest `groupPriorityMinimum` of their versions, those versions by `versionPriority`; what is equal
+   * in that by name, the more stable version first (as kube-aggregator sorts them).
    */
   ordered(groups: readonly GroupInfo[]): GroupInfo[] {
     const priorities = new Map(groups.map(({ group, versions }) => [group, this.groupPriority(group, versions)]));

@@ -1,6 +1,6 @@
 /**
- * What aggregated servers say that they serve. Asked when an APIService changes and every minute, by each peer for itself. What a
- * server said last is kept while it does not answer, marked as stale, as kube-aggregator does.
+ * What aggregated servers say that they serve. Asked when an APIService changes and every minute, by each peer for
+ * itself. What a server said last is kept while it does not answer, marked as stale, as kube-aggregator does.
  */
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
@@ -12,7 +12,7 @@ import type { RemoteApi, RemoteApis } from './remote-apis.js';
 import type { RemoteServers } from './remote-servers.js';
 import { isRecord } from '../../../base/is-record.js';
 
-/** Of a server that never answered. */
+/** The version of a server that never answered. */
 const UNKNOWN: RemoteVersion = Object.freeze({ resources: [], freshness: 'Stale' });
 const REFRESH_MS = 60_000;
 /** After a failure. */

@@ -1,7 +1,7 @@
 /**
- * What aggregated servers keep in a namespace is deleted with it, as by upstream's namespace controller. What such a server has is
- * known by its discovery: a namespace stays until every server has answered once, and until those that have objects in
- * namespaces are there.
+ * What aggregated servers keep in a namespace is deleted with it, as by upstream's namespace controller. What such a
+ * server has is known by its discovery: a namespace stays until every server has answered once, and until those that
+ * have objects in namespaces are there.
  */
 import type { AggregatedResource } from '../discovery/aggregated-form.js';
 import { connectionText } from '../proxy/connection-text.js';

@@ -1,7 +1,7 @@
 /**
- * Connections to aggregated API servers: HTTP/1.1 over TLS to a ready endpoint of the Service, verified for `NAME.NAMESPACE.svc`
- * unless the APIService says otherwise, with the front proxy's certificate. They are kept and used again for the same address,
- * name and trust.
+ * Connections to aggregated API servers: HTTP/1.1 over TLS to a ready endpoint of the Service, verified for
+ * `NAME.NAMESPACE.svc` unless the APIService says otherwise, with the front proxy's certificate. They are kept and used
+ * again for the same address, name and trust.
  */
 import { Agent, request as httpsRequest } from 'node:https';
 import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
@@ -43,7 +43,7 @@ export interface RemoteRequest {
 
 /** A request of skein itself. */
 export interface OwnRequest {
-  /** GET unless told. */
+  /** GET by default. */
   readonly method?: string;
   /** Path and query. */
   readonly path: string;

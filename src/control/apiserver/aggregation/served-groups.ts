@@ -1,4 +1,7 @@
-/** Everything that this server answers for: its own kinds, and what aggregated servers serve in place of them or besides. */
+/**
+ * Everything that this server answers for: its own kinds, and what aggregated servers serve in place of them or
+ * besides.
+ */
 import type { GroupInfo, KindRegistry } from '../../../api/schema/registry.js';
 import type { RemoteVersion, ShownGroups } from '../discovery/discovery.js';
 import type { RemoteApis } from './remote-apis.js';

@@ -1,6 +1,6 @@
 /**
- * The audit log of one peer: who asked for what, when, and how it was answered, as the policy asks for it. Each request is
- * recorded by the peer that served it; a write that this peer forwards is not recorded again by the sequencer.
+ * The audit log of one peer: who asked for what, when, and how it was answered, as the policy asks for it. Each request
+ * is recorded by the peer that served it; a write that this peer forwards is not recorded again by the sequencer.
  */
 import type { Clock } from '../../../base/clock.js';
 import { parseBody } from '../../../api/body.js';

@@ -1,6 +1,7 @@
 /**
- * A transaction for writes of CustomResourceDefinitions: whatever puts one, its status is settled in the same write, so that it
- * is established everywhere its creation is seen; what frees names gives them to definitions that wait for them.
+ * A transaction for writes of CustomResourceDefinitions: whatever puts one, its status is settled in the same write, so
+ * that it is established everywhere its creation is seen; what frees names gives them to definitions that wait for
+ * them.
  */
 import type { KubeObject } from '../../../api/object.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
@@ -54,8 +55,8 @@ export class DefinitionTransaction implements WriteTransaction {
   }
 
   /**
-   * When parts of the cluster merge, one may have deleted a definition of which the other created objects. Nobody sees those any
-   * more; deletion wins over them, too, and a new definition does not bring them back.
+   * When parts of the cluster merge, one may have deleted a definition of which the other created objects. Nobody sees
+   * those any more; deletion wins over them, too, and a new definition does not bring them back.
    */
   private clear({ spec }: CustomResourceDefinition): void {
     for (const { metadata } of this.inner.list(spec.group, spec.names.plural)) {

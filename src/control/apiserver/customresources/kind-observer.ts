@@ -1,6 +1,6 @@
 /**
  * Keeps the registry in step with the CustomResourceDefinitions applied on this peer, synchronously: when a write of a
- * definition is visible here, so is its kind. Begins anew after a restart, a catch-up or a merge.
+ * definition is visible here, so is its kind. Starts over after a restart, a catch-up or a merge.
  */
 import type { Logger } from '../../../base/log.js';
 import { kindsOf } from '../../../api/customresources/kinds.js';

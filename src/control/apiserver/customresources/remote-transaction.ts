@@ -1,6 +1,6 @@
 /**
- * A transaction in which custom resources are seen through a conversion webhook: with the answers that came with the request. What
- * they do not cover refuses the write, telling what is missing.
+ * A transaction in which custom resources are seen through a conversion webhook: with the answers that came with the
+ * request. What they do not cover refuses the write, telling what is missing.
  */
 import type { RemoteConversion, StorageView } from '../../../api/conversion/conversion.js';
 import type { KubeObject } from '../../../api/object.js';

@@ -1,6 +1,6 @@
 /**
- * Which kind a request names. Built-in kinds and those established here come from the registry; on the sequencer a custom
- * resource's kind comes from its definition in the transaction, which may be newer than what has been applied.
+ * Which kind a request names. Built-in kinds and those established here come from the registry; on the sequencer a
+ * custom resource's kind comes from its definition in the transaction, which may be newer than what has been applied.
  */
 import { kindsOf } from '../../../api/customresources/kinds.js';
 import { asDefinition, isDefinition } from '../../../api/customresources/status.js';
@@ -27,7 +27,9 @@ export function resolveKind(
   return kindsOf(registry, asDefinition(definition)).find((kind) => kind.version === version);
 }
 
-/** What a definition says about every write: a deprecated version warns, a definition that goes takes no new objects. */
+/**
+ * What a definition says about every write: a deprecated version warns, a definition that goes takes no new objects.
+ */
 export function announceCustom(
   { deprecation, terminating }: CustomResourceRules,
   { verb, subresource }: WriteRequest,

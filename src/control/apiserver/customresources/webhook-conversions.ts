@@ -1,8 +1,9 @@
 /**
- * Conversion webhooks. Reads convert on the way out, in batches; a stored object is converted once for each version. The executor
- * is synchronous, so a write that needs a conversion is refused with what is missing (`missingConversion`); the peer that took the
- * request asks the webhook and submits it again with the answers, under another id, until nothing is missing. What an answer
- * belongs to is told by the object's content, so that a write that lost a race misses its answer and asks again.
+ * Conversion webhooks. Reads convert on the way out, in batches; a stored object is converted once for each version.
+ * The executor is synchronous, so a write that needs a conversion is refused with what is missing
+ * (`missingConversion`); the peer that took the request asks the webhook and submits it again with the answers, under
+ * another id, until nothing is missing. What an answer belongs to is told by the object's content, so that a write that
+ * lost a race misses its answer and asks again.
  */
 import { createHash } from 'node:crypto';
 import { parseJson, stringifyJson } from '../../../base/json.js';
@@ -78,8 +79,8 @@ export class WebhookConversions {
   ) {}
 
   /**
-   * Stored objects as requests see them. Whoever asks for an object that is being converted waits for the same answer. Rejects with
-   * a 500 when the webhook fails.
+   * Stored objects as requests see them. Whoever asks for an object that is being converted waits for the same answer.
+   * Rejects with a 500 when the webhook fails.
    */
   async shown(remote: RemoteConversion, stored: readonly KubeObject[]): Promise<readonly KubeObject[]> {
     const missing = stored.filter((object) => this.known.get(remote)?.has(object) !== true);

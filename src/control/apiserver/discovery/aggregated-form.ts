@@ -1,4 +1,6 @@
-/** Resources in the form of aggregated discovery (`apidiscovery.k8s.io/v2 APIResourceDiscovery`), from the older form. */
+/**
+ * Resources in the form of aggregated discovery (`apidiscovery.k8s.io/v2 APIResourceDiscovery`), from the older form.
+ */
 import { isRecord } from '../../../base/is-record.js';
 
 export interface ResponseKind {

@@ -25,7 +25,9 @@ export function aggregatedVersion(accept: string | undefined): 'v2' | 'v2beta1' 
   return undefined;
 }
 
-/** What is served, by whomever, in the order in which it is shown. A registry is one: of what this server serves itself. */
+/**
+ * What is served, by whomever, in the order in which it is shown. A registry is one: of what this server serves itself.
+ */
 export interface ShownGroups {
   groups(): readonly GroupInfo[];
   /** What another server says of its version; undefined: the version is this server's own. */
@@ -76,8 +78,8 @@ const sortedByName = (infos: readonly ResourceInfo[]) => infos.toSorted((a, b) =
 const shownVerbs = (verbs: readonly string[]) => (verbs.includes('connect') ? ['create', 'get'] : verbs);
 
 /**
- * Tells clients that migrate stored objects whether the version changed as which they are kept. Kinds that are only asked about are
- * not kept at all.
+ * Tells clients that migrate stored objects whether the version changed as which they are kept. Kinds that are only
+ * asked about are not kept at all.
  */
 function storageVersionHash({ view, group, version, kind, verbs }: ResourceInfo) {
   if (!verbs.includes('get')) return {};

@@ -1,6 +1,6 @@
 /**
- * API Priority and Fairness on one peer: every request belongs to a flow (FlowSchema) and takes seats of a priority level; when
- * there are none it waits its fair turn in a bounded queue for a bounded time, or is answered 429.
+ * API Priority and Fairness on one peer: every request belongs to a flow (FlowSchema) and takes seats of a priority
+ * level; when there are none it waits its fair turn in a bounded queue for a bounded time, or is answered 429.
  * (https://kubernetes.io/docs/concepts/cluster-administration/flow-control/) Each peer divides its own seats.
  */
 import type { Clock } from '../../../base/clock.js';
@@ -86,8 +86,9 @@ export class Fairness {
   }
 
   /**
-   * Resolves when the request may run; its seats are taken until `release`. Rejects with {@link TooManyRequests} when it finds
-   * no seat in time or no room to wait in, and at once when the signal, which is asked for when it has to wait, aborts.
+   * Resolves when the request may run; its seats are taken until `release`. Rejects with {@link TooManyRequests} when
+   * it finds no seat in time or no room to wait in, and at once when the signal, which is asked for when it has to
+   * wait, aborts.
    */
   async admit(asked: AuthorizationAttributes, wanted: number, gone: () => AbortSignal): Promise<Admitted> {
     const flow = this.flows.find((candidate) => flowMatches(candidate, asked));

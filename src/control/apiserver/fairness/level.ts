@@ -31,7 +31,7 @@ export class PriorityLevel implements SeatUse {
   constructor(
     readonly name: string,
     private readonly clock: Clock,
-    /** Whether so many seats may be taken now. */
+    /** Whether this many seats may be taken now. */
     private readonly fits: (level: PriorityLevel, width: number) => boolean,
   ) {}
 

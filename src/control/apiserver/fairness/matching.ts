@@ -1,4 +1,6 @@
-/** Which flow a request belongs to (API Priority and Fairness): the first FlowSchema, by precedence, that matches it. */
+/**
+ * Which flow a request belongs to (API Priority and Fairness): the first FlowSchema, by precedence, that matches it.
+ */
 import { subjectMatches } from '../../../api/flowcontrol/subjects.js';
 import type { FlowSchema, NonResourcePolicyRule, ResourcePolicyRule } from '../../../api/types/flowcontrol-v1.js';
 import type { AuthorizationAttributes } from '../../../security/authz/authorizer.js';

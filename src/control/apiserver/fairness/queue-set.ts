@@ -1,6 +1,7 @@
 /**
- * The queues of one priority level: requests of many flows wait apart from each other, so that one flow that floods the level
- * fills its own few queues only (shuffle sharding), and the queues take turns by the seat time they have used (fair queuing).
+ * The queues of one priority level: requests of many flows wait apart from each other, so that one flow that floods the
+ * level fills its own few queues only (shuffle sharding), and the queues take turns by the seat time they have used
+ * (fair queuing).
  */
 export interface QueueSetOptions {
   readonly queues: number;
@@ -41,8 +42,8 @@ export function dealHand(flow: string, { queues, handSize }: QueueSetOptions): n
 }
 
 /**
- * The API accepts ten million queues and a hand of any size, but every request looks at its hand and at all queues. Beyond these
- * bounds two flows practically never share a hand, so more would not isolate them better.
+ * The API accepts ten million queues and a hand of any size, but every request looks at its hand and at all queues.
+ * Beyond these bounds two flows practically never share a hand, so more would not isolate them better.
  */
 const MAX_QUEUES = 1024;
 const MAX_HAND_SIZE = 32;

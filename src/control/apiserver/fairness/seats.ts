@@ -1,7 +1,8 @@
 /**
- * How a server's seats (requests that may run at once) are divided among priority levels, and who may take one now. A level
- * always has its nominal seats less what it lends; what others do not use of the lendable rest it may borrow at once.
- * Upstream moves lent seats every ten seconds; here each request looks at the present use, so an idle level costs nobody anything.
+ * How a server's seats (requests that may run at once) are divided among priority levels, and who may take one now. A
+ * level always has its nominal seats less what it lends; what others do not use of the lendable rest it may borrow at
+ * once. Upstream moves lent seats every ten seconds; here each request looks at the present use, so an idle level costs
+ * nobody anything.
  */
 import type { PriorityLevelConfiguration } from '../../../api/types/flowcontrol-v1.js';
 
@@ -43,7 +44,7 @@ const MAX_WIDTH = 10;
 /** The part of a level's nominal seats that one request may take. */
 const MAX_PART = 0.15;
 
-/** Seats of a list that goes through so many objects, as upstream's work estimator has it. */
+/** Seats of a list that goes through this many objects, as upstream's work estimator has it. */
 export const listWidth = (objects: number): number =>
   Math.min(MAX_WIDTH, Math.max(1, Math.ceil(objects / OBJECTS_PER_SEAT)));
 
@@ -57,8 +58,8 @@ export interface SeatUse {
 }
 
 /**
- * Whether a request of `level` that needs `width` seats may start: within its maximum, and leaving every other level what it
- * has taken or is guaranteed. A request wider than the level's maximum runs alone in it.
+ * Whether a request of `level` that needs `width` seats may start: within its maximum, and leaving every other level
+ * what it has taken or is guaranteed. A request wider than the level's maximum runs alone in it.
  */
 export function seatFree(total: number, level: SeatUse, width: number, all: Iterable<SeatUse>): boolean {
   const wanted = level.taken + width;

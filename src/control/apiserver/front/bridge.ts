@@ -86,8 +86,9 @@ class IncomingBytes {
 }
 
 /**
- * How long the client of an upgraded connection may take to read its end, in milliseconds. Were the connection closed before, what the
- * client still says (pings, for one) would be answered by a reset, and what it has not read would be lost.
+ * How long the client of an upgraded connection may take to read its end, in milliseconds. Were the connection closed
+ * before, what the client still says (pings, for one) would be answered by a reset, and what it has not read would be
+ * lost.
  */
 const LINGER_MS = 600_000;
 
@@ -115,7 +116,7 @@ export class Bridge {
   private readonly writes: WriteBatcher;
   private lastExchange: number;
   private lastConnection = 0;
-  /** Of the feeds, since the other thread was told. */
+  /** The bytes of the feeds since the other thread was last notified. */
   private fedBytes = 0;
 
   constructor(

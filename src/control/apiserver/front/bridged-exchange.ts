@@ -1,6 +1,6 @@
 /**
- * Requests, answers and upgraded connections whose sockets another thread holds. They are used as those of Node's own servers are; what
- * they say and hear goes through the mailbox of the front.
+ * Requests, answers and upgraded connections whose sockets another thread holds. They are used as those of Node's own
+ * servers are; what they say and hear goes through the mailbox of the front.
  */
 import { EventEmitter } from 'node:events';
 import { validateHeaderName, validateHeaderValue, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
@@ -27,7 +27,7 @@ class BodyCredit {
     private readonly exchange: number,
   ) {}
 
-  /** So many bytes have come in. */
+  /** This many bytes have come in. */
   add(bytes: number): void {
     this.used += bytes;
   }

@@ -1,7 +1,7 @@
 /**
- * Keeps the API server's connections in a thread of their own: however many watchers there are, and whatever TLS costs, what decides in
- * this thread (requests, consensus, controllers) only pays once for each event and answer. Should that thread end by a fault, its clients
- * are cut off and another one takes its place.
+ * Keeps the API server's connections in a thread of their own: however many watchers there are, and whatever TLS costs,
+ * what decides in this thread (requests, consensus, controllers) only pays once for each event and answer. Should that
+ * thread end by a fault, its clients are cut off and another one takes its place.
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { AddressInfo } from 'node:net';
@@ -35,11 +35,13 @@ export const spawnFront: SpawnFront = (options) => new Worker(new URL('./front-w
 export interface FrontThreadDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  /** As the built program does it, unless told. */
+  /** As the built program does it, by default. */
   readonly spawn?: SpawnFront;
 }
 
-/** Bytes of frames that may be on their way to the thread; readers who join a feed that is further behind are cut off. */
+/**
+ * Bytes of frames that may be on their way to the thread; readers who join a feed that is further behind are cut off.
+ */
 const FRAMES_WINDOW = 64 * 1024 * 1024;
 const RESTART_MS = 1_000;
 /** More than one thread can ever have. */

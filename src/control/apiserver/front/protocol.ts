@@ -1,7 +1,8 @@
 /**
- * What the API server's two threads tell each other: the front holds connections, TLS and HTTP; the other decides what is answered.
- * Exchanges (a request with its answer, or an upgraded connection) and feeds (frames that several answers share) have numbers,
- * given by the side that begins them. Messages about one that has ended are ignored: both ends may end it at the same time.
+ * What the API server's two threads tell each other: the front holds connections, TLS and HTTP; the other decides what
+ * is answered. Exchanges (a request with its answer, or an upgraded connection) and feeds (frames that several answers
+ * share) have numbers, given by the side that begins them. Messages about one that has ended are ignored: both ends may
+ * end it at the same time.
  */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -44,7 +45,7 @@ export type Arrival =
   | readonly ['disconnected', connection: number]
   | readonly ['request', exchange: number, RequestHead]
   | readonly ['upgrade', exchange: number, RequestHead, first: Uint8Array]
-  /** So many bytes of frames are with their readers, or wait for each within his limit. */
+  /** This many bytes of frames are with their readers, or wait for each within his limit. */
   | readonly ['fed', bytes: number];
 
 /** How an exchange goes on. */
@@ -52,7 +53,7 @@ export type Progress =
   | readonly ['body', exchange: number, Uint8Array]
   | readonly ['bodyEnd', exchange: number]
   | readonly ['bodyBroken', exchange: number]
-  /** So many bytes of the answer have left. */
+  /** This many bytes of the answer have left. */
   | readonly ['taken', exchange: number, bytes: number]
   | readonly ['closed', exchange: number];
 
@@ -68,7 +69,7 @@ export type Answer =
   | readonly ['write', exchange: number, Uint8Array]
   | readonly ['end', exchange: number]
   | readonly ['destroy', exchange: number]
-  /** So many bytes of the body have been used: as many more may come. */
+  /** This many bytes of the body have been used: as many more may come. */
   | readonly ['used', exchange: number, bytes: number]
   | readonly ['dropBody', exchange: number]
   | readonly ['closeAfterResponse', exchange: number]
@@ -107,7 +108,10 @@ export const FED_STEP = 1024 * 1024;
 /** Larger ones change their owner instead of being copied once more. */
 const TRANSFER_FROM = 16 * 1024;
 
-/** Sends messages in order, together those of one turn of the event loop: waking a thread costs more than telling it something. */
+/**
+ * Sends messages in order, together those of one turn of the event loop: waking a thread costs more than telling it
+ * something.
+ */
 export class Mailbox<Message extends readonly unknown[]> {
   /** What has been posted in the present batch may still be changed. */
   batch = 0;

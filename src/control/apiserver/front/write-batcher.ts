@@ -1,6 +1,7 @@
 /**
- * Where many write at once, their requests go to the deciding thread in company: they would wait for each other's frame there
- * anyway, and each that comes alone wakes that thread, finds the processor's caches cold, and is a message of its own to the sequencer.
+ * Where many write at once, their requests go to the deciding thread in company: they would wait for each other's frame
+ * there anyway, and each that comes alone wakes that thread, finds the CPU's caches cold, and is a message of its own
+ * to the sequencer.
  */
 import type { Clock } from '../../../base/clock.js';
 import { GroupCommitDelay } from '../../../store/group-commit-delay.js';
@@ -31,7 +32,7 @@ export class WriteBatcher {
     if (this.delay.isBatchReady(this.waiting, this.open.size - this.waiting)) this.mailbox.send();
   }
 
-  /** Of any exchange, and any number of times. */
+  /** May be called for any exchange, and any number of times. */
   ended(exchange: number): void {
     this.open.delete(exchange);
   }

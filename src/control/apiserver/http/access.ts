@@ -82,8 +82,8 @@ export const decisionAnnotations = ({ decision, reason }: AuthorizationDecision)
 const POD_STREAMS = new Set(['exec', 'attach', 'portforward']);
 
 /**
- * The decision, and what it was about. A WebSocket into a pod is opened with GET, but does what a POST does: it needs `create` too,
- * so that read-only roles with wildcards run no commands.
+ * The decision, and what it was about. A WebSocket into a pod is opened with GET, but does what a POST does: it needs
+ * `create` too, so that read-only roles with wildcards run no commands.
  */
 export function decide(
   authorizer: Authorizer,

@@ -1,4 +1,7 @@
-/** `deletecollection` as a series of writes. Upstream deletes the objects one by one too, so a request that fails may be partly done. */
+/**
+ * `deletecollection` as a series of writes. Upstream deletes the objects one by one too, so a request that fails may be
+ * partly done.
+ */
 import { apiVersionOf } from '../../../api/resource.js';
 import type { KubeObject } from '../../../api/object.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
@@ -47,7 +50,9 @@ async function deletePieces({ submit }: CollectionDeps, submitted: WriteRequest)
   }
 }
 
-/** A field selector speaks of the version in the request, and the sequencer cannot call the webhook that produces it. */
+/**
+ * A field selector speaks of the version in the request, and the sequencer cannot call the webhook that produces it.
+ */
 async function deleteListed(
   { reads, submit }: CollectionDeps,
   info: ResourceInfo,

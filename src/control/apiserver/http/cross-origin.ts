@@ -31,7 +31,9 @@ export class CrossOrigin {
     this.patterns = patterns.map(compilePattern);
   }
 
-  /** Tells the browser that the page may see the answer. True: the browser only asked for that, and has been answered. */
+  /**
+   * Tells the browser that the page may see the answer. True: the browser only asked for that, and has been answered.
+   */
   answer(request: ApiRequest, response: ApiResponse): boolean {
     const { origin } = request.headers;
     if (origin === undefined || !this.patterns.some((pattern) => pattern.matcher(origin).find())) return false;

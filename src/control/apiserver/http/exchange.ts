@@ -1,6 +1,6 @@
 /**
- * Requests and answers as handlers see them, the same over HTTP/1.1 and HTTP/2, and whether this thread or another holds the connection;
- * what differs is known here.
+ * Requests and answers as handlers see them, the same over HTTP/1.1 and HTTP/2, and whether this thread or another
+ * holds the connection; what differs is known here.
  */
 import { ServerResponse, type OutgoingHttpHeaders } from 'node:http';
 import { constants, Http2ServerRequest, Http2ServerResponse } from 'node:http2';
@@ -113,15 +113,17 @@ export function dropBody(request: ApiRequest): void {
   else stream.once('finish', stop);
 }
 
-/** Over HTTP/1.1 the connection ends with this answer, as what follows of the request would be taken for another one. */
+/**
+ * Over HTTP/1.1 the connection ends with this answer, as what follows of the request would be taken for another one.
+ */
 export function closeAfterResponse(response: ApiResponse): void {
   if (response instanceof ServerResponse) response.shouldKeepAlive = false;
   else if (response instanceof BridgedResponse) response.closeAfterResponse();
 }
 
 /**
- * An HTTP/2 connection takes no more requests and ends with those it has. For clients who have not said who they are: streams cost
- * a server more than their senders (CVE-2023-44487), as upstream's `UnauthenticatedHTTP2DOSMitigation`.
+ * An HTTP/2 connection takes no more requests and ends with those it has. For clients who have not said who they are:
+ * streams cost a server more than their senders (CVE-2023-44487), as upstream's `UnauthenticatedHTTP2DOSMitigation`.
  */
 export function sendGoAway(request: ApiRequest): void {
   if (request instanceof Http2ServerRequest) request.stream.session?.close();
@@ -169,7 +171,8 @@ export function sendPieces(response: ApiResponse, pieces: readonly Buffer[]): nu
     return response instanceof BridgedResponse ? response.writableLength : 0;
   }
   const { socket } = response;
-  // What `response.write` does with chunks costs several times as much, and every reader of the same events gets the same bytes.
+  // What `response.write` does with chunks costs several times as much, and every reader of the same events gets the
+  // same bytes.
   if (socket && response.chunkedEncoding) socket.write(chunk.of(pieces));
   else response.write(whole.of(pieces));
   return response.writableLength + (socket?.writableLength ?? 0);

@@ -1,6 +1,6 @@
 /**
- * Frames that many answers have in common, given to each of them. What a reader gets is a run of frames up to the newest, so readers
- * that are equally far share even the bytes of it.
+ * Frames that many answers have in common, given to each of them. What a reader gets is a run of frames up to the
+ * newest, so readers that are equally far share even the bytes of it.
  */
 import { isGone, sendPieces } from './exchange.js';
 import type { Flushable, FlushSchedule } from './flush-schedule.js';

@@ -1,7 +1,7 @@
 /**
- * When many readers have something to send, they take turns: all that is waiting for one reader goes out in one write, in slices
- * short enough for other work to come in between, and after a long pass the schedule rests for a moment. A single
- * reader is served at once; a thousand get several events at a time instead of bringing the server to a stand.
+ * When many readers have something to send, they take turns: all that is waiting for one reader goes out in one write,
+ * in slices short enough for other work to come in between, and after a long pass the schedule rests for a moment. A
+ * single reader is served at once; a thousand get several events at a time instead of bringing the server to a stand.
  */
 import type { Clock } from '../../../base/clock.js';
 
@@ -20,7 +20,10 @@ export interface FlushOptions {
   readonly restMs: number;
 }
 
-/** Node sends what a slice wrote when it ends: after a short one, the readers' streams are still in the processor's cache for that. */
+/**
+ * Node sends what a slice wrote when it ends: after a short one, the readers' streams are still in the CPU's cache for
+ * that.
+ */
 export const DEFAULT_FLUSH: FlushOptions = Object.freeze({ sliceMs: 0.25, briefMs: 1, restMs: 1 });
 
 /** Readers served between two looks at the clock. */

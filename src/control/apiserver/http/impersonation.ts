@@ -1,7 +1,7 @@
 /**
- * Acting as somebody else: the `Impersonate-User`, `-Group`, `-Uid` and `-Extra-*` headers (`kubectl --as`). Whoever sends them
- * must be allowed to impersonate each of the named users, groups, uids and extras, for all requests or for this one; the request
- * then counts as theirs.
+ * Acting as somebody else: the `Impersonate-User`, `-Group`, `-Uid` and `-Extra-*` headers (`kubectl --as`). Whoever
+ * sends them must be allowed to impersonate each of the named users, groups, uids and extras, for all requests or for
+ * this one; the request then counts as theirs.
  */
 import { ApiError, isForbidden } from '../../../api/errors.js';
 import {
@@ -123,8 +123,9 @@ export interface Acting {
 }
 
 /**
- * Who the request counts as: the user who `asked` unless it impersonates. The headers are taken out, so that nothing behind acts on
- * them again. Throws a 403 for what the user may not, and a 500 for headers that name nobody, as upstream.
+ * Who the request counts as: the user who `asked` unless it impersonates. The headers are taken out, so that nothing
+ * behind acts on them again. Throws a 403 for what the user may not, and a 500 for headers that name nobody, as
+ * upstream.
  */
 export function actingUser(request: ApiRequest, asked: AuthorizationAttributes, authorizer: Authorizer): Acting {
   if (!isImpersonating(request)) return { user: asked.user };

@@ -1,7 +1,8 @@
 /**
- * Where the API server listens: TLS with HTTP/2 and HTTP/1.1 on one port, as the client asks for by ALPN. Connections that change their
- * protocol (exec, attach, port-forward) come by HTTP/1.1. Limits of HTTP/2 are upstream's; floods of reset streams and of control
- * frames (CVE-2023-44487, CVE-2019-9512 and its like) end their connection by nghttp2's own limits.
+ * Where the API server listens: TLS with HTTP/2 and HTTP/1.1 on one port, as the client asks for by ALPN. Connections
+ * that change their protocol (exec, attach, port-forward) come by HTTP/1.1. Limits of HTTP/2 are upstream's; floods of
+ * reset streams and of control frames (CVE-2023-44487, CVE-2019-9512 and its like) end their connection by nghttp2's
+ * own limits.
  */
 import { createServer as createHttp, type Server } from 'node:http';
 import { createSecureServer, type Http2SecureServer, type ServerHttp2Session } from 'node:http2';
@@ -26,7 +27,7 @@ export interface ListenerOptions {
   readonly renewals?: TlsRenewals;
   /** Bytes that may wait for one reader of shared frames before it is cut off. */
   readonly feedBytes: number;
-  /** After how many milliseconds without a stream an HTTP/2 connection is closed; 90,000 unless told. */
+  /** After how many milliseconds without a stream an HTTP/2 connection is closed; 90,000 by default. */
   readonly idleMs?: number;
 }
 
@@ -45,7 +46,7 @@ export interface Front extends Service {
 }
 
 const KIB = 1024;
-/** Of one request. `kubectl exec` puts the whole command into the path. */
+/** The header limit of one request. `kubectl exec` puts the whole command into the path. */
 export const MAX_HEADER_BYTES = 1024 * KIB;
 
 /** What upstream's server tells its clients (`http2-max-streams-per-connection` is 100 by default there). */
@@ -61,8 +62,8 @@ const CONNECTION_WINDOW = SETTINGS.maxConcurrentStreams * SETTINGS.initialWindow
 /** Upstream's time, too. */
 const IDLE_MS = 90_000;
 /**
- * Megabytes of a connection's answers under way from which its new streams are refused. Large, as a list may be: each answer is bounded
- * where it is made, and over HTTP/1.1 nobody is refused for the answers he has not read.
+ * Megabytes of a connection's answers under way from which its new streams are refused. Large, as a list may be: each
+ * answer is bounded where it is made, and over HTTP/1.1 nobody is refused for the answers he has not read.
  */
 const SESSION_MEMORY_MB = 4_096;
 

@@ -15,7 +15,10 @@ export interface ApiRequest extends Readable {
   readonly complete: boolean;
 }
 
-/** Headers that only concern an HTTP/1.1 connection are not to be set: what is sent over HTTP/2 may have none (RFC 9113, 8.2.2). */
+/**
+ * Headers that only concern an HTTP/1.1 connection are not to be set: what is sent over HTTP/2 may have none (RFC 9113,
+ * 8.2.2).
+ */
 export interface ApiResponse {
   statusCode: number;
   readonly headersSent: boolean;

@@ -92,14 +92,19 @@ export function negotiate(header: string | undefined, offer: Offer = {}): Repres
   throw new ApiError(406, 'NotAcceptable', `only the following media types are accepted: ${ACCEPTED}`);
 }
 
-/** Throws a 406 when the client asked for the metadata of a list and gets one object of `kind`, or the other way round. */
+/**
+ * Throws a 406 when the client asked for the metadata of a list and gets one object of `kind`, or the other way round.
+ */
 export function checkPartialKind({ as, isList }: Representation, answer: 'object' | 'list', kind: string): void {
   if (as !== 'partial' || isList === (answer === 'list')) return;
   const [asked, actual] = isList ? ['PartialObjectMetadataList', 'not a list'] : ['PartialObjectMetadata', 'a list'];
   throw new ApiError(406, 'NotAcceptable', `you requested ${asked}, but the requested object is ${actual} (${kind})`);
 }
 
-/** How what is always shown whole is encoded, failures above all: JSON when the client accepts none, as that would hide them. */
+/**
+ * How what is always shown whole is encoded, failures above all: JSON when the client accepts none, as that would hide
+ * them.
+ */
 export function plainFormat(header: string | undefined): Format {
   try {
     return negotiate(header, { transforms: false }).format;

@@ -34,7 +34,9 @@ function tableOf(
   return tableFor(info, items, { metaVersion, includeObject: query.get('includeObject') ?? 'Metadata', nowMs });
 }
 
-/** One object: of the kind itself, or what else is answered about it (`Scale`, `Status`), which is always shown whole. */
+/**
+ * One object: of the kind itself, or what else is answered about it (`Scale`, `Status`), which is always shown whole.
+ */
 export function sendOne(
   call: ObjectCall,
   code: number,

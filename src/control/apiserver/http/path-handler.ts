@@ -21,7 +21,10 @@ export { VERSION };
 
 export interface PathHandlerDeps {
   readonly registry: KindRegistry;
-  /** Waits until this peer knows every kind that was established before, at whichever peer; fails when that cannot be told. */
+  /**
+   * Waits until this peer knows every kind that was established before, at whichever peer; fails when that cannot be
+   * told.
+   */
   readonly fresh?: () => Promise<void>;
   readonly health?: readonly HealthCheck[];
   readonly metricsText?: () => Promise<string>;

@@ -1,6 +1,6 @@
 /**
- * Request bodies, limited in size and time. A body is received before its request takes a seat, so a slow sender keeps nobody else
- * waiting; what bounds memory instead is a budget for each client.
+ * Request bodies, limited in size and time. A body is received before its request takes a seat, so a slow sender keeps
+ * nobody else waiting; what bounds memory instead is a budget for each client.
  */
 import { Transform, type Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
@@ -76,8 +76,8 @@ const declaresMoreThan = ({ headers }: ApiRequest, maxBytes: number) =>
   Number(headers['content-length'] ?? 0) > maxBytes;
 
 /**
- * The whole body. Rejects with 413 past the size limit, 429 past the client's budget, 400 when the client goes away, and 504 past the
- * timeout, after which an HTTP/1.1 connection is closed.
+ * The whole body. Rejects with 413 past the size limit, 429 past the client's budget, 400 when the client goes away,
+ * and 504 past the timeout, after which an HTTP/1.1 connection is closed.
  */
 export function receiveBody(
   { request, response }: { readonly request: ApiRequest; readonly response: ApiResponse },

@@ -111,13 +111,16 @@ export function authorizationVerb(verb: ApiVerb, method: string): string {
 }
 
 /**
- * Whether a scope fits: a namespaced object needs its namespace, others have none. Otherwise a role in a namespace would authorize
- * requests for cluster-scoped objects.
+ * Whether a scope fits: a namespaced object needs its namespace, others have none. Otherwise a role in a namespace
+ * would authorize requests for cluster-scoped objects.
  */
 export const scopeFits = (info: Pick<ResourceInfo, 'namespaced'>, path: ResourcePath, verb: ApiVerb) =>
   info.namespaced ? path.namespace !== '' || verb === 'list' || verb === 'watch' : path.namespace === '';
 
-/** Throws upstream's 400 for a `timeout` parameter that is no duration. The query of a proxied request belongs to its destination. */
+/**
+ * Throws upstream's 400 for a `timeout` parameter that is no duration. The query of a proxied request belongs to its
+ * destination.
+ */
 export function checkTimeout({ pathname, searchParams }: URL): void {
   const timeout = searchParams.get('timeout');
   if (!timeout || durationNanos(timeout) !== undefined) return;

@@ -20,7 +20,7 @@ export interface MeasuredRequest {
 }
 
 export interface RequestMeasurement {
-  /** It stood in line for so long. */
+  /** It stood in line for this long. */
   waited(ms: number): void;
   /** It has been answered. */
   end(code: number): void;
@@ -96,7 +96,7 @@ export class RequestMetrics {
     );
   }
 
-  /** A client has shown a certificate that lives for so long. */
+  /** A client has shown a certificate that lives for this long. */
   certificate(leftMs: number): void {
     this.certificates.observe(leftMs / 1000);
   }

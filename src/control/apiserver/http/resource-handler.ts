@@ -89,8 +89,8 @@ function fieldValidationOf(query: URLSearchParams): FieldValidation {
 }
 
 /**
- * Whether nothing may be stored: as the query says, or the `DeleteOptions` that are the body of a deletion or part of an
- * eviction's (kubectl says it only there). Throws the 400 for a value that means nothing.
+ * Whether nothing may be stored: as the query says, or the `DeleteOptions` that are the body of a deletion or part of
+ * an eviction's (kubectl says it only there). Throws the 400 for a value that means nothing.
  */
 function dryRunOf(verb: WriteVerb, subresource: string, query: URLSearchParams, sent: () => unknown): boolean {
   const values: unknown[] = query.getAll('dryRun').filter((value) => value !== '');

@@ -1,6 +1,6 @@
 /**
- * Reviews: questions about users and permissions that are answered at once and never stored. Asking is itself a `create` that
- * must be allowed: `system:basic-user` lets everybody who is authenticated ask about themselves.
+ * Reviews: questions about users and permissions that are answered at once and never stored. Asking is itself a
+ * `create` that must be allowed: `system:basic-user` lets everybody who is authenticated ask about themselves.
  */
 import { DEFAULT_BODY_LIMITS, parseBody } from '../../../api/body.js';
 import { parseLabelSelector } from '../../../api/selectors/label.js';
@@ -26,7 +26,9 @@ import { validateReview } from './review-validation.js';
 
 const GROUPS = new Set(['authentication.k8s.io', 'authorization.k8s.io']);
 export const MAX_REVIEW_BYTES = 64 * 1024;
-/** Every account may send reviews, and the size limit also bounds the tokens of a YAML body, which are costly to parse. */
+/**
+ * Every account may send reviews, and the size limit also bounds the tokens of a YAML body, which are costly to parse.
+ */
 const BODY_LIMITS = { ...DEFAULT_BODY_LIMITS, maxBytes: MAX_REVIEW_BYTES };
 
 export const isReview = ({ group }: Pick<ResourceInfo, 'group'>) => GROUPS.has(group);

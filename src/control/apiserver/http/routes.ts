@@ -1,6 +1,6 @@
 /**
- * Routes beside the Kubernetes API. A route declares its authorization, body limit and deadline, and the server enforces them before
- * and around its handler.
+ * Routes beside the Kubernetes API. A route declares its authorization, body limit and deadline, and the server
+ * enforces them before and around its handler.
  */
 import { Readable, type Duplex } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
@@ -15,8 +15,8 @@ export type RouteAccess =
   /** The HTTP method as a verb on the path, as RBAC's `nonResourceURLs` grant it. */
   | 'path'
   /**
-   * As a request for these objects; the handler must serve no others. Selectors in the query grant nothing. Undefined falls back to
-   * `path`.
+   * As a request for these objects; the handler must serve no others. Selectors in the query grant nothing. Undefined
+   * falls back to `path`.
    */
   | ((url: URL) => Target | undefined);
 
@@ -47,12 +47,18 @@ export interface Route {
   /** Exact, or a prefix followed by `*`. */
   readonly path: string;
   readonly access: RouteAccess;
-  /** For clients that know only passwords: a bearer token is also taken as one, and a request without credentials is asked for them. */
+  /**
+   * For clients that know only passwords: a bearer token is also taken as one, and a request without credentials is
+   * asked for them.
+   */
   readonly basicAuth?: true;
   readonly body: RouteBody;
   /** For the body and the response together; `none` for a response that goes on until the client ends it. */
   readonly deadlineMs: number | 'none';
-  /** The response is sent at the client's pace, so the request gives up its seat when it begins. Streamed bodies do so too. */
+  /**
+   * The response is sent at the client's pace, so the request gives up its seat when it begins. Streamed bodies do so
+   * too.
+   */
   readonly longRunning?: true;
   serve(call: RouteCall): Promise<void> | void;
 }
@@ -75,7 +81,9 @@ export const routesAt = (routes: readonly Route[], pathname: string): Route[] =>
 export const isStreamed = (body: RouteBody): body is Extract<RouteBody, { streamed: true }> =>
   body !== 'none' && 'streamed' in body;
 
-/** Runs a route's handler; rejects with a 504 when it is not done `deadlineMs` after `beganMs`, on the monotonic clock. */
+/**
+ * Runs a route's handler; rejects with a 504 when it is not done `deadlineMs` after `beganMs`, on the monotonic clock.
+ */
 export async function runRoute(
   route: Route,
   call: Omit<RouteCall, 'rest' | 'upload'>,

@@ -92,14 +92,14 @@ export interface ApiServerDeps {
 }
 
 export interface ApiServerOptions extends Omit<ListenerOptions, 'feedBytes'> {
-  /** Bytes of a request body; 3 MiB unless told. */
+  /** Bytes of a request body; 3 MiB by default. */
   readonly bodyBytes?: number;
-  /** Within how many milliseconds a request body must have arrived; 60,000 unless told. */
+  /** Within how many milliseconds a request body must have arrived; 60,000 by default. */
   readonly bodyMs?: number;
-  /** Bytes of one client's bodies that may be in transit; 32 MiB unless told. */
+  /** Bytes of one client's bodies that may be in transit; 32 MiB by default. */
   readonly clientBodyBytes?: number;
   readonly watch?: WatchStreamLimits;
-  /** Patterns of the sites whose pages may use the API in a browser; none unless told. */
+  /** Patterns of the sites whose pages may use the API in a browser; none by default. */
   readonly corsAllowedOrigins?: readonly string[];
   /** Who a plain-HTTP request is made by, instead of authenticating (tests only). */
   readonly insecureUser?: UserInfo;
@@ -339,7 +339,9 @@ export class ApiServer implements Service {
     return this.requests.begin({ method, url, target: path && verb ? { path, verb } : undefined, info });
   }
 
-  /** Waits for the server to have time for this request. What lasts (watches, logs, proxied connections) holds no seat. */
+  /**
+   * Waits for the server to have time for this request. What lasts (watches, logs, proxied connections) holds no seat.
+   */
   private async seat(response: ApiResponse, { target, route, attributes }: Routed): Promise<() => void> {
     const { fairness } = this.deps;
     if (!fairness) return () => undefined;

@@ -1,6 +1,6 @@
 /**
- * Answers that are made while they are sent, so that a long list is never in memory as a whole: neither its text nor what a slow
- * client has not taken yet.
+ * Answers that are made while they are sent, so that a long list is never in memory as a whole: neither its text nor
+ * what a slow client has not taken yet.
  */
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -13,7 +13,8 @@ import type { ApiRequest, ApiResponse } from './messages.js';
 const FAST = { level: constants.Z_BEST_SPEED };
 
 /**
- * Sends the pieces of an answer; what is short goes as a whole, with its length. Resolves when it has begun: a fault after that breaks it off.
+ * Sends the pieces of an answer; what is short goes as a whole, with its length. Resolves when it has begun: a fault
+ * after that breaks it off.
  */
 export async function sendLong(
   request: ApiRequest,
@@ -45,7 +46,8 @@ export async function sendLong(
     yield begun;
     yield* { [Symbol.iterator]: () => rest };
   }
-  // One piece ahead: the reader sets the pace. The request is done with: whoever reads slowly keeps nobody else waiting.
+  // One piece ahead: the reader sets the pace. The request is done with: whoever reads slowly keeps nobody else
+  // waiting.
   const stages = [Readable.from(all(), { highWaterMark: 1 }), ...(gzip ? [createGzip(FAST)] : []), bodyOf(response)];
   pipeline(stages).catch(() => response.destroy());
 }

@@ -1,6 +1,6 @@
 /**
- * Watches that are shown the same share one channel: however many there are, an event is looked at and encoded once, and handed to
- * their fan-out.
+ * Watches that are shown the same share one channel: however many there are, an event is looked at and encoded once,
+ * and handed to their fan-out.
  */
 import type { ApiError } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -84,8 +84,8 @@ export class WatchChannels {
   constructor(private readonly deps: ChannelDeps) {}
 
   /**
-   * Gives the reader every event from now on. `shown` names what `encode` makes of them. Returns how to leave and how to be
-   * brought up to date at once.
+   * Gives the reader every event from now on. `shown` names what `encode` makes of them. Returns how to leave and how
+   * to be brought up to date at once.
    */
   join(
     info: ResourceInfo,

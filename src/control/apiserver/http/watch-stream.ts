@@ -1,4 +1,7 @@
-/** A watch as an HTTP stream of JSON lines or of protobuf frames. A reader that falls behind its buffer is cut off and lists again. */
+/**
+ * A watch as an HTTP stream of JSON lines or of protobuf frames. A reader that falls behind its buffer is cut off and
+ * lists again.
+ */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { RemoteConversion } from '../../../api/conversion/conversion.js';
 import { ApiError, badRequest, expired } from '../../../api/errors.js';
@@ -80,7 +83,9 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
   private pending: Buffer[] = [];
   private timers: Cancel[] = [];
   private firstTable = true;
-  /** The initial state goes out with the headers; then either a channel sends, or what waits here takes turns with it. */
+  /**
+   * The initial state goes out with the headers; then either a channel sends, or what waits here takes turns with it.
+   */
   private phase: 'initial' | 'shared' | 'own' = 'initial';
   private ended = false;
   private stop: () => void = () => undefined;

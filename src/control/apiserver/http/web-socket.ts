@@ -1,6 +1,6 @@
 /**
- * Watches and logs over WebSocket, as browsers ask for them: the answer of an ordinary request whose pieces are messages. An answer
- * that does not stream (a refusal, say) is given by HTTP, and the connection ends with it.
+ * Watches and logs over WebSocket, as browsers ask for them: the answer of an ordinary request whose pieces are
+ * messages. An answer that does not stream (a refusal, say) is given by HTTP, and the connection ends with it.
  */
 import { EventEmitter } from 'node:events';
 import { STATUS_CODES, type OutgoingHttpHeaders } from 'node:http';
@@ -27,8 +27,8 @@ const protocolsOf = ({ headers }: ApiRequest): string[] =>
     .filter((one) => one !== '');
 
 /**
- * The bearer token among the protocols that a WebSocket client offers, as browsers cannot send headers; it is taken out of the
- * request. Throws a 401.
+ * The bearer token among the protocols that a WebSocket client offers, as browsers cannot send headers; it is taken out
+ * of the request. Throws a 401.
  */
 export function takeProtocolToken(request: ApiRequest): string | undefined {
   if (!isWebSocket(request)) return undefined;
@@ -49,7 +49,7 @@ export class WebSocketResponse extends EventEmitter implements ApiResponse {
   closed = false;
   private readonly headers = new Map<string, OutgoingHttpHeaders[string]>();
   private client: WebSocket | undefined;
-  /** Of those that are offered, the first that is no token. */
+  /** The first offered protocol that is not a token. */
   private protocol: string | undefined;
 
   constructor(

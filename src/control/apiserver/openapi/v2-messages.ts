@@ -1,6 +1,6 @@
 /**
- * The part of gnostic's `openapi.v2` messages that the document uses, with their field numbers (github.com/google/gnostic
- * openapiv2/OpenAPIv2.proto), as a protobufjs descriptor.
+ * The part of gnostic's `openapi.v2` messages that the document uses, with their field numbers
+ * (github.com/google/gnostic openapiv2/OpenAPIv2.proto), as a protobufjs descriptor.
  */
 import type { INamespace } from 'protobufjs';
 

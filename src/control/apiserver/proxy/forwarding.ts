@@ -1,6 +1,6 @@
 /**
- * Passes a request on to another server and its answer back, streaming both. Either side going away ends the other. Upgraded
- * connections (SPDY or WebSocket) are tunnelled byte for byte; nothing of them is interpreted.
+ * Passes a request on to another server and its answer back, streaming both. Either side going away ends the other.
+ * Upgraded connections (SPDY or WebSocket) are tunnelled byte for byte; nothing of them is interpreted.
  */
 import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import { pipeline, type Duplex } from 'node:stream';
@@ -45,7 +45,8 @@ export function forwardedHeaders(request: ApiRequest, upgrade: boolean): Outgoin
   }
   Object.assign(headers, traceHeaders());
   if (upgrade) {
-    // No body is sent. A server that does not upgrade would take the start of the next request on the connection for it.
+    // No body is sent. A server that does not upgrade would take the start of the next request on the connection for
+    // it.
     delete headers['content-length'];
     headers['connection'] = 'Upgrade';
     headers['upgrade'] = request.headers.upgrade;

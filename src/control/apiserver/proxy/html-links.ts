@@ -1,6 +1,7 @@
 /**
- * Links of a page that is shown below another path than its server believes: those that begin at its root are moved below `prefix`.
- * What is rewritten, and what not, is upstream's list. Works on a stream, tag by tag, and never parses more of the page.
+ * Links of a page that is shown below another path than its server believes: those that begin at its root are moved
+ * below `prefix`. What is rewritten, and what not, is upstream's list. Works on a stream, tag by tag, and never parses
+ * more of the page.
  */
 import { Transform, type TransformCallback } from 'node:stream';
 
@@ -56,7 +57,10 @@ const RAW_TEXT = new Set(['iframe', 'noembed', 'noframes', 'script', 'style', 't
 const COMMENT_END = '-->';
 /** Bytes of one tag; a longer one is passed on as it is. */
 const MAX_TAG = 64 * 1024;
-/** An unfinished tag that is longer is parsed again only when it has doubled, or a page sent byte by byte would take quadratic time. */
+/**
+ * An unfinished tag that is longer is parsed again only when it has doubled, or a page sent byte by byte would take
+ * quadratic time.
+ */
 const SHORT_TAG = 256;
 
 /** The tag that begins at `from` with its links moved, and where it ends; undefined when it does not end here. */
@@ -98,7 +102,9 @@ function tagAt(
   return undefined;
 }
 
-/** Bytes are taken for characters of their own: what is not ASCII passes unchanged, in every encoding that has ASCII. */
+/**
+ * Bytes are taken for characters of their own: what is not ASCII passes unchanged, in every encoding that has ASCII.
+ */
 export class HtmlLinks extends Transform {
   private waiting = '';
   /** What ends the text that is being passed on as it is: a comment, a script. */

@@ -37,8 +37,8 @@ import { internalIps } from '../../../api/cloud-nodes.js';
 /** Opens HTTPS requests to kubelets with this peer's client certificate. The caller sends and ends them. */
 export interface NodeDialer {
   /**
-   * Only a `pooled` request may use a kept connection. If the node has gone silent, a request on such a connection would wait until
-   * the kernel gives up, so it needs a deadline of its own.
+   * Only a `pooled` request may use a kept connection. If the node has gone silent, a request on such a connection
+   * would wait until the kernel gives up, so it needs a deadline of its own.
    */
   request(options: DialOptions & { readonly node: string; readonly pooled: boolean }): ClientRequest;
 }
@@ -150,7 +150,9 @@ export class NodeProxy {
     });
   }
 
-  /** What a kubelet answers to a GET, as it comes. Rejects for anything but a 200, and when the signal aborts before. */
+  /**
+   * What a kubelet answers to a GET, as it comes. Rejects for anything but a 200, and when the signal aborts before.
+   */
   open(nodeName: string, path: string, signal: AbortSignal): Promise<IncomingMessage> {
     const { open, node, ...target } = this.kubelet(nodeName, path);
     return new Promise((resolve, reject) => {

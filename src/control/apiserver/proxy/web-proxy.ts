@@ -1,6 +1,6 @@
 /**
- * `pods/proxy`, `services/proxy` and `nodes/proxy`: what a browser needs to use a server that is shown below another path, as
- * upstream's proxy does it.
+ * `pods/proxy`, `services/proxy` and `nodes/proxy`: what a browser needs to use a server that is shown below another
+ * path, as upstream's proxy does it.
  */
 import { request as httpRequest, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
@@ -31,7 +31,9 @@ export function proxiedName(id: string, kind: 'node' | 'pod' | 'service'): Proxi
   return { scheme: scheme === 'https' ? 'https' : 'http', name, port };
 }
 
-/** Whoever may use the proxy says by the scheme that he wants TLS, not whom he trusts: upstream does not verify either. */
+/**
+ * Whoever may use the proxy says by the scheme that he wants TLS, not whom he trusts: upstream does not verify either.
+ */
 export const openWeb =
   (scheme: ProxiedName['scheme']) =>
   (options: DialOptions): ReturnType<typeof httpRequest> =>
@@ -44,7 +46,9 @@ export const openWeb =
 /** Ranges in which an address is this machine's own business. */
 const FORBIDDEN = new Set(['loopback', 'linkLocal', 'multicast', 'unspecified', 'broadcast']);
 
-/** Where a pod is asked. Without a port in the request it is the first that the pod declares, else that of the scheme. */
+/**
+ * Where a pod is asked. Without a port in the request it is the first that the pod declares, else that of the scheme.
+ */
 export function podTarget(pod: Pod, { scheme, port }: ProxiedName): { host: string; port: number } {
   const host = pod.status?.podIP ?? '';
   // Nodes on loopback addresses have pods there, too.

@@ -1,6 +1,6 @@
 /**
- * Puts a conversion webhook between a watch of stored objects and its sink: events are converted in batches, in order. What waits
- * is bounded; a watch whose webhook cannot keep up, or fails, ends and its client lists again.
+ * Puts a conversion webhook between a watch of stored objects and its sink: events are converted in batches, in order.
+ * What waits is bounded; a watch whose webhook cannot keep up, or fails, ends and its client lists again.
  */
 import type { RemoteConversion } from '../../../api/conversion/conversion.js';
 import { ApiError, expired, internalError } from '../../../api/errors.js';

@@ -20,8 +20,8 @@ export const encodeWatchFrame = (type: string, object: object): Buffer =>
 const PIECE_CHARS = 64 * 1024;
 
 /**
- * A list document from its head (without `items`) and its items, piece by piece. What is made for a list is not remembered: it would
- * be as much as all of its objects, for as long as they live.
+ * A list document from its head (without `items`) and its items, piece by piece. What is made for a list is not
+ * remembered: it would be as much as all of its objects, for as long as they live.
  */
 export function* encodeList(head: object, items: Iterable<object>): Generator<Buffer> {
   let text = `${JSON.stringify(head).slice(0, -1)},"items":[`;

@@ -1,6 +1,7 @@
 /**
- * Leases of nodes, shown with the time at which the node was last heard. Heartbeats travel between peers and are never written: a
- * cluster of many nodes would write little else. So the time moves without a new `resourceVersion`, and a watch does not tell of it.
+ * Leases of nodes, shown with the time at which the node was last heard. Heartbeats travel between peers and are never
+ * written: a cluster of many nodes would write little else. So the time moves without a new `resourceVersion`, and a
+ * watch does not tell of it.
  */
 import { rfc3339Micro } from '../../../base/clock.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -9,7 +10,10 @@ import type { Lease } from '../../../api/types/coordination-v1.js';
 
 /** What the mesh knows of nodes. */
 export interface NodeHeartbeats {
-  /** When the node was last known to live, in milliseconds of wall-clock time; undefined for one that nobody has heard of. */
+  /**
+   * When the node was last known to live, in milliseconds of wall-clock time; undefined for one that nobody has heard
+   * of.
+   */
   heardMs(node: string): number | undefined;
 }
 

@@ -116,7 +116,7 @@ export function storeFailure(error: unknown, outcomeUnknown = false): unknown {
 
 export class ObjectReads {
   private readonly snapshots = new Map<string, Snapshot>();
-  /** Of what lists went through, by the resource that was asked for. */
+  /** The sizes of recent lists, by the requested resource. */
   readonly sizes = new ListSizes();
 
   constructor(
@@ -291,8 +291,8 @@ export class ObjectReads {
   }
 
   /**
-   * Whether a namespace has been deleted and created again since a revision. Reading from there would show the objects of the earlier
-   * namespace to the users of the present one, so that revision counts as expired.
+   * Whether a namespace has been deleted and created again since a revision. Reading from there would show the objects
+   * of the earlier namespace to the users of the present one, so that revision counts as expired.
    */
   isRecreatedSince(namespace: string | undefined, revision: Revision): boolean {
     if (!namespace) return false;

@@ -1,6 +1,7 @@
 /**
- * The bytes of frozen objects that were sent a moment ago: an event goes to many watches, and the same objects are asked for over and over. Kept
- * for as long as the objects, they would double the memory of all that was ever written or watched through this peer. A pure cache.
+ * The bytes of frozen objects that were sent a moment ago: an event goes to many watches, and the same objects are
+ * asked for over and over. Kept for as long as the objects, they would double the memory of all that was ever written
+ * or watched through this peer. A pure cache.
  */
 
 /** Bytes kept of what is newest, and as many of what came before. */

@@ -1,6 +1,6 @@
 /**
- * A list as it was at an earlier revision: what is stored now, with the events since then undone. It lets any peer go on with
- * a list that another one began. Costs as many steps as there were changes of the resource since.
+ * A list as it was at an earlier revision: what is stored now, with the events since then undone. It lets any peer go
+ * on with a list that another one began. Costs as many steps as there were changes of the resource since.
  */
 import type { KubeObject } from '../../../api/object.js';
 import { keyString, type ObjectReader, type Revision, type StoreEvent } from '../../../store/object-store.js';

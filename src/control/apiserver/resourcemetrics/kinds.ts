@@ -1,4 +1,7 @@
-/** NodeMetrics and PodMetrics (`metrics.k8s.io/v1beta1`): kinds that are answered from kubelets' figures and never stored. */
+/**
+ * NodeMetrics and PodMetrics (`metrics.k8s.io/v1beta1`): kinds that are answered from kubelets' figures and never
+ * stored.
+ */
 import type { KindRegistry, ResourceInfo } from '../../../api/schema/registry.js';
 import type { OpenApiSchema } from '../../../api/schema/schema.js';
 

@@ -1,4 +1,7 @@
-/** The three metrics APIs for those in this process that go by them: `metrics.k8s.io` is answered here unless another server does. */
+/**
+ * The three metrics APIs for those in this process that go by them: `metrics.k8s.io` is answered here unless another
+ * server does.
+ */
 import { notFoundPath } from '../../../api/errors.js';
 import type { KindRegistry } from '../../../api/schema/registry.js';
 import type { Aggregation } from '../aggregation/aggregation.js';

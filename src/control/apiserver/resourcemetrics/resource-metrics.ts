@@ -57,7 +57,9 @@ export class ResourceMetrics {
     private readonly deps: { readonly reads: ObjectReads; readonly sampler: UsageSampler; readonly clock: Clock },
   ) {}
 
-  /** Answers a get or list of NodeMetrics or PodMetrics. Throws 404 for what nobody can tell anything about, and 405. */
+  /**
+   * Answers a get or list of NodeMetrics or PodMetrics. Throws 404 for what nobody can tell anything about, and 405.
+   */
   async handle(call: MetricsCall): Promise<void> {
     const { request, response, query, path, verb, info } = call;
     if (verb !== 'get' && verb !== 'list') throw methodNotAllowed();

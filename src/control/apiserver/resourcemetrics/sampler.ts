@@ -1,6 +1,6 @@
 /**
- * Asks kubelets what their containers use, when somebody wants to know: nothing runs while nobody asks. Answers are kept for
- * a while, so that many who ask cost no more than one; all who ask at the same time wait for the same round.
+ * Asks kubelets what their containers use, when somebody wants to know: nothing runs while nobody asks. Answers are
+ * kept for a while, so that many who ask cost no more than one; all who ask at the same time wait for the same round.
  */
 import type { Clock } from '../../../base/clock.js';
 import { sampleOf, usageBetween, type NodeSample, type NodeUsage, type StatsSummary } from './usage.js';

@@ -77,8 +77,8 @@ export function sampleOf(node: string, takenAtMs: number, summary: StatsSummary)
 }
 
 /**
- * What containers used between two samples of a node. A container that only the later one knows is left out until the next
- * sample, and so is the pod it belongs to: half a pod would look like an idle one.
+ * What containers used between two samples of a node. A container that only the later one knows is left out until the
+ * next sample, and so is the pod it belongs to: half a pod would look like an idle one.
  */
 export function usageBetween(before: NodeSample, after: NodeSample): NodeUsage {
   const windowMs = after.takenAtMs - before.takenAtMs;
@@ -97,7 +97,7 @@ export function usageBetween(before: NodeSample, after: NodeSample): NodeUsage {
   return { node: after.node, takenAtMs: after.takenAtMs, windowMs, ...(machine ? { machine } : {}), pods };
 }
 
-/** Nothing when the counter went back: the machine was started anew. */
+/** Nothing when the counter went back: the machine was restarted. */
 function machineBetween(
   before: Counted | undefined,
   after: Counted | undefined,

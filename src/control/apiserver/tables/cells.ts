@@ -11,7 +11,7 @@ export interface CellContext {
 
 export interface Column {
   readonly name: string;
-  /** `string` unless told. */
+  /** `string` by default. */
   readonly type?: string;
   readonly format?: string;
   readonly description?: string;

@@ -75,7 +75,9 @@ export class Mutation {
     return this.changes > 0;
   }
 
-  /** Calls each webhook that the request is for. Gives the object after the last one. Rejects with an {@link ApiError}. */
+  /**
+   * Calls each webhook that the request is for. Gives the object after the last one. Rejects with an {@link ApiError}.
+   */
   async run(subject: AdmissionSubject, settle: Settle): Promise<AdmissionSubject> {
     let current = subject;
     for (const hook of this.hooks) current = await this.ask(hook, current, settle);
@@ -164,7 +166,10 @@ export class Dispatcher {
     return this.deps.inVersion(object, of, as);
   }
 
-  /** The request as the webhook's rules name it; undefined when it is not for it. Rejects when conditions cannot be decided. */
+  /**
+   * The request as the webhook's rules name it; undefined when it is not for it. Rejects when conditions cannot be
+   * decided.
+   */
   async match(hook: CompiledWebhook, subject: AdmissionSubject): Promise<NamedSubject | undefined> {
     if (isExempt(subject)) return undefined;
     const as = matchingVersion(hook.rules, subject, hook.exact, () => this.deps.equivalents(subject));

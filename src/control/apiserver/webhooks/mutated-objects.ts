@@ -1,4 +1,7 @@
-/** What mutating admission policies need to know of kinds: the form in which they see an object, and the way back to what is stored. */
+/**
+ * What mutating admission policies need to know of kinds: the form in which they see an object, and the way back to
+ * what is stored.
+ */
 import { notFoundPath } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import { MutationError } from '../../../api/patch/policy-patches.js';

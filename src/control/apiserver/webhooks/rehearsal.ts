@@ -1,6 +1,6 @@
 /**
- * Runs a write against this peer's own state without any effect, to find out what webhooks are to be asked about. It needs an
- * admission chain of its own: plugins remember what they have given out, and a rehearsal gives out nothing.
+ * Runs a write against this peer's own state without any effect, to find out what webhooks are to be asked about. It
+ * needs an admission chain of its own: plugins remember what they have given out, and a rehearsal gives out nothing.
  */
 import type { Clock } from '../../../base/clock.js';
 import type { Random } from '../../../base/random.js';
@@ -26,7 +26,10 @@ export interface Rehearsed {
   readonly reply: WriteReply | undefined;
 }
 
-/** `admitted`: up to the end of built-in mutation of a new state; `validated`: all the way. Deletions always run through. */
+/**
+ * `admitted`: up to the end of built-in mutation of a new state; `validated`: all the way. Deletions always run
+ * through.
+ */
 export type Rehearse = (request: WriteRequest, until: 'admitted' | 'validated') => Rehearsed;
 
 class Halt extends Error {}

@@ -1,6 +1,6 @@
 /**
- * Posts JSON to webhooks over TLS: to a URL, or to a pod behind a Service. Connections are kept and used again for the same
- * target and authority. Answers are limited in size; each call ends within its timeout.
+ * Posts JSON to webhooks over TLS: to a URL, or to a pod behind a Service. Connections are kept and used again for the
+ * same target and authority. Answers are limited in size; each call ends within its timeout.
  */
 import { Agent, request as httpsRequest } from 'node:https';
 import type { IncomingMessage } from 'node:http';

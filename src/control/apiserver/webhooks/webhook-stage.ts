@@ -1,8 +1,8 @@
 /**
- * The stage in front of `ObjectStore.write` where admission webhooks are asked. Writes run synchronously on the sequencer, so
- * the peer that got the request asks before it submits: it rehearses the write on its own state, lets webhooks change and
- * judge the outcome, and submits that outcome under the condition that what it was based on is unchanged. When it has
- * changed, it begins anew. See docs/adr for what this guarantees.
+ * The stage in front of `ObjectStore.write` where admission webhooks are asked. Writes run synchronously on the
+ * sequencer, so the peer that got the request asks before it submits: it rehearses the write on its own state, lets
+ * webhooks change and judge the outcome, and submits that outcome under the condition that what it was based on is
+ * unchanged. When it has changed, it starts over. See docs/adr for what this guarantees.
  */
 import type { Clock } from '../../../base/clock.js';
 import { sameJson } from '../../../base/same-json.js';
@@ -83,8 +83,8 @@ export class WebhookStage {
   }
 
   /**
-   * For requests that write nothing: connections (exec, attach, port-forward, proxy) and what is answered at once. Asks webhooks and
-   * policies by this peer's state. Rejects with an {@link ApiError}.
+   * For requests that write nothing: connections (exec, attach, port-forward, proxy) and what is answered at once. Asks
+   * webhooks and policies by this peer's state. Rejects with an {@link ApiError}.
    */
   async admit(subject: AdmissionSubject, settle: Settle): Promise<AdmittedSubject> {
     const { configurations, policies } = this.deps;

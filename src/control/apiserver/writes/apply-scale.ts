@@ -1,6 +1,6 @@
 /**
- * Server-side apply through `scale`: a Scale has one field that its object has too, so the entries that own the object's
- * replicas stand for owners of the Scale's, and back.
+ * Server-side apply through `scale`: a Scale has one field that its object has too, so the entries that own the
+ * object's replicas stand for owners of the Scale's, and back.
  */
 import { difference, EMPTY_SET, hasPath, setOfPath, forEachPath, type FieldSet } from '../../../api/apply/field-set.js';
 import { entryOf, setOf, sortEntries, type Managers, withSet } from '../../../api/apply/managers.js';

@@ -83,8 +83,8 @@ function withoutManagers(object: KubeObject): KubeObject {
 }
 
 /**
- * Applies the configuration to the present object, or makes one of it. Throws the 409 of conflicts, a 500 for what does not
- * fit the schema, as upstream.
+ * Applies the configuration to the present object, or makes one of it. Throws the 409 of conflicts, a 500 for what does
+ * not fit the schema, as upstream.
  */
 export function applyToObject(
   context: WriteContext,

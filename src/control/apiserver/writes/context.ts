@@ -49,7 +49,9 @@ export const keyOf = (info: ResourceInfo, namespace: string, name: string): Obje
   name,
 });
 
-/** The answer to a dry run: a built-in kind that is stored in another version comes back with that version's defaults. */
+/**
+ * The answer to a dry run: a built-in kind that is stored in another version comes back with that version's defaults.
+ */
 export const asIfStored = ({ view, custom }: ResourceInfo, object: KubeObject): KubeObject =>
   view && !custom ? view.fromStorage(view.toStorage(object)) : object;
 
@@ -103,7 +105,9 @@ function requireKind(info: KindInfo, value: Record<string, unknown>): void {
   }
 }
 
-/** What cannot be parsed is described as upstream does: with the kind that was expected and the beginning of the data. */
+/**
+ * What cannot be parsed is described as upstream does: with the kind that was expected and the beginning of the data.
+ */
 function parsed(context: WriteContext, info: KindInfo): ReturnType<typeof bodyOf> {
   try {
     return bodyOf(context);

@@ -39,8 +39,8 @@ export function createObject(context: WriteContext): Outcome {
 }
 
 /**
- * A refusal speaks of a generated name by what it begins with: nobody knows the rest, and controllers that try again and again would
- * report something else each time.
+ * A refusal speaks of a generated name by what it begins with: nobody knows the rest, and controllers that try again
+ * and again would report something else each time.
  */
 function withoutName(error: unknown, name: string, prefix: string): unknown {
   if (!(error instanceof ApiError) || name === '') return error;

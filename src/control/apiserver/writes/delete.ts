@@ -248,8 +248,8 @@ const deletedStatus = (info: ResourceInfo, object: KubeObject) => ({
 });
 
 /**
- * Objects of a collection that one write deletes at most: nothing else is ordered meanwhile, and peers would take a sequencer that
- * is busy for seconds for dead. The answer's `continue` tells where the next piece begins.
+ * Objects of a collection that one write deletes at most: nothing else is ordered meanwhile, and peers would take a
+ * sequencer that is busy for seconds for dead. The answer's `continue` tells where the next piece begins.
  */
 export const MAX_COLLECTION_PIECE = 500;
 

@@ -1,7 +1,7 @@
 /**
  * The write path on the sequencer: decode, default, admit, validate, compare-and-set, store. One generic pipeline for
- * every kind; what differs between kinds is data and rules of `api/`. Synchronous and deterministic but for the injected
- * randomness; failures are replies, so a throw is a bug.
+ * every kind; what differs between kinds is data and rules of `api/`. Synchronous and deterministic but for the
+ * injected randomness; failures are replies, so a throw is a bug.
  */
 import { ApiError, methodNotAllowed, notFoundPath } from '../../../api/errors.js';
 import type { KindRegistry, ResourceInfo } from '../../../api/schema/registry.js';

@@ -1,6 +1,6 @@
 /**
- * Ratcheting for what controllers derive from a stored object. A Deployment that an earlier release accepted keeps getting pods, and
- * a Service its endpoints, even if their template or ports break a rule that was added since.
+ * Ratcheting for what controllers derive from a stored object. A Deployment that an earlier release accepted keeps
+ * getting pods, and a Service its endpoints, even if their template or ports break a rule that was added since.
  */
 import type { FieldError } from '../../../api/errors.js';
 import { controllerOf, type KubeObject } from '../../../api/object.js';

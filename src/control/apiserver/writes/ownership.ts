@@ -62,14 +62,20 @@ export const managerOf = ({ request, info }: WriteContext, operation: Manager['o
 
 export const managersOf = (object: KubeObject): Managers => object.metadata.managedFields ?? NO_MANAGERS;
 
-/** Entries that the client sent count where they differ from the present ones; invalid ones are passed over, as upstream does. */
+/**
+ * Entries that the client sent count where they differ from the present ones; invalid ones are passed over, as upstream
+ * does.
+ */
 function startingFrom(sent: Managers | undefined, present: Managers): Managers {
   if (sent === undefined || sent.length === 0 || sameJson(sent, present)) return present;
   if (isReset(sent)) return NO_MANAGERS;
   return parseManagers(sent) ?? present;
 }
 
-/** The entries of a new object (none when a component of the cluster makes it), after decoding and defaulting; what the server fills in later has no owner. */
+/**
+ * The entries of a new object (none when a component of the cluster makes it), after decoding and defaulting; what the
+ * server fills in later has no owner.
+ */
 export function managersOfNew(context: WriteContext, object: KubeObject): Managers {
   const { transaction, request } = context;
   if (request.unowned === true) return NO_MANAGERS;
@@ -80,7 +86,8 @@ export function managersOfNew(context: WriteContext, object: KubeObject): Manage
 
 /**
  * The entries after an update, by comparing the decoded and defaulted object with the present one: before the strategy
- * and admission have their say. Objects that nobody's ownership is known of (made before there was any, or reset) are left so.
+ * and admission have their say. Objects that nobody's ownership is known of (made before there was any, or reset) are
+ * left so.
  */
 export function managersAfter(context: WriteContext, next: KubeObject, present: KubeObject): Managers {
   const { request, transaction } = context;

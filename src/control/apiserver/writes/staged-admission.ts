@@ -1,6 +1,6 @@
 /**
- * The seam between a write and the webhooks that were asked about it before it was submitted: the object that they agreed on
- * takes the place of the one that the request gives, as long as what it was based on is still there.
+ * The seam between a write and the webhooks that were asked about it before it was submitted: the object that they
+ * agreed on takes the place of the one that the request gives, as long as what it was based on is still there.
  */
 import { ApiError } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';

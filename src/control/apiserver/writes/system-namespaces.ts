@@ -1,6 +1,6 @@
 /**
- * The namespaces that the cluster itself needs are there for whoever writes to them: a new cluster answers before its controllers have
- * made anything, and its first join token is a Secret in `kube-system`.
+ * The namespaces that the cluster itself needs are there for whoever writes to them: a new cluster answers before its
+ * controllers have made anything, and its first join token is a Secret in `kube-system`.
  */
 import type { KubeObject } from '../../../api/object.js';
 import { NAMESPACES } from '../../../api/resource.js';

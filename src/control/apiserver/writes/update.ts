@@ -91,7 +91,10 @@ function checkPreconditions({ info, request }: WriteContext, next: KubeObject, p
   }
 }
 
-/** Patches must not add up to an object that no request could carry. One that is larger already may still shrink or be deleted. */
+/**
+ * Patches must not add up to an object that no request could carry. One that is larger already may still shrink or be
+ * deleted.
+ */
 function checkGrowth({ request, deps }: WriteContext, next: KubeObject, present: KubeObject): void {
   if (request.verb !== 'patch' || request.body === undefined) return;
   const { maxBytes } = deps.bodyLimits ?? DEFAULT_BODY_LIMITS;
@@ -106,8 +109,8 @@ const withoutBookkeeping = (object: KubeObject) => ({
 });
 
 /**
- * An update that changes nothing is not written: no revision, no event. That the times of owners moved is nothing: a value may
- * have been changed and changed back on its way (normalised, defaulted).
+ * An update that changes nothing is not written: no revision, no event. That the times of owners moved is nothing: a
+ * value may have been changed and changed back on its way (normalised, defaulted).
  */
 function isNothingNew(prepared: KubeObject, present: KubeObject): boolean {
   if (!sameButTimes(managersOf(prepared), managersOf(present))) return false;
@@ -248,8 +251,8 @@ function applyObject(context: WriteContext, kind: KindInfo): Outcome {
 }
 
 /**
- * Unlike an object that is sent whole, a patch that leads to unknown fields or values of the wrong type is refused as one that makes
- * an invalid object.
+ * Unlike an object that is sent whole, a patch that leads to unknown fields or values of the wrong type is refused as
+ * one that makes an invalid object.
  */
 function decodePatched(context: WriteContext, kind: KindInfo, result: object, patch: unknown): KubeObject {
   const { request, warnings } = context;

@@ -1,6 +1,7 @@
 /**
- * A transaction in which one resource is seen through its view: what is read of it is converted from the storage version, what is
- * put is converted to it. All other resources, and so everything else that a write looks at, pass through.
+ * A transaction in which one resource is seen through its view: what is read of it is converted from the storage
+ * version, what is put is converted to it. All other resources, and so everything else that a write looks at, pass
+ * through.
  */
 import type { StorageView } from '../../../api/conversion/conversion.js';
 import type { KubeObject } from '../../../api/object.js';

@@ -20,11 +20,13 @@ export interface DeleteParameters {
 export interface Admitted {
   /** The object to be stored, whole; absent when they only agreed. */
   readonly object?: KubeObject;
-  /** The resourceVersion of each object that they were asked about, by `namespace/name`; for a new object `''` by `''`. */
+  /**
+   * The resourceVersion of each object that they were asked about, by `namespace/name`; for a new object `''` by `''`.
+   */
   readonly bases: Readonly<Record<string, string>>;
   /**
-   * Whether validating webhooks have agreed. They are not asked about a write that this peer's own state refuses: such a
-   * write is submitted for the sequencer to refuse, and is stale should it be acceptable there.
+   * Whether validating webhooks have agreed. They are not asked about a write that this peer's own state refuses: such
+   * a write is submitted for the sequencer to refuse, and is stale should it be acceptable there.
    */
   readonly judged: boolean;
 }
@@ -53,8 +55,8 @@ export interface WriteRequest {
   readonly fieldManager: string;
   readonly fieldValidation: FieldValidation;
   /**
-   * Made by a component of this cluster: what it creates has no owners of fields until somebody else says whose they are. The pods
-   * of controllers would double in size for entries that nobody reads.
+   * Made by a component of this cluster: what it creates has no owners of fields until somebody else says whose they
+   * are. The pods of controllers would double in size for entries that nobody reads.
    */
   readonly unowned?: boolean;
   /** Server-side apply takes over conflicting fields. */
@@ -77,6 +79,8 @@ export interface WriteRequest {
   readonly deletion?: DeleteParameters;
   /** Conversions that the sequencer needs and cannot ask for. */
   readonly conversions?: readonly ConvertedObject[];
-  /** Set by the webhook stage only. The write is refused as stale when another state is present than it was based on. */
+  /**
+   * Set by the webhook stage only. The write is refused as stale when another state is present than it was based on.
+   */
   readonly admitted?: Admitted;
 }

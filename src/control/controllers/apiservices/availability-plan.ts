@@ -11,7 +11,7 @@ export interface Availability {
 
 export interface Backend {
   readonly service: Service | undefined;
-  /** Of the Service. */
+  /** The EndpointSlices of the Service. */
   readonly slices: readonly EndpointSlice[];
 }
 

@@ -1,7 +1,7 @@
 /**
- * Keeps the `Available` condition of APIServices: looked at when the APIService, its Service or that one's endpoints change, and every
- * 30 s for those that name a Service, whose server is then asked whether it answers. In a split each part says what it sees
- * itself.
+ * Keeps the `Available` condition of APIServices: looked at when the APIService, its Service or that one's endpoints
+ * change, and every 30 s for those that name a Service, whose server is then asked whether it answers. In a split each
+ * part says what it sees itself.
  */
 import { rfc3339 } from '../../../base/clock.js';
 import { APISERVICES, ENDPOINTSLICES, SERVICES } from '../../../api/resource.js';

@@ -1,6 +1,6 @@
 /**
- * Shows every group and version that the peers serve as an APIService, as `kubectl get apiservices` expects it; those of
- * CustomResourceDefinitions come and go with them.
+ * Shows every group and version that the peers serve as an APIService, as `kubectl get apiservices` expects it; those
+ * of CustomResourceDefinitions come and go with them.
  */
 import type { Service } from '../../../base/lifecycle.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';

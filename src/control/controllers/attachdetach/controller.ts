@@ -1,4 +1,7 @@
-/** Keeps a VolumeAttachment for each node that has to reach a CSI driver's volume; the driver's own sidecar acts on them. */
+/**
+ * Keeps a VolumeAttachment for each node that has to reach a CSI driver's volume; the driver's own sidecar acts on
+ * them.
+ */
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import {
   CSIDRIVERS,

@@ -22,12 +22,15 @@ export interface AttachPlan {
   readonly blocked: readonly { readonly node: string; readonly by: string }[];
 }
 
-/** For how long a lost machine is waited for that has a volume which nobody else asks for, in milliseconds; upstream's time. */
+/**
+ * For how long a lost machine is waited for that has a volume which nobody else asks for, in milliseconds; upstream's
+ * time.
+ */
 export const UNMOUNT_WAIT_MS = 360_000;
 
 /**
- * Whether the right to write is to be taken from a holder without pods, whose Lease has not changed for `idleMs`. Who writes to a device is
- * stopped by nobody: only the deletion of its Node says that the machine is off.
+ * Whether the right to write is to be taken from a holder without pods, whose Lease has not changed for `idleMs`. Who
+ * writes to a device is stopped by nobody: only the deletion of its Node says that the machine is off.
  */
 export function isLeaseAbandoned(
   lease: Lease,
@@ -39,7 +42,10 @@ export function isLeaseAbandoned(
   return volume.spec?.volumeMode !== 'Block' && idleMs >= UNMOUNT_WAIT_MS;
 }
 
-/** Whether a node that was waited for since `waitedMs` is still to unmount a volume for several nodes; of others the Lease says so. */
+/**
+ * Whether a node that was waited for since `waitedMs` is still to unmount a volume for several nodes; of others the
+ * Lease says so.
+ */
 export function isUnmounting(volume: PersistentVolume | undefined, node: Node | undefined, waitedMs: number): boolean {
   const csi = volume?.spec?.csi;
   if (!csi || isForOneNode(volume) || !node?.status?.volumesInUse?.includes(inUseName(csi.driver, csi.volumeHandle)))
@@ -69,7 +75,7 @@ export function planAttachments(
   if (!isForOneNode(volume)) return { attach: missing, detach, blocked: [] };
   const [other] = present;
   if (other) return { attach: [], detach, blocked: missing.map((node) => ({ node, by: other.spec.nodeName })) };
-  // Of several that want it the one goes first that may write.
+  // When several want it, the one that may write goes first.
   const first = missing.includes(holder) ? holder : missing[0];
   return { attach: first === undefined ? [] : [first], detach, blocked: [] };
 }

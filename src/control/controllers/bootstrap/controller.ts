@@ -1,6 +1,7 @@
 /**
- * What every cluster has: its namespaces, the system's priority classes, `default/kubernetes` with the API addresses of all live peers, and the Service that
- * names the cluster's DNS. (The slices of kube-dns are made by the nodes, one each.)
+ * What every cluster has: its namespaces, the system's priority classes, `default/kubernetes` with the API addresses of
+ * all live peers, and the Service that names the cluster's DNS. (The slices of kube-dns are made by the nodes, one
+ * each.)
  *
  * Level-triggered: what is deleted comes back, and what people change in `kubernetes` endpoints is put right.
  */
@@ -40,7 +41,7 @@ export interface BootstrapOptions {
   readonly kubernetesIp: string;
   /** The ClusterIP of `kube-system/kube-dns`. */
   readonly dnsIp: string;
-  /** Looks again after so long even if nothing changed, in milliseconds; 60,000 unless told. */
+  /** Looks again after this long even if nothing changed, in milliseconds; 60,000 by default. */
   readonly resyncMs?: number;
 }
 
@@ -209,8 +210,8 @@ function kubernetesEndpoints(addresses: readonly ApiEndpoint[]): Endpoints {
 }
 
 /**
- * A slice has one port number for all its endpoints: peers that serve on other ports have slices of their own. That of the
- * most peers has upstream's name.
+ * A slice has one port number for all its endpoints: peers that serve on other ports have slices of their own. That of
+ * the most peers has upstream's name.
  */
 function kubernetesSlices(addresses: readonly ApiEndpoint[]): EndpointSlice[] {
   const byPort = new Map<string, ApiEndpoint[]>();

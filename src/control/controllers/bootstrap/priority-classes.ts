@@ -1,4 +1,7 @@
-/** The priority classes of what the cluster itself needs, as upstream's `scheduling/bootstrap-system-priority-classes` makes them. */
+/**
+ * The priority classes of what the cluster itself needs, as upstream's `scheduling/bootstrap-system-priority-classes`
+ * makes them.
+ */
 import type { ResourceRef } from '../../../api/resource.js';
 import type { PriorityClass } from '../../../api/types/scheduling-v1.js';
 

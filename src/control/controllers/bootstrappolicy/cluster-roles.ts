@@ -91,8 +91,8 @@ const ROUTES = 'httproutes grpcroutes tlsroutes referencegrants';
 const SNAPSHOT = 'snapshot.storage.k8s.io';
 
 /**
- * What is an add-on elsewhere and built in here. Add-ons bring such roles along; these are separate for the same reason, so that the
- * `system:aggregate-to-*` roles stay equal to upstream's.
+ * What is an add-on elsewhere and built in here. Add-ons bring such roles along; these are separate for the same
+ * reason, so that the `system:aggregate-to-*` roles stay equal to upstream's.
  */
 const BUILT_IN_VIEW: Rules = [
   rule(READ, 'metrics.k8s.io', 'pods nodes'),
@@ -145,7 +145,10 @@ const CONTROLLER_MANAGER: Rules = [
   rule('create', 'core', 'serviceaccounts/token'),
 ];
 
-/** Name -> rules. The role `system:node` is upstream's `NodeRules`: the node authorizer grants nodes the same, but narrower. */
+/**
+ * Name -> rules. The role `system:node` is upstream's `NodeRules`: the node authorizer grants nodes the same, but
+ * narrower.
+ */
 const RULES: Readonly<Record<string, Rules>> = {
   'cluster-admin': [rule('*', '*', '*'), paths('*', '*')],
   'system:discovery': [paths('get', `${HEALTH} /version /version/ /openapi /openapi/* /api /api/* /apis /apis/*`)],

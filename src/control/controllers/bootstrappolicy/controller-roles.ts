@@ -1,4 +1,7 @@
-/** What each of upstream's controllers may do: the ClusterRole `system:controller:NAME`, for the account `kube-system/NAME`. */
+/**
+ * What each of upstream's controllers may do: the ClusterRole `system:controller:NAME`, for the account
+ * `kube-system/NAME`.
+ */
 import { EVENTS, READ, rule, type Rules } from './rule.js';
 
 const WORKLOAD = 'apps extensions';

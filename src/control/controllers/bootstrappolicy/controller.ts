@@ -1,7 +1,7 @@
 /**
- * Writes the default roles and bindings, and adds to them what is missing: whenever the controllers start, as upstream does
- * whenever its API server does. What was added to them by others stays; an object whose `autoupdate` annotation is "false" is
- * left alone; one that is deleted comes back with the next start.
+ * Writes the default roles and bindings, and adds to them what is missing: whenever the controllers start, as upstream
+ * does whenever its API server does. What was added to them by others stays; an object whose `autoupdate` annotation is
+ * "false" is left alone; one that is deleted comes back with the next start.
  */
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';

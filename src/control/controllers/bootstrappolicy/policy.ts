@@ -1,4 +1,6 @@
-/** The whole default policy: roles before what binds them, and first of all what lets anybody ask for a peer's health. */
+/**
+ * The whole default policy: roles before what binds them, and first of all what lets anybody ask for a peer's health.
+ */
 import type { ResourceRef } from '../../../api/resource.js';
 import type {
   ClusterRole,

@@ -1,4 +1,6 @@
-/** Short forms for the tables of the default policy: lists are words in one string, `core` is the group without a name. */
+/**
+ * Short forms for the tables of the default policy: lists are words in one string, `core` is the group without a name.
+ */
 import type { PolicyRule, Subject } from '../../../api/types/rbac-v1.js';
 
 export const RBAC_GROUP = 'rbac.authorization.k8s.io';

@@ -1,6 +1,6 @@
 /**
- * Approves client certificates of kubelets whose requester may have them (upstream's `csrapproving` controller), and serving
- * certificates that name only the node that asks.
+ * Approves client certificates of kubelets whose requester may have them (upstream's `csrapproving` controller), and
+ * serving certificates that name only the node that asks.
  */
 import { CertificateRequestError, parseRequest, type ParsedRequest } from '../../../api/certificates/pkcs10.js';
 import { KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER, signerProblem } from '../../../api/certificates/signers.js';
@@ -27,7 +27,7 @@ export interface CertificateApproverOptions {
   readonly reservedAddresses?: () => readonly string[];
 }
 
-/** Rights may be given after the request: looked at again after so many milliseconds. */
+/** Rights may be given after the request: looked at again after this many milliseconds. */
 const AGAIN_MS = 60_000;
 const NODE_USER = 'system:node:';
 
@@ -39,7 +39,8 @@ export function certificateApproverController(deps: SharedDeps, options: Certifi
   const nodes = deps.informers.of<Node>(NODES);
   const controller = new Controller(deps, { name: 'csrapproving', waitFor: [requests, nodes], reconcile });
   requests.addHandler({ onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? '') });
-  // A kubelet asks for its serving certificate as soon as it knows its addresses, which may be before its Node shows them.
+  // A kubelet asks for its serving certificate as soon as it knows its addresses, which may be before its Node shows
+  // them.
   nodes.addHandler({
     onUpsert: ({ metadata }) => {
       for (const request of requests.list()) {

@@ -5,7 +5,7 @@ import { Controller, type ReconcileResult } from '../../../client/controller.js'
 import type { SharedDeps } from '../deps.js';
 import { CERTIFICATE_REQUESTS, conditionOf, isIssued, type Request } from './requests.js';
 
-/** Milliseconds; upstream's values unless told. */
+/** Milliseconds; upstream's values by default. */
 export interface CertificateCleanerOptions {
   readonly issuedMs?: number;
   readonly deniedMs?: number;

@@ -1,6 +1,6 @@
 /**
- * Which certificates a kubelet gets without a person's approval. The cluster's CA also signs the certificates of the API, so a kubelet
- * must get no name or address by which clients know a peer, a Service or another node. Pure.
+ * Which certificates a kubelet gets without a person's approval. The cluster's CA also signs the certificates of the
+ * API, so a kubelet must get no name or address by which clients know a peer, a Service or another node. Pure.
  */
 import { contains, parseCidr, parseIp } from '../../../base/ipv4.js';
 import type { ParsedRequest } from '../../../api/certificates/pkcs10.js';

@@ -8,14 +8,14 @@ import { CERTIFICATE_REQUESTS, conditionOf, isIssued, withCondition, type Reques
 
 export interface CertificateSignerOptions {
   /**
-   * Signs the request's key for these names with the cluster's authority. Life in milliseconds; the authority may shorten it.
-   * Rejects when the request's own signature is wrong.
+   * Signs the request's key for these names with the cluster's authority. Life in milliseconds; the authority may
+   * shorten it. Rejects when the request's own signature is wrong.
    */
   signCertificate(
     csrPem: string,
     order: { readonly names: ParsedRequest; readonly usages: readonly string[]; readonly lifeMs: number },
   ): Promise<string>;
-  /** Longest life of a certificate in milliseconds; a year unless told. */
+  /** Longest life of a certificate in milliseconds; a year by default. */
   readonly maxCertificateMs?: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Fills ClusterRoles that aggregate others (`aggregationRule.clusterRoleSelectors`) with the rules of all ClusterRoles whose
- * labels match. What else is written into their `rules` is overwritten.
+ * Fills ClusterRoles that aggregate others (`aggregationRule.clusterRoleSelectors`) with the rules of all ClusterRoles
+ * whose labels match. What else is written into their `rules` is overwritten.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isNotFound } from '../../../api/errors.js';

@@ -1,6 +1,7 @@
 /**
- * The data of a ControllerRevision: the template as a patch, byte for byte as Kubernetes' own controllers write it, since tools compare
- * those bytes with what they make of the owner. Go writes maps with sorted keys, and some fields though they are empty.
+ * The data of a ControllerRevision: the template as a patch, byte for byte as Kubernetes' own controllers write it,
+ * since tools compare those bytes with what they make of the owner. Go writes maps with sorted keys, and some fields
+ * though they are empty.
  */
 import { NEWEST_MINOR } from '../../../api/features/gates.js';
 import type {

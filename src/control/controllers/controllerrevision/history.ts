@@ -1,6 +1,7 @@
 /**
- * The ControllerRevisions of an object with a pod template: one for each template it had, numbered in the order in which they
- * were last the newest. A template that comes back gets its old revision, with a new number. Used by StatefulSets and DaemonSets.
+ * The ControllerRevisions of an object with a pod template: one for each template it had, numbered in the order in
+ * which they were last the newest. A template that comes back gets its old revision, with a new number. Used by
+ * StatefulSets and DaemonSets.
  */
 import { sameJson } from '../../../base/same-json.js';
 import { exactInteger, jsonInteger } from '../../../base/json.js';
@@ -46,7 +47,8 @@ export function templateOf({ data }: ControllerRevision): PodTemplateSpec {
 /** Also of a revision that another release wrote in another form. */
 const isOf = (revision: ControllerRevision, template: PodTemplateSpec | undefined) =>
   sameTemplate(templateOf(revision), template) ||
-  // An invalid template may not read back as it was. It would count as a hash collision, and get a new revision, for ever.
+  // An invalid template may not read back as it was. It would count as a hash collision, and get a new revision, for
+  // ever.
   sameJson(normal(revision.data), normal(dataOf(template)));
 
 /** Oldest first; ties by age and name, so that the order is the same on every peer. */
@@ -157,7 +159,7 @@ export class RevisionHistory {
           !holder ||
           (holder.uid !== owner.metadata.uid && holder.kind === this.kind.resource.kind && holder.name === ownerName)
         ) {
-          // Of an earlier owner of this name: about to be adopted, or collected.
+          // It belongs to an earlier owner of this name, and is about to be adopted or collected.
           throw conflict(CONTROLLERREVISIONS, name, 'it belongs to an earlier owner of this name');
         }
         if (holder.uid !== owner.metadata.uid) continue;

@@ -1,8 +1,8 @@
 /**
  * Starts a Job for each run of a CronJob, keeps the list of those that are under way, and removes old ones.
  *
- * Guarantee: a run has one Job however many controllers begin it, since the Job's name is that of the run's minute. Runs that
- * were missed are not made up for: only the newest is begun, if its starting deadline allows.
+ * Guarantee: a run has one Job however many controllers begin it, since the Job's name is that of the run's minute.
+ * Runs that were missed are not made up for: only the newest is begun, if its starting deadline allows.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { rfc3339 } from '../../../base/clock.js';
@@ -23,7 +23,7 @@ import { anchored, dueRun, jobName, jobOf, surplusJobs, type Due } from './plan.
 import { scheduleOf, type Schedule } from './times.js';
 
 export interface CronJobOptions {
-  /** CronJobs reconciled at once; 5 unless told. */
+  /** CronJobs reconciled at once; 5 by default. */
   readonly workers?: number;
 }
 

@@ -9,9 +9,9 @@ import type { Schedule } from './times.js';
 
 /** With the time of its run, in the CronJob's time zone. */
 export const SCHEDULED_AT = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
-/** So many missed runs are noted with a warning. */
+/** This many missed runs are noted with a warning. */
 const MANY_MISSED = 100;
-/** A run is looked at so long after its time, in milliseconds. */
+/** A run is looked at this long after its time, in milliseconds. */
 const AFTER_MS = 100;
 
 export interface Due {
@@ -23,8 +23,8 @@ export interface Due {
 }
 
 /**
- * The CronJob with a last run at this moment instead of one, or a creation, that is still to come: its clock has been set back since,
- * and the runs until then are not to be left out.
+ * The CronJob with a last run at this moment instead of one, or a creation, that is still to come: its clock has been
+ * set back since, and the runs until then are not to be left out.
  */
 export function anchored(cronJob: DeepReadonly<CronJob>, nowMs: number): DeepReadonly<CronJob> {
   const { metadata, status } = cronJob;
@@ -53,8 +53,9 @@ export function dueRun({ metadata, spec, status }: DeepReadonly<CronJob>, schedu
 const NEVER = 'time difference between two schedules is less than 1 second';
 
 /**
- * By the distance of two runs, so that a year of missed minutes costs no more than a few steps. Where the schedule has gaps, as at
- * night, the search begins further and further back until it meets a run. Throws for a schedule without any.
+ * By the distance of two runs, so that a year of missed minutes costs no more than a few steps. Where the schedule has
+ * gaps, as at night, the search begins further and further back until it meets a run. Throws for a schedule without
+ * any.
  */
 export function newestRun(
   schedule: Schedule,

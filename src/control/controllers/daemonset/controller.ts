@@ -1,8 +1,8 @@
 /**
  * Keeps one pod of each DaemonSet on every node it is for. The scheduler binds them: each may go to one node only.
  *
- * Guarantee: never two creations for one place, however far the cache lags (see `expectations.ts`). Pods that fail at once are
- * replaced with a back-off for each node.
+ * Guarantee: never two creations for one place, however far the cache lags (see `expectations.ts`). Pods that fail at
+ * once are replaced with a back-off for each node.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { backoffMs } from '../../../base/backoff.js';
@@ -24,11 +24,13 @@ import { podFor } from './placement.js';
 import { planPods, planRollout, planStatus, type DaemonSetPlan, type PlanInput } from './plan.js';
 
 export interface DaemonSetOptions {
-  /** DaemonSets reconciled at once; 2 unless told. */
+  /** DaemonSets reconciled at once; 2 by default. */
   readonly workers?: number;
-  /** Pods created or deleted in one reconcile at most; 250 unless told. */
+  /** Pods created or deleted in one reconcile at most; 250 by default. */
   readonly burst?: number;
-  /** After so many milliseconds, what the cache does not show is taken as not having happened; 5 minutes unless told. */
+  /**
+   * After this many milliseconds, what the cache does not show is taken as not having happened; 5 minutes by default.
+   */
   readonly expectationTimeoutMs?: number;
 }
 
@@ -274,7 +276,7 @@ class DaemonSetReconciler {
     if (!failures) this.failures.set(key, (failures = new Map()));
     const nowMs = this.deps.clock.monotonicMs();
     const before = failures.get(node);
-    // Twice the longest wait without a failure: it starts anew.
+    // Twice the longest wait without a failure: it restarts.
     const count = before && nowMs - before.atMs < 2 * FAILED_BACKOFF.maxMs ? before.count : 0;
     failures.set(node, { count: count + 1, atMs: nowMs });
   }

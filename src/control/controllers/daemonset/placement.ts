@@ -1,4 +1,7 @@
-/** Which nodes the pods of a DaemonSet are for, and what its pods look like. Pure; after upstream's `NodeShouldRunDaemonPod`. */
+/**
+ * Which nodes the pods of a DaemonSet are for, and what its pods look like. Pure; after upstream's
+ * `NodeShouldRunDaemonPod`.
+ */
 import { compileNodeTerm } from '../../../api/selectors/node.js';
 import { DAEMONSETS } from '../../../api/resource.js';
 import type { DaemonSet } from '../../../api/types/apps-v1.js';

@@ -110,7 +110,7 @@ function surplusOf(input: PlanInput, running: readonly Pod[], surging: boolean):
 
 const desiredOf = (views: readonly View[]) => views.filter(({ fit }) => fit.shouldRun).length;
 
-/** Both limits for so many nodes, rounded up. With surge nothing goes before its successor is there. */
+/** Both limits for this many nodes, rounded up. With surge nothing goes before its successor is there. */
 export function limitsOf({ spec }: DaemonSet, desired: number): { maxSurge: number; maxUnavailable: number } {
   if (spec?.updateStrategy?.type === 'OnDelete') return { maxSurge: 0, maxUnavailable: 0 };
   const rolling = spec?.updateStrategy?.rollingUpdate;
@@ -123,7 +123,10 @@ export function limitsOf({ spec }: DaemonSet, desired: number): { maxSurge: numb
 const amount = (value: IntOrString, of: number): number =>
   typeof value === 'number' ? value : Math.ceil(((Number.parseInt(value, 10) || 0) * of) / 100);
 
-/** The next step of a rolling update; nothing when there is none. Plan it once the set's pods are as {@link planPods} wants. */
+/**
+ * The next step of a rolling update; nothing when there is none. Plan it once the set's pods are as {@link planPods}
+ * wants.
+ */
 export function planRollout(input: PlanInput): DaemonSetPlan {
   const none = { create: [], remove: [], failed: [] };
   if (input.set.spec?.updateStrategy?.type === 'OnDelete') return none;

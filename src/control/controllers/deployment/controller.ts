@@ -20,7 +20,7 @@ import { HASH_LABEL, REVISION } from './replica-set-history.js';
 import { deadlineSeconds, withCondition } from './status.js';
 
 export interface DeploymentOptions {
-  /** Deployments reconciled at once; 5 unless told. */
+  /** Deployments reconciled at once; 5 by default. */
   readonly workers?: number;
 }
 
@@ -158,8 +158,8 @@ class DeploymentReconciler {
   }
 
   /**
-   * False when one of that name exists: ours from a create that the cache does not show yet (its event will wake us), or a
-   * hash collision, which a raised collision count resolves in the next reconcile.
+   * False when one of that name exists: ours from a create that the cache does not show yet (its event will wake us),
+   * or a hash collision, which a raised collision count resolves in the next reconcile.
    */
   private async createReplicaSet(deployment: Deployment, replicaSet: ReplicaSet): Promise<boolean> {
     try {

@@ -1,4 +1,6 @@
-/** How far a Deployment may go above and below its replicas. Pure; rounding as upstream (surge up, unavailable down). */
+/**
+ * How far a Deployment may go above and below its replicas. Pure; rounding as upstream (surge up, unavailable down).
+ */
 import type { IntOrString } from '../../../api/types/machinery.js';
 import type { Deployment, ReplicaSet } from '../../../api/types/apps-v1.js';
 
@@ -11,8 +13,8 @@ export const sizeOf = (replicaSets: readonly ReplicaSet[]): number =>
 export const availableOf = ({ status }: ReplicaSet): number => status?.availableReplicas ?? 0;
 
 /**
- * Available pods that count: no more than the ReplicaSet is to keep. Its status lags behind its spec; pods that are already
- * given up must not be counted a second time.
+ * Available pods that count: no more than the ReplicaSet is to keep. Its status lags behind its spec; pods that are
+ * already given up must not be counted a second time.
  */
 export const keptAvailableOf = (replicaSet: ReplicaSet): number => Math.min(availableOf(replicaSet), size(replicaSet));
 

@@ -96,7 +96,7 @@ function statusOnly(input: DeploymentInput, conditions: readonly DeploymentCondi
   return { create: undefined, update: [], remove: [], revision: undefined, status, requeueAfterMs: undefined };
 }
 
-/** Pausing stops the clock of the progress deadline; resuming starts it anew. */
+/** Pausing stops the clock of the progress deadline; resuming restarts it. */
 function pauseConditions(deployment: Deployment, nowMs: number): DeploymentCondition[] {
   const conditions = deployment.status?.conditions ?? [];
   const current = conditionOf(conditions, 'Progressing');

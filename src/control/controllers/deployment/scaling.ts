@@ -1,6 +1,6 @@
 /**
- * The sizes of a Deployment's ReplicaSets: one step of a rolling update, of Recreate, or of scaling several ReplicaSets in
- * proportion. Works on copies that it changes in place; no I/O. Every function says whether it changed a size.
+ * The sizes of a Deployment's ReplicaSets: one step of a rolling update, of Recreate, or of scaling several ReplicaSets
+ * in proportion. Works on copies that it changes in place; no I/O. Every function says whether it changed a size.
  */
 import type { Deployment, ReplicaSet } from '../../../api/types/apps-v1.js';
 import { availableOf, isRolling, keptAvailableOf, limitsOf, size, sizeOf, wished } from './limits.js';

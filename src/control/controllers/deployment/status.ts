@@ -131,7 +131,7 @@ export function rolloutStatus(
       const message = `${subject} has successfully progressed.`;
       next = withCondition(next, { ...progress, reason: 'NewReplicaSetAvailable', message }, nowMs);
     } else if (isProgressing(deployment.status ?? {}, status)) {
-      // Always anew: its time of update is what the deadline is measured from.
+      // Always again: its time of update is what the deadline is measured from.
       next = replaced(next, { ...progress, reason: 'ReplicaSetUpdated', message: `${subject} is progressing.` }, nowMs);
     } else if (current && hasTimedOut(deployment, current, nowMs)) {
       const message = `${subject} has timed out progressing.`;

@@ -1,8 +1,8 @@
 /**
  * Keeps the status of PodDisruptionBudgets, which evictions are decided by, and tells pods whose disruption never came.
  *
- * Guarantee: `disruptionsAllowed` is written on the version of the budget that the eviction subresource counted down, or not
- * at all (409, tried again), so no eviction is granted twice. While the status cannot be worked out it is 0.
+ * Guarantee: `disruptionsAllowed` is written on the version of the budget that the eviction subresource counted down,
+ * or not at all (409, tried again), so no eviction is granted twice. While the status cannot be worked out it is 0.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isReady } from '../../../api/readiness.js';
@@ -145,8 +145,8 @@ function selectorText(selector: LabelSelector | undefined): string {
 }
 
 /**
- * Takes back the `DisruptionTarget` condition of pods that are still there two minutes after it was set: what was to end them
- * changed its mind, and whoever looks at the condition (a Job's failure policy) must not be misled.
+ * Takes back the `DisruptionTarget` condition of pods that are still there two minutes after it was set: what was to
+ * end them changed its mind, and whoever looks at the condition (a Job's failure policy) must not be misled.
  */
 export function staleDisruptionController(deps: SharedDeps): Controller {
   const pods = deps.informers.of<Pod>(PODS);

@@ -9,7 +9,7 @@ import type { Condition } from '../../../api/types/meta-v1.js';
 import type { PodDisruptionBudget, PodDisruptionBudgetStatus } from '../../../api/types/policy-v1.js';
 import { KEPT } from '../nodelifecycle/plan.js';
 
-/** An evicted pod whose deletion has not shown after so long counts as healthy again. */
+/** An evicted pod whose deletion has not shown after this long counts as healthy again. */
 export const DISRUPTION_TIMEOUT_MS = 120_000;
 export const DISRUPTION_ALLOWED = 'DisruptionAllowed';
 
@@ -132,7 +132,9 @@ export function failSafe(
   };
 }
 
-/** Milliseconds until a pod that was to be disrupted and was not is told so; undefined when there is no such condition. */
+/**
+ * Milliseconds until a pod that was to be disrupted and was not is told so; undefined when there is no such condition.
+ */
 export function staleDisruptionInMs({ metadata, status }: DeepReadonly<Pod>, nowMs: number): number | undefined {
   if (metadata.deletionTimestamp || status?.phase === 'Succeeded' || status?.phase === 'Failed') return undefined;
   const condition = status?.conditions?.find(({ type }) => type === 'DisruptionTarget');

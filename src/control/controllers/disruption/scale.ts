@@ -1,6 +1,6 @@
 /**
- * How many pods the controllers of some pods are to keep, together: the `replicas` of each, or of the Deployment above it, or
- * of a custom resource that has the scale subresource. Reads caches only, but for custom resources.
+ * How many pods the controllers of some pods are to keep, together: the `replicas` of each, or of the Deployment above
+ * it, or of a custom resource that has the scale subresource. Reads caches only, but for custom resources.
  */
 import { ApiError, isNotFound } from '../../../api/errors.js';
 import { asDefinition, DEFINITIONS } from '../../../api/customresources/status.js';

@@ -12,7 +12,7 @@ import { hasSelector, selects } from './service-pods.js';
 import { onServicePods } from './wake.js';
 
 export interface EndpointsOptions {
-  /** Services reconciled at once; 5 unless told. */
+  /** Services reconciled at once; 5 by default. */
   readonly workers?: number;
 }
 

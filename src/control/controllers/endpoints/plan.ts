@@ -1,4 +1,7 @@
-/** The Endpoints object of a Service, in upstream's canonical form: one subset per set of ports, everything sorted. Pure. */
+/**
+ * The Endpoints object of a Service, in upstream's canonical form: one subset per set of ports, everything sorted.
+ * Pure.
+ */
 import { isReady } from '../../../api/readiness.js';
 import { compareText } from '../../../base/text-order.js';
 import type {

@@ -31,7 +31,9 @@ export function addressesOf({ status }: Pod): string[] {
 
 export const familyOf = (address: string): 'IPv4' | 'IPv6' => (address.includes(':') ? 'IPv6' : 'IPv4');
 
-/** The number of a Service's port in this pod: named ports are looked up in its containers; undefined when it has none. */
+/**
+ * The number of a Service's port in this pod: named ports are looked up in its containers; undefined when it has none.
+ */
 export function targetPort(port: ServicePort, pod: Pod): number | undefined {
   const target = port.targetPort ?? port.port;
   if (typeof target === 'number') return target === 0 ? port.port : target;
@@ -39,7 +41,10 @@ export function targetPort(port: ServicePort, pod: Pod): number | undefined {
   return namedPortsOf(pod).get(`${port.protocol ?? 'TCP'} ${target}`);
 }
 
-/** API objects are frozen and shared, so each pod's ports are indexed once, and not searched for every port of every Service. */
+/**
+ * API objects are frozen and shared, so each pod's ports are indexed once, and not searched for every port of every
+ * Service.
+ */
 const namedPorts = new WeakMap<Pod, ReadonlyMap<string, number>>();
 
 function namedPortsOf(pod: Pod): ReadonlyMap<string, number> {

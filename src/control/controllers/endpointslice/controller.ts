@@ -18,9 +18,9 @@ import { TriggerTimes, withTriggerTime } from './trigger-times.js';
 import { CONTROLLER, familiesOf, groupsOf, sliceMetadata } from './service-groups.js';
 
 export interface EndpointSliceOptions {
-  /** Endpoints in one slice at most; 100 unless told. */
+  /** Endpoints in one slice at most; 100 by default. */
   readonly maxEndpoints?: number;
-  /** Services reconciled at once; 5 unless told. */
+  /** Services reconciled at once; 5 by default. */
   readonly workers?: number;
 }
 

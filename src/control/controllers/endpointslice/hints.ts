@@ -1,4 +1,7 @@
-/** Zones of endpoints, and the hints by which proxies prefer near ones: `spec.trafficDistribution`, or the topology mode `Auto`. Pure. */
+/**
+ * Zones of endpoints, and the hints by which proxies prefer near ones: `spec.trafficDistribution`, or the topology mode
+ * `Auto`. Pure.
+ */
 import { parseQuantity } from '../../../api/quantity.js';
 import { zoneOf } from '../../../api/topology.js';
 import type { Node, Service } from '../../../api/types/core-v1.js';
@@ -50,7 +53,7 @@ export function withTopology(service: Service, group: EndpointGroup, topology: T
   return { ...group, endpoints: hinted };
 }
 
-/** How many of so many endpoints each zone gets; undefined when that cannot be done without overloading one. */
+/** How many of this many endpoints each zone gets; undefined when that cannot be done without overloading one. */
 function quotasOf(count: number, nodes: readonly Node[]): Map<string, number> | undefined {
   const weights = new Map<string, number>();
   for (const node of nodes) {

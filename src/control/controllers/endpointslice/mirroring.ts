@@ -1,6 +1,6 @@
 /**
- * Mirrors Endpoints that people keep (for Services without a selector) into EndpointSlices, which are what proxies and DNS
- * read.
+ * Mirrors Endpoints that people keep (for Services without a selector) into EndpointSlices, which are what proxies and
+ * DNS read.
  */
 import { controllerRef } from '../claim.js';
 import { keyOf, splitKey, type ObjectMeta } from '../../../api/object.js';

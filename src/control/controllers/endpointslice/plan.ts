@@ -1,6 +1,6 @@
 /**
- * Packs endpoints into slices with few writes: what is in a slice stays there, changes touch only the slices that hold what
- * changed, and new endpoints go first to slices that are written anyway. Pure.
+ * Packs endpoints into slices with few writes: what is in a slice stays there, changes touch only the slices that hold
+ * what changed, and new endpoints go first to slices that are written anyway. Pure.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { ObjectMeta } from '../../../api/object.js';
@@ -22,7 +22,7 @@ export interface SliceInput {
   readonly groups: readonly EndpointGroup[];
   /** The slices this controller made for the Service. */
   readonly existing: readonly EndpointSlice[];
-  /** Of new slices, with `generateName`; labels and owners are brought to all. */
+  /** The metadata of new slices, with `generateName`; labels and owners are brought to all. */
   readonly metadata: ObjectMeta;
   /** Endpoints in one slice at most. */
   readonly maxEndpoints: number;

@@ -1,6 +1,7 @@
 /**
- * Since when the endpoints of a Service have been other than their slices say: the annotation that lets a proxy tell how long the network
- * took to follow. As upstream's it is the earliest of what changed since the Service was last looked at.
+ * Since when the endpoints of a Service have been other than their slices say: the annotation that lets a proxy tell
+ * how long the network took to follow. As upstream's it is the earliest of what changed since the Service was last
+ * looked at.
  */
 import type { Pod, Service } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';

@@ -1,6 +1,6 @@
 /**
- * Events expire an hour after they last happened (upstream's `--event-ttl`), so that they stay bounded however much goes on.
- * One sweep a minute over those that may be old enough; the oldest go first, at most `batch` a sweep.
+ * Events expire an hour after they last happened (upstream's `--event-ttl`), so that they stay bounded however much
+ * goes on. One sweep a minute over those that may be old enough; the oldest go first, at most `batch` a sweep.
  */
 import { isNotFound } from '../../../api/errors.js';
 import { EVENTS } from '../../../api/resource.js';
@@ -10,11 +10,11 @@ import { Controller, type ReconcileResult } from '../../../client/controller.js'
 import type { SharedDeps } from '../deps.js';
 
 export interface EventTtlOptions {
-  /** How long an Event is kept after it last happened, in milliseconds; an hour unless told. */
+  /** How long an Event is kept after it last happened, in milliseconds; an hour by default. */
   readonly ttlMs?: number;
-  /** Between two sweeps, in milliseconds; 60,000 unless told. */
+  /** Between two sweeps, in milliseconds; 60,000 by default. */
   readonly periodMs?: number;
-  /** Events deleted in one sweep at most; 1,000 unless told. */
+  /** Events deleted in one sweep at most; 1,000 by default. */
   readonly batch?: number;
 }
 
@@ -29,7 +29,9 @@ export function lastSeenMs({ lastTimestamp, eventTime, series, metadata }: Event
 const MINUTE_MS = 60_000;
 const minuteOf = (timeMs: number) => Math.floor(timeMs / MINUTE_MS);
 
-/** Keys of Events by the minute in which they last happened: a large cluster has half a million, of which few are old. */
+/**
+ * Keys of Events by the minute in which they last happened: a large cluster has half a million, of which few are old.
+ */
 class Minutes {
   private readonly keys = new Map<number, Set<string>>();
 

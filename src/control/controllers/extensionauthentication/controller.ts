@@ -1,6 +1,7 @@
 /**
- * Publishes what aggregated API servers authenticate requests by: the ConfigMap `kube-system/extension-apiserver-authentication`
- * (Kubernetes' "Configure the Aggregation Layer"). The Role `extension-apiserver-authentication-reader` lets them read it.
+ * Publishes what aggregated API servers authenticate requests by: the ConfigMap
+ * `kube-system/extension-apiserver-authentication` (Kubernetes' "Configure the Aggregation Layer"). The Role
+ * `extension-apiserver-authentication-reader` lets them read it.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';

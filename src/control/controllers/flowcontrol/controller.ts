@@ -1,7 +1,7 @@
 /**
- * Keeps the FlowSchemas and PriorityLevelConfigurations that every cluster has, and tells in their status which FlowSchemas
- * refer to a level that is not there. What users changed stays theirs once they set `apf.kubernetes.io/autoupdate-spec` to
- * "false"; the mandatory ones are always put right.
+ * Keeps the FlowSchemas and PriorityLevelConfigurations that every cluster has, and tells in their status which
+ * FlowSchemas refer to a level that is not there. What users changed stays theirs once they set
+ * `apf.kubernetes.io/autoupdate-spec` to "false"; the mandatory ones are always put right.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isRecord } from '../../../base/is-record.js';

@@ -1,15 +1,16 @@
 /**
- * Deletes what has no owner left, and carries out foreground and orphan deletion. Deletes likewise what is in no namespace: when
- * parts of the cluster merge, one may have deleted a namespace in which the other created objects, and deletion wins.
+ * Deletes what has no owner left, and carries out foreground and orphan deletion. Deletes likewise what is in no
+ * namespace: when parts of the cluster merge, one may have deleted a namespace in which the other created objects, and
+ * deletion wins.
  *
- * Safety: an object is deleted only after its owners were found absent by live reads (by uid: an owner of the same name but
- * another uid is another object) and the object itself was read anew; the delete carries uid and resourceVersion. Owners
- * of kinds that are not collected count as present. A namespaced owner is looked for in the dependent's namespace only;
- * a cluster-scoped object with a namespaced owner is never deleted.
+ * Safety: an object is deleted only after its owners were found absent by live reads (by uid: an owner of the same name
+ * but another uid is another object) and the object itself was read again; the delete carries uid and resourceVersion.
+ * Owners of kinds that are not collected count as present. A namespaced owner is looked for in the dependent's
+ * namespace only; a cluster-scoped object with a namespaced owner is never deleted.
  *
- * An absent owner is not always a deleted one. A merge restores the Pods and Nodes that a minority could not reach, so their
- * dependents wait for a majority. And of an owner that was created on both sides a merge keeps one uid, so dependents with
- * volume data pass to the surviving owner.
+ * An absent owner is not always a deleted one. A merge restores the Pods and Nodes that a minority could not reach, so
+ * their dependents wait for a majority. And of an owner that was created on both sides a merge keeps one uid, so
+ * dependents with volume data pass to the surviving owner.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Service } from '../../../base/lifecycle.js';
@@ -42,11 +43,11 @@ export const ORPHAN = 'orphan';
 export interface GarbageCollectorOptions {
   /** What takes part, as owner or dependent: every resource that can be listed, watched and deleted. Events do not. */
   readonly resources: readonly ResourceRef[];
-  /** Resources that come and go with their definitions, asked anew whenever a CustomResourceDefinition changes. */
+  /** Resources that come and go with their definitions, asked again whenever a CustomResourceDefinition changes. */
   customResources?(): readonly ResourceRef[];
-  /** Objects looked at at once; 10 unless told. */
+  /** Objects looked at at once; 10 by default. */
   readonly workers?: number;
-  /** Owners remembered as deleted; 500 unless told. */
+  /** Owners remembered as deleted; 500 by default. */
   readonly absentLimit?: number;
 }
 
@@ -245,8 +246,9 @@ class GarbageCollector {
   }
 
   /**
-   * An object between an owner and a dependent that both wait may close a ring in which all wait for each other: its owners
-   * shall not wait for it. As in Kubernetes this also loosens chains that are no ring, which only costs the order.
+   * An object between an owner and a dependent that both wait may close a ring in which all wait for each other: its
+   * owners shall not wait for it. As in Kubernetes this also loosens chains that are no ring, which only costs the
+   * order.
    */
   private async unblock({ resource, object }: GraphNode): Promise<GraphNode | undefined> {
     const ownerReferences = (object.metadata.ownerReferences ?? []).map((owner) =>

@@ -1,6 +1,6 @@
 /**
- * Who owns whom, read from the informers: dependents by the uid of their owner, objects by resource and name. Holds nothing
- * itself but the names of the resources it knows.
+ * Who owns whom, read from the informers: dependents by the uid of their owner, objects by resource and name. Holds
+ * nothing itself but the names of the resources it knows.
  */
 import { keyOf, splitKey, type KubeObject, type OwnerReference } from '../../../api/object.js';
 import { apiVersionOf, groupResourceOf, NAMESPACES, type ResourceRef } from '../../../api/resource.js';

@@ -1,6 +1,6 @@
 /**
- * Writes to GatewayClasses, Gateways and their routes what becomes of them. The same functions decide it that the nodes serve by. A Gateway
- * is reached at the address of a pool that it has for itself, or at those of all ready nodes.
+ * Writes to GatewayClasses, Gateways and their routes what becomes of them. The same functions decide it that the nodes
+ * serve by. A Gateway is reached at the address of a pool that it has for itself, or at those of all ready nodes.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { attach, GATEWAY_CONTROLLER, type Attachments } from '../../../api/gateway/attachment.js';

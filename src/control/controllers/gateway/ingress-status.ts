@@ -1,5 +1,6 @@
 /**
- * Keeps the IngressClass `skein`, and writes to each Ingress of it where it is served: at the addresses of all ready nodes.
+ * Keeps the IngressClass `skein`, and writes to each Ingress of it where it is served: at the addresses of all ready
+ * nodes.
  *
  * The class is the default for new Ingresses unless the cluster had a default before.
  */

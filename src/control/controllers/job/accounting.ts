@@ -1,7 +1,7 @@
 /**
  * How ended pods come into a Job's status, each exactly once, whatever crashes in between: a pod's uid is written to
- * `uncountedTerminatedPods` (or its index to `completedIndexes`) while our finalizer keeps the pod; then the finalizer is
- * taken off; then the uid becomes a number. Pure.
+ * `uncountedTerminatedPods` (or its index to `completedIndexes`) while our finalizer keeps the pod; then the finalizer
+ * is taken off; then the uid becomes a number. Pure.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { rfc3339 } from '../../../base/clock.js';

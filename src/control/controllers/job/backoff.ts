@@ -1,6 +1,6 @@
 /**
- * How long a Job waits before it replaces failed pods: 10 s, doubled with each failure since the last success, 10 minutes at
- * most. In memory, as upstream: another peer that takes over begins anew.
+ * How long a Job waits before it replaces failed pods: 10 s, doubled with each failure since the last success, 10
+ * minutes at most. In memory, as upstream: another peer that takes over starts over.
  */
 import { backoffMs, type BackoffOptions } from '../../../base/backoff.js';
 import { finishedMs, ignoredIndexFailures, indexFailures, type ReadonlyPod } from './pod-facts.js';

@@ -1,11 +1,13 @@
 /**
- * Runs Jobs to their end (batch/v1 as of Kubernetes 1.32): observes, judges, manages pods, and accounts for those that ended.
+ * Runs Jobs to their end (batch/v1 as of Kubernetes 1.32): observes, judges, manages pods, and accounts for those that
+ * ended.
  *
- * Guarantee: each pod is counted once (see `accounting.ts`), and never more pods are created than are missing, however far
- * the cache lags. After a merge of two sides that both ran a Job, second pods of an index are deleted, indexes whose pods are
- * there count as completed whatever the status says; what a pod did on both sides has happened twice.
+ * Guarantee: each pod is counted once (see `accounting.ts`), and never more pods are created than are missing, however
+ * far the cache lags. After a merge of two sides that both ran a Job, second pods of an index are deleted, indexes
+ * whose pods are there count as completed whatever the status says; what a pod did on both sides has happened twice.
  *
- * A pod that a minority evicted is replaced but never counted, and a minority fails no Job that has a pod out of its reach.
+ * A pod that a minority evicted is replaced but never counted, and a minority fails no Job that has a pod out of its
+ * reach.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isReady } from '../../../api/readiness.js';
@@ -38,13 +40,15 @@ import { podOf } from './pod-template.js';
 import { ReleasedPods } from './released-pods.js';
 
 export interface JobOptions {
-  /** Pods created or deleted in one reconcile at most; 500 unless told. */
+  /** Pods created or deleted in one reconcile at most; 500 by default. */
   readonly burst?: number;
-  /** Wait before failed pods are replaced; 10 s doubled up to 10 minutes unless told. */
+  /** Wait before failed pods are replaced; 10 s doubled up to 10 minutes by default. */
   readonly backoff?: BackoffOptions;
-  /** After so many milliseconds, what the cache does not show is taken as not having happened; 5 minutes unless told. */
+  /**
+   * After this many milliseconds, what the cache does not show is taken as not having happened; 5 minutes by default.
+   */
   readonly expectationTimeoutMs?: number;
-  /** Jobs reconciled at once; 5 unless told. */
+  /** Jobs reconciled at once; 5 by default. */
   readonly workers?: number;
 }
 
@@ -187,8 +191,8 @@ class JobReconciler {
   }
 
   /**
-   * Without a majority the finalizer keeps them, as the record that the Job may still be running elsewhere. Resolves with
-   * whether any is kept.
+   * Without a majority the finalizer keeps them, as the record that the Job may still be running elsewhere. Resolves
+   * with whether any is kept.
    */
   private async releaseLost(key: string, job: Job, lost: readonly Pod[]): Promise<boolean> {
     const tracked = lost.filter(isTracked);

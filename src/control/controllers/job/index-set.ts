@@ -1,6 +1,6 @@
 /**
- * A set of completion indexes as Jobs write it in their status: `0,2-4,7`. Kept as intervals, so that a million finished
- * indexes cost no more than their gaps. Immutable.
+ * A set of completion indexes as Jobs write it in their status: `0,2-4,7`. Kept as intervals, so that a million
+ * finished indexes cost no more than their gaps. Immutable.
  */
 interface Interval {
   readonly first: number;

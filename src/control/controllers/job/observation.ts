@@ -27,7 +27,9 @@ export interface Observation {
   readonly terminating: number;
   /** Pods with our finalizer, by uid; without those of which the cache does not show yet that it was taken off. */
   readonly tracked: ReadonlySet<string>;
-  /** What the status counts, without uncounted pods; more than it says when a merge lost counts of pods that are there. */
+  /**
+   * What the status counts, without uncounted pods; more than it says when a merge lost counts of pods that are there.
+   */
   readonly counted: number;
   /** Including pods that are not in the status yet. */
   readonly succeeded: number;

@@ -1,6 +1,6 @@
 /**
- * Lets pods go that no Job counts any more: those of a Job that is gone or has ended, and those without one. Otherwise our
- * finalizer would keep them for ever.
+ * Lets pods go that no Job counts any more: those of a Job that is gone or has ended, and those without one. Otherwise
+ * our finalizer would keep them for ever.
  */
 import { isNotFound } from '../../../api/errors.js';
 import { controllerOf, keyOf, splitKey } from '../../../api/object.js';

@@ -31,7 +31,10 @@ export interface PodsPlan {
   readonly waitMs: number | undefined;
 }
 
-/** Whether the Job is to end, and how. Its success by numbers is found only after pods were managed, see {@link isComplete}. */
+/**
+ * Whether the Job is to end, and how. Its success by numbers is found only after pods were managed, see
+ * {@link isComplete}.
+ */
 export function judge(seen: Observation, nowMs: number): Verdict | undefined {
   const { job, pods, failed, succeededIndexes, failedIndexes } = seen;
   const before = verdictOf(job);

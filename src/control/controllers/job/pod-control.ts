@@ -1,4 +1,6 @@
-/** What the Job controller does to pods. Each returns its failure instead of throwing it, so that others still happen. */
+/**
+ * What the Job controller does to pods. Each returns its failure instead of throwing it, so that others still happen.
+ */
 import { errorText } from '../../../base/log.js';
 import { ApiError, isConflict, isInvalid, isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
 import { PODS } from '../../../api/resource.js';

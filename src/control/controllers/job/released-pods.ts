@@ -1,4 +1,6 @@
-/** Pods whose finalizer was taken off while the cache still shows it: they are counted, and must not be counted again. */
+/**
+ * Pods whose finalizer was taken off while the cache still shows it: they are counted, and must not be counted again.
+ */
 export class ReleasedPods {
   private readonly byJob = new Map<string, Set<string>>();
 

@@ -1,4 +1,7 @@
-/** Signs `cluster-info` for each bootstrap token, and deletes expired tokens (upstream's `bootstrapsigner` and `tokencleaner`). */
+/**
+ * Signs `cluster-info` for each bootstrap token, and deletes expired tokens (upstream's `bootstrapsigner` and
+ * `tokencleaner`).
+ */
 import { createHmac } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -18,7 +21,10 @@ import type { SharedDeps } from '../deps.js';
 const KEY = 'tokens';
 const MAX_WAIT_MS = 3_600_000;
 
-/** A JWS with a detached payload (RFC 7515, appendix F). kubeadm compares the text, so the order of the header's fields matters. */
+/**
+ * A JWS with a detached payload (RFC 7515, appendix F). kubeadm compares the text, so the order of the header's fields
+ * matters.
+ */
 function signature(content: string, { id, secret }: BootstrapToken): string {
   const encode = (text: string) => Buffer.from(text).toString('base64url');
   const header = encode(JSON.stringify({ alg: 'HS256', kid: id }));

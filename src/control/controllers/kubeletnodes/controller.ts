@@ -1,6 +1,6 @@
 /**
- * Lets upstream kubelets join and reach the rest of the cluster, while the ConfigMap `kube-system/kubelet-nodes` exists. Without it
- * this controller creates nothing.
+ * Lets upstream kubelets join and reach the rest of the cluster, while the ConfigMap `kube-system/kubelet-nodes`
+ * exists. Without it this controller creates nothing.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Service as Running } from '../../../base/lifecycle.js';

@@ -22,7 +22,10 @@ export function commonApiPort(endpoints: readonly ApiEndpoint[]): number | undef
   return endpoints.map(({ port }) => port).toSorted((a, b) => count(b) - count(a) || a - b)[0];
 }
 
-/** `NAME POD_RANGE ADDRESS GATEWAY FIRST_POD LAST_POD`. Addresses are parsed and formatted again: a shell script reads them. */
+/**
+ * `NAME POD_RANGE ADDRESS GATEWAY FIRST_POD LAST_POD`. Addresses are parsed and formatted again: a shell script reads
+ * them.
+ */
 function nodeLine(node: Node): string[] {
   const range = parseCidr(node.spec?.podCIDR ?? '');
   const address = internalIps(node).flatMap((text) => parseIp(text) ?? [])[0];

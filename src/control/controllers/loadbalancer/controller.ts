@@ -1,6 +1,6 @@
 /**
- * Gives Services of type LoadBalancer and Gateways their addresses and says which node answers for each address of a pool. What is given comes
- * from {@link planAddresses}; `node/addresses` brings the addresses to the nodes.
+ * Gives Services of type LoadBalancer and Gateways their addresses and says which node answers for each address of a
+ * pool. What is given comes from {@link planAddresses}; `node/addresses` brings the addresses to the nodes.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { ADDRESS_HOLDERS, readHolders, writeHolders } from '../../../api/address-holders.js';
@@ -25,7 +25,7 @@ import { POOLS_NAME, POOLS_NAMESPACE, readPools } from './pools.js';
 import { asksForProvider } from '../../../api/cloud-nodes.js';
 
 export interface LoadBalancerOptions {
-  /** False leaves all Services to others; true unless told. */
+  /** False leaves all Services to others; true by default. */
   readonly enabled?: boolean;
   /** In a cluster with a cloud provider, Services without a class are left to it. */
   readonly yieldsToCloud?: boolean;
@@ -36,7 +36,7 @@ export interface LoadBalancerOptions {
 }
 
 const KEY = 'addresses';
-/** Changes of endpoints come in bursts: gathered for so many milliseconds. */
+/** Changes of endpoints come in bursts: gathered for this many milliseconds. */
 const GATHER_MS = 20;
 
 export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOptions): Controller {

@@ -1,6 +1,6 @@
 /**
- * Where there are address pools, a Gateway gets an address as a Service does: it takes part in the plan as one. One that lives on the
- * nodes' addresses stays there, and so does one for which no address is free. Pure.
+ * Where there are address pools, a Gateway gets an address as a Service does: it takes part in the plan as one. One
+ * that lives on the nodes' addresses stays there, and so does one for which no address is free. Pure.
  */
 import { ON_NODES, placeOf } from '../../../api/gateway/addresses.js';
 import { GATEWAY_CONTROLLER } from '../../../api/gateway/attachment.js';

@@ -5,8 +5,8 @@ import type { NodeState } from './nodes.js';
 import type { Pool } from './pools.js';
 
 /**
- * Ready or not: the link of an address does not change when its machines fail. Where several links have its network (two homes),
- * or none has, the pool's zone decides, and otherwise the oldest node.
+ * Ready or not: the link of an address does not change when its machines fail. Where several links have its network
+ * (two homes), or none has, the pool's zone decides, and otherwise the oldest node.
  */
 export function nodesOnLan(ip: string, pool: Pool | undefined, nodes: readonly NodeState[]): readonly NodeState[] {
   const inZone = pool?.zone === undefined ? nodes : nodes.filter(({ zone }) => zone === pool.zone);

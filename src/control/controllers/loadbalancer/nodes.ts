@@ -12,7 +12,9 @@ export interface NodeState {
   readonly address: string;
   /** That one, and those of other families. */
   readonly addresses: readonly string[];
-  /** Ready, not excluded from load balancers, and run by an agent: only agents announce addresses and serve Ingresses. */
+  /**
+   * Ready, not excluded from load balancers, and run by an agent: only agents announce addresses and serve Ingresses.
+   */
   readonly usable: boolean;
   /** A worker that was not told to serve Ingresses and Gateways. */
   readonly withoutIngresses?: true;

@@ -1,6 +1,6 @@
 /**
- * Which addresses Services of type LoadBalancer have, and which node answers for each address of a pool. Pure, over all Services at
- * once, for no address and port may be given away twice.
+ * Which addresses Services of type LoadBalancer have, and which node answers for each address of a pool. Pure, over all
+ * Services at once, for no address and port may be given away twice.
  *
  * | the Service                              | gets                                                                        |
  * |------------------------------------------|-----------------------------------------------------------------------------|
@@ -9,11 +9,11 @@
  * | asks for nothing, and there are pools    | the first free address, unless it lives on the nodes' addresses already      |
  * | there are no pools                       | the addresses of all ready nodes, where its ports are not taken              |
  *
- * All of them are of the Service's own families, the first first, from pools one of each. Where no pool has any of its families it lives on
- * the nodes; where one is missing it gets the other, unless its policy requires both.
+ * All of them are of the Service's own families, the first first, from pools one of each. Where no pool has any of its
+ * families it lives on the nodes; where one is missing it gets the other, unless its policy requires both.
  *
- * The node that answers for an address stays the same while it is ready and has a ready endpoint. It is on the address's link; if no
- * endpoint is, any ready node there forwards to them, unless the policy is Local.
+ * The node that answers for an address stays the same while it is ready and has a ready endpoint. It is on the
+ * address's link; if no endpoint is, any ready node there forwards to them, unless the policy is Local.
  */
 import { ADDRESS, POOL, SHARED } from '../../../api/load-balancer-annotations.js';
 import { keyOf } from '../../../api/object.js';
@@ -173,7 +173,9 @@ class Taken {
     return this.conflict(service, ip) === undefined;
   }
 
-  /** Why the Service cannot have the address; one may be shared by those that agree on a key and have different ports. */
+  /**
+   * Why the Service cannot have the address; one may be shared by those that agree on a key and have different ports.
+   */
   conflict(service: Service, ip: string): string | undefined {
     const node = this.nodeOf(ip);
     if (node !== undefined) return `is that of the node ${node}`;

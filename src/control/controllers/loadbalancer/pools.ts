@@ -1,6 +1,7 @@
 /**
- * Address pools: ranges by name in the ConfigMap `kube-system/skein-address-pools`, one key a pool:
- * `default: 192.168.1.240-192.168.1.250, 10.0.8.0/28, 2001:db8::/112`. The entry `zone=NAME` keeps a pool's addresses on the nodes of that zone.
+ * Address pools: ranges by name in the ConfigMap `kube-system/skein-address-pools`, one key a pool: `default:
+ * 192.168.1.240-192.168.1.250, 10.0.8.0/28, 2001:db8::/112`. The entry `zone=NAME` keeps a pool's addresses on the
+ * nodes of that zone.
  */
 import { formatIp, parseCidr, parseIp } from '../../../base/ipv4.js';
 import { formatIp6, parseCidr6, parseIp6 } from '../../../base/ipv6.js';
@@ -72,7 +73,7 @@ function networkOf(text: string): Range | undefined {
   const four = parseCidr(text);
   if (!four) return undefined;
   const [first, last] = [BigInt(four.base), BigInt(four.base) + (1n << BigInt(32 - four.prefix)) - 1n];
-  // Of a network, the first and the last address belong to nobody.
+  // The first and the last address of a network are not assigned.
   return { family: 'IPv4', ...(four.prefix >= 31 ? { first, last } : { first: first + 1n, last: last - 1n }) };
 }
 

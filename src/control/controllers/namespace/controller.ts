@@ -1,6 +1,7 @@
 /**
- * Empties a namespace that is being deleted, says in its conditions what still holds it up, and releases it when nothing is
- * left. What has finalizers goes when its own controllers let it go; the namespace is looked at again until then.
+ * Empties a namespace that is being deleted, says in its conditions what still holds it up, and releases it when
+ * nothing is left. What has finalizers goes when its own controllers let it go; the namespace is looked at again until
+ * then.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/log.js';
@@ -22,11 +23,11 @@ export interface RemoteContent {
 }
 
 export interface NamespaceOptions {
-  /** Every namespaced resource that can be listed and deleted, asked anew each time (custom resources come and go). */
+  /** Every namespaced resource that can be listed and deleted, asked again each time (custom resources come and go). */
   resources(): readonly ResourceRef[];
   /** Deletes what other API servers keep in a namespace; without it there are none. */
   readonly emptyRemote?: (namespace: string) => Promise<RemoteContent>;
-  /** While something is left, looks again after so many milliseconds; 1,000 unless told. */
+  /** While something is left, looks again after this many milliseconds; 1,000 by default. */
   readonly retryMs?: number;
 }
 
@@ -73,8 +74,8 @@ export function namespaceController(deps: SharedDeps, options: NamespaceOptions)
     const failures: string[] = [];
     const remaining = new Map<string, number>();
     const finalizers = new Map<string, number>();
-    // Pods first, and nothing else before they are gone (KEP-5080): what protects others from them, a NetworkPolicy say, must
-    // outlive them. Their owners cannot replace them any more in a namespace that goes.
+    // Pods first, and nothing else before they are gone (KEP-5080): what protects others from them, a NetworkPolicy
+    // say, must outlive them. Their owners cannot replace them any more in a namespace that goes.
     const isPods = (resource: ResourceRef) => groupResourceOf(resource) === groupResourceOf(PODS);
     const resources = options.resources().toSorted((a, b) => Number(isPods(b)) - Number(isPods(a)));
     for (const resource of resources) {

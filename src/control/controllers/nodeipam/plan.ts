@@ -11,8 +11,8 @@ export interface PodCidrClaim {
 }
 
 /**
- * The nodes whose network another node has too, since two parts of a split cluster gave it away: all but the one that was
- * created first, by uid when both are of one second.
+ * The nodes whose network another node has too, since two parts of a split cluster gave it away: all but the one that
+ * was created first, by uid when both are of one second.
  */
 export function doublyGiven(claims: readonly PodCidrClaim[]): Map<string, PodCidrClaim> {
   const keepers = new Map<string, PodCidrClaim>();

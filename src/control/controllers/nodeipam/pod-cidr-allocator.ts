@@ -1,7 +1,8 @@
 /**
  * Gives every Node without one a pod CIDR out of the cluster's (kube-controller-manager's `nodeipam` controller, type
- * `RangeAllocator`): `spec.podCIDR` and `spec.podCIDRs`, once, and changed only when two parts of a split cluster gave one
- * network to two nodes. In a cluster with IPv6, whenever it came, `podCIDRs` has a second one, which follows from the first.
+ * `RangeAllocator`): `spec.podCIDR` and `spec.podCIDRs`, once, and changed only when two parts of a split cluster gave
+ * one network to two nodes. In a cluster with IPv6, whenever it came, `podCIDRs` has a second one, which follows from
+ * the first.
  */
 import { formatCidr, parseCidr, type Cidr } from '../../../base/ipv4.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -27,9 +28,9 @@ export interface PodCidrAllocatorDeps extends ControllerDeps {
 }
 
 export interface PodCidrAllocatorOptions {
-  /** `10.244.0.0/16` unless told. */
+  /** `10.244.0.0/16` by default. */
   readonly clusterCidr?: string;
-  /** Prefix length of a node's network; 24 unless told. */
+  /** Prefix length of a node's network; 24 by default. */
   readonly nodePrefix?: number;
 }
 
@@ -37,7 +38,9 @@ const KEY = 'allocate';
 /** How soon nodes that found no free network are tried again, in milliseconds. */
 const EXHAUSTED_RETRY_MS = 30_000;
 
-/** Runs with the `controllers` role. One reconcile assigns all nodes that wait, so that no network is given out twice. */
+/**
+ * Runs with the `controllers` role. One reconcile assigns all nodes that wait, so that no network is given out twice.
+ */
 export function createPodCidrAllocator(deps: PodCidrAllocatorDeps, options: PodCidrAllocatorOptions = {}): Service {
   const clusterCidr = parseCidr(options.clusterCidr ?? '10.244.0.0/16');
   const nodePrefix = options.nodePrefix ?? 24;
@@ -178,7 +181,7 @@ class PodCidrAllocator implements Service {
     if (present?.size === 0) this.holders.delete(podCIDR);
   }
 
-  /** Of both families, where the cluster has them. */
+  /** The networks of both families, where the cluster has them. */
   private networks(podCIDR: string): { readonly podCIDR: string; readonly podCIDRs: string[] } {
     const ipv6 = this.deps.ipv6?.current;
     const second = ipv6 && nodeNetwork6(ipv6, formatCidr(this.clusterCidr), podCIDR);
@@ -199,7 +202,10 @@ class PodCidrAllocator implements Service {
     await client.update<Node>(NODES, { ...node, spec }, { reallocate: true });
   }
 
-  /** Returns what the node has then. Reads it anew first: another holder of the role may have been quicker, and what is assigned stays. A conflict is tried again. */
+  /**
+   * Returns what the node has then. Reads it again first: another holder of the role may have been quicker, and what is
+   * assigned stays. A conflict is tried again.
+   */
   private async assign(name: string, podCIDR: string): Promise<string> {
     const { client } = this.deps;
     const node = await client.get<Node>(NODES, '', name);

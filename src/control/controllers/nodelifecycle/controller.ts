@@ -1,14 +1,14 @@
 /**
  * What happens to the API when a node stops answering, and when it comes back.
  *
- * Not heard: its conditions become Unknown and nothing new is placed on it. Whether its machine is gone, or only its agent silent,
- * decides the rest. Gone: its pods become not ready at once, so that Services stop sending to them, and it gets the taint that
- * evicts them after their tolerationSeconds (`taint-eviction.ts`). Silent, or not ready by its own word: its pods go on as long as
- * they answer, and none is evicted before `eviction-limits.ts` says so. Back: the taints go when its kubelet has reported Ready; its
- * kubelet also reports its pods anew.
+ * Not heard: its conditions become Unknown and nothing new is placed on it. Whether its machine is gone, or only its
+ * agent silent, decides the rest. Gone: its pods become not ready at once, so that Services stop sending to them, and
+ * it gets the taint that evicts them after their tolerationSeconds (`taint-eviction.ts`). Silent, or not ready by its
+ * own word: its pods go on as long as they answer, and none is evicted before `eviction-limits.ts` says so. Back: the
+ * taints go when its kubelet has reported Ready; its kubelet also reports its pods again.
  *
- * Split: each component of a split cluster sees the machines of the others as gone and repairs with the nodes it has, down to
- * the last one standing.
+ * Split: each component of a split cluster sees the machines of the others as gone and repairs with the nodes it has,
+ * down to the last one standing.
  */
 import type { Service } from '../../../base/lifecycle.js';
 import { NODES, PODS } from '../../../api/resource.js';
@@ -23,17 +23,20 @@ import { absenceTaint, hasNoExecute, plannedTaints, readyOf, unknownStatus, type
 import { PodReadiness, type PodAnswers } from './pod-readiness.js';
 
 export interface NodeLifecycleOptions extends Patience, Pace {
-  /** A node that the membership does not know counts as lost after this, in milliseconds; 40,000 unless told. */
+  /** A node that the membership does not know counts as lost after this, in milliseconds; 40,000 by default. */
   readonly unknownGraceMs?: number;
   /** Asks pods whose kubelet does not speak for them; without it they stay as they are while their machine answers. */
   readonly podAnswers?: PodAnswers;
-  /** How often a node that is away is looked at, and its pods asked, in milliseconds; 1,000 unless told. */
+  /** How often a node that is away is looked at, and its pods asked, in milliseconds; 1,000 by default. */
   readonly awayCheckMs?: number;
 }
 
-/** A machine that is gone and was given up is looked at so many times less often. */
+/** A machine that is gone and was given up is looked at this many times less often. */
 const SETTLED_CHECKS = 5;
-/** A node must be away for so long before its pods are asked, in milliseconds: by then it is known whether its machine is gone. */
+/**
+ * A node must be away for this long before its pods are asked, in milliseconds: by then it is known whether its machine
+ * is gone.
+ */
 const ASK_AFTER_MS = 1_000;
 /** How old a count of ready nodes may be, in milliseconds. */
 const COUNT_MS = 200;

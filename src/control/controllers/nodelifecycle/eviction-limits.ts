@@ -7,17 +7,18 @@
  * | silent: its kernel answers, its agent not    | `silentMs`          | slowly in a large zone, not in a small one |
  * | not ready: its agent says so (engine, network) | `silentMs`        | the same                                  |
  *
- * Zones and their states are upstream's: *full* disruption is no ready node, *partial* more than two and 55 % not ready. When no
- * node of any zone is ready, there is nowhere to go, and nobody loses anything. Unlike upstream, machines that are gone are
- * replaced in small zones too: the control plane is on every machine, and what is left of a cluster goes on alone.
+ * Zones and their states are upstream's: *full* disruption is no ready node, *partial* more than two and 55 % not
+ * ready. When no node of any zone is ready, there is nowhere to go, and nobody loses anything. Unlike upstream,
+ * machines that are gone are replaced in small zones too: the control plane is on every machine, and what is left of a
+ * cluster goes on alone.
  */
 import type { Node } from '../../../api/types/core-v1.js';
 import type { NodeLife } from './liveness.js';
 
 export interface Patience {
-  /** A machine must have answered nobody for so long, in milliseconds; 1,500 unless told. */
+  /** A machine must have answered nobody for this long, in milliseconds; 1,500 by default. */
   readonly goneMs?: number;
-  /** An agent must have been silent, or its node not ready, for so long, in milliseconds; 120,000 unless told. */
+  /** An agent must have been silent, or its node not ready, for this long, in milliseconds; 120,000 by default. */
   readonly silentMs?: number;
 }
 
@@ -27,13 +28,13 @@ export function patienceLeftMs(state: NodeLife['state'], forMs: number, { goneMs
 }
 
 export interface Pace {
-  /** Nodes that may newly lose their pods in a second; 10 unless told. */
+  /** Nodes that may newly lose their pods in a second; 10 by default. */
   readonly taintedNodesPerSecond?: number;
-  /** The same while many nodes of a zone are not ready; 1 unless told. */
+  /** The same while many nodes of a zone are not ready; 1 by default. */
   readonly secondaryNodesPerSecond?: number;
-  /** The share of a zone's nodes that are "many"; 0.55 unless told. */
+  /** The share of a zone's nodes that are "many"; 0.55 by default. */
   readonly unhealthyZoneThreshold?: number;
-  /** A zone with more nodes than this is large; 50 unless told. */
+  /** A zone with more nodes than this is large; 50 by default. */
   readonly largeClusterThreshold?: number;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Liveness of nodes that are not peers: such a node is alive while it renews its Lease. Renewals are timed by this machine's monotonic
- * clock, so the node's clock does not matter. Once the Lease has expired, the probes of its machine decide as they do for a peer.
+ * Liveness of nodes that are not peers: such a node is alive while it renews its Lease. Renewals are timed by this
+ * machine's monotonic clock, so the node's clock does not matter. Once the Lease has expired, the probes of its machine
+ * decide as they do for a peer.
  */
 import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';

@@ -1,4 +1,7 @@
-/** Which nodes are alive, and what is left of the others, as the controllers ask it; implemented from the mesh's membership. */
+/**
+ * Which nodes are alive, and what is left of the others, as the controllers ask it; implemented from the mesh's
+ * membership.
+ */
 import type { Clock } from '../../../base/clock.js';
 
 /** What the machine of a node shows whose agent is not heard. */

@@ -51,7 +51,10 @@ export interface Absence {
   readonly forMs: number;
 }
 
-/** The taint for a node that is away, by what its agent says or does not say; undefined when it is there, or was never heard. */
+/**
+ * The taint for a node that is away, by what its agent says or does not say; undefined when it is there, or was never
+ * heard.
+ */
 export function absenceTaint(node: Node, alive: boolean): Absence['taint'] | undefined {
   const ready = readyOf(node);
   // Alive but still Unknown: its kubelet is back and has not reported yet.
@@ -96,8 +99,8 @@ function isManaged(key: string): boolean {
 const NOT_ANSWERING = 'PodNotAnswering';
 
 /**
- * The status of a pod whose kubelet does not speak for it, by whether the pod answers; undefined when it says so already. A pod
- * that is not ready by its kubelet's word stays so.
+ * The status of a pod whose kubelet does not speak for it, by whether the pod answers; undefined when it says so
+ * already. A pod that is not ready by its kubelet's word stays so.
  */
 export function readinessStatus({ status }: Pod, answers: boolean, nowMs: number): PodStatus | undefined {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready');

@@ -1,6 +1,6 @@
 /**
- * Speaks for the pods of a node that does not: those that answer stay ready, so that Services go on sending to them; the others do
- * not. Their kubelet has the word again when it is back.
+ * Speaks for the pods of a node that does not: those that answer stay ready, so that Services go on sending to them;
+ * the others do not. Their kubelet has the word again when it is back.
  */
 import type { Clock } from '../../../base/clock.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';

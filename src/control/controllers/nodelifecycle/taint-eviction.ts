@@ -1,15 +1,18 @@
 /**
- * Evicts pods from nodes with NoExecute taints they do not tolerate (any longer), and finishes the deletion of pods on lost
- * nodes.
+ * Evicts pods from nodes with NoExecute taints they do not tolerate (any longer), and finishes the deletion of pods on
+ * lost nodes.
  *
- * A lost node costs no pod that nothing would replace: one without a controller, or one that fits on no other node, stays bound and
- * runs on when the node returns. Upstream deletes them. What people taint themselves evicts all the same.
+ * A lost node costs no pod that nothing would replace: one without a controller, or one that fits on no other node,
+ * stays bound and runs on when the node returns. Upstream deletes them. What people taint themselves evicts all the
+ * same.
  *
- * The deletion of pods on lost nodes upstream does not finish: a pod of a dead node stays Terminating until the node returns. Here a pod whose grace
- * period has passed on a node that is not alive is removed by force, so that its name, its volumes and its place in a count
- * are free. One whose volume only one machine may write to does not wait for its grace period, which nobody can tell the node of: the volume's
- * Lease sees to it that the old pod has stopped before another one writes. Should the node have been alive behind a split and come back, its kubelet finds pods that the API no longer has and
- * kills them; until then both copies may run, which is what any system without fencing of the machine itself has to accept.
+ * The deletion of pods on lost nodes upstream does not finish: a pod of a dead node stays Terminating until the node
+ * returns. Here a pod whose grace period has passed on a node that is not alive is removed by force, so that its name,
+ * its volumes and its place in a count are free. One whose volume only one machine may write to does not wait for its
+ * grace period, which nobody can tell the node of: the volume's Lease sees to it that the old pod has stopped before
+ * another one writes. Should the node have been alive behind a split and come back, its kubelet finds pods that the API
+ * no longer has and kills them; until then both copies may run, which is what any system without fencing of the machine
+ * itself has to accept.
  */
 import { isTakenBack, remainingMs, rfc3339 } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -33,9 +36,9 @@ import { fitsOn } from './replacement-nodes.js';
 import { evictionMs } from './tolerations.js';
 
 export interface TaintEvictionOptions extends Patience {
-  /** Pods evicted in a second at most; 50 unless told. */
+  /** Pods evicted in a second at most; 50 by default. */
   readonly evictionsPerSecond?: number;
-  /** As in `NodeLifecycleOptions`; 40,000 unless told. */
+  /** As in `NodeLifecycleOptions`; 40,000 by default. */
   readonly unknownGraceMs?: number;
 }
 

@@ -12,9 +12,9 @@ export function tolerates(toleration: DeepReadonly<Toleration>, taint: DeepReado
 
 /**
  * When the pod is to be evicted, in milliseconds since the epoch: -Infinity for at once, undefined for never. Seconds
- * count from when the taint was added (or the pod made, if later), so a new controller goes on where the last one was; for
- * a taint that does not say (`kubectl taint` writes none that do), from `seenMs`, when it was first seen; so do times that were taken
- * back, as the clock was set since.
+ * count from when the taint was added (or the pod made, if later), so a new controller goes on where the last one was;
+ * for a taint that does not say (`kubectl taint` writes none that do), from `seenMs`, when it was first seen; so do
+ * times that were taken back, as the clock was set since.
  */
 export function evictionMs(
   { metadata, spec }: Pod,

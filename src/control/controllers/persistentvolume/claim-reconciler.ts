@@ -17,7 +17,7 @@ const DEFAULT_CLASS = [
   'storageclass.kubernetes.io/is-default-class',
   'storageclass.beta.kubernetes.io/is-default-class',
 ];
-/** What still holds is said again after so long: Events expire. */
+/** What still holds is said again after this long: Events expire. */
 const REPEAT_MS = 5 * 60_000;
 
 export function claimReconciler(deps: SharedDeps) {

@@ -1,9 +1,10 @@
 /**
  * Binds claims and volumes to each other, as upstream's persistentvolume-controller does.
  *
- * A binding is written in upstream's order (the volume's claimRef, its phase, the claim's volumeName, its phase), so that another
- * holder of the role, or an upstream tool, finds a state it knows at every step. Each write carries the version it is based on: two
- * claims that want one volume, or a cache that is behind, end in a conflict and another look.
+ * A binding is written in upstream's order (the volume's claimRef, its phase, the claim's volumeName, its phase), so
+ * that another holder of the role, or an upstream tool, finds a state it knows at every step. Each write carries the
+ * version it is based on: two claims that want one volume, or a cache that is behind, end in a conflict and another
+ * look.
  */
 import { forgetOldest } from '../../../base/oldest-first.js';
 import { sameJson } from '../../../base/same-json.js';

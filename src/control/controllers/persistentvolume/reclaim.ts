@@ -32,7 +32,9 @@ export async function setClaimDeleted(client: Client, volume: PersistentVolume, 
   }
 }
 
-/** After a majority could not be confirmed: says so on the volume once this peer knows that it has none, and retries. */
+/**
+ * After a majority could not be confirmed: says so on the volume once this peer knows that it has none, and retries.
+ */
 export async function waitForMajority(
   { client, majority }: { readonly client: Client; readonly majority: Majority },
   events: EventRecorder,

@@ -26,7 +26,7 @@ export interface AdjustmentDeps extends Pick<SharedDeps, 'client' | 'clock' | 'e
 
 /** What an autoscaler has to know of the cluster and of its own past. */
 export interface Surroundings {
-  /** Begins with so many replicas where there is none. */
+  /** Begins with this many replicas where there is none. */
   historyOf(replicas: number): ScalingHistory;
   /** The pods of a selector, and the autoscalers that scale some of them. */
   select(selector: LabelMatcher): { readonly pods: readonly Pod[]; readonly claimants: readonly string[] };
@@ -34,7 +34,7 @@ export interface Surroundings {
   isOutOfReach(pod: DeepReadonly<Pod>): boolean;
 }
 
-/** Upstream's default: for so long the highest recommendation holds where the behavior does not say. */
+/** Upstream's default: for this long the highest recommendation holds where the behavior does not say. */
 const DOWNSCALE_MS = 300_000;
 const COMPONENT = 'horizontal-pod-autoscaler';
 
@@ -147,7 +147,9 @@ export class Adjustment {
     this.set(false, 'ScalingActive', reason, message);
   }
 
-  /** The highest proposal. None when nothing can be read, nor when what cannot be read might speak against shrinking. */
+  /**
+   * The highest proposal. None when nothing can be read, nor when what cannot be read might speak against shrinking.
+   */
   private async ask(workload: Workload): Promise<{ readonly best?: Proposal; readonly metrics: MetricStatus[] }> {
     const specs = this.spec.metrics ?? [];
     const metrics: MetricStatus[] = [];

@@ -1,9 +1,10 @@
 /**
- * HorizontalPodAutoscalers: every 15 seconds the metrics of each propose a number of replicas, the highest of which the target is
- * given, within the autoscaler's bounds and no faster than it allows.
+ * HorizontalPodAutoscalers: every 15 seconds the metrics of each propose a number of replicas, the highest of which the
+ * target is given, within the autoscaler's bounds and no faster than it allows.
  *
- * Guarantee: a workload does not shrink because something cannot be seen. While a metric cannot be read, or some of the pods are on
- * nodes out of reach or just back, it can only grow. The past is kept in memory: after a takeover, the present number counts as recommended.
+ * Guarantee: a workload does not shrink because something cannot be seen. While a metric cannot be read, or some of the
+ * pods are on nodes out of reach or just back, it can only grow. The past is kept in memory: after a takeover, the
+ * present number counts as recommended.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isNotFound } from '../../../api/errors.js';
@@ -30,7 +31,10 @@ export interface PodAutoscalerOptions {
 /** Upstream's defaults. */
 const SYNC_MS = 15_000;
 const WORKERS = 5;
-/** Use is the difference of two samples: so long after a node is back, its pods' use may still be unknown, and a guess is no reason to shrink. */
+/**
+ * Use is the difference of two samples: this long after a node is back, its pods' use may still be unknown, and a guess
+ * is no reason to shrink.
+ */
 const SEEN_AGAIN_MS = 60_000;
 const COUNTING: CountingOptions = { tolerance: 0.1, cpuInitializationMs: 300_000, initialReadinessMs: 30_000 };
 

@@ -1,7 +1,7 @@
 /**
- * What autoscalers go by, read from the three metrics APIs: `metrics.k8s.io`, which skein serves itself unless somebody else does,
- * and `custom.metrics.k8s.io` and `external.metrics.k8s.io`, for which an adapter has to be installed. All values are whole
- * thousandths.
+ * What autoscalers go by, read from the three metrics APIs: `metrics.k8s.io`, which skein serves itself unless somebody
+ * else does, and `custom.metrics.k8s.io` and `external.metrics.k8s.io`, for which an adapter has to be installed. All
+ * values are whole thousandths.
  */
 import { durationNanos } from '../../../api/duration.js';
 import type { LabelSelector } from '../../../api/object.js';
@@ -47,7 +47,7 @@ const RESOURCE_API = '/apis/metrics.k8s.io/v1beta1';
 const CUSTOM_GROUP = 'custom.metrics.k8s.io';
 const CUSTOM_VERSIONS = ['v1beta2', 'v1beta1'];
 const EXTERNAL_API = '/apis/external.metrics.k8s.io/v1beta1';
-/** Of custom metrics that do not tell. */
+/** The window of custom metrics that do not state one. */
 const DEFAULT_WINDOW_MS = 60_000;
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -80,7 +80,9 @@ const why = (error: unknown) => (error instanceof Error ? error.message : String
 export class MetricsReader {
   constructor(private readonly api: MetricsApi) {}
 
-  /** What pods use of `cpu` or `memory`, all containers together or one of them. Those that do not tell are left out. */
+  /**
+   * What pods use of `cpu` or `memory`, all containers together or one of them. Those that do not tell are left out.
+   */
   async usage(resource: string, namespace: string, selector: string, container: string): Promise<PodMetrics> {
     const path = `${RESOURCE_API}/namespaces/${namespace}/pods${query({ labelSelector: selector })}`;
     const items = await this.items(path, 'resource');

@@ -5,7 +5,7 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import { MetricsError, type PodMetrics } from './metrics-reader.js';
 
 export interface ReadinessOptions {
-  /** Milliseconds after its start in which a pod's processor time tells of its beginning rather than of its work. */
+  /** Milliseconds after its start in which a pod's CPU time tells of its beginning rather than of its work. */
   readonly cpuInitializationMs: number;
   /** Milliseconds after its start in which a pod that becomes unready has not been ready yet. */
   readonly initialReadinessMs: number;
@@ -16,7 +16,7 @@ export interface PodGroups {
   readonly ready: number;
   /** On their way: they count as idle when more are needed, and not at all else. */
   readonly unready: ReadonlySet<string>;
-  /** Of which nothing is known. */
+  /** Pods without metrics. */
   readonly missing: ReadonlySet<string>;
   /** On their way out. */
   readonly ignored: ReadonlySet<string>;

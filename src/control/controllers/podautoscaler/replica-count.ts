@@ -1,7 +1,7 @@
 /**
- * How many replicas a metric asks for: as many as bring it to its target. Small differences change nothing, and neither does what
- * is not known: pods without metrics count as idle where more are needed, and as fully used where fewer would do. Pure; after
- * upstream's replica calculator.
+ * How many replicas a metric asks for: as many as bring it to its target. Small differences change nothing, and neither
+ * does what is not known: pods without metrics count as idle where more are needed, and as fully used where fewer would
+ * do. Pure; after upstream's replica calculator.
  */
 import type { DeepReadonly } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';

@@ -26,7 +26,9 @@ export class ScaleTargets {
     private readonly versions: KindVersions,
   ) {}
 
-  /** The kind that a reference names: in its version if that is served, else in another one. Throws when there is none. */
+  /**
+   * The kind that a reference names: in its version if that is served, else in another one. Throws when there is none.
+   */
   infoOf({ apiVersion = '', kind }: Reference): ResourceInfo {
     const parts = apiVersion.split('/');
     if (parts.length > 2) throw notServed(`unexpected GroupVersion string: ${apiVersion}`);

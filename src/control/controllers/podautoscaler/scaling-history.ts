@@ -1,8 +1,9 @@
 /**
- * What keeps an autoscaled workload calm: it takes the highest number of replicas that was asked for lately before it shrinks, the
- * lowest before it grows, and changes no faster than its policies allow. After upstream's controller.
+ * What keeps an autoscaled workload calm: it takes the highest number of replicas that was asked for lately before it
+ * shrinks, the lowest before it grows, and changes no faster than its policies allow. After upstream's controller.
  *
- * Bounds: recommendations are kept for the longest window (an hour at most), changes for the longest period (half an hour).
+ * Bounds: recommendations are kept for the longest window (an hour at most), changes for the longest period (half an
+ * hour).
  */
 import type { DeepReadonly } from '../../../api/object.js';
 import type {

@@ -1,6 +1,6 @@
 /**
- * Removes pods that nobody else removes: of nodes that no longer exist, being deleted without ever having had a node, and
- * finished ones beyond a number. Without a majority it removes only pods that a controller replaces.
+ * Removes pods that nobody else removes: of nodes that no longer exist, being deleted without ever having had a node,
+ * and finished ones beyond a number. Without a majority it removes only pods that a controller replaces.
  */
 import { compareText } from '../../../base/text-order.js';
 import { rfc3339 } from '../../../base/clock.js';
@@ -14,11 +14,11 @@ import { isPodTerminated } from '../pod-state.js';
 import { isPresumedLost, PRESUMED_LOST, presumedLostCondition, wouldBeReplaced } from '../presumed-lost.js';
 
 export interface PodGcOptions {
-  /** Finished pods kept; the oldest beyond go. 12,500 unless told; 0 keeps all. */
+  /** Finished pods kept; the oldest beyond go. 12,500 by default; 0 keeps all. */
   readonly terminatedThreshold?: number;
-  /** Between two looks, in milliseconds; 20,000 unless told. */
+  /** Between two looks, in milliseconds; 20,000 by default. */
   readonly periodMs?: number;
-  /** A node must be missing for so long, in milliseconds, before its pods go; 40,000 unless told. */
+  /** A node must be missing for this long, in milliseconds, before its pods go; 40,000 by default. */
   readonly quarantineMs?: number;
 }
 
@@ -119,7 +119,9 @@ function unscheduledTerminating(all: readonly Pod[]): Pod[] {
   return all.filter(({ metadata, spec }) => metadata.deletionTimestamp !== undefined && !spec?.nodeName);
 }
 
-/** One pod that cannot be removed does not keep the others; what is gone or changed meanwhile is looked at next time. */
+/**
+ * One pod that cannot be removed does not keep the others; what is gone or changed meanwhile is looked at next time.
+ */
 async function attempt(act: () => Promise<void>, errors: unknown[]): Promise<void> {
   try {
     await act();

@@ -1,8 +1,8 @@
 /**
  * Keeps the pods of each ReplicaSet, and of each ReplicationController, its older form, at the wished number.
  *
- * Guarantee: never more creations than missing pods, however far the cache lags (see `expectations.ts`). Pods that are being
- * deleted do not count, so a pod that cannot finish on a lost node does not block its replacement.
+ * Guarantee: never more creations than missing pods, however far the cache lags (see `expectations.ts`). Pods that are
+ * being deleted do not count, so a pod that cannot finish on a lost node does not block its replacement.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/log.js';
@@ -23,17 +23,22 @@ import { isPodActive, isPodTerminating } from '../pod-state.js';
 import { RejectedPods } from '../rejected-pods.js';
 import { isMereProgress, planPods, planStatus, type ManageFailure, type ReplicaSetPlan } from './plan.js';
 
-/** While pods become ready one after the other, the status tells so this often, in milliseconds: each time costs two writes … */
+/**
+ * While pods become ready one after the other, the status tells so this often, in milliseconds: each time costs two
+ * writes …
+ */
 const PROGRESS_MS = 1_000;
-/** … and so often in a rollout, whose next step waits for it. */
+/** … and this often in a rollout, whose next step waits for it. */
 const ROLLOUT_PROGRESS_MS = 250;
 
 export interface ReplicaSetOptions {
-  /** Pods created or deleted in one reconcile at most; 500 unless told. */
+  /** Pods created or deleted in one reconcile at most; 500 by default. */
   readonly burst?: number;
-  /** After so many milliseconds, what the cache does not show is taken as not having happened; 5 minutes unless told. */
+  /**
+   * After this many milliseconds, what the cache does not show is taken as not having happened; 5 minutes by default.
+   */
   readonly expectationTimeoutMs?: number;
-  /** ReplicaSets reconciled at once; 5 unless told. */
+  /** ReplicaSets reconciled at once; 5 by default. */
   readonly workers?: number;
 }
 

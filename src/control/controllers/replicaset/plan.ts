@@ -65,7 +65,10 @@ export function planStatus(
   };
 }
 
-/** Whether all that a status tells is that more pods are ready, available or done terminating than before, and not yet all. */
+/**
+ * Whether all that a status tells is that more pods are ready, available or done terminating than before, and not yet
+ * all.
+ */
 export function isMereProgress({ spec, status }: DeepReadonly<ReplicaSet>, next: ReplicaSetStatus): boolean {
   const { readyReplicas = 0, availableReplicas = 0, terminatingReplicas = 0, ...rest } = next;
   const {

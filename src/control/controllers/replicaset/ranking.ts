@@ -13,8 +13,8 @@ type ReadonlyPod = DeepReadonly<Pod>;
 const PHASES: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, Running: 2 };
 
 /**
- * The `count` pods to delete. `related` are the active pods of all ReplicaSets with the same controlling owner: nodes on
- * which many of them are lose theirs first.
+ * The `count` pods to delete. `related` are the active pods of all ReplicaSets with the same controlling owner: nodes
+ * on which many of them are lose theirs first.
  */
 export function podsToDelete<T extends ReadonlyPod>(
   pods: readonly T[],

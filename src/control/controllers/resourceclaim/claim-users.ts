@@ -1,4 +1,6 @@
-/** Which pods name a ResourceClaim or a template, and which claims have a device. Only objects that do take any memory. */
+/**
+ * Which pods name a ResourceClaim or a template, and which claims have a device. Only objects that do take any memory.
+ */
 import { claimNamesOf, deviceIdOf, resultsOf, selectsNode } from '../../../api/devices/claims.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { NODES, PODS, RESOURCECLAIMS } from '../../../api/resource.js';

@@ -1,6 +1,7 @@
 /**
- * Deletes pods that may not keep their devices: those with a `NoExecute` taint that the claim does not tolerate, and those that lost when two
- * sides of a network partition allocated the same claim or the same device. A conflict is read again from the API before it costs a pod.
+ * Deletes pods that may not keep their devices: those with a `NoExecute` taint that the claim does not tolerate, and
+ * those that lost when two sides of a network partition allocated the same claim or the same device. A conflict is read
+ * again from the API before it costs a pod.
  */
 import { rfc3339 } from '../../../base/clock.js';
 import { compareText } from '../../../base/text-order.js';

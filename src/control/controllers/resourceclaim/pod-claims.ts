@@ -1,6 +1,7 @@
 /**
- * Makes the ResourceClaims of pods from their templates, and reserves allocated claims for pods that came to their node without the
- * scheduler. A claim's name follows from its pod, so that a retry, or the other side of a network partition, makes no second one.
+ * Makes the ResourceClaims of pods from their templates, and reserves allocated claims for pods that came to their node
+ * without the scheduler. A claim's name follows from its pod, so that a retry, or the other side of a network
+ * partition, makes no second one.
  */
 import { createHash } from 'node:crypto';
 import { errorText } from '../../../base/log.js';

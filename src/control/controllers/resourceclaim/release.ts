@@ -1,4 +1,7 @@
-/** Takes pods that are over out of `reservedFor`, deallocates a claim after its last pod, and deletes the claim of a pod that has ended. */
+/**
+ * Takes pods that are over out of `reservedFor`, deallocates a claim after its last pod, and deletes the claim of a pod
+ * that has ended.
+ */
 import { CLAIM_FINALIZER } from '../../../api/devices/claims.js';
 import { isNotFound } from '../../../api/errors.js';
 import { controllerOf, keyOf, splitKey } from '../../../api/object.js';

@@ -1,10 +1,10 @@
 /**
- * Keeps the status of ResourceQuotas: counts a namespace with quotas anew when one is made or changed, when something it
- * counts goes away or stops counting, and, a little later, when something was added that admission should have charged: after a
- * merge of two halves of the cluster it was not.
+ * Keeps the status of ResourceQuotas: counts a namespace with quotas again when one is made or changed, when something
+ * it counts goes away or stops counting, and, a little later, when something was added that admission should have
+ * charged: after a merge of two halves of the cluster it was not.
  *
- * Exact against concurrent creations: each of them writes the quota together with the object, so a count made from lists that
- * are younger than the quota is refused as a conflict, and made again, whenever one came between.
+ * Exact against concurrent creations: each of them writes the quota together with the object, so a count made from
+ * lists that are younger than the quota is refused as a conflict, and made again, whenever one came between.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isNotFound } from '../../../api/errors.js';
@@ -28,13 +28,15 @@ export const RESOURCEQUOTAS: ResourceRef = Object.freeze({
 export interface ResourceQuotaOptions {
   /** Every resource that can be listed, watched and deleted, now. What is there at the start is watched. */
   resources(): readonly ResourceRef[];
-  /** Namespaces counted at once; 5 unless told. */
+  /** Namespaces counted at once; 5 by default. */
   readonly workers?: number;
-  /** Deletions of so long, in milliseconds, are counted together; 50 unless told. */
+  /** Deletions of this long, in milliseconds, are counted together; 50 by default. */
   readonly releaseMs?: number;
-  /** Additions are checked so long after, in milliseconds; 5,000 unless told. */
+  /** Additions are checked this long after, in milliseconds; 5,000 by default. */
   readonly auditMs?: number;
-  /** Resources that came after the start are not watched; where a quota limits one, look so often; 10,000 unless told. */
+  /**
+   * Resources that came after the start are not watched; where a quota limits one, look this often; 10,000 by default.
+   */
   readonly lookMs?: number;
 }
 

@@ -60,7 +60,10 @@ export function serviceAccountController(deps: SharedDeps, { caPem }: ServiceAcc
   return controller;
 }
 
-/** Lets pass that it is there already, or that the namespace has begun to go. Other refusals, as a full quota, are tried again. */
+/**
+ * Lets pass that it is there already, or that the namespace has begun to go. Other refusals, as a full quota, are tried
+ * again.
+ */
 async function unlessGoing(write: Promise<unknown>): Promise<void> {
   try {
     await write;

@@ -1,9 +1,10 @@
 /**
- * Takes back cluster IPs and node ports that two parts of the cluster gave away during a split (what upstream's repair loops of
- * Services do for other reasons): the Service created first keeps them, by uid when both are of one second, and each other gets
- * new ones from the sequencer.
+ * Takes back cluster IPs and node ports that two parts of the cluster gave away during a split (what upstream's repair
+ * loops of Services do for other reasons): the Service created first keeps them, by uid when both are of one second,
+ * and each other gets new ones from the sequencer.
  *
- * Level-triggered by an index of who holds what, fed by the informer: nothing is gone through when nothing is held twice.
+ * Level-triggered by an index of who holds what, fed by the informer: nothing is gone through when nothing is held
+ * twice.
  */
 import { SERVICES } from '../../../api/resource.js';
 import type { Service } from '../../../api/types/core-v1.js';
@@ -71,7 +72,7 @@ export function serviceAllocationController(deps: SharedDeps): Controller {
     if (!service || service.metadata.deletionTimestamp) return;
     const lost = lostClaims(service);
     if (lost.size === 0) return;
-    // By the version of the cache: a change in between is a conflict, and is looked at anew.
+    // By the version of the cache: a change in between is a conflict, and is looked at again.
     const stripped = withoutClaims(service, new Set(lost.keys()));
     const stored = await deps.client.update<Service>(SERVICES, stripped, { reallocate: true });
     const given = claimsOf(stored).filter((claim) => !claimsOf(service).includes(claim));

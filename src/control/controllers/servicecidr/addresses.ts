@@ -1,6 +1,7 @@
 /**
- * Keeps an IPAddress for every cluster IP. Services stay the record of what is allocated, so creating one waits for no second write, and
- * after a merge the mirrors simply follow whoever keeps the address. IPAddresses that others made are left alone.
+ * Keeps an IPAddress for every cluster IP. Services stay the record of what is allocated, so creating one waits for no
+ * second write, and after a merge the mirrors simply follow whoever keeps the address. IPAddresses that others made are
+ * left alone.
  */
 import { ipFamilyOf, parseAddress, type IpAddress } from '../../../base/ip-address.js';
 import { isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
@@ -14,7 +15,7 @@ import { Controller, type ReconcileResult } from '../../../client/controller.js'
 import type { SharedDeps } from '../deps.js';
 import { isElder } from '../serviceallocation/claims.js';
 
-/** Mirrors wait so long, which keeps their writes out of the way of a new Service's endpoints. */
+/** Mirrors wait this long, which keeps their writes out of the way of a new Service's endpoints. */
 const DELAY_MS = 500;
 /** Nothing announces that the last older peer is gone. */
 export const FEATURE_POLL_MS = 10_000;

@@ -1,9 +1,10 @@
 /**
  * Keeps the members of StatefulSets: runs {@link plan} for each and carries it out.
  *
- * Guarantee: never two pods with one ordinal. Names are the identity, deletions name the uid they mean, and nothing is planned
- * on a cache that lacks this controller's own writes. What a StatefulSet's members are is changed only where a majority of the
- * registered peers is: elsewhere the sequencer answers 503, nothing is done or said, and it is asked again now and then.
+ * Guarantee: never two pods with one ordinal. Names are the identity, deletions name the uid they mean, and nothing is
+ * planned on a cache that lacks this controller's own writes. What a StatefulSet's members are is changed only where a
+ * majority of the registered peers is: elsewhere the sequencer answers 503, nothing is done or said, and it is asked
+ * again now and then.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/log.js';
@@ -26,14 +27,17 @@ import { ordinalOf } from './identity.js';
 import { plan, revisionOf, type Action } from './plan.js';
 
 export interface StatefulSetOptions {
-  /** StatefulSets reconciled at once; 5 unless told. */
+  /** StatefulSets reconciled at once; 5 by default. */
   readonly workers?: number;
-  /** Where this part of the cluster may not change members, it asks again after so many milliseconds; 10,000 unless told. */
+  /**
+   * Where this part of the cluster may not change members, it asks again after this many milliseconds; 10,000 by
+   * default.
+   */
   readonly refusedRetryMs?: number;
 }
 
 const COMPONENT = 'statefulset-controller';
-/** While the cache lacks own writes and no event comes, looks again after so many milliseconds. */
+/** While the cache lacks own writes and no event comes, looks again after this many milliseconds. */
 const UNSEEN_RETRY_MS = 1_000;
 /** Members made or removed at a time where their order does not matter. */
 const BATCH = 50;

@@ -105,8 +105,8 @@ export function claimsOf(set: StatefulSet, ordinal: number): PersistentVolumeCla
 }
 
 /**
- * Who owns a claim, by the retention policy: the set where claims go with it, the pod where it is scaled away and claims go
- * with that. `present` are the owners of now; those that are neither stay.
+ * Who owns a claim, by the retention policy: the set where claims go with it, the pod where it is scaled away and
+ * claims go with that. `present` are the owners of now; those that are neither stay.
  */
 export function claimOwners(
   set: StatefulSet,

@@ -1,7 +1,8 @@
 /**
  * What a StatefulSet does next. Pure.
  *
- * In order, each step only when those before it have nothing to wait for (OrderedReady; Parallel waits for nothing but updates):
+ * In order, each step only when those before it have nothing to wait for (OrderedReady; Parallel waits for nothing but
+ * updates):
  *
  * | step | what |
  * |---|---|
@@ -99,8 +100,8 @@ function planPods(input: PlanInput): Action[] {
 }
 
 /**
- * The existing members and the missing ones, by ordinal. After {@link MAX_CREATIONS} missing ones, a gap is represented by its last
- * ordinal alone, so that the list grows with the pods and not with `spec.replicas`.
+ * The existing members and the missing ones, by ordinal. After {@link MAX_CREATIONS} missing ones, a gap is represented
+ * by its last ordinal alone, so that the list grows with the pods and not with `spec.replicas`.
  */
 function withMissing(existing: readonly Member[], start: number, end: number): Member[] {
   const members: Member[] = [];
@@ -157,7 +158,10 @@ function keepMembers(input: PlanInput, members: readonly Member[], actions: Acti
   return progress;
 }
 
-/** Pods below the partition are of the current revision, so that one deleted halfway through an update comes back as it was. */
+/**
+ * Pods below the partition are of the current revision, so that one deleted halfway through an update comes back as it
+ * was.
+ */
 function revisionFor({ set, current, update }: PlanInput, ordinal: number): Revision {
   const strategy = set.spec?.updateStrategy;
   if ((strategy?.type ?? 'RollingUpdate') !== 'RollingUpdate') return update;

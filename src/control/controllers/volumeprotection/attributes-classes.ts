@@ -1,4 +1,7 @@
-/** Keeps a deleted VolumeAttributesClass while a volume or a claim refers to it. It is released only after consistent lists of both. */
+/**
+ * Keeps a deleted VolumeAttributesClass while a volume or a claim refers to it. It is released only after consistent
+ * lists of both.
+ */
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, VOLUMEATTRIBUTESCLASSES } from '../../../api/resource.js';
 import { ATTRIBUTES_CLASS_FINALIZER, attributesClassesOf } from '../../../api/storage/attributes-classes.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';

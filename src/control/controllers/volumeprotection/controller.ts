@@ -1,9 +1,11 @@
 /**
- * Keeps claims that pods or unfinished snapshots use, and volumes that claims are bound to, until they are not used any more (the controllers
- * of the admission plugin StorageObjectInUseProtection). Objects from before the protection get its finalizer here.
+ * Keeps claims that pods or unfinished snapshots use, and volumes that claims are bound to, until they are not used any
+ * more (the controllers of the admission plugin StorageObjectInUseProtection). Objects from before the protection get
+ * its finalizer here.
  *
- * A claim is released only after a consistent list of its namespace's pods: a cache may not know the newest one yet. Before that,
- * its volume gets the evidence of the deletion. A volume whose data goes with it is released only when a majority has its deletion.
+ * A claim is released only after a consistent list of its namespace's pods: a cache may not know the newest one yet.
+ * Before that, its volume gets the evidence of the deletion. A volume whose data goes with it is released only when a
+ * majority has its deletion.
  */
 import { isNotFound } from '../../../api/errors.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
@@ -104,7 +106,10 @@ export function claimProtectionController(deps: SharedDeps): Controller {
   return controller;
 }
 
-/** A snapshot does not wait for this: claims of StatefulSets change only where a majority is, and can be deleted only there. */
+/**
+ * A snapshot does not wait for this: claims of StatefulSets change only where a majority is, and can be deleted only
+ * there.
+ */
 export function snapshotSourceProtectionController(deps: SharedDeps): Controller {
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
   const snapshots = deps.informers.of<VolumeSnapshot>(VOLUMESNAPSHOTS);

@@ -1,4 +1,7 @@
-/** Binds VolumeSnapshots to their contents, for every CSI driver, as upstream's snapshot-controller does. See {@link planSnapshot}. */
+/**
+ * Binds VolumeSnapshots to their contents, for every CSI driver, as upstream's snapshot-controller does. See
+ * {@link planSnapshot}.
+ */
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { DEFINITIONS } from '../../../api/customresources/status.js';

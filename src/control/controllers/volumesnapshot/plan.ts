@@ -1,6 +1,6 @@
 /**
- * What is to be done about one VolumeSnapshot (the common controller of upstream's external-snapshotter). Pure. The data is the affair of the
- * driver's side, which acts on VolumeSnapshotContents.
+ * What is to be done about one VolumeSnapshot (the common controller of upstream's external-snapshotter). Pure. The
+ * data is the affair of the driver's side, which acts on VolumeSnapshotContents.
  *
  * | snapshot | next |
  * |---|---|

@@ -1,4 +1,7 @@
-/** The Secret that a class names for its driver. The driver's sidecar looks for it on the content, to take the snapshot and to delete it. Pure. */
+/**
+ * The Secret that a class names for its driver. The driver's sidecar looks for it on the content, to take the snapshot
+ * and to delete it. Pure.
+ */
 import { dns1123Label, dns1123Subdomain } from '../../../api/names.js';
 import type { VolumeSnapshot, VolumeSnapshotClass } from '../../../api/storage/snapshots.js';
 

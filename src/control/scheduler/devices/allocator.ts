@@ -1,6 +1,7 @@
 /**
- * Pure: finds devices on one node for all unallocated claims of a pod, by a depth-first search over the requests in their order. The first
- * solution wins, so an earlier subrequest beats a later one. The search ends after a fixed number of steps, with the reason.
+ * Pure: finds devices on one node for all unallocated claims of a pod, by a depth-first search over the requests in
+ * their order. The first solution wins, so an earlier subrequest beats a later one. The search ends after a fixed
+ * number of steps, with the reason.
  */
 import { MAX_ALLOCATED_DEVICES } from '../../../api/devices/claims.js';
 import { qualify } from '../../../api/devices/selectors.js';

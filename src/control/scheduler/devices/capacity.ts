@@ -11,7 +11,9 @@ export interface Share {
   readonly whole: Quantity;
 }
 
-/** One for each capacity of a shared device, none for another. Undefined when the device can never give what is asked. */
+/**
+ * One for each capacity of a shared device, none for another. Undefined when the device can never give what is asked.
+ */
 export function sharesOf({ driver, spec }: PoolDevice, wanted: CapacityRequirements | undefined): Share[] | undefined {
   const asked = new Map(
     Object.entries(wanted?.requests ?? {}).map(([name, amount]) => [qualify(driver, name), parseQuantity(amount)]),

@@ -1,6 +1,7 @@
 /**
- * Writes what was decided for a pod's claims before the pod is bound: the finalizer, the allocation and the reservation. Then it waits for
- * the devices' binding conditions. What a failed attempt leaves is used by the next one, or given back when it is in the way.
+ * Writes what was decided for a pod's claims before the pod is bound: the finalizer, the allocation and the
+ * reservation. Then it waits for the devices' binding conditions. What a failed attempt leaves is used by the next one,
+ * or given back when it is in the way.
  */
 import type { Clock } from '../../../base/clock.js';
 import { CLAIM_FINALIZER, isReservedFor, reservationOf } from '../../../api/devices/claims.js';

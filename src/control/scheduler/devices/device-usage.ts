@@ -31,7 +31,7 @@ export class DeviceUsage {
     return this.byDevice.get(device)?.some(isExclusive) ?? false;
   }
 
-  /** Of a capacity with its domain, in units of 10⁻⁹. */
+  /** The consumed amount of a capacity with its domain, in units of 10⁻⁹. */
   consumed(device: string, capacity: string): bigint {
     let sum = 0n;
     for (const { driver, consumedCapacity = {} } of this.byDevice.get(device) ?? []) {

@@ -1,4 +1,7 @@
-/** What the scheduler knows of devices: classes, slices and claims, and the allocations that it has decided and not yet seen. */
+/**
+ * What the scheduler knows of devices: classes, slices and claims, and the allocations that it has decided and not yet
+ * seen.
+ */
 import { compareText } from '../../../base/text-order.js';
 import { CLASS_RESOURCE_PREFIX, EXTENDED_CLAIM_ANNOTATION } from '../../../api/devices/claims.js';
 import { controllerOf, keyOf } from '../../../api/object.js';

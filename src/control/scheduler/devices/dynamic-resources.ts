@@ -1,4 +1,7 @@
-/** Dynamic Resource Allocation as the scheduler sees it: a filter, a score, and what follows a decision (upstream's DynamicResources). */
+/**
+ * Dynamic Resource Allocation as the scheduler sees it: a filter, a score, and what follows a decision (upstream's
+ * DynamicResources).
+ */
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { uuid, type Random } from '../../../base/random.js';
@@ -24,7 +27,7 @@ export class DynamicResources {
   readonly view: DeviceView;
   private readonly binder: DeviceBinder;
   private readonly matcher = new DeviceMatcher();
-  /** Of the decision under way; undefined for a pod that asks for no device. */
+  /** The demand of the decision under way; undefined for a pod that asks for no device. */
   private demand: DeviceDemand | undefined;
 
   constructor(private readonly deps: InformerDeps & { readonly random: Random }) {

@@ -1,4 +1,6 @@
-/** Pure: the ResourceClaim that stands for those of a pod's extended resources that a DeviceClass provides (KEP-5004). */
+/**
+ * Pure: the ResourceClaim that stands for those of a pod's extended resources that a DeviceClass provides (KEP-5004).
+ */
 import { EXTENDED_CLAIM_ANNOTATION } from '../../../api/devices/claims.js';
 import type { ContainerExtendedResourceRequest, Pod } from '../../../api/types/core-v1.js';
 import type { DeviceRequest, ResourceClaim } from '../../../api/types/resource-v1.js';
@@ -10,7 +12,9 @@ export interface ExtendedClaim {
   readonly requestMappings: ContainerExtendedResourceRequest[];
 }
 
-/** `classes` has the name of a class for each resource. An init container gets the devices of the containers after it. */
+/**
+ * `classes` has the name of a class for each resource. An init container gets the devices of the containers after it.
+ */
 export function extendedClaimOf(pod: Pod, classes: ReadonlyMap<string, string>): ExtendedClaim {
   const { initContainers = [], containers = [] } = pod.spec ?? {};
   const all = [...initContainers, ...containers];

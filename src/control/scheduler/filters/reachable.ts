@@ -1,6 +1,6 @@
 /**
- * Nodes that the mesh knows to be dead take no pods, from that moment on: the taints that say so to everybody come a little
- * later, and a pod bound in between would wait for its eviction.
+ * Nodes that the mesh knows to be dead take no pods, from that moment on: the taints that say so to everybody come a
+ * little later, and a pod bound in between would wait for its eviction.
  */
 import { tolerates } from '../node-info.js';
 import { OK, refuse, type Filter } from './filter.js';

@@ -1,6 +1,6 @@
 /**
- * Preferred inter-pod affinity and anti-affinity, in both directions; a required affinity of a pod that is there counts as a
- * preference of weight 1 for those it means.
+ * Preferred inter-pod affinity and anti-affinity, in both directions; a required affinity of a pod that is there counts
+ * as a preference of weight 1 for those it means.
  */
 import type { AffinityTerm } from '../affinity-term.js';
 import { addCounts, type PodCounter } from '../pod-counter.js';

@@ -19,7 +19,10 @@ export interface Score {
   score(pod: PodInfo, nodes: readonly NodeInfo[], context: ScoreContext): Float64Array | undefined;
 }
 
-/** Stretches so that the largest becomes 100; `reverse` makes it 0 and the smallest 100. All zero stays (or becomes 100). */
+/**
+ * Stretches so that the largest becomes 100; `reverse` makes it 0 and the smallest 100. All zero stays (or becomes
+ * 100).
+ */
 export function normalise(values: Float64Array, reverse = false): Float64Array {
   let max = 0;
   for (const value of values) max = Math.max(max, value);

@@ -1,6 +1,6 @@
 /**
- * Spreads pods: by their own constraints with `whenUnsatisfiable: ScheduleAnyway`, else by the cluster's default (pods of
- * one controller or Service over hosts and zones), as upstream's `PodTopologySpread` with system defaulting.
+ * Spreads pods: by their own constraints with `whenUnsatisfiable: ScheduleAnyway`, else by the cluster's default (pods
+ * of one controller or Service over hosts and zones), as upstream's `PodTopologySpread` with system defaulting.
  */
 import { isCounted } from '../filters/topology-spread.js';
 import { ZONE, type NodeInfo } from '../node-info.js';

@@ -1,4 +1,7 @@
-/** The claims of one pod as the scheduler has to treat them (upstream's `GetPodVolumeClaims`), and what a node has for them. Pure. */
+/**
+ * The claims of one pod as the scheduler has to treat them (upstream's `GetPodVolumeClaims`), and what a node has for
+ * them. Pure.
+ */
 import { parseQuantity } from '../../../api/quantity.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
 import { labelMatcher } from '../../../api/selectors/label.js';
@@ -145,8 +148,9 @@ export function reachOf(
 }
 
 /**
- * The nodes where other pods have the pod's volumes; undefined when it is free to choose. A replicated volume is reachable from several
- * nodes but writable on one, so a pod anywhere else would wait for ever. The same holds for a volume that is still to be made.
+ * The nodes where other pods have the pod's volumes; undefined when it is free to choose. A replicated volume is
+ * reachable from several nodes but writable on one, so a pod anywhere else would wait for ever. The same holds for a
+ * volume that is still to be made.
  * @param usersOf the nodes of the pods that use a claim and are not terminating: a drain moves the volume.
  */
 export function besideUsers(
@@ -170,7 +174,10 @@ export function besideUsers(
   return first && new Set(first.filter((node) => others.every((nodes) => nodes.includes(node))));
 }
 
-/** A claim whose volume is being made for another pod, and will then be usable on every node: this pod need not join that one. */
+/**
+ * A claim whose volume is being made for another pod, and will then be usable on every node: this pod need not join
+ * that one.
+ */
 export const awaitedClaim = (
   { open }: PodClaims,
   view: VolumeLister,

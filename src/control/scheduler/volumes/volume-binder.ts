@@ -1,6 +1,7 @@
 /**
- * Gives a placed pod its volumes before it is bound to its node: free ones are bound to its claims, for the others the node is written on
- * the claim, so that whoever provisions them makes them there. Then it waits until all are bound (upstream's Reserve and PreBind).
+ * Gives a placed pod its volumes before it is bound to its node: free ones are bound to its claims, for the others the
+ * node is written on the claim, so that whoever provisions them makes them there. Then it waits until all are bound
+ * (upstream's Reserve and PreBind).
  *
  * What was reserved is free again when it fails; a provisioner refuses a node by taking the annotation away.
  */
@@ -20,7 +21,7 @@ const SELECT_TRIES = 5;
 
 /** A pod's volumes on the way. */
 export interface Reservation {
-  /** Resolves when all are bound. Throws when they will not be on this node; the pod is to be placed anew. */
+  /** Resolves when all are bound. Throws when they will not be on this node; the pod is to be placed again. */
   bind(signal: AbortSignal): Promise<void>;
 }
 
@@ -33,7 +34,10 @@ export class VolumeBinder {
     private readonly timeoutMs: number,
   ) {}
 
-  /** What the pod still needs on the node; undefined when everything is bound. Synchronous: no other pod gets the same volumes. */
+  /**
+   * What the pod still needs on the node; undefined when everything is bound. Synchronous: no other pod gets the same
+   * volumes.
+   */
   reserve(pod: Pod, node: SelectableNode): Reservation | undefined {
     const claims = readPodClaims(pod, this.view);
     if (!claims || 'barred' in claims || claims.open.length === 0) return undefined;

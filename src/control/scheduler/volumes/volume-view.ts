@@ -1,6 +1,6 @@
 /**
- * What the scheduler knows of claims and volumes: the API's objects, and its own choices that these do not show yet. A choice lives
- * until its binding is over, one way or the other.
+ * What the scheduler knows of claims and volumes: the API's objects, and its own choices that these do not show yet. A
+ * choice lives until its binding is over, one way or the other.
  */
 import type { Service } from '../../../base/lifecycle.js';
 import {

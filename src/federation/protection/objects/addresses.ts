@@ -1,6 +1,7 @@
 /**
- * Addresses that Services and Gateways ask for. They are claims on one cluster's network, so they never cross a link in any form. A cluster
- * notes its own when it stops being the home, and gives them back to the objects of the same names when they return. Pure.
+ * Addresses that Services and Gateways ask for. They are claims on one cluster's network, so they never cross a link in
+ * any form. A cluster notes its own when it stops being the home, and gives them back to the objects of the same names
+ * when they return. Pure.
  */
 import { GATEWAYS } from '../../../api/gateway/resources.js';
 import { ADDRESS, SHARED } from '../../../api/load-balancer-annotations.js';
@@ -15,7 +16,7 @@ const ANNOTATIONS = [...ADDRESS, ...SHARED];
 export interface Addresses {
   readonly spec: Readonly<Record<string, unknown>>;
   readonly annotations: Readonly<Record<string, unknown>>;
-  /** Of a Service. Other ports of the same address may belong to another namespace, or to a machine. */
+  /** The ports of a Service. Other ports of the same address may belong to another namespace, or to a machine. */
   readonly ports: readonly string[];
 }
 

@@ -1,6 +1,7 @@
 /**
- * What may be created from another cluster's objects. Pure. This is the boundary of trust: the objects are written with the controller's own
- * rights, so only namespaced kinds from a fixed list, accepted custom resources and their definitions pass, all into the one namespace.
+ * What may be created from another cluster's objects. Pure. This is the boundary of trust: the objects are written with
+ * the controller's own rights, so only namespaced kinds from a fixed list, accepted custom resources and their
+ * definitions pass, all into the one namespace.
  */
 import type { Overrides } from '../../../api/federation/protection.js';
 import type { KubeObject } from '../../../api/object.js';

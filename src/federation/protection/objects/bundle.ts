@@ -1,8 +1,9 @@
 /**
- * A namespace's objects as one compressed `List`, and its place in a cluster: Secrets in kube-system. No controller looks into them, and they
- * are encrypted on disk and hidden from a voting witness as all Secrets are.
+ * A namespace's objects as one compressed `List`, and its place in a cluster: Secrets in kube-system. No controller
+ * looks into them, and they are encrypted on disk and hidden from a voting witness as all Secrets are.
  *
- * The limits apply to what crosses a link. What a cluster saves for itself has none, or a former home could not remove a large namespace.
+ * The limits apply to what crosses a link. What a cluster saves for itself has none, or a former home could not remove
+ * a large namespace.
  */
 import { createHash } from 'node:crypto';
 import { gunzipSync, gzipSync, type ZlibOptions } from 'node:zlib';
@@ -24,7 +25,7 @@ export const MAX_PARTS = 8;
 const BUNDLE_OF = 'federation.skein.dev/objects-of';
 
 export interface Bundle {
-  /** Of the JSON, since compression differs between versions. */
+  /** The digest of the JSON, since compression differs between versions. */
   readonly digest: string;
   readonly objects: readonly KubeObject[];
   readonly jsonBytes: number;
@@ -65,7 +66,10 @@ const isObject = (value: unknown): value is KubeObject =>
   isRecord(value['metadata']) &&
   isName(value['metadata']['name']);
 
-/** Checks the digest, the limits, and that each item has a kind and a name. Nothing else about the items is known to be valid. */
+/**
+ * Checks the digest, the limits, and that each item has a kind and a name. Nothing else about the items is known to be
+ * valid.
+ */
 export function unpack(parts: readonly string[], digest: string): Bundle {
   const bundle = decode(parts, digest, { maxOutputLength: MAX_BYTES });
   requireSendable(bundle);

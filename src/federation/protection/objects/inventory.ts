@@ -124,7 +124,8 @@ export interface Selection {
 
 /**
  * @param overrides undefined in the cluster that created the protection.
- * @param refused objects that came from the other cluster and could not be created here: they must not get lost on the way back.
+ * @param refused objects that came from the other cluster and could not be created here: they must not get lost on the
+ * way back.
  */
 export function select(
   inventory: Inventory,

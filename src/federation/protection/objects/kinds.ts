@@ -47,7 +47,9 @@ const WORKLOADS = [
 
 export const BUILT_IN: readonly ResourceRef[] = [...SUPPORTING, ...WORKLOADS, core.HORIZONTALPODAUTOSCALERS];
 
-/** Groups whose definitions skein installs itself. Their objects need no acceptance, and the definitions are not sent. */
+/**
+ * Groups whose definitions skein installs itself. Their objects need no acceptance, and the definitions are not sent.
+ */
 const OWN_GROUPS = ['gateway.networking.k8s.io', 'multicluster.x-k8s.io'];
 /** These describe data or state of one cluster. */
 const LOCAL_GROUPS = ['snapshot.storage.k8s.io', 'groupsnapshot.storage.k8s.io'];

@@ -1,8 +1,9 @@
 /**
- * Applies the standby's overrides to an object, and undoes them in what is sent back. Both change their argument, which is a copy.
+ * Applies the standby's overrides to an object, and undoes them in what is sent back. Both change their argument, which
+ * is a copy.
  *
- * An annotation lists the original and the applied value of each field. So a value that somebody changed in the standby is kept, and a value
- * that only equals an override's result is not mistaken for one.
+ * An annotation lists the original and the applied value of each field. So a value that somebody changed in the standby
+ * is kept, and a value that only equals an override's result is not mistaken for one.
  */
 import { isRecord } from '../../../base/is-record.js';
 import { ownValue } from '../../../base/own-value.js';

@@ -1,6 +1,6 @@
 /**
- * An object without what belongs to one cluster: status, uids, addresses, bindings. Pure. The sender applies this, and the receiver applies it
- * again, because it does not trust the sender.
+ * An object without what belongs to one cluster: status, uids, addresses, bindings. Pure. The sender applies this, and
+ * the receiver applies it again, because it does not trust the sender.
  */
 import type { KubeObject, ObjectMeta } from '../../../api/object.js';
 import { storageClassOf, namesStorageClass } from '../../../api/quota/usage.js';

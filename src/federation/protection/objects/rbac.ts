@@ -1,6 +1,6 @@
 /**
- * Which Roles and RoleBindings cross a link: those that give the namespace's own ServiceAccounts no more than the ClusterRole `admin` has.
- * Users and groups of the same name are other people in the other cluster. Pure.
+ * Which Roles and RoleBindings cross a link: those that give the namespace's own ServiceAccounts no more than the
+ * ClusterRole `admin` has. Users and groups of the same name are other people in the other cluster. Pure.
  */
 import type { KubeObject } from '../../../api/object.js';
 import { uncovered } from '../../../api/rbac/coverage.js';

@@ -1,4 +1,7 @@
-/** Creates admitted objects, through admission and quotas as any write. Idempotent: an object that exists is not replaced. */
+/**
+ * Creates admitted objects, through admission and quotas as any write. Idempotent: an object that exists is not
+ * replaced.
+ */
 import { ApiError, isAlreadyExists, isInvalid } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, SERVICEACCOUNTS, SERVICES } from '../../../api/resource.js';

@@ -1,6 +1,7 @@
 /**
- * Removes a namespace's objects from a cluster that is no longer its home, after they were saved. Claims and ServiceAccounts stay: the first
- * hold the data, and tokens depend on the second. So does everything that is neither saved nor made by a controller, unless it runs pods.
+ * Removes a namespace's objects from a cluster that is no longer its home, after they were saved. Claims and
+ * ServiceAccounts stay: the first hold the data, and tokens depend on the second. So does everything that is neither
+ * saved nor made by a controller, unless it runs pods.
  */
 import { ApiError, isConflict, isNotFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -29,7 +30,8 @@ function removable(inventory: Inventory, saved: ReadonlySet<string>): Item[] {
 
 async function remove(client: Client, { kind, object }: Item, claimOwners: ReadonlySet<string>): Promise<void> {
   const { namespace = '', name = '', uid = '', finalizers = [], deletionTimestamp } = object.metadata;
-  // An operator would take the deletion for the user's wish, and delete what the object stands for, which the new home still uses.
+  // An operator would take the deletion for the user's wish, and delete what the object stands for, which the new home
+  // still uses.
   if (isCustom(kind) && finalizers.some((one) => one !== 'orphan')) {
     const metadata = { uid, finalizers: finalizers.filter((one) => one === 'orphan') };
     await client.patch(kind, namespace, name, 'merge', { metadata });

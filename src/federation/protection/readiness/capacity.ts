@@ -1,6 +1,6 @@
 /**
- * Whether the standby has room: an estimate from requests, node selectors and taints, largest pods first. Affinity between pods, spread
- * constraints, host ports and preemption are not considered. Pure.
+ * Whether the standby has room: an estimate from requests, node selectors and taints, largest pods first. Affinity
+ * between pods, spread constraints, host ports and preemption are not considered. Pure.
  */
 import { addTo, amountsOf, type QuantityMap } from '../../../api/quota/amounts.js';
 import { podRequests } from '../../../api/quota/pod-resources.js';

@@ -1,4 +1,7 @@
-/** Finds out what a takeover would lack, by dry runs of the stored objects and of their pods. It creates nothing, and has the images fetched. */
+/**
+ * Finds out what a takeover would lack, by dry runs of the stored objects and of their pods. It creates nothing, and
+ * has the images fetched.
+ */
 import { ApiError, isAlreadyExists } from '../../../api/errors.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../api/gateway/resources.js';
 import * as kinds from '../../../api/resource.js';

@@ -1,4 +1,7 @@
-/** Pods that write more than their own specification allows: `sizeLimit` of an `emptyDir`, limits of `ephemeral-storage`. */
+/**
+ * Pods that write more than their own specification allows: `sizeLimit` of an `emptyDir`, limits of
+ * `ephemeral-storage`.
+ */
 import { canonicalQuantity } from '../../../api/quantity.js';
 import { podLimits } from '../../../api/quota/pod-resources.js';
 import type { Pod } from '../../../api/types/core-v1.js';

@@ -1,7 +1,7 @@
 /**
- * Keeps a node that runs short of memory, disk or processes alive, as the kubelet does: says so in the node's conditions, refuses
- * new pods, frees what nobody uses, and then ends pods, one at a time, in upstream's order. Pods that write more than they may are
- * ended whatever the node has left.
+ * Keeps a node that runs short of memory, disk or processes alive, as the kubelet does: says so in the node's
+ * conditions, refuses new pods, frees what nobody uses, and then ends pods, one at a time, in upstream's order. Pods
+ * that write more than they may are ended whatever the node has left.
  *
  * One round at a time. What cannot be read counts as enough: nothing is ended on a guess.
  */
@@ -43,15 +43,15 @@ export interface EvictionDeps {
 
 export interface EvictionOptions {
   readonly thresholds: readonly Threshold[];
-  /** Milliseconds between two looks; 10 000 unless told. */
+  /** Milliseconds between two looks; 10 000 by default. */
   readonly intervalMs?: number;
-  /** Milliseconds that a condition outlives its cause, so that it does not flap; 300 000 unless told. */
+  /** Milliseconds that a condition outlives its cause, so that it does not flap; 300 000 by default. */
   readonly transitionMs?: number;
 }
 
 /** Grace of pods that a node in need ends, in seconds. */
 const GRACE_SECONDS = 1;
-/** The next pod is chosen when the last one is gone, or after so many milliseconds. */
+/** The next pod is chosen when the last one is gone, or after this many milliseconds. */
 const CLEANUP_MS = 30_000;
 /** Counting a pod's files may take this share of the time at most. */
 const MEASURING_SHARE = 0.05;

@@ -40,7 +40,9 @@ export interface Eviction {
   readonly manager: EvictionManager;
   readonly collector: ImageCollector;
   readonly managed: ManagedImages;
-  /** The kubelet asks the manager whether to admit a pod, so it is created later and given here before either starts. */
+  /**
+   * The kubelet asks the manager whether to admit a pod, so it is created later and given here before either starts.
+   */
   readonly manage: (kubelet: ManagedKubelet) => void;
   readonly pressure: () => Promise<{ readonly memory: boolean; readonly disk: boolean; readonly pids: boolean }>;
 }
@@ -90,8 +92,8 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
 }
 
 /**
- * Whether this node may give its copy up: of all that have the image, the one whose address comes first keeps it, whoever asks.
- * Two that ask at the same time cannot both be told to.
+ * Whether this node may give its copy up: of all that have the image, the one whose address comes first keeps it,
+ * whoever asks. Two that ask at the same time cannot both be told to.
  */
 async function keptElsewhere(peers: PeerImages, image: Image, server: string): Promise<boolean> {
   for (const name of image.tags) {

@@ -27,7 +27,7 @@ export type Readings = Partial<Readonly<Record<Signal, Reading>>>;
 /** Passed when less is available than each of the two that is given. */
 export interface Threshold {
   readonly signal: Signal;
-  /** Of the capacity, 0 to 1. */
+  /** A share of the capacity, 0 to 1. */
   readonly share: number | undefined;
   /** Bytes, inodes or processes. */
   readonly amount: number | undefined;

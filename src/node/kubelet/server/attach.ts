@@ -1,6 +1,7 @@
 /**
- * Attach to a container that may exit at any moment, as that of `kubectl run -i -- echo hello` does. When the attach came too late for all
- * of its output, it fails: kubectl then shows the container's log, where a success would show nothing.
+ * Attach to a container that may exit at any moment, as that of `kubectl run -i -- echo hello` does. When the attach
+ * came too late for all of its output, it fails: kubectl then shows the container's log, where a success would show
+ * nothing.
  */
 import type { Clock } from '../../../base/clock.js';
 import {

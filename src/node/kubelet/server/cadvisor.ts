@@ -1,4 +1,6 @@
-/** `/metrics/cadvisor`: containers by the names that cAdvisor gives their figures, as dashboards and rules ask for them. */
+/**
+ * `/metrics/cadvisor`: containers by the names that cAdvisor gives their figures, as dashboards and rules ask for them.
+ */
 import { cpus, totalmem } from 'node:os';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';

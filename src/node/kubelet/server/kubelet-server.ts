@@ -1,6 +1,6 @@
 /**
- * The kubelet's HTTP endpoints: HTTPS on 10250 for the API server (logs, exec, attach, port-forward, pods, stats), where
- * every request passes `authorize`; and plain, read-only HTTP on 10255.
+ * The kubelet's HTTP endpoints: HTTPS on 10250 for the API server (logs, exec, attach, port-forward, pods, stats),
+ * where every request passes `authorize`; and plain, read-only HTTP on 10255.
  */
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer, type ServerOptions } from 'node:https';
@@ -36,7 +36,10 @@ export interface KubeletServerDeps extends NodeViewDeps, Pick<SummaryDeps, 'root
   readonly machineSpec?: () => Promise<object>;
 }
 
-/** Answers a request it knows; false leaves it to others. Callers are authorized for `nodes/proxy`, and `request.url` is normalized. */
+/**
+ * Answers a request it knows; false leaves it to others. Callers are authorized for `nodes/proxy`, and `request.url` is
+ * normalized.
+ */
 export type ExtraHandler = (request: IncomingMessage, response: ServerResponse) => boolean;
 
 export interface KubeletServerOptions extends ReadOnlyOptions {
@@ -47,14 +50,17 @@ export interface KubeletServerOptions extends ReadOnlyOptions {
   readonly tls: Pick<ServerOptions, 'key' | 'cert' | 'ca' | 'requestCert' | 'rejectUnauthorized' | 'SNICallback'>;
   /** Tells of certificates that take the place of `tls`. */
   readonly renewals?: TlsRenewals;
-  /** Whether the caller may use this subresource of the Node: false when unauthenticated (401), a text when forbidden (403). */
+  /**
+   * Whether the caller may use this subresource of the Node: false when unauthenticated (401), a text when forbidden
+   * (403).
+   */
   readonly authorize: (request: IncomingMessage, subresource: string) => boolean | string | Promise<boolean | string>;
   /** Absent for none; 10255; 0 for any. */
   readonly readOnlyPort?: number;
   readonly extra?: readonly ExtraHandler[];
 }
 
-/** Of one request, as upstream: the command of an exec is in its path. */
+/** The header limit of one request, as upstream: the command of an exec is in its path. */
 const MAX_HEADER_BYTES = 1024 * 1024;
 
 /** Node's own timeout for a whole request is off, because it would cut long uploads of volumes: see `limitBodyTime`. */
@@ -75,7 +81,10 @@ const SUBRESOURCES: ReadonlyMap<string, string> = new Map([
 const PROXY = 'proxy';
 const subresourceOf = ({ pathname }: URL) => SUBRESOURCES.get(pathname.split('/', 2)[1] ?? '') ?? PROXY;
 
-/** Undefined for a malformed target. Rewrites `request.url`, so that no handler can read it differently than authorization did. */
+/**
+ * Undefined for a malformed target. Rewrites `request.url`, so that no handler can read it differently than
+ * authorization did.
+ */
 function normalizedUrl(request: IncomingMessage): URL | undefined {
   const url = parseRequestTarget(request.url);
   // A handler that parses the URL again would take `//` for the beginning of a host.

@@ -1,6 +1,6 @@
 /**
- * What pods have written, for `/stats/summary`. Counting files is slow, so it is done only when somebody asks, for one pod at a time, and
- * at most once a minute however often they ask.
+ * What pods have written, for `/stats/summary`. Counting files is slow, so it is done only when somebody asks, for one
+ * pod at a time, and at most once a minute however often they ask.
  */
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';

@@ -1,6 +1,7 @@
 /**
- * What the unauthenticated read-only port shows of pods, by the caller's address: everything to this machine, all pods without their
- * arguments, environment and annotations to other machines, and to a pod the same of its own namespace only.
+ * What the unauthenticated read-only port shows of pods, by the caller's address: everything to this machine, all pods
+ * without their arguments, environment and annotations to other machines, and to a pod the same of its own namespace
+ * only.
  */
 import type { Socket } from 'node:net';
 import type { Container, Pod } from '../../../api/types/core-v1.js';

@@ -1,4 +1,7 @@
-/** `/stats/summary` (stats/v1alpha1): what the node, its pods and their volumes use. A figure that cannot be measured is left out. */
+/**
+ * `/stats/summary` (stats/v1alpha1): what the node, its pods and their volumes use. A figure that cannot be measured is
+ * left out.
+ */
 import { totalmem } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { waitAtMost } from '../../../base/at-most.js';
@@ -31,7 +34,7 @@ export interface SummaryDeps {
   readonly volumeUse?: VolumeUseOf;
 }
 
-/** Of a container, or of several added up. The optional figures need its cgroup. */
+/** The usage of a container, or of several added up. The optional figures need its cgroup. */
 interface Usage {
   /** The cgroup's path. */
   readonly id?: string;

@@ -1,4 +1,7 @@
-/** `/logs/`: the machine's own log files, as folders to look through and files to read. Nothing outside of the folder is shown. */
+/**
+ * `/logs/`: the machine's own log files, as folders to look through and files to read. Nothing outside of the folder is
+ * shown.
+ */
 import { createReadStream } from 'node:fs';
 import { readdir, realpath, stat } from 'node:fs/promises';
 import type { ServerResponse } from 'node:http';

@@ -1,6 +1,7 @@
 /**
- * Kubernetes' channels on a WebSocket connection: each message begins with the number of its channel. In the `base64.` protocols
- * messages are text: one digit, then the data in base64. Whoever reads slowly is waited for; nothing is dropped.
+ * Kubernetes' channels on a WebSocket connection: each message begins with the number of its channel. In the `base64.`
+ * protocols messages are text: one digit, then the data in base64. Whoever reads slowly is waited for; nothing is
+ * dropped.
  */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
@@ -13,8 +14,8 @@ const OUTPUT_BUFFER = 256 * 1024;
 /** Bytes of one message: what upstream's servers take. */
 export const MAX_MESSAGE = 32 * 1024 * 1024;
 /**
- * How long a client may take to read what is still under way when its connection is closed, in milliseconds. It costs a socket, and
- * a client that is gone ends it at once.
+ * How long a client may take to read what is still under way when its connection is closed, in milliseconds. It costs a
+ * socket, and a client that is gone ends it at once.
  */
 export const FAREWELL_MS = 600_000;
 
@@ -87,8 +88,8 @@ export class ChannelConnection {
 }
 
 /**
- * Upgrades a connection to the first known protocol that the client offers. One that offers none gets binary messages, one that
- * offers only others is refused.
+ * Upgrades a connection to the first known protocol that the client offers. One that offers none gets binary messages,
+ * one that offers only others is refused.
  */
 export function acceptChannels(
   request: IncomingMessage,

@@ -1,7 +1,7 @@
 /**
- * port-forward over WebSocket channels, as client libraries without SPDY speak it: the ports are named in the query, port i has
- * channel 2i for data and 2i + 1 for errors, and each channel begins with its port as two bytes, low byte first. A slow side slows
- * the other down.
+ * port-forward over WebSocket channels, as client libraries without SPDY speak it: the ports are named in the query,
+ * port i has channel 2i for data and 2i + 1 for errors, and each channel begins with its port as two bytes, low byte
+ * first. A slow side slows the other down.
  */
 import type { IncomingMessage } from 'node:http';
 import { PassThrough, type Duplex } from 'node:stream';

@@ -1,7 +1,7 @@
 /**
- * exec and attach on the wire: `v4.channel.k8s.io` and older over SPDY/3.1, up to `v5.channel.k8s.io` over WebSocket. A client that
- * reads slowly slows the command down.
- * Channels: 0 stdin, 1 stdout, 2 stderr, 3 the outcome as a Status, 4 terminal sizes; in v5, `[255, n]` closes channel n.
+ * exec and attach on the wire: `v4.channel.k8s.io` and older over SPDY/3.1, up to `v5.channel.k8s.io` over WebSocket. A
+ * client that reads slowly slows the command down. Channels: 0 stdin, 1 stdout, 2 stderr, 3 the outcome as a Status, 4
+ * terminal sizes; in v5, `[255, n]` closes channel n.
  */
 import type { IncomingMessage } from 'node:http';
 import { PassThrough, type Duplex, type Readable, type Writable } from 'node:stream';

@@ -1,4 +1,7 @@
-/** Pure: the messages of rtnetlink(7) by which a pod is connected, and what the kernel replies. For little-endian machines. */
+/**
+ * Pure: the messages of rtnetlink(7) by which a pod is connected, and what the kernel replies. For little-endian
+ * machines.
+ */
 import { parseIp } from '../../../base/ipv4.js';
 import { parseIp6 } from '../../../base/ipv6.js';
 
@@ -96,7 +99,7 @@ export function setHairpin(link: string): Message {
 
 export const setUp = (link: string): Message => message(`link set ${link} up`, TYPE.newLink, 0, device(link, UP));
 
-/** Of one host, in either family; one of IPv6 can be used at once. */
+/** Adds the address of one host, in either family; one of IPv6 can be used at once. */
 export function addAddress(index: number, address: string): Message {
   const { family, bytes } = addressOf(address);
   return message(
@@ -130,7 +133,7 @@ export function addDefaultRoute(index: number, gateway: string): Message {
 export interface Reply {
   /** An error number; 0 when it was done. */
   readonly error: number;
-  /** Of the device that was asked for. */
+  /** The index of the device that was asked for. */
   readonly index: number | undefined;
 }
 

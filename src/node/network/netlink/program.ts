@@ -1,9 +1,9 @@
 /**
- * Asks the kernel by rtnetlink(7), in any network namespace, through one small program that stays (relay.c). Starting `ip` and `nsenter` for
- * the same takes a tenth of all that a pod costs.
+ * Asks the kernel by rtnetlink(7), in any network namespace, through one small program that stays (relay.c). Starting
+ * `ip` and `nsenter` for the same takes a tenth of all that a pod costs.
  *
- * Guarantees: questions are answered in order, each within {@link ANSWER_MS}; a program that ended or hangs is started anew for the next
- * one. It ends with this process, and does not keep it alive by itself.
+ * Guarantees: questions are answered in order, each within {@link ANSWER_MS}; a program that ended or hangs is
+ * restarted for the next one. It ends with this process, and does not keep it alive by itself.
  */
 import { spawn, type ChildProcessByStdio } from 'node:child_process';
 import type { Socket } from 'node:net';
@@ -15,7 +15,7 @@ import { repliesIn, showLink, type Message, type Reply } from './messages.js';
 import { nativeProgram } from '../../../host/native.js';
 
 const ANSWER_MS = 30_000;
-/** Of a question; relay.c knows it, too. */
+/** The greatest size of a question; relay.c knows it, too. */
 const MAX_BYTES = 32_768;
 const KIND = { messages: 0, setting: 1 } as const;
 const ANSWER_HEADER_BYTES = 8;
@@ -115,7 +115,9 @@ export class NetlinkProgram implements Netlink {
     private readonly clock: Clock,
   ) {}
 
-  /** Puts the program at that path and tries it. Throws where there is none for the machine, or none may run from there. */
+  /**
+   * Puts the program at that path and tries it. Throws where there is none for the machine, or none may run from there.
+   */
   static async open(path: string, clock: Clock): Promise<NetlinkProgram> {
     const program = nativeProgram('relay', process.arch);
     if (!program) throw new NetlinkError(`no program for the architecture ${process.arch}`);

@@ -1,4 +1,7 @@
-/** Work over all nodes that each node's change asks for. Done for each change, it would take time quadratic in the cluster's size. */
+/**
+ * Work over all nodes that each node's change asks for. Done for each change, it would take time quadratic in the
+ * cluster's size.
+ */
 import type { Cancel, Clock } from '../../../base/clock.js';
 
 /** With fewer other nodes, the work is done at once. */

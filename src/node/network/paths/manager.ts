@@ -1,6 +1,7 @@
 /**
  * Chooses the path to each other node, and keeps the probes and tunnels behind that choice running. `NodeNetwork` calls
- * {@link PathManager.prepare} before it plans routes and {@link PathManager.activate} after it has set them; the calls never overlap.
+ * {@link PathManager.prepare} before it plans routes and {@link PathManager.activate} after it has set them; the calls
+ * never overlap.
  */
 import { join } from 'node:path';
 import type { Cancel, Clock } from '../../../base/clock.js';

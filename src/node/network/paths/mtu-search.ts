@@ -1,6 +1,7 @@
 /**
- * Finds the largest packet that a path carries by sending padded probes, so that it works where ICMP is filtered (RFC 8899). Driven by
- * ticks; it sends nothing itself. A size that is answered counts at once. The result falls only after a whole round without an answer.
+ * Finds the largest packet that a path carries by sending padded probes, so that it works where ICMP is filtered (RFC
+ * 8899). Driven by ticks; it sends nothing itself. A size that is answered counts at once. The result falls only after
+ * a whole round without an answer.
  */
 
 /** WireGuard pads to multiples of 16. */

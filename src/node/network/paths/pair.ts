@@ -1,9 +1,10 @@
 /**
  * The choice of a path to one other node. No I/O and no clock: it is told of ticks and answers.
  *
- * WireGuard accepts a pod's packets only from the peer that it would send the replies to, so both nodes must use the same path. The one
- * with the lower name leads: it chooses, and its probes tell the other. It switches only at the moment when a probe on the new path is
- * answered, which shows that the other agent runs and will follow. While either agent is down, nothing changes.
+ * WireGuard accepts a pod's packets only from the peer that it would send the replies to, so both nodes must use the
+ * same path. The one with the lower name leads: it chooses, and its probes tell the other. It switches only at the
+ * moment when a probe on the new path is answered, which shows that the other agent runs and will follow. While either
+ * agent is down, nothing changes.
  */
 import type { Carrier } from '../model.js';
 import type { PathKind } from './status.js';
@@ -119,7 +120,8 @@ export class Pair {
       for (const path of paths) wanted.add(path);
       // Relays take turns, so only those that have answered can make the next kind unnecessary.
       const conclusive = paths.filter((path) => !isRelay(path) || this.rttMs(path) !== undefined);
-      // After a start the other agent needs a moment to learn this one's key, and a healthy link should start no tunnel.
+      // After a start the other agent needs a moment to learn this one's key, and a healthy link should start no
+      // tunnel.
       const probesPerMiss = kind === 'direct' && this.rttMs(kind) === undefined ? 2 : 1;
       leastMissed = Math.min(leastMissed, ...conclusive.map((path) => this.missed(path) / probesPerMiss));
     }

@@ -1,9 +1,9 @@
 /**
  * Policy routing for probes. Pure.
  *
- * A probe must travel as a pod's packet would on a path that pods do not use yet. Each carrier has a port, a rule for that port and a
- * routing table of its own. Every table ends in `unreachable`, so that a probe never succeeds by another way. The rules also make
- * probes pass strict reverse path filtering.
+ * A probe must travel as a pod's packet would on a path that pods do not use yet. Each carrier has a port, a rule for
+ * that port and a routing table of its own. Every table ends in `unreachable`, so that a probe never succeeds by
+ * another way. The rules also make probes pass strict reverse path filtering.
  */
 import { firstAddress, requireNetwork, type IpAddress, type IpNetwork } from '../../../base/ip-address.js';
 import { iproute, type Iproute } from '../../../host/network-languages.js';
@@ -23,8 +23,8 @@ import {
 } from '../model.js';
 
 /**
- * The address that a node's probes use. WireGuard's have one of their own, which stays with the node's own WireGuard peer while the rest
- * of its pod CIDR is routed to a relay.
+ * The address that a node's probes use. WireGuard's have one of their own, which stays with the node's own WireGuard
+ * peer while the rest of its pod CIDR is routed to a relay.
  */
 export const probeAddress = (podCIDR: IpNetwork, carrier: Carrier): IpAddress =>
   carrier === 'wireguard' ? firstAddress(podCIDR) : gatewayAddress(podCIDR);
@@ -35,7 +35,9 @@ export interface ObservedRule {
   readonly table?: string;
 }
 
-/** The rules select by source address and not by `iif lo`, with which the reverse path filter would not look at ports. */
+/**
+ * The rules select by source address and not by `iif lo`, with which the reverse path filter would not look at ports.
+ */
 export function planProbeRules(podCIDR: IpNetwork, observed: readonly ObservedRule[]): Iproute[] {
   return CARRIERS.flatMap((carrier) => {
     const [source, port] = [probeAddress(podCIDR, carrier), PROBE_PORTS[carrier]];

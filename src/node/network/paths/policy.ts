@@ -3,13 +3,18 @@ import { ROUTE_MODES, type RouteMode } from '../model.js';
 import type { Announcement, Counterpart } from './mesh.js';
 import type { PathKind } from './status.js';
 
-/** Whether the other node's address is in a network of this machine, and if so whether that is a private one (RFC 1918). */
+/**
+ * Whether the other node's address is in a network of this machine, and if so whether that is a private one (RFC 1918).
+ */
 export type LanKind = 'private' | 'public' | 'none';
 
 export interface PathPolicy {
   /** Best first. */
   readonly allowed: readonly PathKind[];
-  /** Paths that may stay in use until an allowed one is shown to work, so that a change of mode or release loses no traffic. */
+  /**
+   * Paths that may stay in use until an allowed one is shown to work, so that a change of mode or release loses no
+   * traffic.
+   */
   readonly tolerated: readonly PathKind[];
   /** Used without a probe while there is no other. */
   readonly initial?: PathKind;

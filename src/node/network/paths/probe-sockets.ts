@@ -1,4 +1,7 @@
-/** One UDP socket for each carrier. The port selects the routing table that forces a probe onto that carrier (plan-probe-routes.ts). */
+/**
+ * One UDP socket for each carrier. The port selects the routing table that forces a probe onto that carrier
+ * (plan-probe-routes.ts).
+ */
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { PROBE_PORTS, type Carrier } from '../model.js';

@@ -1,8 +1,8 @@
 /**
  * Probes on the wire: a MAC, then JSON, then spaces up to the size that is being tested. Pure.
  *
- * Pods and strangers on the link can send to the probe ports, and a probe can move traffic, so each is authenticated with a key that
- * only the two agents have, for as long as both run.
+ * Pods and strangers on the link can send to the probe ports, and a probe can move traffic, so each is authenticated
+ * with a key that only the two agents have, for as long as both run.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { isRecord } from '../../../base/is-record.js';

@@ -1,7 +1,9 @@
 /**
- * Sends, answers and forwards probes, and feeds each {@link Pair} and MTU search with the results. It knows no socket and no kernel.
+ * Sends, answers and forwards probes, and feeds each {@link Pair} and MTU search with the results. It knows no socket
+ * and no kernel.
  *
- * A probe of a relayed path is passed on by the relay's agent, hop by hop, while the pods' packets are forwarded by its kernel.
+ * A probe of a relayed path is passed on by the relay's agent, hop by hop, while the pods' packets are forwarded by its
+ * kernel.
  */
 import type { Clock } from '../../../base/clock.js';
 import type { Carrier } from '../model.js';
@@ -86,7 +88,8 @@ export class Prober {
         pair.follow(use.path, use.turn);
     }
     this.post(remote, path, { type: 'pong', sentMs, size });
-    // The leader need not wait for its next tick to learn that the path has come up. The follower does so only once for a switch, or they would never stop.
+    // The leader need not wait for its next tick to learn that the path has come up. The follower does so only once for
+    // a switch, or they would never stop.
     const isNews = pair.leads ? pair.probed.includes(path) : pair.current !== before;
     if (isNews && !pair.works(path) && size === undefined) this.ping(remote, path);
   }

@@ -55,7 +55,10 @@ export function newRemote(peer: Peer, pair: Pair): Remote {
   };
 }
 
-/** The carrier of a path that a relay may use. Relays do not chain, a stream is too slow to share, and clear text stays on private links. */
+/**
+ * The carrier of a path that a relay may use. Relays do not chain, a stream is too slow to share, and clear text stays
+ * on private links.
+ */
 export function relayLegOf(remote: Remote | undefined): 'direct' | 'wireguard' | undefined {
   const path = remote?.pair.current;
   return path === 'wireguard' || (path === 'direct' && remote?.link === 'private') ? path : undefined;

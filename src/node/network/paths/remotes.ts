@@ -52,8 +52,8 @@ export class Remotes {
   private byAddress = new Map<string, Remote>();
   private readonly keyedFor = new WeakMap<Remote, string | undefined>();
   /**
-   * The highest switch count of any dropped pair; 0 if none was dropped. A new pair starts there, because the agent of a
-   * Node that is deleted and registered again still ignores lower counts.
+   * The highest switch count of any dropped pair; 0 if none was dropped. A new pair starts there, because the agent of
+   * a Node that is deleted and registered again still ignores lower counts.
    */
   private lastSwitchCount = 0;
 

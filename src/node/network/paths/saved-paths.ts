@@ -1,6 +1,7 @@
 /**
- * What was last known of each other node, on disk. The mesh knows a peer only once it has connected, and a restarted agent must not
- * take a tunnel down, or fall back to clear text, because the agent at the other end happens to be down too.
+ * What was last known of each other node, on disk. The mesh knows a peer only once it has connected, and a restarted
+ * agent must not take a tunnel down, or fall back to clear text, because the agent at the other end happens to be down
+ * too.
  */
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { isRecord } from '../../../base/is-record.js';

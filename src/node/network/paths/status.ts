@@ -1,4 +1,7 @@
-/** What a node knows about its path to each other node's pods. It is held in memory: nothing here is written to the store. */
+/**
+ * What a node knows about its path to each other node's pods. It is held in memory: nothing here is written to the
+ * store.
+ */
 import { formatIp, parseCidr } from '../../../base/ipv4.js';
 import type { Cancel } from '../../../base/clock.js';
 import type { Node } from '../../../api/types/core-v1.js';
@@ -22,8 +25,8 @@ export interface PathStatus {
   readonly via?: string;
   readonly encrypted: boolean;
   /**
-   * Whether probes on this path are answered. Absent when that cannot be known: the other agent is not running or is of a release
-   * without probes, or the first probes are still under way.
+   * Whether probes on this path are answered. Absent when that cannot be known: the other agent is not running or is of
+   * a release without probes, or the first probes are still under way.
    */
   readonly reachable?: boolean;
   /** Why it is not reachable or not encrypted, or why a slower path is in use, with what to open or install. */
@@ -31,7 +34,10 @@ export interface PathStatus {
   readonly roundTripMs?: number;
   /** The largest packet that the path carries, in bytes. */
   readonly mtu?: number;
-  /** The two machines are on one link: verified by a probe, or judged by their addresses if the other agent has no probes. */
+  /**
+   * The two machines are on one link: verified by a probe, or judged by their addresses if the other agent has no
+   * probes.
+   */
   readonly sameLink: boolean;
 }
 
@@ -42,7 +48,9 @@ export interface PathView {
   onPathChange(listener: () => void): Cancel;
 }
 
-/** The node's own address in its pod CIDR. Its servers are reached there over the pod network, whatever NAT is between. */
+/**
+ * The node's own address in its pod CIDR. Its servers are reached there over the pod network, whatever NAT is between.
+ */
 export function podNetworkAddress(node: Node): string | undefined {
   const cidr = parseCidr(node.spec?.podCIDR ?? '');
   return cidr && formatIp(gatewayOf(cidr));

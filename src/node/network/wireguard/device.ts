@@ -1,6 +1,6 @@
 /**
- * One WireGuard device: the kernel's, or else a wireguard-go process. That runs in a session of its own, so it outlives the agent, and it
- * exits when its device is deleted.
+ * One WireGuard device: the kernel's, or else a wireguard-go process. That runs in a session of its own, so it outlives
+ * the agent, and it exits when its device is deleted.
  */
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { CommandError, runOrThrow, type Command } from '../../../host/command.js';
@@ -95,7 +95,8 @@ export class WireguardDevice {
     const { command, name } = this;
     this.state = undefined;
     if (await succeeds(command, 'ip', 'link', 'add', name, 'type', 'wireguard')) return;
-    // It returns once the device and the control socket exist. These variables would keep it, or its output, attached to us.
+    // It returns once the device and the control socket exist. These variables would keep it, or its output, attached
+    // to us.
     await runOrThrow(command, 'env', [
       '-C',
       '/',

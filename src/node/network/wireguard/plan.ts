@@ -1,4 +1,7 @@
-/** The steps from a WireGuard device as it is to what it must be. Pure, and the same for the kernel's and for wireguard-go. */
+/**
+ * The steps from a WireGuard device as it is to what it must be. Pure, and the same for the kernel's and for
+ * wireguard-go.
+ */
 import { createHash } from 'node:crypto';
 import { firstAddress, hostNetwork, type IpNetwork } from '../../../base/ip-address.js';
 import { iproute, type Iproute } from '../../../host/network-languages.js';
@@ -9,7 +12,10 @@ import type { PublicKey } from './keys.js';
 
 export type TunnelKind = 'wireguard' | 'stream';
 
-/** Unique to the node: wireguard-go names its control socket after the device, in a directory that network namespaces share. */
+/**
+ * Unique to the node: wireguard-go names its control socket after the device, in a directory that network namespaces
+ * share.
+ */
 export function deviceName(kind: TunnelKind, publicKey: PublicKey): string {
   const suffix = createHash('sha256').update(publicKey).digest('hex').slice(0, 6);
   return `${TUNNEL_PREFIX}${kind === 'wireguard' ? 'g' : 's'}-${suffix}`;
@@ -95,8 +101,9 @@ export function planWireguard(wanted: WantedDevice, observed: ObservedDevice): s
 export const networksOf = ({ podCIDR, podCIDR6 }: Peer): IpNetwork[] => [podCIDR, ...(podCIDR6 ? [podCIDR6] : [])];
 
 /**
- * The source addresses that each node's WireGuard peer may use, which are also the destinations that are sent to it. A relayed node keeps
- * only its probe address, so that the way to it can be tried while its pods are reached through the relay.
+ * The source addresses that each node's WireGuard peer may use, which are also the destinations that are sent to it. A
+ * relayed node keeps only its probe address, so that the way to it can be tried while its pods are reached through the
+ * relay.
  */
 export function allowedIpsOf(peers: readonly Peer[]): ReadonlyMap<string, readonly IpNetwork[]> {
   const allowed = new Map(peers.map(({ name, podCIDR }) => [name, [hostNetwork(firstAddress(podCIDR))]]));
@@ -111,7 +118,8 @@ export function planInterface(
   link: ObservedInterface | undefined,
 ): Iproute[] {
   const device = iproute.identifier(name);
-  // The gateway's address is the source of what this machine sends or masquerades. With scope host, the probe address never is.
+  // The gateway's address is the source of what this machine sends or masquerades. With scope host, the probe address
+  // never is.
   const addresses = new Map([[hostNetwork(gatewayAddress(podCIDR)), iproute`global`]]);
   if (kind === 'wireguard') addresses.set(hostNetwork(firstAddress(podCIDR)), iproute`host`);
   const present = link?.addresses ?? [];

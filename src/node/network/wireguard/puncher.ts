@@ -1,9 +1,10 @@
 /**
  * Finds the endpoint at which two nodes' WireGuards reach each other, through NATs if they allow it.
  *
- * An attempt is a turn for each side, agreed over the mesh. The leader asks; the follower aims a handshake at its next candidate, which
- * opens its own NAT, and reports; unless that already worked, the leader then does the same. Taking turns matters: two handshakes that
- * cross cancel each other. And since an attempt drops the session, none is made unless both agents see the tunnel fail.
+ * An attempt is a turn for each side, agreed over the mesh. The leader asks; the follower aims a handshake at its next
+ * candidate, which opens its own NAT, and reports; unless that already worked, the leader then does the same. Taking
+ * turns matters: two handshakes that cross cancel each other. And since an attempt drops the session, none is made
+ * unless both agents see the tunnel fail.
  */
 import { backoffMs } from '../../../base/backoff.js';
 import type { Cancel, Clock } from '../../../base/clock.js';

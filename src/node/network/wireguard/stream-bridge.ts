@@ -1,6 +1,7 @@
 /**
- * Carries WireGuard's datagrams over a byte stream: the device's peer has a loopback socket as its endpoint. Each datagram is preceded by
- * its length in two bytes. They are encrypted already, so whoever relays the stream learns nothing.
+ * Carries WireGuard's datagrams over a byte stream: the device's peer has a loopback socket as its endpoint. Each
+ * datagram is preceded by its length in two bytes. They are encrypted already, so whoever relays the stream learns
+ * nothing.
  */
 import type { Socket } from 'node:dgram';
 import type { Duplex } from 'node:stream';

@@ -1,4 +1,6 @@
-/** Keeps a {@link StreamBridge} to each node whose `stream` path is probed. The leader of a pair opens and closes it. */
+/**
+ * Keeps a {@link StreamBridge} to each node whose `stream` path is probed. The leader of a pair opens and closes it.
+ */
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';

@@ -1,6 +1,7 @@
 /**
- * This node's two WireGuard devices, each created when it is first needed: one that sends UDP, and one whose datagrams travel in the
- * agents' streams. A peer has only one endpoint, so with a single device UDP could not be tried while a stream is in use.
+ * This node's two WireGuard devices, each created when it is first needed: one that sends UDP, and one whose datagrams
+ * travel in the agents' streams. A peer has only one endpoint, so with a single device UDP could not be tried while a
+ * stream is in use.
  */
 import type { Cancel } from '../../../base/clock.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
@@ -47,8 +48,8 @@ export const needsTunnel = ({ pair, isRunning }: Remote): boolean =>
   pair.probed.includes('wireguard') && (isRunning || pair.current !== 'direct');
 
 /**
- * The node's packets come from an address of its own on this link, and its InternalIP is on this link too. An endpoint on this link
- * does not show that by itself: it may be a NAT router with the node behind it.
+ * The node's packets come from an address of its own on this link, and its InternalIP is on this link too. An endpoint
+ * on this link does not show that by itself: it may be a NAT router with the node behind it.
  */
 export function isNeighbour(remote: Remote, around: Pick<Surroundings, 'isOnLink'>): boolean {
   const host = remote.endpoint && hostOf(remote.endpoint);

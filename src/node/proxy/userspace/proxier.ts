@@ -1,10 +1,10 @@
 /**
- * Services without iptables: TCP and UDP are forwarded by this process. NodePorts listen on all addresses; cluster IPs and
- * external IPs are put on the loopback device (`ip addr replace`), where that is allowed, so that this machine and its
- * host-network pods reach them.
+ * Services without iptables: TCP and UDP are forwarded by this process. NodePorts listen on all addresses; cluster IPs
+ * and external IPs are put on the loopback device (`ip addr replace`), where that is allowed, so that this machine and
+ * its host-network pods reach them.
  *
- * Not done here, because it needs the kernel: SCTP, host ports, source ranges of load balancers, and the client's source
- * address at the endpoint.
+ * Not done here, because it needs the kernel: SCTP, host ports, source ranges of load balancers, and the client's
+ * source address at the endpoint.
  */
 import type { Command } from '../../../host/command.js';
 import type { Clock } from '../../../base/clock.js';
@@ -24,7 +24,7 @@ export interface UserspaceProxierDeps {
 export interface UserspaceProxierOptions {
   /** Most connections and UDP flows at once, over all Services. */
   readonly maxConnections: number;
-  /** An idle UDP flow ends after so many milliseconds. */
+  /** An idle UDP flow ends after this many milliseconds. */
   readonly udpIdleMs: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * What is said to containerd and heard of it (its API version 1, since containerd 1.2). Numbers and names are those of its interface; what
- * is not used here is left out.
+ * What is said to containerd and heard of it (its API version 1, since containerd 1.2). Numbers and names are those of
+ * its interface; what is not used here is left out.
  */
 import { MessageTable, type MessageFields } from '../../../api/protobuf/message-table.js';
 
@@ -175,7 +175,7 @@ export const METHODS = {
   deleteLease: leases('Delete', 'Id', 'Empty'),
 } as const satisfies Readonly<Record<string, Method>>;
 
-/** Of a task, as containerd numbers them. */
+/** The states of a task, as containerd numbers them. */
 export const STATUS = { created: 1, running: 2, stopped: 3, paused: 4, pausing: 5 } as const;
 
 export interface Timestamp {

@@ -1,11 +1,17 @@
-/** The AppArmor profile for `RuntimeDefault` on machines where neither Docker nor containerd's CRI plugin has loaded theirs. */
+/**
+ * The AppArmor profile for `RuntimeDefault` on machines where neither Docker nor containerd's CRI plugin has loaded
+ * theirs.
+ */
 import { errorText } from '../../../base/log.js';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { RuntimeError } from '../runtime.js';
 
 const NAME = 'skein-default';
 
-/** Allows what an ordinary container does; denies mounting, and writing to the kernel's settings even where they are mounted writable. */
+/**
+ * Allows what an ordinary container does; denies mounting, and writing to the kernel's settings even where they are
+ * mounted writable.
+ */
 export const APPARMOR_PROFILE = `profile ${NAME} flags=(attach_disconnected,mediate_deleted) {
   file,
   network,

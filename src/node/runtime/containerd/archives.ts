@@ -37,8 +37,8 @@ const refuse = (text: string): never => {
 };
 
 /**
- * Stores the files of an archive and returns its images. No file is kept in memory or written under its own name, and links are
- * only followed within the archive. Files that no image refers to go with the lease.
+ * Stores the files of an archive and returns its images. No file is kept in memory or written under its own name, and
+ * links are only followed within the archive. Files that no image refers to go with the lease.
  */
 export async function readArchive(content: Sink, archive: Readable, lease: string): Promise<ArchivedImage[]> {
   const files = new Map<string, Descriptor>();
@@ -94,7 +94,10 @@ async function* decompressed(archive: Readable): AsyncGenerator<Uint8Array> {
   yield* gunzip;
 }
 
-/** As a layer. containerd finds out how a layer of the plain type is compressed; before 2.0 it knows no Docker type for zstd. */
+/**
+ * As a layer. containerd finds out how a layer of the plain type is compressed; before 2.0 it knows no Docker type for
+ * zstd.
+ */
 async function store(content: Sink, source: AsyncIterable<unknown>, lease: string): Promise<Descriptor> {
   let head = Buffer.alloc(0);
   async function* seen() {

@@ -29,7 +29,7 @@ export class Commands {
     private readonly folderOf: (id: string) => string,
   ) {}
 
-  /** Runs a command and resolves with its exit code. An abort closes the streams; the process stays unless told. */
+  /** Runs a command and resolves with its exit code. An abort closes the streams; the process stays by default. */
   async exec(known: TrackedContainer, options: ExecOptions): Promise<number> {
     const { command, tty, stdin, signal } = options;
     const containerId = known.id;
@@ -117,7 +117,10 @@ export class Commands {
     return (JSON.parse(Buffer.from(container.spec.value).toString()) as { process: Process }).process;
   }
 
-  /** Passes input on until it ends. The program of a command hears of that end; others may go on speaking to a container's own. */
+  /**
+   * Passes input on until it ends. The program of a command hears of that end; others may go on speaking to a
+   * container's own.
+   */
   private async feed(
     path: string,
     input: NonNullable<ExecOptions['stdin']>,

@@ -1,11 +1,13 @@
 /**
  * {@link Runtime} on containerd alone, without an engine before it: the one that Docker brings, or any other.
  *
- * containerd makes a container in two steps, and in between its process waits: that is when the pod's network is connected. So a pod of one
- * container needs no other that holds its namespaces. The containers of other pods join a sandbox that only waits.
+ * containerd makes a container in two steps, and in between its process waits: that is when the pod's network is
+ * connected. So a pod of one container needs no other that holds its namespaces. The containers of other pods join a
+ * sandbox that only waits.
  *
- * Guarantees: whatever is needed to go on is in containerd and on disk, so a restarted agent adopts what runs; logs go on without an agent; a failed
- * `runSandbox` leaves nothing behind; every call but streams ends within its time limit. Safe for concurrent use, also per pod.
+ * Guarantees: whatever is needed to go on is in containerd and on disk, so a restarted agent adopts what runs; logs go
+ * on without an agent; a failed `runSandbox` leaves nothing behind; every call but streams ends within its time limit.
+ * Safe for concurrent use, also per pod.
  */
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';

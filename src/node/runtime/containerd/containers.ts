@@ -1,8 +1,9 @@
 /**
- * The containers of ours that containerd has, and what became of them. containerd tells of every change, so that a look at one pod costs no
- * call; after a pause in its telling everything is read anew.
+ * The containers of ours that containerd has, and what became of them. containerd tells of every change, so that a look
+ * at one pod costs no call; after a pause in its telling everything is read again.
  *
- * containerd keeps a container's end only as long as the process that watched over it, 13 MB each: it is written down here, and that process let go.
+ * containerd keeps a container's end only as long as the process that watched over it, 13 MB each: it is written down
+ * here, and that process let go.
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -30,12 +31,12 @@ export interface ContainerMetadata {
   readonly inPodCgroup?: boolean | undefined;
   /** What is mounted for it before it starts. */
   readonly staged?: readonly StagedMount[];
-  /** Of a sandbox. */
+  /** The configuration of a sandbox. */
   readonly sandbox?: Pick<
     SandboxConfig,
     'hostname' | 'hostNetwork' | 'hostPid' | 'hostIpc' | 'shareProcessNamespace'
   > & { readonly resolvConfPath?: string | undefined };
-  /** Of a container. */
+  /** The configuration of a container. */
   readonly container?: Pick<ContainerConfig, 'sandboxId' | 'name' | 'image' | 'stdin' | 'stdinOnce' | 'tty'> & {
     readonly imageId: string;
     readonly stopSignal: string;
@@ -65,7 +66,7 @@ export interface TrackedContainer {
 
 const EXTENSION = 'skein.dev/container';
 export const SCOPE_LABEL = 'skein.dev/scope';
-/** Of what ended without anybody seeing it, such as with its machine. */
+/** The exit code of what ended without anybody seeing it, such as with its machine. */
 const UNSEEN_EXIT = 255;
 const SIGKILL_EXIT = 137;
 
@@ -91,7 +92,10 @@ export const extensionsOf = (facts: ContainerMetadata): Readonly<Record<string, 
 
 export const isRunning = ({ pid, course }: TrackedContainer): boolean =>
   pid > 0 && course.startedAtMs !== undefined && course.finishedAtMs === undefined;
-/** Whether more may be written to its log. After the exit, the log writer has written everything only once the task is released. */
+/**
+ * Whether more may be written to its log. After the exit, the log writer has written everything only once the task is
+ * released.
+ */
 export async function mayWriteLog(known: TrackedContainer): Promise<boolean> {
   if (!hasEnded(known)) return true;
   // Whoever began the release reports its failure.

@@ -30,12 +30,16 @@ export const digestOf = (bytes: Uint8Array): string => `sha256:${createHash('sha
 export class Content {
   constructor(private readonly client: ContainerdClient) {}
 
-  /** Keeps bytes as they come. With `expected`, others are refused; nothing is read when they are there already, and the size is then not told. */
+  /**
+   * Keeps bytes as they come. With `expected`, others are refused; nothing is read when they are there already, and the
+   * size is then not told.
+   */
   async write(
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
     { expected = '', labels = {}, lease }: { expected?: string; labels?: Labels; lease?: string | undefined } = {},
   ): Promise<Blob> {
-    // containerd locks a name while it is written. With one of its own no write finds it locked, and what a failed one leaves goes with its lease.
+    // containerd locks a name while it is written. With one of its own no write finds it locked, and what a failed one
+    // leaves goes with its lease.
     const ref = `skein-${randomUUID()}`;
     const writer = this.client.openStream<object, object>(METHODS.writeContent, lease);
     const hash = createHash('sha256');
@@ -74,7 +78,10 @@ export class Content {
     for await (const { data } of this.client.stream<{ data: Uint8Array }>(METHODS.readContent, { digest })) yield data;
   }
 
-  /** A manifest, an index or a configuration. The size in a descriptor is not trusted: its digest may be that of a layer. */
+  /**
+   * A manifest, an index or a configuration. The size in a descriptor is not trusted: its digest may be that of a
+   * layer.
+   */
   async document(digest: string): Promise<Uint8Array> {
     const parts: Uint8Array[] = [];
     let length = 0;

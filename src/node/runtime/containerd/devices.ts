@@ -4,7 +4,7 @@ import { lstat, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Device } from './specification.js';
 
-/** Of `/dev`, what every container has of its own. */
+/** The entries of `/dev` that every container has its own of. */
 const OWN = new Set(['pts', 'shm', 'fd', 'mqueue', '.lxc', '.lxd-mounts', '.udev', 'console', '.skein']);
 
 /** The numbers of a device (makedev(3)). */
@@ -13,8 +13,8 @@ const majorOf = (device: number): number =>
 const minorOf = (device: number): number => (device & 0xff) | (Math.floor(device / 2 ** 12) & 0xfff00);
 
 /**
- * The device at `hostPath`, or all devices below it. Only `hostPath` itself may be a symbolic link: those inside a directory, such
- * as `/dev/stdin`, lead to whatever the agent has open.
+ * The device at `hostPath`, or all devices below it. Only `hostPath` itself may be a symbolic link: those inside a
+ * directory, such as `/dev/stdin`, lead to whatever the agent has open.
  */
 export const devicesAt = (hostPath: string, path: string, readOnly = false): Promise<Device[]> =>
   walk(hostPath, path, readOnly, stat);

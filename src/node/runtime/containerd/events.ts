@@ -1,4 +1,4 @@
-/** What containerd tells of: followed for as long as the agent lives, anew whenever it broke off. */
+/** What containerd tells of: followed for as long as the agent lives, again whenever it broke off. */
 import { backoffMs } from '../../../base/backoff.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';

@@ -1,4 +1,6 @@
-/** What containerd runs for the handler of a RuntimeClass: an OCI program behind the runc shim, or a shim of its own. */
+/**
+ * What containerd runs for the handler of a RuntimeClass: an OCI program behind the runc shim, or a shim of its own.
+ */
 import { RuntimeError } from '../runtime.js';
 import { runtimeOf } from './oci-program.js';
 

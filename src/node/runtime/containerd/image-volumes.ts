@@ -1,4 +1,7 @@
-/** An image's `VOLUME`s: each is a writable directory that starts with the image's files and is removed with its container. */
+/**
+ * An image's `VOLUME`s: each is a writable directory that starts with the image's files and is removed with its
+ * container.
+ */
 import { chown, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
@@ -41,7 +44,8 @@ export async function createVolumes(folder: string, paths: readonly string[], ow
 
 /** `pid` is the container's process, which has been created and not yet started. */
 async function rootfsOf(id: string, pid: number): Promise<string> {
-  // The process' parent is containerd's shim. It works in a bundle beside this container's, and sees the root file system without the volumes.
+  // The process' parent is containerd's shim. It works in a bundle beside this container's, and sees the root file
+  // system without the volumes.
   const shim = /^PPid:\s+(\d+)/m.exec(await readFile(`/proc/${pid}/status`, 'utf8'))?.[1];
   const rootfs = `/proc/${shim}/cwd/../${id}/rootfs`;
   if (!(await findInRootfs([rootfs], '/'))) {

@@ -87,7 +87,7 @@ export class ContainerdImages {
     return { id, name: record.name, config: image.config, snapshot };
   }
 
-  /** Makes the file system of an image anew that was cleaned away. */
+  /** Makes the file system of an image again that was cleaned away. */
   async unpackAgain(reference: string): Promise<void> {
     const found = await this.find(reference);
     if (!found) return;

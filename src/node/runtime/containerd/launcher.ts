@@ -49,7 +49,7 @@ import { findUser } from './users.js';
 import { nativeProgram } from '../../../host/native.js';
 
 export interface LogLimits {
-  /** Of one file, before it is put aside. */
+  /** The size at which a log file is rotated. */
   readonly maxBytes: number;
   readonly maxFiles: number;
 }
@@ -413,7 +413,10 @@ export class Launcher {
     };
   }
 
-  /** Output goes to a program that lives as long as the container. Where there is input without a terminal, containerd wants to be given all three. */
+  /**
+   * Output goes to a program that lives as long as the container. Where there is input without a terminal, containerd
+   * wants to be given all three.
+   */
   private async streamsOf(id: string, container: ContainerMetadata['container']): Promise<object> {
     const { stdin = false, tty = false } = container ?? {};
     const folder = this.deps.containers.records.folderOf(id);

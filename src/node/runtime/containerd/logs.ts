@@ -165,7 +165,9 @@ async function* tailOf(read: () => AsyncIterable<LogLine[]>, count: number): Asy
 const lastLines = (parts: readonly LogLine[], count: number): LogLine[] =>
   count === 0 ? [] : linesOf(parts).slice(-count).flat();
 
-/** What is written from now on, until the signal aborts or the container ends. Nothing written after `onOpen` is missed. */
+/**
+ * What is written from now on, until the signal aborts or the container ends. Nothing written after `onOpen` is missed.
+ */
 export async function* followOutput(
   clock: Clock,
   folder: string,

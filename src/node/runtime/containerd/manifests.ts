@@ -1,4 +1,7 @@
-/** Indexes, manifests and configurations of images, in the OCI and the Docker format. Whoever built an image wrote them: they are validated when read. */
+/**
+ * Indexes, manifests and configurations of images, in the OCI and the Docker format. Whoever built an image wrote them:
+ * they are validated when read.
+ */
 import { createHash } from 'node:crypto';
 import { imageSettingsOf, type ImageSettings } from '../../../api/image-settings.js';
 import { isRecord } from '../../../base/is-record.js';
@@ -34,7 +37,7 @@ export interface Manifest {
   readonly layers: readonly Descriptor[];
 }
 
-/** Of a configuration, what is used here. */
+/** The fields of an image's configuration that are used here. */
 export interface ImageConfig extends Platform {
   readonly config?: {
     readonly User?: string;
@@ -151,7 +154,10 @@ export function parseConfig(text: Uint8Array): ImageConfig {
 /** The variants that every CPU of an architecture runs. */
 const BASELINE: Readonly<Record<string, readonly string[]>> = { amd64: ['', 'v1'], arm64: ['', 'v8', '8', 'v8.0'] };
 
-/** The manifest for a platform: the baseline variant, or the lowest if the image has no baseline. Undefined when there is none. */
+/**
+ * The manifest for a platform: the baseline variant, or the lowest if the image has no baseline. Undefined when there
+ * is none.
+ */
 export function choose({ manifests }: Index, { os, architecture }: Platform): Listed | undefined {
   const fitting = manifests.filter(({ platform }) => platform?.os === os && platform.architecture === architecture);
   const variantOf = ({ platform }: Listed) => platform?.variant ?? '';
@@ -161,7 +167,7 @@ export function choose({ manifests }: Index, { os, architecture }: Platform): Li
   );
 }
 
-/** Node.js' word for this machine's processor in images' words. */
+/** Node.js' word for this machine's CPU in images' words. */
 export function ownPlatform(arch: string = process.arch): Platform {
   return { os: 'linux', architecture: arch === 'x64' ? 'amd64' : arch };
 }
@@ -177,7 +183,7 @@ export function chainIds(diffIds: readonly string[]): string[] {
 }
 
 export interface WholeImage {
-  /** Of this machine's platform, or of the only one there is. */
+  /** The manifest of this machine's platform, or of the only one there is. */
   readonly manifest: Manifest;
   readonly manifestDigest: string;
   readonly config: ImageConfig;

@@ -1,4 +1,7 @@
-/** Which mounts of a container are staged, and the snapshots that keep the layers of its image volumes for as long as it exists. */
+/**
+ * Which mounts of a container are staged, and the snapshots that keep the layers of its image volumes for as long as it
+ * exists.
+ */
 import { dirname } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import type { Mount } from '../runtime.js';
@@ -34,7 +37,10 @@ export class MountPlans {
     return staged;
   }
 
-  /** Resolves with the root file system as the task mounts it. `users` is the pod's user namespace, by one of its processes. */
+  /**
+   * Resolves with the root file system as the task mounts it. `users` is the pod's user namespace, by one of its
+   * processes.
+   */
   async stage(
     id: string,
     mounts: readonly StagedMount[],

@@ -1,4 +1,7 @@
-/** The program by which containerd makes containers: `runc`, or `crun`, which takes half as much processor time and refuses some machines. */
+/**
+ * The program by which containerd makes containers: `runc`, or `crun`, which takes half as much CPU time and refuses
+ * some machines.
+ */
 import { createHash } from 'node:crypto';
 import { errorText, type Logger } from '../../../base/log.js';
 import { jsonAny, messages, METHODS, type Any } from './api.js';
@@ -31,7 +34,8 @@ export class OciProgram {
     { bySystemd: systemdCgroup, crunIsConfined }: Pick<Host, 'bySystemd' | 'crunIsConfined'>,
     trial: (id: string) => object,
   ): Promise<object> {
-    // Under no_new_privs, crun's own AppArmor profile is stacked on the container's, whose processes then cannot signal each other.
+    // Under no_new_privs, crun's own AppArmor profile is stacked on the container's, whose processes then cannot signal
+    // each other.
     const automatic = () => (crunIsConfined ? Promise.resolve(undefined) : this.choose(systemdCgroup, trial));
     this.found ??= this.wanted === 'auto' ? automatic() : Promise.resolve(this.wanted);
     return runtimeOf(await this.found, systemdCgroup);

@@ -1,6 +1,6 @@
 /**
- * Mounts that a container makes reach the machine only below a shared mount. Elsewhere nothing says that they do not: a CSI driver would mount a
- * volume for itself alone, and the pod would write into the empty directory below it.
+ * Mounts that a container makes reach the machine only below a shared mount. Elsewhere nothing says that they do not: a
+ * CSI driver would mount a volume for itself alone, and the pod would write into the empty directory below it.
  */
 import { readFile, realpath } from 'node:fs/promises';
 import { RuntimeError, type Mount } from '../runtime.js';
@@ -18,7 +18,10 @@ export async function checkPropagation(mounts: readonly Mount[]): Promise<void> 
   }
 }
 
-/** Where the file system of a path is mounted, unless that mount is shared. `table` is in the form of proc_pid_mountinfo(5). */
+/**
+ * Where the file system of a path is mounted, unless that mount is shared. `table` is in the form of
+ * proc_pid_mountinfo(5).
+ */
 export function unsharedMountOf(path: string, table: string): string | undefined {
   let [nearest, isShared] = ['', false];
   for (const line of table.split('\n')) {

@@ -1,4 +1,7 @@
-/** What became of each container, on disk: containerd forgets it with the process. A folder each, which also has its log. */
+/**
+ * What became of each container, on disk: containerd forgets it with the process. A folder each, which also has its
+ * log.
+ */
 import { randomUUID } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** Names of images: containerd keeps whole ones (`docker.io/library/nginx:1`), people write and read short ones (`nginx:1`). */
+/**
+ * Names of images: containerd keeps whole ones (`docker.io/library/nginx:1`), people write and read short ones
+ * (`nginx:1`).
+ */
 
 const HUB = 'docker.io/';
 const LIBRARY = `${HUB}library/`;

@@ -1,4 +1,7 @@
-/** Finds files in an image's root file system from the host. Symbolic links are resolved as in the container, so none leads out of it. */
+/**
+ * Finds files in an image's root file system from the host. Symbolic links are resolved as in the container, so none
+ * leads out of it.
+ */
 import type { Stats } from 'node:fs';
 import { lstat, readlink } from 'node:fs/promises';
 import type { FileSystemMount } from './api.js';
@@ -23,7 +26,10 @@ export function layersOf(mounts: readonly FileSystemMount[]): string[] {
   });
 }
 
-/** Nothing may write to the layers meanwhile. Opaque directories are not recognized: what they hide in lower layers is found. */
+/**
+ * Nothing may write to the layers meanwhile. Opaque directories are not recognized: what they hide in lower layers is
+ * found.
+ */
 export async function findInRootfs(layers: readonly string[], path: string): Promise<Found | undefined> {
   const todo = path.split('/');
   /** For each directory from the root down to the current one: the layers' directories that make it up. */

@@ -1,6 +1,6 @@
 /**
- * The pods' sandboxes and their networks. A pod of one container has a record for a sandbox, and its network goes from one run of the container to the
- * next; others have a container that only waits.
+ * The pods' sandboxes and their networks. A pod of one container has a record for a sandbox, and its network goes from
+ * one run of the container to the next; others have a container that only waits.
  */
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';

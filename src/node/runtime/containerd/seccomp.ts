@@ -1,6 +1,7 @@
 /**
- * The system calls that containers may make unless told otherwise: those that containerd (Apache-2.0, see NOTICE) and Docker allow. A known call
- * that is not allowed fails with EPERM. A call that is newer than these lists fails with ENOSYS, so that C libraries fall back to an older one.
+ * The system calls that containers may make by default: those that containerd (Apache-2.0, see NOTICE) and Docker
+ * allow. A known call that is not allowed fails with EPERM. A call that is newer than these lists fails with ENOSYS, so
+ * that C libraries fall back to an older one.
  */
 import { release } from 'node:os';
 import { ownValue } from '../../../base/own-value.js';
@@ -86,7 +87,7 @@ add_key io_uring_enter io_uring_register io_uring_setup kexec_file_load kexec_lo
 swapoff swapon sysfs uselib userfaultfd ustat vm86 vm86old
 `;
 
-/** Without x32, which kernels of distributions leave off: each costs a container's start 10 ms of processor time. */
+/** Without x32, which kernels of distributions leave off: each costs a container's start 10 ms of CPU time. */
 const BY_ARCHITECTURE: Readonly<Record<string, { readonly architectures: readonly string[]; readonly names: string }>> =
   {
     x64: { architectures: ['SCMP_ARCH_X86_64', 'SCMP_ARCH_X86'], names: 'arch_prctl modify_ldt' },
@@ -172,7 +173,9 @@ function isAtLeast(kernel: string, wanted: string): boolean {
   return major === wantedMajor ? minor >= wantedMinor : major > wantedMajor;
 }
 
-/** A `Localhost` profile in the OCI form or in Docker's, whose conditions are evaluated for this container and machine. */
+/**
+ * A `Localhost` profile in the OCI form or in Docker's, whose conditions are evaluated for this container and machine.
+ */
 export function readProfile(
   text: string,
   capabilities: readonly string[],

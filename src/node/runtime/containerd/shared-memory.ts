@@ -1,6 +1,7 @@
 /**
- * The `/dev/shm` that the containers of a pod share: a tmpfs of 64 MiB for each sandbox. It is not in the machine's `/dev/shm`, where
- * logind deletes a user's files at logout. Earlier releases kept a directory there; their sandboxes go on using it.
+ * The `/dev/shm` that the containers of a pod share: a tmpfs of 64 MiB for each sandbox. It is not in the machine's
+ * `/dev/shm`, where logind deletes a user's files at logout. Earlier releases kept a directory there; their sandboxes
+ * go on using it.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';

@@ -26,7 +26,10 @@ export interface Host {
   readonly crunIsConfined?: boolean;
   /** The kernel's profile for containers without one of their own; absent where it has none. */
   readonly appArmor?: string | undefined;
-  /** A bit for each that the machine has to give: root of a virtual machine or a container may lack some, and nothing starts that asks for those. */
+  /**
+   * A bit for each that the machine has to give: root of a virtual machine or a container may lack some, and nothing
+   * starts that asks for those.
+   */
   readonly capabilities: bigint;
 }
 
@@ -218,7 +221,10 @@ export function hostMounts(config: ContainerConfig, place: Place): Mount[] {
   return [...wanted, ...files].toSorted((a, b) => depth(a) - depth(b));
 }
 
-/** A staged mount is read-only already where it has to be, and in a user namespace it could not be mounted again with other flags. */
+/**
+ * A staged mount is read-only already where it has to be, and in a user namespace it could not be mounted again with
+ * other flags.
+ */
 const stagedMount = ({ containerPath, propagation }: Mount, source: string) => ({
   destination: containerPath,
   type: 'bind',
@@ -297,7 +303,8 @@ export function containerSpecification(
       args,
       env: environment(config, image, place.hostname),
       cwd: config.workingDir ?? (image.config?.WorkingDir || '/'),
-      // For every user: the kernel clears them at exec for all but root, but under no_new_privs a file's capabilities need them.
+      // For every user: the kernel clears them at exec for all but root, but under no_new_privs a file's capabilities
+      // need them.
       capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
       ...(rlimits.length > 0 ? { rlimits } : {}),
       noNewPrivileges: config.noNewPrivileges,

@@ -16,8 +16,8 @@ export async function discardTask(client: Pick<ContainerdClient, 'call'>, contai
 }
 
 /**
- * Lets go of a process that has ended, and of what watched over it. Of two who do so at once, one gets a broken connection for an answer: asked
- * again, containerd says that there is none.
+ * Lets go of a process that has ended, and of what watched over it. Of two who do so at once, one gets a broken
+ * connection for an answer: asked again, containerd says that there is none.
  */
 export async function releaseTask(client: Pick<ContainerdClient, 'call'>, containerId: string): Promise<void> {
   const release = () => client.call(METHODS.deleteTask, { containerId }).catch(unlessGone);

@@ -1,6 +1,7 @@
 /**
- * The agent's side of the CNI plugin (native/src/cni.c): its files in the runtime's directories, and the socket at which it asks for a
- * sandbox's network. Only sandboxes that this agent is making get one: NetworkPolicies would know nothing of any other.
+ * The agent's side of the CNI plugin (native/src/cni.c): its files in the runtime's directories, and the socket at
+ * which it asks for a sandbox's network. Only sandboxes that this agent is making get one: NetworkPolicies would know
+ * nothing of any other.
  */
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';

@@ -28,7 +28,9 @@ async function execStreaming(client: CriClient, id: string, options: ExecOptions
   return remoteCommand(url, options);
 }
 
-/** The only way to have a command killed. What the command has started is not killed, and the output comes at the end. */
+/**
+ * The only way to have a command killed. What the command has started is not killed, and the output comes at the end.
+ */
 async function execSync(client: CriClient, id: string, options: ExecOptions): Promise<number> {
   const { command, signal, abortsAfterMs } = options;
   const { stdout, stderr, exitCode } = await (abortsAfterMs === undefined
@@ -40,8 +42,8 @@ async function execSync(client: CriClient, id: string, options: ExecOptions): Pr
 }
 
 /**
- * The runtime enforces the limit, as it does for the kubelet. The call is not cancelled: CRI-O would not kill the command, and containerd
- * leaves it running for ever if it was still starting it.
+ * The runtime enforces the limit, as it does for the kubelet. The call is not cancelled: CRI-O would not kill the
+ * command, and containerd leaves it running for ever if it was still starting it.
  */
 async function execWithin(client: CriClient, id: string, { command, signal }: ExecOptions, limitMs: number) {
   signal.throwIfAborted();

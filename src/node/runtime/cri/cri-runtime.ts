@@ -1,9 +1,10 @@
 /**
- * {@link Runtime} on the Container Runtime Interface: CRI-O, or containerd's CRI plugin, with whatever handlers they are configured for.
+ * {@link Runtime} on the Container Runtime Interface: CRI-O, or containerd's CRI plugin, with whatever handlers they
+ * are configured for.
  *
- * Guarantees: what is needed to go on is in the runtime's annotations, so a restarted agent adopts what runs; a failed `runSandbox` leaves
- * nothing behind; a sandbox that did not get the pod network is refused. What ends by itself is noticed within {@link RELIST_MS}. Logs are
- * written without an agent, but not rotated. Safe for concurrent use.
+ * Guarantees: what is needed to go on is in the runtime's annotations, so a restarted agent adopts what runs; a failed
+ * `runSandbox` leaves nothing behind; a sandbox that did not get the pod network is refused. What ends by itself is
+ * noticed within {@link RELIST_MS}. Logs are written without an agent, but not rotated. Safe for concurrent use.
  */
 import { randomUUID } from 'node:crypto';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
@@ -37,7 +38,7 @@ export interface CriRuntimeOptions {
   readonly stateDirectory: string;
   /** Sets this agent's sandboxes and containers apart from others'. */
   readonly scope: string;
-  /** Of the loopback registry for imported images; 0 for any. */
+  /** The port of the loopback registry for imported images; 0 for any. */
   readonly imagePort: number;
   /** Absent or empty: as containerd tells, else the usual ones. */
   readonly cniBinDir?: string;

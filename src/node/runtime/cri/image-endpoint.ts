@@ -1,6 +1,7 @@
 /**
- * A read-only registry on loopback, from which the runtime pulls imported images and skein's sandbox image. Pods on the host's network
- * reach the port too, so imported images need a password that only the runtime is told. The runtime pulls its sandbox image without any.
+ * A read-only registry on loopback, from which the runtime pulls imported images and skein's sandbox image. Pods on the
+ * host's network reach the port too, so imported images need a password that only the runtime is told. The runtime
+ * pulls its sandbox image without any.
  */
 import { randomUUID, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -32,7 +33,10 @@ export class ImageEndpoint {
     return this.server && `127.0.0.1:${(this.server.address() as AddressInfo).port}`;
   }
 
-  /** No other port is tried: the runtime's configuration names this one, and whoever holds it could supply the sandbox image. */
+  /**
+   * No other port is tried: the runtime's configuration names this one, and whoever holds it could supply the sandbox
+   * image.
+   */
   async listen(port: number): Promise<void> {
     if (this.server) return;
     const server = createServer((request, response) => {

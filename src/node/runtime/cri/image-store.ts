@@ -1,8 +1,9 @@
 /**
- * Images from archives, and names for images. The CRI can neither load, save nor name one, so they are kept here: the runtime pulls them by
- * digest (image-endpoint.ts), and peers get them from these files.
+ * Images from archives, and names for images. The CRI can neither load, save nor name one, so they are kept here: the
+ * runtime pulls them by digest (image-endpoint.ts), and peers get them from these files.
  *
- * An image is on disk before the index names it. Blobs that the index does not name are removed while no archive is being read.
+ * An image is on disk before the index names it. Blobs that the index does not name are removed while no archive is
+ * being read.
  */
 import type { ImageSettings } from '../../../api/image-settings.js';
 import { createHash, randomUUID } from 'node:crypto';

@@ -1,6 +1,7 @@
 /**
- * The node's images: those that the runtime has pulled, and those of the {@link ImageStore}. A name in the store wins over the runtime's,
- * until an image of that name is pulled. Names always go to the runtime in full, so CRI-O's short-name rules do not apply.
+ * The node's images: those that the runtime has pulled, and those of the {@link ImageStore}. A name in the store wins
+ * over the runtime's, until an image of that name is pulled. Names always go to the runtime in full, so CRI-O's
+ * short-name rules do not apply.
  */
 import type { Readable } from 'node:stream';
 import { errorText } from '../../../base/log.js';

@@ -1,9 +1,10 @@
 /**
- * This node's sandboxes and containers as the runtime has them. Lists give only states, so each status is fetched once for each state.
- * Not every runtime sends events: {@link Inventory.changedPods} compares two lists, as the kubelet does.
+ * This node's sandboxes and containers as the runtime has them. Lists give only states, so each status is fetched once
+ * for each state. Not every runtime sends events: {@link Inventory.changedPods} compares two lists, as the kubelet
+ * does.
  *
- * Removing a sandbox would remove its exited containers, from which restart counts and results are read. So a sandbox that was replaced stays
- * in the runtime until its last container goes, and is not listed.
+ * Removing a sandbox would remove its exited containers, from which restart counts and results are read. So a sandbox
+ * that was replaced stays in the runtime until its last container goes, and is not listed.
  */
 import { isRecord } from '../../../base/is-record.js';
 import { RuntimeError, type Container, type ProcessUser, type Sandbox } from '../runtime.js';
@@ -125,7 +126,7 @@ export class Inventory {
     private readonly scope: string,
   ) {}
 
-  /** Of one pod, or of all. */
+  /** Lists the containers of one pod, or of all. */
   async listing(uid?: string, signal?: AbortSignal): Promise<Listing> {
     const filter = { labels: { [LABEL.scope]: this.scope, ...(uid === undefined ? {} : { [LABEL.podUid]: uid }) } };
     const options = { timeoutMs: LIST_TIMEOUT_MS, ...(signal ? { signal } : {}) };

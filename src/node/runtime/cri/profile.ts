@@ -1,6 +1,6 @@
 /**
- * What a CRI runtime is and can do. Newer runtimes say it in fields of the protocol; containerd 1.6 and 1.7 only show their configuration
- * in the verbose status.
+ * What a CRI runtime is and can do. Newer runtimes say it in fields of the protocol; containerd 1.6 and 1.7 only show
+ * their configuration in the verbose status.
  */
 import { isRecord } from '../../../base/is-record.js';
 import { RuntimeError, type RuntimeFeatures } from '../runtime.js';

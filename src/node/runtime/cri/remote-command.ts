@@ -1,6 +1,6 @@
 /**
- * The client of a runtime's streaming server: Kubernetes' remote command protocol, version 4, over SPDY. WebSockets would not do: before
- * version 5, which containerd 1.x lacks, they cannot end the input alone.
+ * The client of a runtime's streaming server: Kubernetes' remote command protocol, version 4, over SPDY. WebSockets
+ * would not do: before version 5, which containerd 1.x lacks, they cannot end the input alone.
  *
  * The server ignores SPDY's windows, so flow control is TCP's: nothing is read while the taker of output is busy.
  */

@@ -132,7 +132,10 @@ function securityOf(config: ContainerConfig, sandbox: SandboxConfig, folder: str
   };
 }
 
-/** CDI devices go as plain nodes and mounts where that says all of them, and otherwise by name to a runtime that reads CDI files. */
+/**
+ * CDI devices go as plain nodes and mounts where that says all of them, and otherwise by name to a runtime that reads
+ * CDI files.
+ */
 function mountsAndDevices({ mounts, devices: grants }: ContainerConfig, { profile }: Machine): object {
   const beyond = grants && beyondTheApi(grants.cdi);
   if (beyond !== undefined && !profile.cdi) {

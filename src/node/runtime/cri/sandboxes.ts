@@ -1,6 +1,6 @@
 /**
- * Sandboxes and their networks. The runtime connects a new one through the CNI plugin, before any container is created in it. Addresses are
- * freed here and not by the plugin, so that a sandbox can be stopped while no agent runs.
+ * Sandboxes and their networks. The runtime connects a new one through the CNI plugin, before any container is created
+ * in it. Addresses are freed here and not by the plugin, so that a sandbox can be stopped while no agent runs.
  */
 import { randomUUID } from 'node:crypto';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
@@ -47,7 +47,7 @@ export class Sandboxes {
   /** Lets the pod network know an inherited sandbox's address, which it has lost if the data directory was deleted. */
   async settle({ id, pid, ips: [address] }: Sandbox): Promise<void> {
     if (!this.inherited.has(id) || pid === 0 || address === undefined) return;
-    // gVisor moves the address out of the kernel. Its sandbox would look unconnected, and be connected anew.
+    // gVisor moves the address out of the kernel. Its sandbox would look unconnected, and be connected again.
     const local = await readFile(`/proc/${pid}/net/fib_trie`, 'utf8').catch(() => '');
     try {
       if (local.includes(` ${address}\n`) && this.inherited.has(id)) await this.deps.network.attach(id, pid);

@@ -124,7 +124,10 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Stopping or removing what is not there (404) or does not run or is being removed (409) is success; resolves with which it was. */
+/**
+ * Stopping or removing what is not there (404) or does not run or is being removed (409) is success; resolves with
+ * which it was.
+ */
 async function ignoreAbsent(call: Promise<unknown>): Promise<404 | 409 | undefined> {
   try {
     await call;

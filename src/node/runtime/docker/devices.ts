@@ -1,6 +1,6 @@
 /**
- * Pure: a container's devices in the words of `POST /containers/create`. The engine's API has device nodes and plain bind mounts. CDI
- * devices that need more are left to an engine that reads CDI files itself, and refused on others.
+ * Pure: a container's devices in the words of `POST /containers/create`. The engine's API has device nodes and plain
+ * bind mounts. CDI devices that need more are left to an engine that reads CDI files itself, and refused on others.
  */
 import type { CdiGrant, DeviceGrants, DeviceNode, OciMount } from '../device-grants.js';
 import { RuntimeError, type Mount } from '../runtime.js';

@@ -48,7 +48,7 @@ async function writtenInodes(command: Command, pid: number): Promise<number | un
   return Number.parseInt(stdout, 10) || undefined;
 }
 
-/** Of the log and its rotated files; none where the engine keeps none or is on another machine. */
+/** The sizes of the log and its rotated files; none where the engine keeps none or is on another machine. */
 async function logSizes(path: string): Promise<number[]> {
   if (path === '') return [];
   const directory = dirname(path);

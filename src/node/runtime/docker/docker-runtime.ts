@@ -3,8 +3,8 @@
  *
  * A sandbox is a container that only waits; it holds the pod's network, IPC and (when shared) process namespaces, and
  * the pod's other containers join them. It makes a network namespace, and {@link PodNetwork} connects it; without a
- * PodNetwork it is on Docker's default bridge (single-node tests). Pods of one container do without it: {@link SingleContainerPods}.
- * Docker never restarts anything: the kubelet does.
+ * PodNetwork it is on Docker's default bridge (single-node tests). Pods of one container do without it:
+ * {@link SingleContainerPods}. Docker never restarts anything: the kubelet does.
  *
  * Guarantees: all state is in the engine (labels), so a restarted agent adopts what runs; a failed `runSandbox` leaves
  * nothing behind; every call but streams ends within its time limit. Safe for concurrent use, also per pod.
@@ -79,11 +79,11 @@ export interface DockerRuntimeOptions {
   readonly dockerHost: string;
   /** Directory for the resolv.conf files of sandboxes; must be visible to the engine under the same path. */
   readonly stateDirectory: string;
-  /** Longest wait for an answer of the engine in milliseconds, streams excepted; 30 000 unless told. */
+  /** Longest wait for an answer of the engine in milliseconds, streams excepted; 30 000 by default. */
   readonly callTimeoutMs?: number;
   /** Sets the containers of several agents on one engine apart; part of their names and labels. */
   readonly scope?: string;
-  /** Limits of a container's log files; 10m and 5 unless told, the kubelet's own. */
+  /** Limits of a container's log files; 10m and 5 by default, the kubelet's own. */
   readonly log?: LogLimits;
 }
 
@@ -115,7 +115,7 @@ export class DockerRuntime implements Runtime {
   private readonly staging: StagedMounts;
   private readonly imageVolumes: ImageVolumes;
   private readonly strictUsers: StrictUsers;
-  /** Of the containers that this process started, by id. */
+  /** The users of the containers that this process started, by id. */
   private readonly users = new Map<string, ProcessUser | undefined>();
   private architecture = '';
   private lowestOomScore = -1000;
@@ -324,7 +324,9 @@ export class DockerRuntime implements Runtime {
     return connectToPod(this.deps.clock, sandbox, port);
   }
 
-  /** From the kernel where it is the same machine's: engines say nothing of containers that have another one's network. */
+  /**
+   * From the kernel where it is the same machine's: engines say nothing of containers that have another one's network.
+   */
   async stats(id: string): Promise<{ readonly cpuNanoseconds: number; readonly memoryBytes: number } | undefined> {
     const { Pid, Status } = this.inspections.get(id)?.State ?? {};
     const runsHere = this.isHere && Status === 'running';

@@ -1,8 +1,9 @@
 /**
- * The Docker Engine through dockerode: the API version is negotiated, every call has a timeout, and every failure becomes a
- * {@link RuntimeError} with the engine's own text.
+ * The Docker Engine through dockerode: the API version is negotiated, every call has a timeout, and every failure
+ * becomes a {@link RuntimeError} with the engine's own text.
  *
- * A refused, reset or missing socket and a timeout are `ERR_RUNTIME_UNREACHABLE`; 404 is `ERR_NOT_FOUND`. Safe for concurrent use.
+ * A refused, reset or missing socket and a timeout are `ERR_RUNTIME_UNREACHABLE`; 404 is `ERR_NOT_FOUND`. Safe for
+ * concurrent use.
  */
 import { Agent } from 'node:http';
 import { Readable } from 'node:stream';
@@ -43,12 +44,15 @@ export interface RawRequest {
 /** The newest version of the API that this code was written for. */
 const NEWEST_API_MINOR = 48;
 const MAX_IDLE_CONNECTIONS = 8;
-/** The engine closes a connection after 300 idle seconds, and a request that is sent at that moment fails as if the engine were down. */
+/**
+ * The engine closes a connection after 300 idle seconds, and a request that is sent at that moment fails as if the
+ * engine were down.
+ */
 const MAX_IDLE_MS = 60_000;
 
 /**
- * docker-modem formats the options of every request for its debug log, to any depth and even when that log is off. With an ordinary agent
- * that includes every open socket, which doubles the agent's CPU time while pods start.
+ * docker-modem formats the options of every request for its debug log, to any depth and even when that log is off. With
+ * an ordinary agent that includes every open socket, which doubles the agent's CPU time while pods start.
  */
 class EngineAgent extends Agent {
   private readonly idleSinceMs = new WeakMap<object, number>();
@@ -228,7 +232,9 @@ function connection(host: string): { socketPath: string } | { host: string; port
 /** Longest line of a JSON stream in characters: a message of the engine is far below. */
 const MAX_LINE = 1 << 20;
 
-/** The JSON values of a stream that holds one a line (events, progress of pulls). Lines that are no JSON are skipped. */
+/**
+ * The JSON values of a stream that holds one a line (events, progress of pulls). Lines that are no JSON are skipped.
+ */
 export async function* jsonLines(stream: NodeJS.ReadableStream): AsyncGenerator<unknown> {
   let rest = '';
   const decoder = new TextDecoder();

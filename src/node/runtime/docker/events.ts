@@ -9,7 +9,10 @@ import { LABEL } from './labels.js';
 /** Changes that alter what `list` says; without the noise of every exec that a probe makes. */
 const EVENTS = ['create', 'start', 'die', 'oom', 'destroy'] as const;
 const RECONNECT = { baseMs: 100, maxMs: 5_000 };
-/** The engine begins to listen for us a moment after it has answered: it is asked for what happened since so long before, too. */
+/**
+ * The engine begins to listen for us a moment after it has answered: it is asked for what happened since this long
+ * before, too.
+ */
 const OVERLAP_MS = 1_000;
 
 export interface ContainerChange {

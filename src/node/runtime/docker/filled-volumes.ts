@@ -1,4 +1,7 @@
-/** Gets an image's files for an empty volume: the engine copies them into an anonymous volume of a container that never starts. */
+/**
+ * Gets an image's files for an empty volume: the engine copies them into an anonymous volume of a container that never
+ * starts.
+ */
 import { posix } from 'node:path';
 import { fillVolume, mountPointsIn, needsFilling } from '../volume-filler.js';
 import type { ContainerConfig } from '../runtime.js';

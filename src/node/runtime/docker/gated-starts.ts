@@ -1,7 +1,7 @@
 /**
- * How a container starts that holds its pod's namespaces itself. Its network can be connected only when it has a process, and
- * its program must not run before. So its first process is one of ours (start.c), which becomes the program when it hears so on
- * a socket. Both are in a directory of the container's, mounted below its own `/dev`.
+ * How a container starts that holds its pod's namespaces itself. Its network can be connected only when it has a
+ * process, and its program must not run before. So its first process is one of ours (start.c), which becomes the
+ * program when it hears so on a socket. Both are in a directory of the container's, mounted below its own `/dev`.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -174,7 +174,10 @@ const isAlive = async (pid: number) => {
 // regex-exempt: it is given the first 4,096 characters of a command line.
 const ENGINE_PROCESS = /^\S*(?:runc\0init|crun\0(?:\S*\0)?create)\0/;
 
-/** Whether a container's first process still waits. While it becomes another program it has no command line, or the engine's. */
+/**
+ * Whether a container's first process still waits. While it becomes another program it has no command line, or the
+ * engine's.
+ */
 export async function isWaiting(pid: number, clock: Clock): Promise<boolean> {
   for (;;) {
     const command = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');

@@ -6,7 +6,10 @@ import type { EngineFeatures } from './features.js';
 
 const CONTAINERD_ROOT = '/var/lib/containerd';
 
-/** With the containerd image store, the default since Docker 29, that is containerd's directory and not Docker's `data-root`. */
+/**
+ * With the containerd image store, the default since Docker 29, that is containerd's directory and not Docker's
+ * `data-root`.
+ */
 export async function findImageDirectory(
   command: Command,
   { directory, imageStore }: EngineFeatures,

@@ -1,4 +1,7 @@
-/** Image volumes on an engine with the overlay2 driver: the image's layers are mounted here, and the engine is given a bind mount. */
+/**
+ * Image volumes on an engine with the overlay2 driver: the image's layers are mounted here, and the engine is given a
+ * bind mount.
+ */
 import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

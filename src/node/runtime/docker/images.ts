@@ -1,6 +1,6 @@
 /**
- * Images as the engine keeps them. An archive cannot carry a reference by digest, so an image that came in one gets a tag of
- * ours that stands for it.
+ * Images as the engine keeps them. An archive cannot carry a reference by digest, so an image that came in one gets a
+ * tag of ours that stands for it.
  */
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
@@ -35,7 +35,7 @@ const MAX_PROGRAMS = 200;
 /** An engine first writes all layers to disk, and answers then. */
 const SAVE_MS = 30 * 60_000;
 
-/** What an image runs unless told otherwise. */
+/** What an image runs by default. */
 export interface ImageProgram {
   readonly entrypoint: readonly string[];
   readonly arguments: readonly string[];
@@ -52,7 +52,7 @@ export class DockerImages {
     private readonly clock: Clock,
   ) {}
 
-  /** As it was up to a second ago if changed by others; what is missing is looked for anew each time. */
+  /** As it was up to a second ago if changed by others; what is missing is looked for again each time. */
   async status(reference: string): Promise<Image | undefined> {
     const nowMs = this.clock.monotonicMs();
     for (const [key, { atMs }] of this.statuses) if (nowMs - atMs >= STATUS_MS) this.statuses.delete(key);
@@ -87,8 +87,8 @@ export class DockerImages {
   }
 
   /**
-   * All images but the runtime's own, as they were up to five minutes ago if changed by others: some engines take a second
-   * for it. The engine's list has no users: they are empty here.
+   * All images but the runtime's own, as they were up to five minutes ago if changed by others: some engines take a
+   * second for it. The engine's list has no users: they are empty here.
    */
   async list(): Promise<readonly Image[]> {
     const known = this.listed;
@@ -119,7 +119,7 @@ export class DockerImages {
     }
   }
 
-  /** Of an image that is here. */
+  /** The program of an image that is here. */
   async program(id: string): Promise<ImageProgram> {
     const known = this.programs.get(id);
     if (known) return known;
@@ -278,7 +278,9 @@ function splitReference(reference: string): { repository: string; tag: string } 
   return { repository: reference, tag: 'latest' };
 }
 
-/** The registry's name in a reference, as the engine looks up credentials (Docker Hub's is a URL for history's sake). */
+/**
+ * The registry's name in a reference, as the engine looks up credentials (Docker Hub's is a URL for history's sake).
+ */
 function registryOf(repository: string): string {
   const first = repository.split('/')[0] ?? '';
   const isHost = repository.includes('/') && (/[.:]/.test(first) || first === 'localhost');

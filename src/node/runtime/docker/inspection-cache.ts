@@ -1,6 +1,6 @@
 /**
- * Inspections by container id, each valid while the state that the engine lists stays the same and no event tells of another.
- * The engine says that a container died before its list does (an inspection waits for that), hence the events.
+ * Inspections by container id, each valid while the state that the engine lists stays the same and no event tells of
+ * another. The engine says that a container died before its list does (an inspection waits for that), hence the events.
  */
 import type { DockerEngine } from './engine.js';
 import { STATES, type InspectedContainer, type ListedContainer } from './observation.js';
@@ -45,7 +45,10 @@ export class InspectionCache {
     this.expired.delete(id);
   }
 
-  /** The container is in this state now. Where another one is known, or is on its way here, it is inspected anew when it is next looked at. */
+  /**
+   * The container is in this state now. Where another one is known, or is on its way here, it is inspected again when
+   * it is next looked at.
+   */
   tell(id: string, state: ToldState): void {
     const known = this.entries.get(id);
     if (known && !is(known, state)) this.expired.add(id);
@@ -82,7 +85,8 @@ export class InspectionCache {
 
   /**
    * Inspections of all that is listed, asked for only where the state changed. What vanished meanwhile is left out.
-   * With `complete`, the list is all there is, and others are forgotten: so the cache is no larger than the engine's list.
+   * With `complete`, the list is all there is, and others are forgotten: so the cache is no larger than the engine's
+   * list.
    */
   async of(listed: readonly ListedContainer[], complete: boolean): Promise<InspectedContainer[]> {
     const seen = await this.all(listed.map(({ Id, State }) => ({ id: Id, status: State })));

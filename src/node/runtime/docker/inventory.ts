@@ -1,6 +1,6 @@
 /**
- * Which containers there are of each pod, known without asking the engine: from one whole list after its event stream was
- * connected, and from what the stream and this process' own calls have said since. Each further list corrects it.
+ * Which containers there are of each pod, known without asking the engine: from one whole list after its event stream
+ * was connected, and from what the stream and this process' own calls have said since. Each further list corrects it.
  */
 import { podOf } from './labels.js';
 import type { ListedContainer } from './observation.js';

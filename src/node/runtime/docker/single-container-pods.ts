@@ -1,10 +1,11 @@
 /**
- * Pods of one container without a sandbox container: their container holds the pod's namespaces itself, which costs the machine
- * half as much processor time and memory. Its address is the pod's, also after the container was started again; while none runs,
- * the last one's network stays and refuses connections. Whatever else runs in the pod meanwhile (`kubectl debug`) joins it.
+ * Pods of one container without a sandbox container: their container holds the pod's namespaces itself, which costs the
+ * machine half as much CPU time and memory. Its address is the pod's, also after the container was started again; while
+ * none runs, the last one's network stays and refuses connections. Whatever else runs in the pod meanwhile
+ * (`kubectl debug`) joins it.
  *
- * Guarantees: the program begins with its network in place; a restarted agent goes on with what it finds, also with containers
- * that still wait for their network.
+ * Guarantees: the program begins with its network in place; a restarted agent goes on with what it finds, also with
+ * containers that still wait for their network.
  */
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
@@ -158,7 +159,7 @@ export class SingleContainerPods {
       await containers.start(id, 'ERR_RUN_CONTAINER');
       const seen = await inspections.present(id);
       await this.connect(seen).catch(async (error: unknown) => {
-        // It never began: it is made anew.
+        // It never began: it is recreated.
         await containers.remove(id);
         throw error;
       });

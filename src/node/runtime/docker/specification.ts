@@ -57,8 +57,8 @@ const NO_SECCOMP = 'seccomp=unconfined';
 const SANDBOX_OOM_SCORE = -998;
 
 /**
- * `bare`: a network namespace that the engine knows nothing of. One that it manages, even an empty one, costs it as much as a
- * container: it runs itself once more inside of it.
+ * `bare`: a network namespace that the engine knows nothing of. One that it manages, even an empty one, costs it as
+ * much as a container: it runs itself once more inside of it.
  */
 export type SandboxNetworkMode = 'bare' | 'host' | 'bridge';
 
@@ -112,8 +112,8 @@ export function sandboxSpecification(config: SandboxConfig, setting: SandboxSett
 }
 
 /**
- * Pods share the processor with each other, and together they have as much of it as the services of the machine. By itself systemd puts each
- * container beside those, where one without requests weighs a hundredth of a service.
+ * Pods share the CPU with each other, and together they have as much of it as the services of the machine. By itself
+ * systemd puts each container beside those, where one without requests weighs a hundredth of a service.
  */
 const groupOf = ({ bySystemd }: EngineFeatures) => (bySystemd ? { CgroupParent: 'kubepods.slice' } : {});
 
@@ -276,7 +276,8 @@ function mountOf(
   features: EngineFeatures,
 ): object {
   if (image) {
-    // By its short id: some engines name a directory after the source and the target, and a file name has 255 bytes at most.
+    // By its short id: some engines name a directory after the source and the target, and a file name has 255 bytes at
+    // most.
     const source = image.id.replace('sha256:', '').slice(0, 12);
     return {
       Type: 'image',

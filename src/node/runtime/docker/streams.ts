@@ -70,7 +70,10 @@ const EXIT_CODE_PAUSE_MS = 20;
 /** How long a command that nobody waits for is expected to begin, so that it can be ended, in milliseconds. */
 const LATE_START_MS = 5 * 60_000;
 
-/** Runs a command in a container and resolves with its exit code. An abort closes the streams; the process stays unless told. */
+/**
+ * Runs a command in a container and resolves with its exit code. An abort closes the streams; the process stays by
+ * default.
+ */
 export async function runExec(engine: DockerEngine, clock: Clock, id: string, options: ExecOptions): Promise<number> {
   const made: { id?: string } = {};
   options.observe?.(async () => made.id !== undefined && hasBegun(await stateOf(engine, made.id)));
@@ -121,8 +124,8 @@ const stateOf = (engine: DockerEngine, execId: string) =>
   engine.call<ExecState>((docker, cancellable) => docker.getExec(execId).inspect(cancellable));
 
 /**
- * The engine has no call that ends a command, but it tells its process, which leads a session of its own. On a busy machine the
- * process may begin long after nobody waits for it any more.
+ * The engine has no call that ends a command, but it tells its process, which leads a session of its own. On a busy
+ * machine the process may begin long after nobody waits for it any more.
  */
 async function killExec(engine: DockerEngine, clock: Clock, execId: string): Promise<void> {
   const untilMs = clock.monotonicMs() + LATE_START_MS;
@@ -161,7 +164,8 @@ export async function runAttach(
     output.isSeen = true;
     return take(data);
   };
-  // The engine accepts an attach to a stopped container, and keeps it open for the next start. Output proves that this one was in time.
+  // The engine accepts an attach to a stopped container, and keeps it open for the next start. Output proves that this
+  // one was in time.
   void isStopped(engine, id).then(
     (stopped) => stopped && clock.timer(STOPPED_OUTPUT_MS, () => output.isSeen || done.abort()),
   );

@@ -1,4 +1,7 @@
-/** Who a container runs as on Docker, whose API neither tells that nor has a switch for the groups of the image's `/etc/group`. */
+/**
+ * Who a container runs as on Docker, whose API neither tells that nor has a switch for the groups of the image's
+ * `/etc/group`.
+ */
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { posix } from 'node:path';

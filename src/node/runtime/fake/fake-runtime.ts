@@ -31,13 +31,13 @@ import { restingProgram, type FakeExecResult, type FakePrograms } from './progra
 
 export interface FakeRuntimeOptions {
   readonly programs?: FakePrograms;
-  /** Time of each operation in milliseconds, uniform between the two; 0 unless told. */
+  /** Time of each operation in milliseconds, uniform between the two; 0 by default. */
   readonly latencyMs?: Partial<Record<FakeOperation, readonly [from: number, to: number]>>;
   /** Images that are there from the beginning, by reference. */
   readonly images?: readonly string[];
-  /** Images that a pull finds; every reference unless told. */
+  /** Images that a pull finds; every reference by default. */
   readonly registry?: readonly string[];
-  /** It has every feature unless told. */
+  /** It has every feature by default. */
   readonly features?: Partial<RuntimeFeatures>;
 }
 

@@ -3,24 +3,24 @@ import type { Duplex } from 'node:stream';
 import type { ContainerConfig } from '../runtime.js';
 
 export interface FakeProgram {
-  /** Ends by itself this long after its start, in milliseconds; runs until stopped unless told. */
+  /** Ends by itself this long after its start, in milliseconds; runs until stopped by default. */
   readonly exitAfterMs?: number;
-  /** Exit code when it ends by itself; 0 unless told. */
+  /** Exit code when it ends by itself; 0 by default. */
   readonly exitCode?: number;
-  /** `OOMKilled` and the like; `Completed` or `Error` by the exit code unless told. */
+  /** `OOMKilled` and the like; `Completed` or `Error` by the exit code by default. */
   readonly exitReason?: string;
   /** Written when it starts, without line ends. */
   readonly stdout?: readonly string[];
   readonly stderr?: readonly string[];
-  /** How long it takes to end after SIGTERM, in milliseconds; `never` waits for SIGKILL. 0 unless told. */
+  /** How long it takes to end after SIGTERM, in milliseconds; `never` waits for SIGKILL. 0 by default. */
   readonly stopAfterMs?: number | 'never';
-  /** Exit code after SIGTERM; 143 unless told (a process that does not handle the signal). */
+  /** Exit code after SIGTERM; 143 by default (a process that does not handle the signal). */
   readonly stopExitCode?: number;
   /** Its start fails with this text. */
   readonly startError?: string;
-  /** Answers exec; "command not found" (127) unless told. `stdin` is all of the input. */
+  /** Answers exec; "command not found" (127) by default. `stdin` is all of the input. */
   readonly exec?: (command: readonly string[], stdin: string) => FakeExecResult;
-  /** Answers connections to its ports; refused unless told. */
+  /** Answers connections to its ports; refused by default. */
   readonly connect?: (port: number) => Duplex | undefined;
   readonly cpuNanosecondsPerSecond?: number;
   readonly memoryBytes?: number;

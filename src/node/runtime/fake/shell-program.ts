@@ -1,12 +1,12 @@
 /**
- * What little of a shell the fake runtime understands, so that a pod can end as its command says, and the same pod does the
- * same on a real engine. A container's command is either one of the words below, or `sh -c` with a script of them:
+ * What little of a shell the fake runtime understands, so that a pod can end as its command says, and the same pod does
+ * the same on a real engine. A container's command is either one of the words below, or `sh -c` with a script of them:
  *
  *   sleep SECONDS | exit [N] | true | false | echo WORDS | touch FILE | test -e FILE
  *
- * joined by `;`, new lines, `&&` and `||`. `$NAME` and `$((A % B))`, `+`, `-`, `*`, `/` of whole numbers are replaced. Files are those of
- * the volumes mounted. A script is run through when its container is made; its sleeps add up to when it ends. Whatever has
- * anything else in it, or no command at all, runs until it is stopped.
+ * joined by `;`, new lines, `&&` and `||`. `$NAME` and `$((A % B))`, `+`, `-`, `*`, `/` of whole numbers are replaced.
+ * Files are those of the volumes mounted. A script is run through when its container is made; its sleeps add up to when
+ * it ends. Whatever has anything else in it, or no command at all, runs until it is stopped.
  */
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -6,9 +6,9 @@ import { killSession } from '../kill-session.js';
 import { RuntimeError, type ExecOptions, type TakeOutput } from '../runtime.js';
 
 /**
- * Runs the program in a session of its own and resolves with its exit code: 127 where there is no such program, 137 when it was
- * killed. Rejects with the signal's reason when that aborts, and with {@link RuntimeError}. A terminal is not made; `tty` only
- * sends both outputs one way.
+ * Runs the program in a session of its own and resolves with its exit code: 127 where there is no such program, 137
+ * when it was killed. Rejects with the signal's reason when that aborts, and with {@link RuntimeError}. A terminal is
+ * not made; `tty` only sends both outputs one way.
  */
 export async function runBeside(
   program: string,

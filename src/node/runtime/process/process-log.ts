@@ -44,7 +44,7 @@ function timeOf(line: string): number {
   return Date.parse(line.slice(0, line.indexOf(' '))) || 0;
 }
 
-/** Complete lines of a growing file; starts over when the file was set aside and begun anew. */
+/** Complete lines of a growing file; starts over when the file was set aside and started over. */
 class LineReader {
   private offset = 0;
   private rest = Buffer.alloc(0);

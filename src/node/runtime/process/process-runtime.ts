@@ -58,9 +58,9 @@ export interface ProcessRuntimeOptions {
   readonly stateDirectory: string;
   /** Directories that stand for images, by reference; only as root. */
   readonly imageDirectories?: Readonly<Record<string, string>>;
-  /** Size in bytes of a log file before it is set aside; 10 MiB unless told. One old file is kept. */
+  /** Size in bytes of a log file before it is set aside; 10 MiB by default. One old file is kept. */
   readonly maxLogBytes?: number;
-  /** Whether to give containers private roots; whether this process is root unless told. */
+  /** Whether to give containers private roots; whether this process is root by default. */
   readonly privateRoots?: boolean;
 }
 

@@ -100,7 +100,10 @@ export function isSupervised(state: SupervisedState): boolean {
   }
 }
 
-/** `uid` or `uid:gid` in numbers; names belong to an image's /etc/passwd, which there is none of. A uid holds whatever its group is. */
+/**
+ * `uid` or `uid:gid` in numbers; names belong to an image's /etc/passwd, which there is none of. A uid holds whatever
+ * its group is.
+ */
 export function idsOf(user: string | undefined): [number?, number?] {
   const parts = /^(\d+)(?::(\d+)$|:|$)/.exec(user ?? '');
   if (!parts) return [];

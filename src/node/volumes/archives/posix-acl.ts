@@ -1,4 +1,6 @@
-/** Converts an ACL from the text form of acl(5) to the value of its extended attribute (linux/posix_acl_xattr.h). Pure. */
+/**
+ * Converts an ACL from the text form of acl(5) to the value of its extended attribute (linux/posix_acl_xattr.h). Pure.
+ */
 import { ArchiveError, shownName } from './archive-error.js';
 
 /** The number of a user or group of this machine. */

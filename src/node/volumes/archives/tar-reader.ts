@@ -21,9 +21,9 @@ export interface Attributes {
 export interface TarEntry extends Attributes {
   readonly type: 'file' | 'link' | 'symlink' | 'directory' | 'fifo' | 'whiteout' | 'device';
   readonly path: string;
-  /** Of a link. */
+  /** The target of a link. */
   readonly target: string;
-  /** Of a file, with its holes. */
+  /** The size of a file, with its holes. */
   readonly size: bigint;
 }
 
@@ -169,7 +169,10 @@ async function readOldMap(reader: ByteReader, header: Buffer, extents: Extents):
   }
 }
 
-/** The map of the sparse format 1.0, which precedes the data: a count and the extents, one number a line. Returns its size. */
+/**
+ * The map of the sparse format 1.0, which precedes the data: a count and the extents, one number a line. Returns its
+ * size.
+ */
 async function readMap(reader: ByteReader, extents: Extents): Promise<bigint> {
   let [bytes, rest] = [0n, ''];
   let wanted: number | undefined;

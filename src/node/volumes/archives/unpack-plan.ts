@@ -41,7 +41,7 @@ export const STAGING = '.skein-loading';
 const MAX_PATH_BYTES = 64 * 1024;
 /** NAME_MAX, PATH_MAX and XATTR_SIZE_MAX of Linux. */
 const [MAX_NAME_BYTES, MAX_TARGET_BYTES, MAX_XATTR_BYTES] = [255, 4095, 64 * 1024];
-/** Of the directories above an entry, whose attributes wait until they are left. */
+/** The memory limit of the directories above an entry, whose attributes wait until they are left. */
 const MAX_HELD_BYTES = 32 * 2 ** 20;
 const STEP_BYTES = 100;
 /** A label belongs to the policy of the machine, and the runtime sets it for each pod. */
@@ -72,7 +72,9 @@ export class UnpackPlan {
 
   constructor(private readonly idOf: IdOf) {}
 
-  /** Yields once for each item of the archive, and ends in the directory in which it began. Throws {@link ArchiveError}. */
+  /**
+   * Yields once for each item of the archive, and ends in the directory in which it began. Throws {@link ArchiveError}.
+   */
   async *steps(content: Bytes): AsyncGenerator<readonly Step[]> {
     for await (const item of readTar(content)) {
       if (item.type === 'padding') yield [];

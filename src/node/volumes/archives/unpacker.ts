@@ -1,6 +1,7 @@
 /**
- * Runs native/src/unpacker.c, the only program that writes the files of a volume's archive. A step is a header of 24 bytes
- * (type and length of the name in 16 bits, length of the data in 32, two numbers in 64; little endian), the name and the data.
+ * Runs native/src/unpacker.c, the only program that writes the files of a volume's archive. A step is a header of 24
+ * bytes (type and length of the name in 16 bits, length of the data in 32, two numbers in 64; little endian), the name
+ * and the data.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,8 +1,9 @@
 /**
  * The `archives` methods: the files of a volume as a tar archive, out of this machine and into it, for backups.
  *
- * An archive is of one instant where the volume is on btrfs. Saving is refused when this machine has neither the volume nor its final
- * copy. Loading is refused when the volume has files already or is being loaded, or when this machine has a copy of it.
+ * An archive is of one instant where the volume is on btrfs. Saving is refused when this machine has neither the volume
+ * nor its final copy. Loading is refused when the volume has files already or is being loaded, or when this machine has
+ * a copy of it.
  */
 import { dirname, join } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
@@ -28,9 +29,15 @@ export interface VolumeArchivesDeps extends ExpectedVolumeDeps {
   readonly log: Logger;
   readonly pool: MachinePool;
   readonly trash: Pick<Trash, 'put' | 'eraseScratch'>;
-  /** The volume as it is now, under a path that nobody writes to, for as long as `use` takes; the volume itself where there are no snapshots. */
+  /**
+   * The volume as it is now, under a path that nobody writes to, for as long as `use` takes; the volume itself where
+   * there are no snapshots.
+   */
   readonly frozen: <T>(volume: string, path: string, use: (path: string) => Promise<T>) => Promise<T>;
-  /** The same for the final copy of a volume that nobody holds, or else, if asked, the newest copy. False if there is none here. */
+  /**
+   * The same for the final copy of a volume that nobody holds, or else, if asked, the newest copy. False if there is
+   * none here.
+   */
   readonly frozenCopy: (volume: string, orOutdated: boolean, use: (path: string) => Promise<void>) => Promise<boolean>;
   /** Whether this machine has the volume itself, not what it kept from before another took it. */
   readonly has: (volume: string) => Promise<boolean>;

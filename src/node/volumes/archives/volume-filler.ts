@@ -1,8 +1,9 @@
 /**
  * Unpacks an archive into an empty volume of the pool. Restores, `skein volume load` and trial restores all end here.
  *
- * Space is bounded twice: by a quota where the volume is on btrfs, and everywhere by a share of the disk that stays free.
- * The quota is higher while files are written, because btrfs reserves more than it uses and a full volume would not fit.
+ * Space is bounded twice: by a quota where the volume is on btrfs, and everywhere by a share of the disk that stays
+ * free. The quota is higher while files are written, because btrfs reserves more than it uses and a full volume would
+ * not fit.
  */
 import { opendir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -23,15 +24,18 @@ export interface Filling {
   readonly bytes: number;
   /** Whether pods may have it mounted. Their files are then neither replaced nor removed, whatever happens. */
   readonly isInUse: boolean;
-  /** The size of an archive out of a backup. Its files may take more than the volume has, as they did if they shared extents. */
+  /**
+   * The size of an archive out of a backup. Its files may take more than the volume has, as they did if they shared
+   * extents.
+   */
   readonly archiveBytes: number | undefined;
-  /** The share of the disk that stays free, or so many bytes if that is less. */
+  /** The share of the disk that stays free, or this many bytes if that is less. */
   readonly spared: readonly [share: number, bytes: number];
 }
 
 const MIB = 2 ** 20;
 const BLOCK_BYTES = 4096;
-/** The free space is measured again after so much was written: others write too. */
+/** The free space is measured again after this much was written: others write too. */
 const MEASURE_BYTES = 256 * MIB;
 const REMOVE_MS = 3_600_000;
 const quotaWhileFilling = (bytes: number) => 2 * bytes + 32 * MIB;
@@ -128,7 +132,9 @@ export class VolumeFiller {
     }
   }
 
-  /** Unlike Node's `rm`, this copes with any depth, and with a pod that swaps a directory for a symbolic link meanwhile. */
+  /**
+   * Unlike Node's `rm`, this copes with any depth, and with a pod that swaps a directory for a symbolic link meanwhile.
+   */
   private async removeStaging(path: string): Promise<void> {
     const args = ['-rf', '--one-file-system', '--', join(path, STAGING)];
     await runOrThrow(this.command, 'rm', args, { timeoutMs: REMOVE_MS });

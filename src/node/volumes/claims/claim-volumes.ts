@@ -1,5 +1,6 @@
 /**
- * The volumes behind claims: from a pod's volume to the claim, from that to its PersistentVolume, and to a directory on this machine.
+ * The volumes behind claims: from a pod's volume to the claim, from that to its PersistentVolume, and to a directory on
+ * this machine.
  *
  * | source of the PersistentVolume | what the pod gets |
  * |---|---|
@@ -49,12 +50,15 @@ export interface MountedClaim {
 /** How the kubelet gets what is behind a claim. */
 export interface ClaimMounter {
   /**
-   * Idempotent: the pod has the volume when this resolves, and keeps it until its files are cleaned. Throws {@link VolumeError} when it cannot
-   * have it now.
+   * Idempotent: the pod has the volume when this resolves, and keeps it until its files are cleaned. Throws
+   * {@link VolumeError} when it cannot have it now.
    * @param directory below the pod's own directory, for mounts and notes; cleaned with the pod.
    */
   mount(pod: Pod, volume: Volume, directory: string): Promise<MountedClaim>;
-  /** The pod is over: takes back what others than this node had to do for its volumes. Idempotent; throws when that does not work now. */
+  /**
+   * The pod is over: takes back what others than this node had to do for its volumes. Idempotent; throws when that does
+   * not work now.
+   */
   release(uid: string): Promise<void>;
   /** When this node last ended who writes to one of the pod's volumes, since the right to write was lost; 0: never. */
   endedAtMs(pod: Pod): Promise<number>;
@@ -68,7 +72,10 @@ export interface ClaimVolumesDeps {
   readonly acquire: (volume: string, directory: string) => Promise<void>;
   /** When this node last ended who writes to a volume; 0: never. */
   readonly endedAtMs: (volume: string) => Promise<number>;
-  /** Mounts a volume that is shared over NFS; undefined if this node is to have it itself. Absent where pods have no files. */
+  /**
+   * Mounts a volume that is shared over NFS; undefined if this node is to have it itself. Absent where pods have no
+   * files.
+   */
   readonly mountShared?: (
     volume: string,
     mountOptions: readonly string[],

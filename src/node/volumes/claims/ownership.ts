@@ -1,9 +1,10 @@
 /**
- * Gives a volume to the pod's `fsGroup`, as the kubelet does before the first container starts: group, group permissions, and set-group-id on
- * directories. Done once per pod, which a file in the pod's directory records; a large volume takes a while.
+ * Gives a volume to the pod's `fsGroup`, as the kubelet does before the first container starts: group, group
+ * permissions, and set-group-id on directories. Done once per pod, which a file in the pod's directory records; a large
+ * volume takes a while.
  *
- * Another pod may be changing the volume, so each file is changed through its descriptor: `chmod` on a path would follow a link that was
- * swapped in, to a file of the host.
+ * Another pod may be changing the volume, so each file is changed through its descriptor: `chmod` on a path would
+ * follow a link that was swapped in, to a file of the host.
  */
 import type { Stats } from 'node:fs';
 import { chmod, chown, lstat, opendir, stat, writeFile } from 'node:fs/promises';

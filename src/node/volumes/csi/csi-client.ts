@@ -4,7 +4,7 @@ import type * as Grpc from '@grpc/grpc-js';
 import type { Clock } from '../../../base/clock.js';
 import { decode, encode, type MessageName } from './messages.js';
 
-/** Of a call, as gRPC numbers failures. */
+/** The status of a call, as gRPC numbers it. */
 export const NOT_FOUND = 5;
 
 export class CsiError extends Error {
@@ -49,7 +49,10 @@ let grpc: typeof Grpc | undefined;
 /** As upstream's kubelet waits for a driver. */
 const TIMEOUT_MS = 120_000;
 
-/** One call, on a connection of its own: there are few, and a driver that was replaced is found at once. Throws {@link CsiError}. */
+/**
+ * One call, on a connection of its own: there are few, and a driver that was replaced is found at once. Throws
+ * {@link CsiError}.
+ */
 export function callDriver<T>(
   clock: Clock,
   socket: string,

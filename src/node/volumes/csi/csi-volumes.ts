@@ -8,8 +8,8 @@
  * | staged, once a node | when no pod here has it any more |
  * | published, once a pod | with the pod |
  *
- * Each step is noted on disk before it is done and may be done twice, so whoever comes after a killed agent undoes what is left. Calls for one
- * volume never overlap.
+ * Each step is noted on disk before it is done and may be done twice, so whoever comes after a killed agent undoes what
+ * is left. Calls for one volume never overlap.
  */
 import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -147,7 +147,8 @@ export class CsiVolumes {
         volumeLifecycleMode: volume.persistent ? 'Persistent' : 'Ephemeral',
       });
     });
-    // Before the turn: it may take a while until another node has let go, and this pod's other volumes wait for that too.
+    // Before the turn: it may take a while until another node has let go, and this pod's other volumes wait for that
+    // too.
     if (isExclusive(volume)) await this.deps.leases.acquire(volume.name);
     return this.turns.take(volume.handle, async () => {
       const attached = volume.persistent && needsAttachment(volume.persistent, declared);

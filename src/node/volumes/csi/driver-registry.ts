@@ -1,6 +1,7 @@
 /**
- * The CSI drivers on this machine. Each puts a socket into `plugins_registry`, as it does for upstream's kubelet; it is asked who it is, and
- * whoever looks for it finds where it answers. What the cluster is to know goes into the CSINode of this machine and into labels of its Node.
+ * The CSI drivers on this machine. Each puts a socket into `plugins_registry`, as it does for upstream's kubelet; it is
+ * asked who it is, and whoever looks for it finds where it answers. What the cluster is to know goes into the CSINode
+ * of this machine and into labels of its Node.
  *
  * Level-triggered: the directory is looked at again and again. A driver whose socket has gone is unknown from then on.
  */
@@ -36,7 +37,7 @@ export interface DriverRegistryDeps {
 const LOOK_MS = 1_000;
 /** Where no driver is known, and the system tells of none. */
 const UNTOLD_MS = 10_000;
-/** A driver that did not answer is asked again after so long. */
+/** A driver that did not answer is asked again after this long. */
 const RETRY_MS = 5_000;
 /** The shortest period that a CSIDriver can ask for. */
 const PERIODS_MS = 10_000;
@@ -44,7 +45,7 @@ const CALL_MS = 10_000;
 const RPC = { stage: 1, stats: 2, expand: 3, multiWriter: 5, group: 6 } as const;
 
 interface Known {
-  /** A socket made anew is another driver. */
+  /** A socket recreated is another driver. */
   readonly identity: string;
   readonly driver: CsiDriver | undefined;
   readonly againMs: number;

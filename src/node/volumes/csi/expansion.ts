@@ -1,4 +1,7 @@
-/** A node's part in making a volume larger, as it shows on the claim. A driver's resizer begins no further expansion before that is over. Pure. */
+/**
+ * A node's part in making a volume larger, as it shows on the claim. A driver's resizer begins no further expansion
+ * before that is over. Pure.
+ */
 import { parseQuantity } from '../../../api/quantity.js';
 import { capacityOf, grantedOf } from '../../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';

@@ -1,6 +1,6 @@
 /**
- * What the cluster knows of this node's CSI drivers, as upstream's kubelet keeps it: the CSINode of its name, and in its Node the topology
- * labels and the attached volumes that are in use.
+ * What the cluster knows of this node's CSI drivers, as upstream's kubelet keeps it: the CSINode of its name, and in
+ * its Node the topology labels and the attached volumes that are in use.
  */
 import { sameJson } from '../../../base/same-json.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';

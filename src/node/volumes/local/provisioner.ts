@@ -1,7 +1,8 @@
 /**
- * Makes, grows and deletes the volumes of this machine: what CSI's external-provisioner and -resizer do for a driver that runs on every
- * node. It has the data made first and the PersistentVolume after, and takes them away in the other order, so that one that is there always has its data;
- * the finalizer holds the object until that is gone. Each step may be done twice.
+ * Makes, grows and deletes the volumes of this machine: what CSI's external-provisioner and -resizer do for a driver
+ * that runs on every node. It has the data made first and the PersistentVolume after, and takes them away in the other
+ * order, so that one that is there always has its data; the finalizer holds the object until that is gone. Each step
+ * may be done twice.
  *
  * | object | done here |
  * |---|---|
@@ -10,7 +11,8 @@
  * | a PersistentVolume of this machine, released after the deletion of its claim, policy `Delete` | the object is deleted |
  * | … that is being deleted | data goes to the trash if the policy is `Delete`, stays if it is `Retain` |
  *
- * Whoever was killed between making the data and its object, and was not asked again, leaves an empty volume: those are swept up.
+ * Whoever was killed between making the data and its object, and was not asked again, leaves an empty volume: those are
+ * swept up.
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -78,7 +80,7 @@ const FORMER = 'former ';
 const VOLUME = 'volume ';
 const SWEEP = 'sweep';
 const SWEEP_MS = 10 * 60_000;
-/** A claim that is to grow is looked at again after so long, in milliseconds, while its volume is elsewhere. */
+/** A claim that is to grow is looked at again after this long, in milliseconds, while its volume is elsewhere. */
 const LOOK_MS = 5_000;
 const RESTORE_LOOK_MS = 1_000;
 
@@ -120,7 +122,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
       const due = volume.metadata.deletionTimestamp !== undefined || volume.status?.phase === 'Released';
       if (due && isOn(nodeName, volume)) controller.queue.add(`${VOLUME}${volume.metadata.name}`);
     },
-    // Nobody waits for a machine whose copy was made anew elsewhere, nor for this one if a user removes the finalizer.
+    // Nobody waits for a machine whose copy was recreated elsewhere, nor for this one if a user removes the finalizer.
     onDelete: (volume) => {
       const { csi } = volume.spec ?? {};
       const isGivenUp = volume.status?.phase === 'Released' || isDeletionRecorded(volume);

@@ -25,7 +25,10 @@ export class NfsConnections {
     return this.open.size;
   }
 
-  /** Throws when the volume has no room. A node past its own limit loses its oldest connection, which is the likeliest to be dead. */
+  /**
+   * Throws when the volume has no room. A node past its own limit loses its oldest connection, which is the likeliest
+   * to be dead.
+   */
   add(connection: NfsConnection): void {
     const own = [...this.open].filter(({ client }) => client.user === connection.client.user);
     if (own.length >= MAX_CONNECTIONS_PER_NODE) this.closeWhere((one) => one === own[0]);

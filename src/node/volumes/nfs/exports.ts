@@ -1,4 +1,7 @@
-/** The volumes that this node serves over NFS: each from the first request for it until no client has been connected for a while. */
+/**
+ * The volumes that this node serves over NFS: each from the first request for it until no client has been connected for
+ * a while.
+ */
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pipeline, type Readable } from 'node:stream';

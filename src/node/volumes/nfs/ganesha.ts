@@ -1,6 +1,7 @@
 /**
- * The NFS server of one volume: an NFS-Ganesha daemon on a loopback address. It outlives the agent, so that clients keep their locks. It
- * sees the volume through a bind mount in a mount namespace of its own, by which the volume's guard knows it as a writer.
+ * The NFS server of one volume: an NFS-Ganesha daemon on a loopback address. It outlives the agent, so that clients
+ * keep their locks. It sees the volume through a bind mount in a mount namespace of its own, by which the volume's
+ * guard knows it as a writer.
  */
 import { once } from 'node:events';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -116,7 +117,10 @@ export class Ganesha {
     return reasonIn(await this.read('log'));
   }
 
-  /** Version 3 ignores the settings that tell the servers of one machine apart, so a client could mount the wrong volume. */
+  /**
+   * Version 3 ignores the settings that tell the servers of one machine apart, so a client could mount the wrong
+   * volume.
+   */
   private async majorVersion(): Promise<number> {
     // That there is none at all, its start says.
     const answer = await this.deps.command.run('ganesha.nfsd', ['-v']).catch(() => undefined);

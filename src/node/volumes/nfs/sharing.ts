@@ -1,4 +1,7 @@
-/** This node's part in volumes of a class with `nfs: 'true'`: it serves those that it has, and mounts those that others have. */
+/**
+ * This node's part in volumes of a class with `nfs: 'true'`: it serves those that it has, and mounts those that others
+ * have.
+ */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Command } from '../../../host/command.js';

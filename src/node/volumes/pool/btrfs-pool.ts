@@ -1,8 +1,8 @@
 /**
  * Volumes as btrfs subvolumes, each with a quota of its size.
  *
- * A volume has its final name only when it is complete, and loses it before its data goes: whoever is killed in between leaves a
- * name with a dot in front, which {@link BtrfsPool.sweep} removes.
+ * A volume has its final name only when it is complete, and loses it before its data goes: whoever is killed in between
+ * leaves a name with a dot in front, which {@link BtrfsPool.sweep} removes.
  */
 import { chmod, mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -155,7 +155,7 @@ export class BtrfsPool implements VolumePool {
   }
 }
 
-/** A new volume needs at least so much of what it asks for. */
+/** A new volume needs at least this much of what it asks for. */
 const MIN_FREE_BYTES = 64 * 2 ** 20;
 
 const exists = (path: string) =>

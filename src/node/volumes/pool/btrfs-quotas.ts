@@ -1,6 +1,6 @@
 /**
- * Quotas of the btrfs that holds the volumes. They belong to the whole file system, and limits are not enforced while the kernel has
- * marked them inconsistent: see btrfs-quota(8) and btrfs-qgroup(8).
+ * Quotas of the btrfs that holds the volumes. They belong to the whole file system, and limits are not enforced while
+ * the kernel has marked them inconsistent: see btrfs-quota(8) and btrfs-qgroup(8).
  */
 import { stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -30,8 +30,9 @@ export async function restoreQuotas(command: Command, volumes: string): Promise<
 }
 
 /**
- * Newer kernels give up counting when a snapshot with a deep tree is deleted, which replication does every few seconds. This asks them to
- * count on, as older ones do. The setting lasts until the file system is unmounted; without it, a rescan repairs the counts.
+ * Newer kernels give up counting when a snapshot with a deep tree is deleted, which replication does every few seconds.
+ * This asks them to count on, as older ones do. The setting lasts until the file system is unmounted; without it, a
+ * rescan repairs the counts.
  */
 export async function keepQuotasConsistent(command: Command, mount: string): Promise<void> {
   const { stdout } = await command.run('btrfs', ['filesystem', 'show', '--mounted', mount], OPTIONS);

@@ -1,4 +1,7 @@
-/** Volumes as plain directories, where there is no btrfs: nothing keeps a pod from filling the disk, but what it uses is reported. */
+/**
+ * Volumes as plain directories, where there is no btrfs: nothing keeps a pod from filling the disk, but what it uses is
+ * reported.
+ */
 import { chmod, mkdir, rename, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';

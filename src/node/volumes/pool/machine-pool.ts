@@ -8,8 +8,8 @@
  * | elsewhere, and this is root with btrfs-progs and loop devices | subvolumes in a sparse file, `volumes/pool.img`, mounted at `volumes/btrfs` |
  * | elsewhere | plain directories, in `volumes/plain`, without limits |
  *
- * Nothing is made before the first volume is, and nothing is unmounted when the agent ends: containers go on with what they have. Volumes
- * that were made as directories stay so when btrfs becomes available.
+ * Nothing is made before the first volume is, and nothing is unmounted when the agent ends: containers go on with what
+ * they have. Volumes that were made as directories stay so when btrfs becomes available.
  */
 import { constants } from 'node:fs';
 import { access, mkdir, readdir, readFile, stat, statfs } from 'node:fs/promises';
@@ -48,7 +48,7 @@ export interface PoolUsers {
 const BTRFS_MAGIC = 0x9123683e;
 const MIN_FILE_BYTES = 256 * 2 ** 20;
 const MOUNT_TIMEOUT_MS = 120_000;
-/** So much more than the volumes have may the file occupy: a share of its size, and no more than so many bytes. */
+/** This much more than the volumes have may the file occupy: a share of its size, and no more than this many bytes. */
 const MAX_UNUSED = 1 / 8;
 const MAX_UNUSED_BYTES = 2 ** 30;
 /** Smaller gaps stay with the file: what is written there again costs the disk below no new extents. */
@@ -144,7 +144,9 @@ export class MachinePool implements VolumePool {
     return (await spaceAt(this.file)).freeBytes;
   }
 
-  /** Mounts a read-only pool file again. Whoever asks for a volume meanwhile waits. Throws unless it is writable then. */
+  /**
+   * Mounts a read-only pool file again. Whoever asks for a volume meanwhile waits. Throws unless it is writable then.
+   */
   async remount(users: PoolUsers): Promise<void> {
     if (await this.isFileReadOnly()) {
       // Nothing here may read the pool: a btrfs that has failed can answer every read with EIO.

@@ -1,4 +1,7 @@
-/** What the btrfs of a machine's volumes is on, where the data directory has none: a file, or a disk that is there for volumes alone. */
+/**
+ * What the btrfs of a machine's volumes is on, where the data directory has none: a file, or a disk that is there for
+ * volumes alone.
+ */
 import { open, stat } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
@@ -42,7 +45,8 @@ export async function mountFile({ command, log, mount }: PoolDisk, file: string,
     // One file on two loop devices would be two disks with one identity.
     const present = await run('losetup', '--associated', file, '--noheadings', '--output', 'NAME');
     const device = present.split('\n')[0] || (await run('losetup', '--find', '--show', file));
-    // Gaps that are given back at once must be allocated anew by the next write, which costs every fsync a quarter more. The pool trims.
+    // Gaps that are given back at once must be allocated again by the next write, which costs every fsync a quarter
+    // more. The pool trims.
     await run('mount', ...btrfsArguments('noatime,nodiscard', device, mount));
     // What btrfs keeps in memory need not be there a second time. Not every disk below can do that.
     await command.run('losetup', ['--direct-io=on', device]);

@@ -1,4 +1,7 @@
-/** Who has the pool's file system mounted. A btrfs that failed can be mounted again only after every mount of it is gone. */
+/**
+ * Who has the pool's file system mounted. A btrfs that failed can be mounted again only after every mount of it is
+ * gone.
+ */
 import { lstat, mkdir, readdir, readFile, readlink, realpath, rmdir, unlink, writeFile } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { isVolumeName, PoolError } from './volume-pool.js';
@@ -34,7 +37,10 @@ export async function deviceAt(directory: string): Promise<string> {
   return above.toSorted((a, b) => a.point.length - b.point.length).at(-1)?.device ?? '';
 }
 
-/** Throws {@link PoolError}, and unmounts nothing, while a process has a mount of its own that would keep the file system. */
+/**
+ * Throws {@link PoolError}, and unmounts nothing, while a process has a mount of its own that would keep the file
+ * system.
+ */
 export async function unmountEverywhere(command: Command, mount: string): Promise<void> {
   const device = await deviceAt(mount);
   const points = (await ownMounts()).filter((one) => one.device === device).map(({ point }) => point);
@@ -49,7 +55,10 @@ export async function unmountEverywhere(command: Command, mount: string): Promis
   }
 }
 
-/** Removing a mount point detaches its copies in the mount namespaces that an unmount does not reach: mount_namespaces(7). */
+/**
+ * Removing a mount point detaches its copies in the mount namespaces that an unmount does not reach:
+ * mount_namespaces(7).
+ */
 async function renew(point: string): Promise<void> {
   const found = await lstat(point);
   if (found.isDirectory() ? (await readdir(point)).length > 0 : found.size > 0) return;

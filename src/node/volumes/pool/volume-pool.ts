@@ -1,4 +1,7 @@
-/** Where a machine keeps the data of volumes: what the rest of the node knows of it. Real ones are beside this file, a simulated one in `testing`. */
+/**
+ * Where a machine keeps the data of volumes: what the rest of the node knows of it. Real ones are beside this file, a
+ * simulated one in `testing`.
+ */
 
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -8,7 +11,7 @@ export interface VolumeUse {
   /** What the volume may hold: its size where that is enforced, else what the disk has. */
   readonly capacityBytes: number;
   readonly availableBytes: number;
-  /** Of its file system; zero where files need none (btrfs). */
+  /** The inodes of its file system; zero where files need none (btrfs). */
   readonly inodes?: { readonly total: number; readonly free: number };
   /** Nobody can write to it now, whatever their rights. */
   readonly isReadOnly?: boolean;

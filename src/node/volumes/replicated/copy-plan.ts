@@ -22,7 +22,10 @@ export interface Refusals {
   readonly lasting: readonly string[];
 }
 
-/** A machine that is not ready, or takes no copy, for so long is not waited for any more when another can take its place, in milliseconds. */
+/**
+ * A machine that is not ready, or takes no copy, for this long is not waited for any more when another can take its
+ * place, in milliseconds.
+ */
 export const REPLACE_MS = 60_000;
 
 export function planCopies(
@@ -83,11 +86,13 @@ export function copiesAfter({ kept, givenUp, copies }: CopyPlan, reached: Iterab
   return [...holders];
 }
 
-/** The same for the last copy before a volume is given back: no living machine is struck off, for a pod may wait there. */
+/**
+ * The same for the last copy before a volume is given back: no living machine is struck off, for a pod may wait there.
+ */
 export const lastCopiesAfter = (plan: CopyPlan, reached: readonly string[]): string[] =>
   copiesAfter(plan, [...reached, ...plan.givenUp.filter((home) => plan.targets.includes(home))]);
 
-/** Whether a machine has not been ready for so long, in milliseconds. */
+/** Whether a machine has not been ready for this long, in milliseconds. */
 export const isNotReadyFor = (node: Node | undefined, ms: number, nowMs: number): boolean =>
   !isReady(node) && awayMs(node, nowMs) >= ms;
 

@@ -1,4 +1,7 @@
-/** Brings snapshots to other machines, each as its difference from the newest one that both have. One of a volume at a time goes to a machine. */
+/**
+ * Brings snapshots to other machines, each as its difference from the newest one that both have. One of a volume at a
+ * time goes to a machine.
+ */
 import { withTimeout, type Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -41,11 +44,14 @@ interface Sending {
   base?: SnapshotNumber | undefined;
 }
 
-/** Nothing is sent any more to a machine that is not ready for so long: a connection that was cut may take minutes to end. */
+/**
+ * Nothing is sent any more to a machine that is not ready for this long: a connection that was cut may take minutes to
+ * end.
+ */
 const GIVE_UP_MS = 15_000;
-/** Once one machine has a snapshot, the others are waited for so long; then theirs go on beside the next ones. */
+/** Once one machine has a snapshot, the others are waited for this long; then theirs go on beside the next ones. */
 const OTHERS_MS = 2_000;
-/** A machine without room is left alone for so long. */
+/** A machine without room is left alone for this long. */
 const NO_ROOM_MS = 30_000;
 
 export class CopySender {
@@ -76,7 +82,10 @@ export class CopySender {
     return this.of(volume).flatMap(({ number, base }) => (base ? [number, base] : [number]));
   }
 
-  /** Resolves with who has it now, and the most bytes that one of them needed. Every outcome is noted in the tracker, also a later one. */
+  /**
+   * Resolves with who has it now, and the most bytes that one of them needed. Every outcome is noted in the tracker,
+   * also a later one.
+   */
   async send(
     { volume, number, isNew, isCopy = false, isAnyWaiting, onArrived }: Shipment,
     targets: readonly string[],

@@ -1,8 +1,10 @@
-/** What the machine that has a volume knows of its copies: what arrived where, and who takes none. Times are monotonic. */
+/**
+ * What the machine that has a volume knows of its copies: what arrived where, and who takes none. Times are monotonic.
+ */
 import { REPLACE_MS, type Refusals } from './copy-plan.js';
 import { oldestOf, type SnapshotNumber } from './snapshot-number.js';
 
-/** A copy that is overdue by so long does not take the volume's place unasked, in milliseconds. */
+/** A copy that is overdue by this long does not take the volume's place unasked, in milliseconds. */
 export const OUTDATED_MS = 60_000;
 
 export class CopyTracker {
@@ -42,7 +44,10 @@ export class CopyTracker {
     return { all: [...this.failing.keys()], lasting: lasting.map(([node]) => node) };
   }
 
-  /** The oldest snapshot from which another machine may go on; one that nobody has when all copies are outdated. Undefined: too early to say. */
+  /**
+   * The oldest snapshot from which another machine may go on; one that nobody has when all copies are outdated.
+   * Undefined: too early to say.
+   */
   least(term: number, syncMs: number, nowMs: number): SnapshotNumber | undefined {
     const isRecent = (atMs: number) => nowMs - atMs < syncMs + OUTDATED_MS;
     const recent = [...this.copies.values()].filter(({ atMs }) => isRecent(atMs));

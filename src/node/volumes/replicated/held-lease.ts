@@ -1,4 +1,7 @@
-/** One Lease while this agent holds it: renews it, records snapshots in it, and stops the volume's writers when it runs out. */
+/**
+ * One Lease while this agent holds it: renews it, records snapshots in it, and stops the volume's writers when it runs
+ * out.
+ */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
@@ -32,7 +35,7 @@ export interface HeldLeaseDeps {
   readonly stopWriters: (volume: string) => Promise<void>;
   /** The writers were stopped, for this reason. */
   readonly onFenced: (volume: string, why: string) => void;
-  /** The right to write lasts so long from now, which may be `Infinity`. */
+  /** The right to write lasts this long from now, which may be `Infinity`. */
   readonly onRenewed: (volume: string, forMs: number) => Promise<void>;
   /** Writers that have no deadline get this one. An existing deadline stays. */
   readonly ensureDeadline: (volume: string, forMs: number) => Promise<void>;
@@ -56,7 +59,10 @@ export class HeldLease {
   private wantedTerm = 0;
   /** The term whose lineage is on the disk. */
   private savedTerm: number | undefined;
-  /** When the newest successful renewal was asked for; undefined after a restart: until there is one, the guard knows how long writers may go on. */
+  /**
+   * When the newest successful renewal was asked for; undefined after a restart: until there is one, the guard knows
+   * how long writers may go on.
+   */
   private renewedMs: number | undefined;
   /** Undefined until the disk was compared with the Lease. Renewals do not wait for that. */
   private found: { readonly isShared: boolean } | undefined;
@@ -189,7 +195,7 @@ export class HeldLease {
     });
   }
 
-  /** Whoever has the volume may create the Lease anew at once. */
+  /** Whoever has the volume may create the Lease again at once. */
   deleted(): void {
     this.close();
     if (this.isUnfenced) void this.fence('its Lease was deleted');

@@ -1,6 +1,6 @@
 /**
- * How far behind a volume its newest copy may be: what is missing when its machine is lost. A claim tells it in steps, so that it is not written with
- * each copy. Pure.
+ * How far behind a volume its newest copy may be: what is missing when its machine is lost. A claim tells it in steps,
+ * so that it is not written with each copy. Pure.
  */
 export interface LastCopy {
   /** When what it has was taken. */

@@ -1,8 +1,9 @@
 /**
  * Who may write to a replicated volume. Pure.
  *
- * Each volume has a Lease `volume-<name>` in kube-system. Leases change only in the part of the cluster that has a majority of the registered peers, and each
- * write to one names the version it is based on: so there is one holder, and one that was passed over learns of it with its next renewal.
+ * Each volume has a Lease `volume-<name>` in kube-system. Leases change only in the part of the cluster that has a
+ * majority of the registered peers, and each write to one names the version it is based on: so there is one holder, and
+ * one that was passed over learns of it with its next renewal.
  *
  * | time since the last renewal | the holder | others |
  * |---|---|---|
@@ -10,7 +11,8 @@
  * | from then on | has killed the containers that write | wait |
  * | from {@link VOLUME_TAKEOVER_MS} on, after they saw it | – | may take the volume |
  *
- * The holder counts from the moment it asked, others from when they saw the answer: whatever the clocks say, it stops first.
+ * The holder counts from the moment it asked, others from when they saw the answer: whatever the clocks say, it stops
+ * first.
  *
  * The holder is one boot of a machine, and its data must be as new as the Lease says. ADR 48 has the whole protocol.
  */
@@ -28,18 +30,23 @@ export const VOLUME_TAKEOVER_MS = 12_000;
 
 /** The snapshot that has all of a volume that was given back. */
 export const FINAL_SNAPSHOT = 'volumes.skein.dev/final-snapshot';
-/** While it is held: the oldest snapshot from which another machine may go on. Whatever is newer than that goes to the trash when one does. */
+/**
+ * While it is held: the oldest snapshot from which another machine may go on. Whatever is newer than that goes to the
+ * trash when one does.
+ */
 export const LEAST_SNAPSHOT = 'volumes.skein.dev/least-snapshot';
 /** The lineage of the holder's data. A snapshot is recorded here before it leaves the machine. */
 export const LINEAGE = 'volumes.skein.dev/lineage';
 /** `<instance> <renewTime>`. Older releases keep annotations as they are, so it counts only beside that `renewTime`. */
 export const INSTANCE = 'volumes.skein.dev/instance';
 /**
- * The holder does not stop when it cannot renew, so nobody may take the volume. The value stands in for {@link LEAST_SNAPSHOT}, which then
- * names a snapshot that nobody has: that keeps older releases away too.
+ * The holder does not stop when it cannot renew, so nobody may take the volume. The value stands in for
+ * {@link LEAST_SNAPSHOT}, which then names a snapshot that nobody has: that keeps older releases away too.
  */
 export const UNFENCED = 'volumes.skein.dev/unfenced';
-/** The volume was given back because its pool failed, and the last holder has writes that {@link FINAL_SNAPSHOT} lacks. */
+/**
+ * The volume was given back because its pool failed, and the last holder has writes that {@link FINAL_SNAPSHOT} lacks.
+ */
 export const INCOMPLETE = 'volumes.skein.dev/incomplete';
 
 export { LAST_HOLDER, lastHolderOf };
@@ -102,7 +109,10 @@ export interface Local {
   readonly isLastGone?: boolean;
   /** The holder is not among the registered peers. */
   readonly isLastRemoved?: boolean;
-  /** Containers have it as a device: nobody can tell who writes, so nobody is stopped, and it is taken only from a machine that is no node any more. */
+  /**
+   * Containers have it as a device: nobody can tell who writes, so nobody is stopped, and it is taken only from a
+   * machine that is no node any more.
+   */
   readonly isDevice?: boolean;
   /** The Lease names this node, but an earlier boot or a clone of this machine renewed it. */
   readonly isOtherInstance?: boolean;
@@ -113,7 +123,9 @@ export interface Local {
 export const isMissing = ({ hasVolume, snapshots }: Pick<Local, 'hasVolume' | 'snapshots'>): boolean =>
   !hasVolume && snapshots.length === 0;
 
-/** Whether the disk of the last holder lacks a snapshot that it once had: it was restored from an image, or is a clone. */
+/**
+ * Whether the disk of the last holder lacks a snapshot that it once had: it was restored from an image, or is a clone.
+ */
 export const isRolledBack = (lease: Lease, local: Pick<Local, 'hasVolume' | 'snapshots' | 'isShared'>): boolean =>
   !local.isShared && !isMissing(local) && !isAtLeast(newestOf(local.snapshots), newestKnownOf(lease));
 
@@ -176,7 +188,10 @@ function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
   return isHeld && !local.isOtherInstance && !isOld ? { type: 'held' } : AS_IT_IS;
 }
 
-/** After a failover, all other data of the volume has diverged or is older: only a snapshot of the new term may take over. */
+/**
+ * After a failover, all other data of the volume has diverged or is older: only a snapshot of the new term may take
+ * over.
+ */
 export function leastAfterTaking(lease: Lease | undefined, local: Local, term: number): SnapshotNumber | undefined {
   if (!lease || local.isShared) return undefined;
   if (lastHolderOf(lease) === local.node) return leastOf(lease);

@@ -29,7 +29,10 @@ export interface LeaseWriterDeps {
   readonly ownerOf: (volume: string) => OwnerReference | undefined;
 }
 
-/** Who wrote a Lease that names this node: this boot (or an older release), whoever last used this disk before it, or somebody else. */
+/**
+ * Who wrote a Lease that names this node: this boot (or an older release), whoever last used this disk before it, or
+ * somebody else.
+ */
 export type Author = 'self' | 'earlier-boot' | 'other';
 
 const isOutrun = (error: unknown) => isConflict(error) || isAlreadyExists(error) || isNotFound(error);

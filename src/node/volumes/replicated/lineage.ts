@@ -1,9 +1,11 @@
 /**
- * The lineage of a volume's data: the terms through which it has come, each with the last snapshot that the next term built on. It tells an
- * older state of the same data, which a copy may replace, from data that has diverged and must be kept. Pure.
+ * The lineage of a volume's data: the terms through which it has come, each with the last snapshot that the next term
+ * built on. It tells an older state of the same data, which a copy may replace, from data that has diverged and must be
+ * kept. Pure.
  *
- * `1.5/k3x,2.9/p0a,3.0/zz1` says that term 2 began from snapshot 1.5 and term 3 from 2.9, and that term 3 has no snapshot yet. So 1.4 is an
- * ancestor, and 1.6 is not. The random id tells terms of one number apart, which a Lease that was deleted or restored from a backup can produce.
+ * `1.5/k3x,2.9/p0a,3.0/zz1` says that term 2 began from snapshot 1.5 and term 3 from 2.9, and that term 3 has no
+ * snapshot yet. So 1.4 is an ancestor, and 1.6 is not. The random id tells terms of one number apart, which a Lease
+ * that was deleted or restored from a backup can produce.
  */
 import { numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
@@ -53,14 +55,20 @@ export const positionOf = (onDisk: Lineage, { term, count }: SnapshotNumber): Te
 export const isOfOtherTerm = (lineage: Lineage, { term, id }: Term): boolean =>
   id !== '' && lineage.some((one) => one.term === term && one.id !== '' && one.id !== id);
 
-/** Whether the data of the lineage descends from the snapshot. A term has one writer, so all snapshots of the current term count. */
+/**
+ * Whether the data of the lineage descends from the snapshot. A term has one writer, so all snapshots of the current
+ * term count.
+ */
 export function descendsFrom(lineage: Lineage, snapshot: Term): boolean {
   const found = lineage.find(({ term }) => term === snapshot.term);
   if (!found || isOfOtherTerm(lineage, snapshot)) return false;
   return found === lineage.at(-1) || snapshot.count <= found.count;
 }
 
-/** The lineage of a writer that goes on in `term` from the newest snapshot of its disk, which must not be of a later term. */
+/**
+ * The lineage of a writer that goes on in `term` from the newest snapshot of its disk, which must not be of a later
+ * term.
+ */
 export function continued(onDisk: Lineage, newest: SnapshotNumber | undefined, term: number, id: string): Lineage {
   if (!newest) return [{ term, count: 0, id }];
   const last = positionOf(onDisk, newest);

@@ -1,6 +1,6 @@
 /**
- * Every way in which other data takes the place of what this machine has of a volume. Whatever the new data does not descend from goes to
- * the trash first, so the volume and its snapshots on one disk always form a single line.
+ * Every way in which other data takes the place of what this machine has of a volume. Whatever the new data does not
+ * descend from goes to the trash first, so the volume and its snapshots on one disk always form a single line.
  */
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
@@ -78,8 +78,8 @@ export class LocalReplica {
   }
 
   /**
-   * For the last holder, whose disk was rolled back: fetches the newest snapshot that a ready machine has, if that is newer, and makes the
-   * volume from it. Resolves with that machine. Throws when one does not answer.
+   * For the last holder, whose disk was rolled back: fetches the newest snapshot that a ready machine has, if that is
+   * newer, and makes the volume from it. Resolves with that machine. Throws when one does not answer.
    */
   async catchUp(volume: PersistentVolume, lease: Lease): Promise<string | undefined> {
     const { clock, disk, nodes, transport, stopWriters } = this.deps;
@@ -124,7 +124,9 @@ export class LocalReplica {
     await this.deps.disk.restore(volume, from, capacityOf(present).value);
   }
 
-  /** For a former writer to which no copy comes any more: its last writes belong where an administrator can find them. */
+  /**
+   * For a former writer to which no copy comes any more: its last writes belong where an administrator can find them.
+   */
   async retire(volume: string, lease: Lease): Promise<void> {
     await this.deps.leases().unlessMine(volume, async () => {
       if (!(await this.deps.disk.hasVolume(volume))) return;
@@ -143,7 +145,10 @@ export class LocalReplica {
     });
   }
 
-  /** Runs when all of the incoming snapshot is on the disk, and before it counts: a crash never leaves an old volume beside it. */
+  /**
+   * Runs when all of the incoming snapshot is on the disk, and before it counts: a crash never leaves an old volume
+   * beside it.
+   */
   private async makeWay(volume: string, incoming: SnapshotNumber, lease: Lease | undefined): Promise<void> {
     const { disk } = this.deps;
     const lineage = termOf(lease) >= incoming.term ? lineageOf(lease) : [];

@@ -48,7 +48,7 @@ export interface LostVolumesDeps extends ControllerDeps {
 
 /** Set by the user: the node whose data nobody waits for any more. */
 export const GIVE_UP = 'volumes.skein.dev/give-up';
-/** Volumes are looked for, and the Event is repeated, so often, in milliseconds. */
+/** Volumes are looked for, and the Event is repeated, this often, in milliseconds. */
 const LOOK_MS = 5 * 60_000;
 /** While something is about to change. */
 const SOON_MS = 2_000;
@@ -124,7 +124,8 @@ async function handleMissing(deps: LostVolumesDeps, node: string, volume: Persis
 async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: PersistentVolume, lease: Lease) {
   const { name = '' } = volume.metadata;
   const first = await deps.leases.resume(name, false);
-  // A clone leaves the volume alone while the original renews. A Lease that this agent still holds is about to be dropped.
+  // A clone leaves the volume alone while the original renews. A Lease that this agent still holds is about to be
+  // dropped.
   const isFree = first ? first.type === 'wait' && first.isRolledBack : !lease.spec?.holderIdentity;
   if (!isFree) return { requeueAfterMs: SOON_MS };
   const found = `The data of volume ${name} on node ${node} is older than what that node had before, as on a restored or cloned disk.`;

@@ -1,6 +1,6 @@
 /**
- * Snapshots that exist only while another machine fetches a volume. That machine chooses the snapshot's name, which is part of the stream.
- * So each is in a directory of its own, where no name can meet that of another volume's snapshot.
+ * Snapshots that exist only while another machine fetches a volume. That machine chooses the snapshot's name, which is
+ * part of the stream. So each is in a directory of its own, where no name can meet that of another volume's snapshot.
  */
 import { mkdir, readdir, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -29,7 +29,10 @@ export class OutgoingClones {
     for (const name of await readdir(this.directory)) await this.remove(join(this.directory, name));
   }
 
-  /** The volume as it is now, as that snapshot of `as`. The snapshot is deleted afterwards; `onLeft` is told if that fails. */
+  /**
+   * The volume as it is now, as that snapshot of `as`. The snapshot is deleted afterwards; `onLeft` is told if that
+   * fails.
+   */
   async send(volume: string, as: string, number: SnapshotNumber, onLeft: (error: unknown) => void): Promise<Readable> {
     checkVolumeName(volume);
     checkVolumeName(as);

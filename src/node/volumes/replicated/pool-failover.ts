@@ -1,6 +1,7 @@
 /**
- * Moves replicated volumes off a pool that has become read-only. No final copy can be made there, so this is a failover: the pods start at a
- * current copy, and the newer writes go to the trash here. If the pool recovers before another node takes over, nothing is lost.
+ * Moves replicated volumes off a pool that has become read-only. No final copy can be made there, so this is a
+ * failover: the pods start at a current copy, and the newer writes go to the trash here. If the pool recovers before
+ * another node takes over, nothing is lost.
  */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';

@@ -1,8 +1,10 @@
 /**
- * Which versions of a volume's Lease this machine wrote. The `renewTime` of each write is noted on the disk before it is sent.
+ * Which versions of a volume's Lease this machine wrote. The `renewTime` of each write is noted on the disk before it
+ * is sent.
  *
- * A Lease with any other `renewTime` was written by a clone. And if the disk knows the Lease's `renewTime` after a boot, nobody has renewed
- * since before that boot, so the uptime counts as time waited. A receipt that a power failure loses costs only that head start.
+ * A Lease with any other `renewTime` was written by a clone. And if the disk knows the Lease's `renewTime` after a
+ * boot, nobody has renewed since before that boot, so the uptime counts as time waited. A receipt that a power failure
+ * loses costs only that head start.
  */
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,7 +13,10 @@ import { errorText, type Logger } from '../../../base/log.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 
 export interface Receipt {
-  /** In milliseconds: of the last two writes that succeeded (a read may overlap a renewal), then of those whose outcome is unknown. */
+  /**
+   * In milliseconds: of the last two writes that succeeded (a read may overlap a renewal), then of those whose outcome
+   * is unknown.
+   */
   readonly times: readonly number[];
   /** The Lease is marked as unfenced, and no write that removes the mark has been sent. */
   readonly isUnfenced: boolean;
@@ -23,7 +28,10 @@ export interface ReceiptStore {
   write(volume: string, receipt: Receipt | undefined): Promise<void>;
 }
 
-/** If a write that was dropped from the list succeeded after all, the holder takes it for a clone's, stops, and acquires the Lease anew. */
+/**
+ * If a write that was dropped from the list succeeded after all, the holder takes it for a clone's, stops, and acquires
+ * the Lease again.
+ */
 const MAX_TIMES = 16;
 
 /** The caller makes one change of a volume's receipt at a time. */
@@ -75,7 +83,10 @@ export class Receipts {
     await this.store.write(volume, undefined);
   }
 
-  /** A full disk must not cost the Lease, and no receipt is better than an old one. Throws only if the disk would go on saying "unfenced". */
+  /**
+   * A full disk must not cost the Lease, and no receipt is better than an old one. Throws only if the disk would go on
+   * saying "unfenced".
+   */
   private async set(volume: string, receipt: Receipt): Promise<void> {
     try {
       await this.store.write(volume, receipt);

@@ -1,4 +1,6 @@
-/** A machine's disk as replication sees it. The real one is a btrfs pool with its trash, and the simulator has its own. */
+/**
+ * A machine's disk as replication sees it. The real one is a btrfs pool with its trash, and the simulator has its own.
+ */
 import { mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { renameForGood } from '../../../base/directories.js';

@@ -1,4 +1,7 @@
-/** Volumes with copies on other machines, as this node sees them: the parts put together. What each does is said in its own file. */
+/**
+ * Volumes with copies on other machines, as this node sees them: the parts put together. What each does is said in its
+ * own file.
+ */
 import type { Readable } from 'node:stream';
 import { rfc3339, type Clock } from '../../../base/clock.js';
 import type { Command } from '../../../host/command.js';
@@ -167,7 +170,10 @@ export class ReplicatedVolumes implements Receiver {
 
   // ---- Snapshots that users take
 
-  /** A machine that writes to a volume, or did last, has it; others have snapshots of it, or what it was when they were lost. */
+  /**
+   * A machine that writes to a volume, or did last, has it; others have snapshots of it, or what it was when they were
+   * lost.
+   */
   async has(volume: string): Promise<boolean> {
     if ((await this.othersLease(volume)) || !(await this.disk.hasVolume(volume))) return false;
     const lease = this.leaseOf(volume);
@@ -188,20 +194,27 @@ export class ReplicatedVolumes implements Receiver {
     );
   }
 
-  /** See `VolumeArchivesDeps`. Beside another machine's Lease only a snapshot counts: the files alone would pass for a former holder's. */
+  /**
+   * See `VolumeArchivesDeps`. Beside another machine's Lease only a snapshot counts: the files alone would pass for a
+   * former holder's.
+   */
   async unpacked(volume: string): Promise<void> {
     const isOthers = (await this.othersLease(volume)) !== undefined;
     const lease = this.leaseOf(volume);
     // The files descend from none of the copies, which therefore go to the trash when they are replaced.
     if (lease) await this.disk.saveLineage(volume, []);
-    // The holder's own count begins anew, below that of the copies from before. Without a snapshot its files would pass for a rolled-back disk.
+    // The holder's own count starts over, below that of the copies from before. Without a snapshot its files would pass
+    // for a rolled-back disk.
     if (!lease || !(isOthers || newestKnownOf(lease))) return this.leases.surpass(volume, termOf(lease));
     const number = { term: termOf(lease) + 1, count: 1 };
     await (await this.snapshots()).take(loadingNameOf(volume), number, volume);
     if (!isOthers) this.leases.surpass(volume, number.term);
   }
 
-  /** See `VolumeArchivesDeps`. The Lease speaks of snapshots that nobody has any more: whoever takes the volume makes and sends a new one. */
+  /**
+   * See `VolumeArchivesDeps`. The Lease speaks of snapshots that nobody has any more: whoever takes the volume makes
+   * and sends a new one.
+   */
   async loaded(volume: string): Promise<void> {
     if (!this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume))) return;
     await this.leases.acquire(volume).catch((error: unknown) => {
@@ -331,7 +344,7 @@ export class ReplicatedVolumes implements Receiver {
     const { root } = await this.deps.pool.btrfs();
     const snapshots = new Snapshots(this.deps.command, root);
     await snapshots.prepare();
-    // Of a run that was ended in the middle.
+    // Removes what an interrupted run left behind.
     await snapshots.forgetAll(CLONE);
     return snapshots;
   }

@@ -1,4 +1,7 @@
-/** The replication protocol of one node put together, over any disk, transport and guard. The simulator runs exactly this. */
+/**
+ * The replication protocol of one node put together, over any disk, transport and guard. The simulator runs exactly
+ * this.
+ */
 import type { Service } from '../../../base/lifecycle.js';
 import type { MachineInstance } from '../../../host/machine-instance.js';
 import { LEASES } from '../../../api/resource.js';
@@ -36,7 +39,7 @@ export interface ReplicationDeps extends Omit<ReplicatorDeps, 'leases' | 'snapsh
 export interface Replication {
   /** In the order to start them. */
   readonly services: readonly Service[];
-  /** Of all Leases in kube-system. */
+  /** The informer of all Leases in kube-system. */
   readonly informer: Informer<Lease>;
   readonly leases: WriteLeases;
   readonly replica: LocalReplica;

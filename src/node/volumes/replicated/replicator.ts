@@ -1,7 +1,9 @@
 /**
- * Keeps the copies of the volumes that this node writes to: every `syncSeconds` a snapshot, sent as its difference from the newest one that the
- * other machine has; where nothing was written since, that one is as good as new. A machine that is gone for {@link REPLACE_MS} has its copy made anew elsewhere. When no pod here uses a volume any more, a last
- * snapshot is sent and the volume given back, so that the pod finds everything wherever it goes. Machines that were away or slower get it afterwards.
+ * Keeps the copies of the volumes that this node writes to: every `syncSeconds` a snapshot, sent as its difference from
+ * the newest one that the other machine has; where nothing was written since, that one is as good as new. A machine
+ * that is gone for {@link REPLACE_MS} has its copy recreated elsewhere. When no pod here uses a volume any more, a last
+ * snapshot is sent and the volume given back, so that the pod finds everything wherever it goes. Machines that were
+ * away or slower get it afterwards.
  */
 import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -51,7 +53,10 @@ interface Progress {
   pausedUntilMs: number;
   /** The newest that some other machine has. */
   copied: LastCopy | undefined;
-  /** Set while nothing is written: what the copies have, where they are, and since when nobody looked whether they are still there. */
+  /**
+   * Set while nothing is written: what the copies have, where they are, and since when nobody looked whether they are
+   * still there.
+   */
   quiet: { readonly number: SnapshotNumber; readonly targets: readonly string[]; readonly sinceMs: number } | undefined;
 }
 
@@ -59,7 +64,7 @@ interface Progress {
 interface Delivery {
   readonly number: SnapshotNumber;
   readonly tracker: CopyTracker;
-  /** Of how many machines the PersistentVolume says that they have it. */
+  /** The number of machines that have the volume, according to the PersistentVolume. */
   noted: number;
   /** When those that have it were last asked whether they still do. */
   askedMs: number;
@@ -72,7 +77,10 @@ const FIRST_COPY_MS = 10_000;
 
 /** The difference between two snapshots has fewer bytes when there is none. */
 const QUIET_BYTES = 256;
-/** A copy is sent that often, in milliseconds, whether anything was written or not: the other machine may have lost the last one. */
+/**
+ * A copy is sent that often, in milliseconds, whether anything was written or not: the other machine may have lost the
+ * last one.
+ */
 const QUIET_MS = 60_000;
 
 const TICK_MS = 500;
@@ -272,7 +280,8 @@ export class Replicator implements Service {
       const present = await snapshots.list(name);
       const newest = newestOf(present);
       if (!(await this.deps.isHere(name))) {
-        // The Lease is out of a backup, or the pod went before the volume was made from the copy. Without a copy, see `lost-volumes.ts`.
+        // The Lease is out of a backup, or the pod went before the volume was made from the copy. Without a copy, see
+        // `lost-volumes.ts`.
         if (leaving && newest) await this.deps.leases.release(name, newest, leaving.grants);
         return;
       }
@@ -282,7 +291,8 @@ export class Replicator implements Service {
       const isAnyWaiting = () => !leaving && this.free(volume, tracker).length > 0;
       const onArrived = () => this.noteCopy(state, began);
       const shipment = { volume: name, number, isNew: true, isAnyWaiting, onArrived };
-      // A machine that has lost the Lease sends nothing, and a disk that is rolled back later is known by the snapshot that it lacks.
+      // A machine that has lost the Lease sends nothing, and a disk that is rolled back later is known by the snapshot
+      // that it lacks.
       const isRecorded = await this.deps.leases.record(name, number);
       if (!isRecorded) state.pausedUntilMs = clock.monotonicMs() + RETRY_MS;
       const { reached, bytes } = await this.sender.send(shipment, isRecorded ? targets : [], tracker);
@@ -307,7 +317,9 @@ export class Replicator implements Service {
     }
   }
 
-  /** A worker may fetch the volume for as long as it is listed, so it goes even if no other machine can take its place. */
+  /**
+   * A worker may fetch the volume for as long as it is listed, so it goes even if no other machine can take its place.
+   */
   private async dropWorkers(volume: PersistentVolume): Promise<void> {
     const others = nodesOfVolume(volume).filter((home) => home !== this.node);
     const kept = others.filter((home) => takesVolumeCopies(this.deps.nodes.get('', home)));

@@ -1,6 +1,6 @@
 /**
- * Numbers of snapshots: `<term>.<count>`, the term being how often the volume had another holder. Of two the higher is the newer, whichever
- * machine made it.
+ * Numbers of snapshots: `<term>.<count>`, the term being how often the volume had another holder. Of two the higher is
+ * the newer, whichever machine made it.
  */
 export interface SnapshotNumber {
   readonly term: number;

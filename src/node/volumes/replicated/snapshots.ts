@@ -1,6 +1,7 @@
 /**
- * The snapshots of replicated volumes on one machine's btrfs: those made here, in `snapshots/`, and those that others sent, in `copies/`. A
- * sent one has the ending `.done` once it is complete; whatever has not is the remains of a transfer that was broken off.
+ * The snapshots of replicated volumes on one machine's btrfs: those made here, in `snapshots/`, and those that others
+ * sent, in `copies/`. A sent one has the ending `.done` once it is complete; whatever has not is the remains of a
+ * transfer that was broken off.
  */
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -115,8 +116,8 @@ export class Snapshots {
   }
 
   /**
-   * Takes in what {@link send} made elsewhere. Complete and on the disk when this resolves. `isWanted` is asked when all is there.
-   * Workers share one quota for a volume: a new copy ends the one before, whose connection may be dead.
+   * Takes in what {@link send} made elsewhere. Complete and on the disk when this resolves. `isWanted` is asked when
+   * all is there. Workers share one quota for a volume: a new copy ends the one before, whose connection may be dead.
    */
   async receive(
     volume: string,

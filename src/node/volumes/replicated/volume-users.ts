@@ -1,4 +1,7 @@
-/** Which pods of this machine write to which replicated volume: told by a file in the pod's directory, which outlives the agent and goes with the pod. */
+/**
+ * Which pods of this machine write to which replicated volume: told by a file in the pod's directory, which outlives
+ * the agent and goes with the pod.
+ */
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 

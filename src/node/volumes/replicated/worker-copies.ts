@@ -1,4 +1,6 @@
-/** How large a copy that a worker sends may be: the size of its volume, which a worker cannot raise beyond its claim's. */
+/**
+ * How large a copy that a worker sends may be: the size of its volume, which a worker cannot raise beyond its claim's.
+ */
 import { isNotFound } from '../../../api/errors.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { capacityOf } from '../../../api/storage/claims.js';
@@ -14,7 +16,9 @@ export interface CopySizeDeps {
   readonly contents: Pick<Lister<VolumeSnapshotContent>, 'get'>;
 }
 
-/** `name` is a volume's, or that of a snapshot that a user took. Throws {@link Refused} when the volume is not known. */
+/**
+ * `name` is a volume's, or that of a snapshot that a user took. Throws {@link Refused} when the volume is not known.
+ */
 export async function sizeOfCopy({ client, volumes, contents }: CopySizeDeps, name: string): Promise<number> {
   const source = contents.get('', name)?.spec.source.volumeHandle ?? name;
   try {

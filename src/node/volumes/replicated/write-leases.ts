@@ -1,4 +1,7 @@
-/** This node's part in who may write to replicated volumes: takes, renews and gives back their Leases as {@link planAcquisition} says, and stops writers in time. */
+/**
+ * This node's part in who may write to replicated volumes: takes, renews and gives back their Leases as
+ * {@link planAcquisition} says, and stops writers in time.
+ */
 import type { Cancel } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -29,7 +32,7 @@ import { newestOf, type SnapshotNumber } from './snapshot-number.js';
 
 export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps {
   readonly random: Random;
-  /** Of all Leases in kube-system. */
+  /** The informer of all Leases in kube-system. */
   readonly leases: Informer<Lease>;
   /** Whether there was a node of that name, and is none any more. */
   readonly isGone: (node: string) => boolean;
@@ -121,7 +124,10 @@ export class WriteLeases implements Service {
     return returned;
   }
 
-  /** Resolves when this node may write to the volume and has its data. Throws {@link VolumeError} when that takes longer. */
+  /**
+   * Resolves when this node may write to the volume and has its data. Throws {@link VolumeError} when that takes
+   * longer.
+   */
   async acquire(volume: string): Promise<void> {
     const { clock } = this.deps;
     const untilMs = clock.monotonicMs() + WAIT_MS;
@@ -138,8 +144,8 @@ export class WriteLeases implements Service {
   }
 
   /**
-   * Takes back a volume that this node never handed over, whether a pod wants it or not: its newest writes still have to be copied.
-   * Undefined when there is nothing to take back.
+   * Takes back a volume that this node never handed over, whether a pod wants it or not: its newest writes still have
+   * to be copied. Undefined when there is nothing to take back.
    */
   resume(volume: string, hasAskedCopies: boolean): Promise<Claimed | undefined> {
     return this.turns.take(volume, async () => {
@@ -178,7 +184,8 @@ export class WriteLeases implements Service {
     const step = planAcquisition(lease, local, idleMs);
     if (step.type === 'held' && lease) await (await this.adopt(volume, lease))?.confirm();
     if (step.type !== 'take') return step;
-    // What was written here before others had the volume must be gone first: an agent that is killed between the two would go on with it.
+    // What was written here before others had the volume must be gone first: an agent that is killed between the two
+    // would go on with it.
     if (step.from) await this.deps.discard(volume, step.from);
     if ((await this.take(volume, lease, local)) && step.from) await this.deps.restore(volume, step.from);
     return step;
@@ -204,7 +211,10 @@ export class WriteLeases implements Service {
     return this.track(volume, lease, await this.writer.isStillUnfenced(volume, lease));
   }
 
-  /** Unfenced writers outlive their agent. If the Lease went to another node meanwhile, as after a restore, nothing else stops them. */
+  /**
+   * Unfenced writers outlive their agent. If the Lease went to another node meanwhile, as after a restore, nothing else
+   * stops them.
+   */
   private async fenceLeftovers(volume: string): Promise<void> {
     if (this.held.has(volume) || (await this.writer.receipts.of(volume))?.isUnfenced !== true) return;
     await this.deps.stopWriters(volume);
@@ -256,7 +266,10 @@ export class WriteLeases implements Service {
     return this.held.get(volume)?.record(number) ?? Promise.resolve(false);
   }
 
-  /** From the next renewal on, the term is a later one than this: a Lease out of a backup is older than the snapshots that machines have. */
+  /**
+   * From the next renewal on, the term is a later one than this: a Lease out of a backup is older than the snapshots
+   * that machines have.
+   */
   surpass(volume: string, term: number): void {
     const held = this.held.get(volume);
     if (held) held.surpass(term);
@@ -276,13 +289,18 @@ export class WriteLeases implements Service {
     if (step.type === 'take' && !step.from) await this.take(volume, lease, local, term);
   }
 
-  /** Whether the Lease names this node, which then has the newest data of the volume unless its disk was rolled back. */
+  /**
+   * Whether the Lease names this node, which then has the newest data of the volume unless its disk was rolled back.
+   */
   isMine(volume: string): boolean {
     const lease = this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
     return lastHolderOf(lease) === this.node || this.held.get(volume)?.isValid === true;
   }
 
-  /** Does something that would harm the volume unless {@link isMine}, which does not become so meanwhile. Says whether it did. */
+  /**
+   * Does something that would harm the volume unless {@link isMine}, which does not become so meanwhile. Says whether
+   * it did.
+   */
   unlessMine(volume: string, work: () => Promise<void>): Promise<boolean> {
     return this.turns.take(volume, async () => !this.isMine(volume) && work().then(() => true));
   }
@@ -292,7 +310,10 @@ export class WriteLeases implements Service {
     return this.turns.take(volume, async () => !this.held.has(volume) && work().then(() => true));
   }
 
-  /** For a volume whose writers can be told only since a driver brought it here. Throws {@link VolumeError} when the right to write was lost. */
+  /**
+   * For a volume whose writers can be told only since a driver brought it here. Throws {@link VolumeError} when the
+   * right to write was lost.
+   */
   async guard(volume: string): Promise<void> {
     const held = this.held.get(volume);
     if (!held?.isValid) throw new VolumeError(`the write lease of volume ${volume} was lost`);

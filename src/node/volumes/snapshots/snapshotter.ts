@@ -1,6 +1,7 @@
 /**
- * Takes and deletes snapshots of skein's own volumes: what CSI's external-snapshotter does for a driver. The machine that has the volume takes it,
- * and those that have copies of the volume get a copy of the snapshot as well. Which machines have one is written on the content.
+ * Takes and deletes snapshots of skein's own volumes: what CSI's external-snapshotter does for a driver. The machine
+ * that has the volume takes it, and those that have copies of the volume get a copy of the snapshot as well. Which
+ * machines have one is written on the content.
  */
 import type { Clock } from '../../../base/clock.js';
 import { rfc3339 } from '../../../base/clock.js';
@@ -48,7 +49,7 @@ export interface SnapshotData {
 }
 
 const RETRY_MS = 10_000;
-/** A content that names a retained snapshot gets an error when no machine has reported it for so long. */
+/** A content that names a retained snapshot gets an error when no machine has reported it for this long. */
 const MISSING_AFTER_MS = 30_000;
 
 /** The machines that have the data of a snapshot. */

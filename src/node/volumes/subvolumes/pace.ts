@@ -1,4 +1,7 @@
-/** Deadlines for a transfer to or from an untrusted machine, which could otherwise hold a process and a snapshot here for ever. */
+/**
+ * Deadlines for a transfer to or from an untrusted machine, which could otherwise hold a process and a snapshot here
+ * for ever.
+ */
 import { Transform } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 

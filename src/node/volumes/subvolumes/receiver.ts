@@ -7,10 +7,11 @@
  * | `worker` | the snapshots of its volume | stays, unless another volume has it | 2 min | 6 h |
  * | `linked` cluster | the one base, whichever it names | is replaced | 10 min | four times its volume's bytes |
  *
- * A worker's UUID stays because any machine of the volume may later send a difference from that snapshot, and names it by this UUID.
+ * A worker's UUID stays because any machine of the volume may later send a difference from that snapshot, and names it
+ * by this UUID.
  *
- * Guarantees: a part of the pool stays free. An untrusted stream writes only inside the one new subvolume, which has a quota before its
- * first file.
+ * Guarantees: a part of the pool stays free. An untrusted stream writes only inside the one new subvolume, which has a
+ * quota before its first file.
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -25,11 +26,13 @@ import { paced, STALL_MS, TRANSFER_MS } from './pace.js';
 import { checkedStream, pinnedTo, pinnedToVolume, type Pins } from './send-stream.js';
 
 const MIB = 2 ** 20;
-/** An overwritten extent counts until all of it is replaced, so the copy of a full volume can be larger than the volume. */
+/**
+ * An overwritten extent counts until all of it is replaced, so the copy of a full volume can be larger than the volume.
+ */
 export const quotaOfCopy = (volumeBytes: number): number => 2 * Math.ceil(volumeBytes) + 32 * MIB;
 /** A stream also carries names, and zeros for holes. */
 const maxLinkedBytes = (volumeBytes: number) => 4 * volumeBytes + 256 * MIB;
-/** Copies leave this share of the pool free, or so many bytes if that is less. */
+/** Copies leave this share of the pool free, or this many bytes if that is less. */
 const [SPARED_SHARE, SPARED_BYTES] = [0.1, 2 ** 30];
 /** Within a cluster, a copy of up to this size is tried even if it takes from that reserve. */
 const SMALL_BYTES = 4 * MIB;
@@ -122,7 +125,10 @@ export class Receiver {
   }
 }
 
-/** Feeds the program what comes out of the last stage, and kills it when a stage fails or a signal aborts. Destroys the stages. */
+/**
+ * Feeds the program what comes out of the last stage, and kills it when a stage fails or a signal aborts. Destroys the
+ * stages.
+ */
 async function runReceive(
   content: Readable,
   stages: readonly Transform[],

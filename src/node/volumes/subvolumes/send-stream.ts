@@ -1,7 +1,8 @@
 /**
- * Checks an untrusted send stream. `btrfs receive` runs as root and does what the stream says, so every path in it must stay inside the one
- * new snapshot. A stream also names its parent and the sources of its clones by UUID, and btrfs looks those up in the whole file system:
- * unless they are pinned to subvolumes that the receiver has chosen, a stream could copy any other volume of the machine into itself.
+ * Checks an untrusted send stream. `btrfs receive` runs as root and does what the stream says, so every path in it must
+ * stay inside the one new snapshot. A stream also names its parent and the sources of its clones by UUID, and btrfs
+ * looks those up in the whole file system: unless they are pinned to subvolumes that the receiver has chosen, a stream
+ * could copy any other volume of the machine into itself.
  *
  * The format is that of btrfs-progs' `btrfs-send-stream(7)`, version 1.
  */
@@ -58,7 +59,10 @@ export function pinnedToVolume(listing: string, volume: string): Pins {
   return { own, source: (named) => (ofVolume.has(named.toString('hex')) ? own(named) : undefined) };
 }
 
-/** Writes a command's checksum: CRC-32C with a seed of 0 and no final inversion, over the command with that field zeroed. */
+/**
+ * Writes a command's checksum: CRC-32C with a seed of 0 and no final inversion, over the command with that field
+ * zeroed.
+ */
 export function sealCommand(command: Buffer): void {
   command.writeUInt32LE(0, 6);
   command.writeUInt32LE(~crc32c(command, -1) >>> 0, 6);

@@ -1,6 +1,6 @@
 /**
- * The snapshots in one machine's btrfs, by path: taking, comparing, sending, receiving and deleting them. Replicated volumes and copies
- * for linked clusters each decide what their snapshots are called, and which of them to keep.
+ * The snapshots in one machine's btrfs, by path: taking, comparing, sending, receiving and deleting them. Replicated
+ * volumes and copies for linked clusters each decide what their snapshots are called, and which of them to keep.
  *
  * `btrfs send` and `receive` stream; all else goes through the launcher.
  */
@@ -53,7 +53,10 @@ export class Subvolumes {
     return Buffer.from(uuid.replaceAll('-', ''), 'hex');
   }
 
-  /** Returns the stream of a snapshot, or of its difference from `parent`. It fails when btrfs does. `onExit` is called once btrfs is gone. */
+  /**
+   * Returns the stream of a snapshot, or of its difference from `parent`. It fails when btrfs does. `onExit` is called
+   * once btrfs is gone.
+   */
   send(path: string, parent?: string, signal?: AbortSignal, onExit?: () => void): Readable {
     const child = spawn('btrfs', ['send', '-q', ...(parent ? ['-p', parent] : []), path], {
       stdio: ['ignore', 'pipe', 'pipe'],

@@ -1,4 +1,7 @@
-/** The calls that destroy files in the pool. The trash uses them for data, and the pools for what a crash left half made. */
+/**
+ * The calls that destroy files in the pool. The trash uses them for data, and the pools for what a crash left half
+ * made.
+ */
 import { lstat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';

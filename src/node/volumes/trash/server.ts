@@ -34,7 +34,10 @@ export function trashHandlers(deps: TrashServerDeps): NodeHandlers {
   };
 }
 
-/** Checks all that the provisioner will check, so that the data does not leave the trash for a claim that cannot be bound. */
+/**
+ * Checks all that the provisioner will check, so that the data does not leave the trash for a claim that cannot be
+ * bound.
+ */
 async function restore(
   { client, keeper, node }: TrashServerDeps,
   entry: Entry,

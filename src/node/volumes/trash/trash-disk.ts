@@ -17,7 +17,7 @@ export interface Space {
 }
 
 export interface Room extends Space {
-  /** Of the disk that holds the pool's sparse file, if there is such a file. */
+  /** The space of the disk that holds the pool's sparse file, if there is such a file. */
   readonly below?: Space;
 }
 
@@ -36,7 +36,9 @@ export interface TrashDisk {
   moveIn(area: Area, volume: string, id: string): Promise<void>;
   /** Turns the btrfs snapshot at a path into the data of an entry. After a crash both may exist, but never neither. */
   moveSnapshotIn(path: string, id: string): Promise<void>;
-  /** Turns the data of an entry into a writable volume of that size, and drops the record. The volume must not exist. */
+  /**
+   * Turns the data of an entry into a writable volume of that size, and drops the record. The volume must not exist.
+   */
   moveOut(area: Area, id: string, volume: string, bytes: number): Promise<void>;
   /** Erases the data and the record of an entry. */
   erase(area: Area, id: string): Promise<void>;

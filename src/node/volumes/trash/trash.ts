@@ -1,6 +1,6 @@
 /**
- * The only place that erases volume data. Whoever wants a volume or a snapshot out of the way puts it here, and it stays
- * on the same file system under another name until `purge-plan.ts` or an administrator says otherwise.
+ * The only place that erases volume data. Whoever wants a volume or a snapshot out of the way puts it here, and it
+ * stays on the same file system under another name until `purge-plan.ts` or an administrator says otherwise.
  *
  * The age of an entry is the running time of agents, measured with the monotonic clock and saved in its record. A wrong
  * wall clock therefore erases nothing, and a crash or a machine that is switched off only keeps data longer.
@@ -71,7 +71,10 @@ export class Trash {
     readonly retentionMs = DEFAULT_RETENTION_MS,
   ) {}
 
-  /** Moves a volume to the trash. Returns undefined if it does not exist or has no files, in which case it is just removed. */
+  /**
+   * Moves a volume to the trash. Returns undefined if it does not exist or has no files, in which case it is just
+   * removed.
+   */
   put(volume: string, disposal: Disposal): Promise<Entry | undefined> {
     const { disk } = this.deps;
     return this.inTurn(async (held) => {
@@ -84,7 +87,9 @@ export class Trash {
     });
   }
 
-  /** Moves the btrfs snapshot at `path`, anywhere in the pool, to the trash. `volume` names what it is a snapshot of. */
+  /**
+   * Moves the btrfs snapshot at `path`, anywhere in the pool, to the trash. `volume` names what it is a snapshot of.
+   */
   putSnapshot(path: string, volume: string, disposal: Disposal): Promise<Entry> {
     return this.inTurn((held) =>
       this.add(held, 'btrfs', volume, disposal, (id) => this.deps.disk.moveSnapshotIn(path, id)),

@@ -1,6 +1,6 @@
 /**
- * Finds the volumes of this machine that have data but no object: the losing side of a claim that was provisioned twice, a volume
- * whose PersistentVolume only removed peers knew, or a retained one whose PersistentVolume was deleted.
+ * Finds the volumes of this machine that have data but no object: the losing side of a claim that was provisioned
+ * twice, a volume whose PersistentVolume only removed peers knew, or a retained one whose PersistentVolume was deleted.
  *
  * They are only reported. The objects here may be outdated, so nothing is moved or erased unless an administrator asks.
  */

@@ -1,7 +1,7 @@
 /**
- * PodSecurity: holds pods to the Pod Security Standard that their namespace's labels name. `enforce` refuses pods, `warn`
- * answers with warnings, also for templates in workloads, `audit` annotates. A namespace whose labels become stricter is
- * answered with a warning about the pods it has.
+ * PodSecurity: holds pods to the Pod Security Standard that their namespace's labels name. `enforce` refuses pods,
+ * `warn` answers with warnings, also for templates in workloads, `audit` annotates. A namespace whose labels become
+ * stricter is answered with a warning about the pods it has.
  */
 import { ULIMITS } from '../../../api/docker-annotations.js';
 import { forbidden, invalid } from '../../../api/errors.js';

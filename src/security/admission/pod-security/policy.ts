@@ -16,7 +16,10 @@ export interface Policy {
   readonly enforce: LevelVersion;
   readonly audit: LevelVersion;
   readonly warn: LevelVersion;
-  /** Labels that say nothing sensible. What they should have said is taken as the strictest for `enforce`, else as nothing. */
+  /**
+   * Labels that say nothing sensible. What they should have said is taken as the strictest for `enforce`, else as
+   * nothing.
+   */
   readonly errors: readonly FieldError[];
 }
 

@@ -46,8 +46,8 @@ export function ruleMatches(rule: NamedRuleWithOperations, request: MatchedReque
 }
 
 /**
- * How the first rule that matches names the resource: as the request does, or, unless only exact matches count, as another
- * version that serves the same objects.
+ * How the first rule that matches names the resource: as the request does, or, unless only exact matches count, as
+ * another version that serves the same objects.
  */
 export function matchingVersion(
   rules: readonly NamedRuleWithOperations[] | undefined,
@@ -104,7 +104,9 @@ export function namespaceMatches(
   return matcher.matches(namespaceOf(request.namespace)?.metadata.labels);
 }
 
-/** The new or the old object's labels; objects without metadata (options of connections) only fit the empty selector. */
+/**
+ * The new or the old object's labels; objects without metadata (options of connections) only fit the empty selector.
+ */
 export function objectMatches(matcher: LabelMatcher, ...objects: readonly (KubeObject | undefined)[]): boolean {
   if (matcher.empty) return true;
   return objects.some((object) => {

@@ -1,7 +1,8 @@
 /**
- * MutatingAdmissionPolicy. Policies run in the write's own transaction, in the order of their names, after the built-in plugins and before
- * webhooks. When they change the object, the built-in plugins run again, and then the policies that ask for it. All of a request's
- * mutations share one cost budget, which also pays for copying the object. Without bindings a write pays for one look-up.
+ * MutatingAdmissionPolicy. Policies run in the write's own transaction, in the order of their names, after the built-in
+ * plugins and before webhooks. When they change the object, the built-in plugins run again, and then the policies that
+ * ask for it. All of a request's mutations share one cost budget, which also pays for copying the object. Without
+ * bindings a write pays for one look-up.
  */
 import { CostBudget } from '../../../api/cel/evaluation.js';
 import { toJson } from '../../../api/cel/mutations.js';
@@ -30,7 +31,9 @@ import {
 } from './subject.js';
 
 export interface MutatingPolicyDeps extends PolicyDeps {
-  /** The kind that a request shows under this version. Throws a {@link MutationError} when it cannot be converted back. */
+  /**
+   * The kind that a request shows under this version. Throws a {@link MutationError} when it cannot be converted back.
+   */
   kindAs(attributes: AdmissionAttributes, as: ResourceVersion): KindInfo;
   /** The object to store for a changed view: a policy changes no more than the request itself could have. */
   prepare(attributes: AdmissionAttributes, view: KubeObject, nowMs: number): KubeObject;

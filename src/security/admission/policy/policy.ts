@@ -1,4 +1,6 @@
-/** Admission policies, validating and mutating, and their bindings, compiled. Kept as long as the stored object lives. */
+/**
+ * Admission policies, validating and mutating, and their bindings, compiled. Kept as long as the stored object lives.
+ */
 import type { Program } from '../../../api/cel/environment.js';
 import { APPLY_CONFIGURATION, JSON_PATCH_LIST } from '../../../api/cel/mutations.js';
 import { compilePolicyExpression, type LazyVariable, type PolicyVariables } from '../../../api/cel/policies.js';

@@ -1,4 +1,7 @@
-/** What validating and mutating policies share: which requests they are about, their parameters, and what their expressions see. */
+/**
+ * What validating and mutating policies share: which requests they are about, their parameters, and what their
+ * expressions see.
+ */
 import type { AuthorizerCheck, AuthorizerFunction } from '../../../api/cel/library/authorizer.js';
 import type { PolicyInput } from '../../../api/cel/policies.js';
 import { ApiError, forbidden, type StatusReason } from '../../../api/errors.js';

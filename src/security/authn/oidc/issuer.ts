@@ -1,6 +1,7 @@
 /**
- * One OpenID provider as a peer knows it: its endpoints and its public keys. Both are fetched when they are needed and stale, or when no
- * key fits a token. While the provider cannot be reached, the keys that any peer fetched last stay valid, however old.
+ * One OpenID provider as a peer knows it: its endpoints and its public keys. Both are fetched when they are needed and
+ * stale, or when no key fits a token. While the provider cannot be reached, the keys that any peer fetched last stay
+ * valid, however old.
  */
 import { createHash } from 'node:crypto';
 import { createLocalJWKSet, errors, jwtVerify, type JSONWebKeySet, type JWTPayload } from 'jose';
@@ -13,7 +14,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import { refusal } from './claims.js';
 
 export const ISSUER_LIMITS = Object.freeze({
-  /** So long a key that the provider has withdrawn may still count. */
+  /** For this long, a key that the provider has withdrawn may still count. */
   maxAgeMs: 10 * 60_000,
   /** Anybody can send a token that fits no key. */
   retryMs: 10_000,

@@ -54,7 +54,10 @@ export class Providers {
 
   constructor(private readonly deps: ProvidersDeps) {}
 
-  /** Admission refuses what is invalid, but an older release or a restore can store it. Then the last valid configuration stays. */
+  /**
+   * Admission refuses what is invalid, but an older release or a restore can store it. Then the last valid
+   * configuration stays.
+   */
   configure({ data = {} }: ConfigMap): void {
     if (data[CONFIG_KEY] === this.data[CONFIG_KEY] && data[LOGIN_KEY] === this.data[LOGIN_KEY]) return;
     this.data = data;

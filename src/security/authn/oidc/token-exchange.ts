@@ -1,4 +1,7 @@
-/** Redeems the dashboard's grants at the provider: its page may talk to peers only, and many providers allow no cross-origin request. */
+/**
+ * Redeems the dashboard's grants at the provider: its page may talk to peers only, and many providers allow no
+ * cross-origin request.
+ */
 import type { GrantedTokens } from '../../../api/authentication/login.js';
 import type { ConfiguredLogin } from '../../../api/authentication/provider-defaults.js';
 import { ApiError, badRequest, serviceUnavailable } from '../../../api/errors.js';
@@ -15,7 +18,9 @@ function parametersOf(grant: unknown): Record<string, string> {
   return { grant_type: 'authorization_code', code, code_verifier: codeVerifier, redirect_uri: redirectUri };
 }
 
-/** Rejects with a 400 for what is no grant, a 401 for one that the provider refuses, and a 503 when it does not answer. */
+/**
+ * Rejects with a 400 for what is no grant, a 401 for one that the provider refuses, and a 503 when it does not answer.
+ */
 export async function exchange(issuer: Issuer, login: ConfiguredLogin, grant: unknown): Promise<GrantedTokens> {
   const body = new URLSearchParams({ ...parametersOf(grant), client_id: login.clientID });
   if (login.clientSecret) body.set('client_secret', login.clientSecret);

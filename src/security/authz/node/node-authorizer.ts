@@ -1,7 +1,7 @@
 /**
- * The node authorizer: a kubelet may read what its own pods need, and keep its own Node, Lease and CSINode. What it may change
- * of them is limited further by the NodeRestriction admission plugin. As Kubernetes 1.32: with the selectors of lists taken
- * into account. It never denies: roles may grant nodes more.
+ * The node authorizer: a kubelet may read what its own pods need, and keep its own Node, Lease and CSINode. What it may
+ * change of them is limited further by the NodeRestriction admission plugin. As Kubernetes 1.32: with the selectors of
+ * lists taken into account. It never denies: roles may grant nodes more.
  */
 import {
   ALLOW,

@@ -1,6 +1,7 @@
 /**
- * What a node's pods entitle it to read. Only which pods are on which node is kept; what they refer to is looked up when a
- * node asks, over its own pods (some hundred at most), so that writes of pods cost nothing more than a map entry.
+ * What a node's pods entitle it to read. Only which pods are on which node is kept; what they refer to is looked up
+ * when a node asks, over its own pods (some hundred at most), so that writes of pods cost nothing more than a map
+ * entry.
  */
 import { claimNamesOf } from '../../../api/devices/claims.js';
 import { keyOf, type KubeObject } from '../../../api/object.js';

@@ -1,4 +1,7 @@
-/** What every node may do, before what depends on the pods it runs (upstream's `NodeRules`). Also the role `system:node`. */
+/**
+ * What every node may do, before what depends on the pods it runs (upstream's `NodeRules`). Also the role
+ * `system:node`.
+ */
 import type { PolicyRule } from '../../../api/types/rbac-v1.js';
 
 const READ = ['get', 'list', 'watch'];

@@ -1,6 +1,6 @@
 /**
- * Nobody hands out more than they hold: who writes a role must hold its rules (or `escalate`), who writes a binding must
- * hold the rules of its role (or `bind`). Judged in the write itself, on the newest state.
+ * Nobody hands out more than they hold: who writes a role must hold its rules (or `escalate`), who writes a binding
+ * must hold the rules of its role (or `bind`). Judged in the write itself, on the newest state.
  */
 import { compacted, describeRule, uncovered } from '../../../api/rbac/coverage.js';
 import type { PolicyRule, RoleRef } from '../../../api/types/rbac-v1.js';
@@ -19,7 +19,9 @@ export const isMaster = ({ groups }: Subject) => groups.includes(MASTERS_GROUP);
 
 const list = (items: readonly string[]) => `[${items.map((item) => JSON.stringify(item)).join(' ')}]`;
 
-/** Undefined when the user holds all of the rules in the namespace; else upstream's text about those that are missing. */
+/**
+ * Undefined when the user holds all of the rules in the namespace; else upstream's text about those that are missing.
+ */
 export function escalationText(
   source: RbacSource,
   user: Subject,

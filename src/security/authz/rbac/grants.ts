@@ -6,7 +6,7 @@ import { RBAC_GROUP, type RuleSet } from './rules.js';
 
 export interface Grant {
   readonly roleRef: Readonly<RoleRef>;
-  /** Of the binding: where its Role is looked up. Empty for ClusterRoleBindings. */
+  /** The namespace of the binding: where its Role is looked up. Empty for ClusterRoleBindings. */
   readonly namespace: string;
   readonly subject: { readonly kind: 'user' | 'group'; readonly name: string };
   /** What a request is answered that this grant allows. */

@@ -1,4 +1,7 @@
-/** Role-based access control: allows what a role grants that is bound to the user, one of its groups or its service account. */
+/**
+ * Role-based access control: allows what a role grants that is bound to the user, one of its groups or its service
+ * account.
+ */
 import type { PolicyRule } from '../../../api/types/rbac-v1.js';
 import {
   NO_OPINION,

@@ -1,8 +1,8 @@
 /**
- * What one RBAC rule allows (`rbac.authorization.k8s.io/v1 PolicyRule`). Rules only ever add: a request is allowed when one
- * rule matches all of its verb, group, resource and name, or its verb and path. As upstream, an asterisk stands for all, an
- * asterisk before `/scale` for that subresource of every resource, and a path may end in one; nothing else is a wildcard: one
- * after `pods/` means itself.
+ * What one RBAC rule allows (`rbac.authorization.k8s.io/v1 PolicyRule`). Rules only ever add: a request is allowed when
+ * one rule matches all of its verb, group, resource and name, or its verb and path. As upstream, an asterisk stands for
+ * all, an asterisk before `/scale` for that subresource of every resource, and a path may end in one; nothing else is a
+ * wildcard: one after `pods/` means itself.
  */
 import { ALL, pathCovers } from '../../../api/rbac/coverage.js';
 import type { PolicyRule } from '../../../api/types/rbac-v1.js';
@@ -37,7 +37,10 @@ export function ruleSet(rules: readonly PolicyRule[] = []): RuleSet {
   return { rules, resources, hasWildcards, paths };
 }
 
-/** Under which keys a rule about the request can be, the exact one first; none for requests that are not about resources. */
+/**
+ * Under which keys a rule about the request can be, the exact one first; none for requests that are not about
+ * resources.
+ */
 export function ruleKeys({ path, group, resource, subresource }: AuthorizationAttributes): readonly string[] {
   if (path !== undefined) return [];
   if (subresource === '') return [`${group}/${resource}`, `${group}/*`, `*/${resource}`, '*/*'];

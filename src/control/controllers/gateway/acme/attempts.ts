@@ -1,4 +1,7 @@
-/** Failed attempts, kept in the ConfigMap `kube-system/skein-acme-attempts` so that whoever controls next asks no sooner either. */
+/**
+ * Failed attempts, kept in the ConfigMap `kube-system/skein-acme-attempts` so that whoever controls next asks no sooner
+ * either.
+ */
 import type { ConfigMap } from '../../../../api/types/core-v1.js';
 import type { Attempt } from './due.js';
 

@@ -1,4 +1,7 @@
-/** Fetches a node's response to an HTTP-01 challenge, to see that it is ready before the ACME server is asked to validate. */
+/**
+ * Fetches a node's response to an HTTP-01 challenge, to see that it is ready before the ACME server is asked to
+ * validate.
+ */
 import { get } from 'node:http';
 
 const TIMEOUT_MS = 2_000;

@@ -1,6 +1,7 @@
 /**
- * Keeps the Secrets of Ingresses and Gateways that ask for certificates of an ACME issuer. Answers to HTTP-01 challenges are in the ConfigMap
- * `kube-system/skein-acme-challenges`: every node serves them, so it does not matter which one a host name leads to.
+ * Keeps the Secrets of Ingresses and Gateways that ask for certificates of an ACME issuer. Answers to HTTP-01
+ * challenges are in the ConfigMap `kube-system/skein-acme-challenges`: every node serves them, so it does not matter
+ * which one a host name leads to.
  */
 import { errorText } from '../../../../base/log.js';
 import { isNotFound } from '../../../../api/errors.js';

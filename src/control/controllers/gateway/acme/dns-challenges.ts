@@ -22,8 +22,9 @@ function mayBePublic({ value }: Answer): boolean {
 }
 
 /**
- * The hosts to validate by DNS-01. A public host that resolves through a wildcard record is left to HTTP-01, which changes nothing in
- * its zone. The ACME server may not reach it, so the two methods take turns after `failures` failed orders.
+ * The hosts to validate by DNS-01. A public host that resolves through a wildcard record is left to HTTP-01, which
+ * changes nothing in its zone. The ACME server may not reach it, so the two methods take turns after `failures` failed
+ * orders.
  */
 export async function chooseDnsHosts(
   network: DnsNetwork,

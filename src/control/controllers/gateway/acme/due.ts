@@ -1,6 +1,6 @@
 /**
- * When to order a certificate: once it is missing, lacks a host, has lived two thirds of its time or is due by the server's renewal
- * information (ARI), and never sooner than the server's rate limits allow. Pure.
+ * When to order a certificate: once it is missing, lacks a host, has lived two thirds of its time or is due by the
+ * server's renewal information (ARI), and never sooner than the server's rate limits allow. Pure.
  */
 import { X509Certificate } from 'node:crypto';
 import type { Secret } from '../../../../api/types/core-v1.js';
@@ -32,9 +32,11 @@ export type Due =
 const MINUTE_MS = 60_000;
 /** The usual limit is five failures an hour and host name. */
 const DELAYS_MIN = [2, 10, 20, 30, 60, 120, 240, 480, 720] as const;
-/** A certificate that looks old at once is the fault of somebody's clock: the issuer is not asked all the time for that. */
+/**
+ * A certificate that looks old at once is the fault of somebody's clock: the issuer is not asked all the time for that.
+ */
 const MIN_LIFE_MS = 12 * 60 * MINUTE_MS;
-/** Looked at again at least so often: a clock may have been set. */
+/** Looked at again at least this often: a clock may have been set. */
 export const MAX_WAIT_MS = 6 * 60 * MINUTE_MS;
 /** Let's Encrypt's longest limit lasts a week. */
 const MAX_RETRY_AFTER_MS = 8 * 24 * 60 * MINUTE_MS;
@@ -64,7 +66,10 @@ export function due(
   return nextMs > nowMs && nextMs - nowMs <= MAX_RETRY_AFTER_MS ? wait(nextMs - nowMs) : { act: 'ask' };
 }
 
-/** Changes when a DNS provider of the certificate is added, corrected or removed: then a failed order is tried again at once. */
+/**
+ * Changes when a DNS provider of the certificate is added, corrected or removed: then a failed order is tried again at
+ * once.
+ */
 export const providerVersions = ({ byDns }: WantedCertificate): string =>
   [...new Set([...byDns.values()].map(({ secret }) => secret.metadata.resourceVersion ?? ''))].toSorted().join(',');
 

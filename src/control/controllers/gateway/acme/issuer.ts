@@ -17,7 +17,10 @@ export interface IssuerSettings {
   readonly byDns?: readonly string[];
 }
 
-/** Publishes the answers to HTTP-01 challenges, by token, and to DNS-01 challenges, by host; returns once they can be seen. */
+/**
+ * Publishes the answers to HTTP-01 challenges, by token, and to DNS-01 challenges, by host; returns once they can be
+ * seen.
+ */
 export type Publish = (http: ReadonlyMap<string, string>, dns: ReadonlyMap<string, string>) => Promise<void>;
 
 export interface Issued {
@@ -28,7 +31,10 @@ export interface Issued {
 
 export interface AcmeIssuer {
   newAccountKey(): Promise<string>;
-  /** `replaces` is the certificate that is renewed, in PEM. Throws {@link RateLimitedError} when the server asks to wait. */
+  /**
+   * `replaces` is the certificate that is renewed, in PEM. Throws {@link RateLimitedError} when the server asks to
+   * wait.
+   */
   issue(settings: IssuerSettings, hosts: readonly string[], publish: Publish, replaces?: string): Promise<Issued>;
   /** When the server wants a certificate renewed (RFC 9773); undefined if it does not offer that. */
   renewalWindow(
@@ -113,7 +119,10 @@ export const acmeIssuer: AcmeIssuer = {
   },
 };
 
-/** An order that names the certificate it replaces is exempt from rate limits. The server may refuse that, for example for another account. */
+/**
+ * An order that names the certificate it replaces is exempt from rate limits. The server may refuse that, for example
+ * for another account.
+ */
 async function createOrder(client: Client, hosts: readonly string[], replaces: string | undefined) {
   const order = { identifiers: hosts.map((value) => ({ type: 'dns', value })) };
   if (replaces === undefined) return client.createOrder(order);
@@ -148,7 +157,10 @@ class NoAccountError extends Error {
   readonly code = 'ERR_NO_ACCOUNT';
 }
 
-/** The client's errors have only the issuer's text; what they mean is in the type of its answer (RFC 8555, 6.7 and 7.3.1). */
+/**
+ * The client's errors have only the issuer's text; what they mean is in the type of its answer (RFC 8555, 6.7 and
+ * 7.3.1).
+ */
 async function existingAccount(client: Client, { interceptors }: Http) {
   const reading = interceptors.response.use((response) => {
     const { type } = (response.data ?? {}) as { readonly type?: unknown };

@@ -1,4 +1,7 @@
-/** Which Secrets are to hold certificates of an ACME issuer: those of objects with the annotation `kubernetes.io/tls-acme: "true"`. Pure. */
+/**
+ * Which Secrets are to hold certificates of an ACME issuer: those of objects with the annotation
+ * `kubernetes.io/tls-acme: "true"`. Pure.
+ */
 import { asksForCertificates } from '../../../../api/gateway/certificate-requests.js';
 import type { KubeObject } from '../../../../api/object.js';
 import type { MayUseHost } from '../../../../api/gateway/host-owners.js';

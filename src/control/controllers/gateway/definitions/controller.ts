@@ -1,6 +1,7 @@
 /**
- * Installs and upgrades the CustomResourceDefinitions of Gateway API. A definition that somebody else installed or changed is left alone,
- * and with `definitions: external` in the ConfigMap `kube-system/skein-gateway` none is created or updated.
+ * Installs and upgrades the CustomResourceDefinitions of Gateway API. A definition that somebody else installed or
+ * changed is left alone, and with `definitions: external` in the ConfigMap `kube-system/skein-gateway` none is created
+ * or updated.
  */
 import { CONTENT_HASH, contentHash } from '../../../../api/definition-content.js';
 import { isAlreadyExists } from '../../../../api/errors.js';

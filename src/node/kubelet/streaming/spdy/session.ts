@@ -1,8 +1,10 @@
 /**
- * The server side of SPDY/3.1, as far as exec, attach and port-forward use it: the client opens streams, and each is accepted.
+ * The server side of SPDY/3.1, as far as exec, attach and port-forward use it: the client opens streams, and each is
+ * accepted.
  *
- * client-go neither sends nor obeys WINDOW_UPDATE, so flow control is TCP's: a write completes when the socket has taken it, and
- * the socket is not read while the readers of its streams are behind. A protocol error closes the connection.
+ * client-go neither sends nor obeys WINDOW_UPDATE, so flow control is TCP's: a write completes when the socket has
+ * taken it, and the socket is not read while the readers of its streams are behind. A protocol error closes the
+ * connection.
  */
 import type { Duplex } from 'node:stream';
 import {
@@ -20,9 +22,14 @@ import { SpdyStream } from './stream.js';
 
 /** Open streams of one connection; further ones are refused. A forwarded connection takes two. */
 export const MAX_STREAMS = 2_048;
-/** Bytes that wait for slow readers, or control frames that wait for the socket, before the socket is no longer read. */
+/**
+ * Bytes that wait for slow readers, or control frames that wait for the socket, before the socket is no longer read.
+ */
 const MAX_BACKLOG_BYTES = 1 << 20;
-/** What the headers of a connection's open streams may take together. kubectl's take a quarter of it at the limit of streams. */
+/**
+ * What the headers of a connection's open streams may take together. kubectl's take a quarter of it at the limit of
+ * streams.
+ */
 const MAX_HEADER_MEMORY = 2 << 20;
 /** What a header counts for, besides its text. */
 const HEADER_COST = 64;

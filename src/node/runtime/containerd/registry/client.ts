@@ -1,6 +1,6 @@
 /**
- * Reads one repository through the OCI distribution API, from the first endpoint that can answer. Everything that is fetched by
- * digest is bounded in size; manifests are verified here, blobs by containerd when it stores them.
+ * Reads one repository through the OCI distribution API, from the first endpoint that can answer. Everything that is
+ * fetched by digest is bounded in size; manifests are verified here, blobs by containerd when it stores them.
  */
 import type { OutgoingHttpHeaders } from 'node:http';
 import { backoffMs } from '../../../../base/backoff.js';
@@ -29,7 +29,7 @@ const ACCEPT = [MEDIA.ociIndex, MEDIA.ociManifest, MEDIA.dockerIndex, MEDIA.dock
 const MAX_TRIES = 3;
 const MAX_RESUMES = 5;
 const RETRY = { baseMs: 250, maxMs: 4_000 };
-/** Of a token or an error. */
+/** The greatest size of a token or an error. */
 const MAX_REPLY_BYTES = 64 << 10;
 /** What a registry says ends up in Events. */
 const MAX_REASON_LENGTH = 500;
@@ -47,8 +47,8 @@ export class RegistryClient {
   ) {}
 
   /**
-   * The manifest or index of a tag or digest. Asks with HEAD first, which Docker Hub does not count as a pull; `stored` returns what
-   * is already here.
+   * The manifest or index of a tag or digest. Asks with HEAD first, which Docker Hub does not count as a pull; `stored`
+   * returns what is already here.
    */
   manifest(version: string, stored: (digest: string) => Promise<Uint8Array | undefined>): Promise<Uint8Array> {
     const isPinned = isDigest(version);
@@ -70,7 +70,10 @@ export class RegistryClient {
     });
   }
 
-  /** Exactly `size` bytes. Nothing is requested until the first is read. A download that is cut goes on where it stopped. */
+  /**
+   * Exactly `size` bytes. Nothing is requested until the first is read. A download that is cut goes on where it
+   * stopped.
+   */
   async *blob({ digest, size }: Descriptor): AsyncGenerator<Uint8Array> {
     const { transport, clock, signal } = this.deps;
     let received = 0;

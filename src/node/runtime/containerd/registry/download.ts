@@ -88,7 +88,10 @@ export class Downloader {
     return { target, manifest: parseManifest(text), text };
   }
 
-  /** Waits for another pull that is fetching the same blob; the write then finds it stored and only adds it to this pull's lease. */
+  /**
+   * Waits for another pull that is fetching the same blob; the write then finds it stored and only adds it to this
+   * pull's lease.
+   */
   private async fetchBlob(
     registry: RegistryClient,
     reference: Reference,

@@ -1,6 +1,7 @@
 /**
- * Where a registry's images are fetched from: its mirrors, then the registry itself. Reads containerd's `certs.d/HOST/hosts.toml`,
- * or certificates in Docker's layout (`*.crt`, `*.cert` with `*.key`). The files are read for every pull.
+ * Where a registry's images are fetched from: its mirrors, then the registry itself. Reads containerd's
+ * `certs.d/HOST/hosts.toml`, or certificates in Docker's layout (`*.crt`, `*.cert` with `*.key`). The files are read
+ * for every pull.
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -49,7 +50,10 @@ const fileSchema = hostSchema.extend({
 
 export const isLoopback = (hostname: string): boolean => /^(?:localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(hostname);
 
-/** `registry` is a valid `HOST[:PORT]`. Of `directories`, the first that has a folder for it counts; `_default` only if none has. */
+/**
+ * `registry` is a valid `HOST[:PORT]`. Of `directories`, the first that has a folder for it counts; `_default` only if
+ * none has.
+ */
 export async function endpointsOf(registry: string, directories: readonly string[]): Promise<Endpoint[]> {
   const host = registry === 'docker.io' ? DOCKER_HUB : registry;
   const own = { base: `https://${host}/v2`, isMirror: false, capabilities: ALL, tls: SYSTEM_TLS, headers: {} };

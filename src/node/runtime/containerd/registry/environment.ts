@@ -1,4 +1,7 @@
-/** The proxy and the trusted CAs of this machine, found as Docker and containerd find them. Node.js by itself uses neither. */
+/**
+ * The proxy and the trusted CAs of this machine, found as Docker and containerd find them. Node.js by itself uses
+ * neither.
+ */
 import { readdir, readFile } from 'node:fs/promises';
 import { BlockList, isIP } from 'node:net';
 import { join } from 'node:path';
@@ -19,7 +22,10 @@ const BUNDLES = [
 
 const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
-/** PEM texts: the machine's CAs, and those that Node.js trusts. Read each time, so `update-ca-certificates` needs no restart. */
+/**
+ * PEM texts: the machine's CAs, and those that Node.js trusts. Read each time, so `update-ca-certificates` needs no
+ * restart.
+ */
 export async function trustedAuthorities(environment: Environment): Promise<string[]> {
   const { SSL_CERT_FILE: file, SSL_CERT_DIR: directories = '', NODE_EXTRA_CA_CERTS: extra } = environment;
   const read = (path: string) => readFile(path, 'latin1').catch(() => '');

@@ -1,4 +1,7 @@
-/** TLS settings for registries. The files are read for every pull, but parsed only when they changed: that blocks for a fifth of a second. */
+/**
+ * TLS settings for registries. The files are read for every pull, but parsed only when they changed: that blocks for a
+ * fifth of a second.
+ */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';

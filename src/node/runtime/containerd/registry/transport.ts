@@ -1,4 +1,7 @@
-/** HTTP requests of one pull: proxies, TLS, redirects and timeouts. Credentials never follow a redirect to another origin. */
+/**
+ * HTTP requests of one pull: proxies, TLS, redirects and timeouts. Credentials never follow a redirect to another
+ * origin.
+ */
 import { request as httpRequest, type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { LookupFunction } from 'node:net';

@@ -1,0 +1,1 @@
+export function commentProblems(file: string, text: string): string[];
