@@ -70,7 +70,7 @@ export const MUTATIONS: Readonly<Record<string, Mutation>> = {
   'majority-evictions': {
     file: 'src/store/replication/homes.ts',
     edits: [['deletedAt >= this.own.majorityUntil() && ', '']],
-    foundBy: { test: 'test/simulation/whole-stalemate.test.ts', title: 'keeps the evictions of a majority' },
+    foundBy: { test: 'test/simulation/whole-stalemate.test.ts', title: 'was lost afterwards, and has rebooted' },
   },
   /** A peer that was cut off keeps its evictions from a worker that the others still heard. */
   'worker-evictions': {
