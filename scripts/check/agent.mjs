@@ -6,6 +6,7 @@ const MAX_FILES = 32;
 const MAX_LINES = 2_500;
 const SCHEMA = 'src/agent/config.ts';
 
+/** @type {[RegExp, string][]} */
 const FORBIDDEN = [
   [/^\s*(?:export )?(?:abstract )?class \w+(?! extends Error\b)\b/, 'a class'],
   [/\bnew Controller\b|\.addHandler\(/, 'a controller'],

@@ -16,6 +16,6 @@ for (const route of routes) {
   const port = url.port || (url.protocol === 'https:' ? '443' : '80');
   const args = [`--net=/run/netns/${namespace}`, process.execPath, '-e', LISTEN, address, port];
   spawn('nsenter', args, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] }).on('message', (_, server) =>
-    server.on('connection', (client) => pipeline(client, connect(Number(port), url.hostname), client, () => {})),
+    server?.on('connection', (client) => pipeline(client, connect(Number(port), url.hostname), client, () => {})),
   );
 }

@@ -9,7 +9,7 @@ restarts() { kubectl get pod "$1" -o 'jsonpath={.status.containerStatuses[0].res
 start_witness() {
   local home=$run/outside
   guest 'skein token create --witness' >"$home/witness-token"
-  nsenter --net=/run/netns/skein-vm "$home/program/bin/skein" agent --witness --name witness --address $OUTSIDE --data-dir "$home/witness" \
+  nsenter --net=/run/netns/skein-vm "$home/program/bin/skein" agent --witness --name witness --address "$OUTSIDE" --data-dir "$home/witness" \
     --api-port 6444 --p2p-port 7444 --wireguard-port 7445 --join "@$home/witness-token" </dev/null >>"$run/witness.log" 2>&1 &
   witness_pid=$!
   await "three peers (see $run/witness.log)" prints ' 3 of 3 peers' guest 'skein status'
