@@ -7,7 +7,7 @@ const SOURCES = fileURLToPath(new URL('../../../src', import.meta.url));
 
 describe("a worker's agent", () => {
   it('imports no store, controller, libp2p, CA or Ingress code', () => {
-    const loaded = new Set([join(SOURCES, 'agent/worker/worker.ts')]);
+    const loaded = new Set([join(SOURCES, 'agent/worker.ts')]);
     for (const file of loaded) {
       for (const [, path] of readFileSync(file, 'utf8').matchAll(/^import (?!type )[^;']*'(\.[^']*)\.js';/gm)) {
         loaded.add(join(dirname(file), `${path}.ts`));
