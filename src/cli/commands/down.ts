@@ -5,6 +5,7 @@
 import type { Command } from 'commander';
 import { identityOf } from '../../compose/translate/translate.js';
 import { isData } from '../compose/changes.js';
+import { lossesOf, lossWarning, refuseLosses } from '../compose/container-data.js';
 import { isInspection } from '../compose/inspection.js';
 import { isClaim, isWorkload, ProjectClient } from '../compose/project-client.js';
 import { addProjectOptions, loadProject, namespaceOf, type ProjectFlags } from '../compose/project.js';
@@ -16,6 +17,7 @@ import { printable } from '../printers/printable.js';
 
 interface Flags extends ProjectFlags {
   readonly volumes?: true;
+  readonly discardContainerData?: true;
   readonly timeout: string;
 }
 
@@ -25,6 +27,7 @@ export function configure(command: Command, context: CliContext): void {
       'Remove a Compose project. Its volumes are kept unless --volumes is given. With -p, no file is needed.',
     )
     .option('-v, --volumes', "Also delete the project's volumes and their data")
+    .option('--discard-container-data', 'Delete containers although they hold data that is in no volume')
     .option('--timeout <duration>', 'How long pods may take to stop', '5m');
   addConnectionOptions(command).action((flags: Flags) => down(flags, context));
 }
@@ -40,6 +43,13 @@ async function down(flags: Flags, context: CliContext): Promise<void> {
   if (objects.length === 0) {
     context.stderr.write(`The namespace ${namespace} has nothing of the project ${printable(name)}.\n`);
     return;
+  }
+  if (!flags.volumes && !flags.discardContainerData) {
+    const losses = await lossesOf(client, objects, [], context);
+    // An image that cannot be read may have no VOLUME, and scripts rely on down for such projects.
+    const certain = losses.filter(({ paths }) => paths);
+    refuseLosses(certain, 'down');
+    for (const loss of losses) context.stderr.write(`${lossWarning(loss)}\n`);
   }
   const claims = objects.filter(isClaim);
   // Pods keep their names and files until they have stopped.

@@ -9,12 +9,13 @@ import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
 import { dataNames } from '../../compose/translate/data-names.js';
 import { recordedImages } from '../../compose/translate/images.js';
 import { objectName } from '../../compose/translate/names.js';
+import type { Home } from '../../compose/translate/options.js';
 import { objectsOf, translate, type TranslateOptions, type Translation } from '../../compose/translate/translate.js';
 import { Warnings } from '../../compose/warnings.js';
-import { changesText, containersOf, planChanges } from '../compose/changes.js';
-import { heldServices, heldText, withoutHeld } from '../compose/container-data.js';
+import { changesText, containersOf, planChanges, serviceOf } from '../compose/changes.js';
+import { heldServices, heldText, lossesOf, refuseLosses, withoutHeld } from '../compose/container-data.js';
 import { inspectImages, planInspections } from '../compose/inspection.js';
-import { readMachines, recordHomes } from '../compose/machines.js';
+import { readMachines, recordHomes, restoreHomes } from '../compose/machines.js';
 import { isClaim, isWorkload, namespaceObject, ProjectClient } from '../compose/project-client.js';
 import {
   addProjectOptions,
@@ -123,16 +124,21 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
     if (one.isChanged) throw new CliError(printable(located(at, `${key}: ${heldText(one)}`)));
     warnings.add(at, `${key}: ${heldText(one)}`, { key, isAboutData: true });
   }
+  const disabled = new Set([...project.disabled.keys(), ...held.map(({ service }) => service.name)].map(objectName));
+  if (!flags.discardContainerData && !flags.dryRun) {
+    const affected = existing.filter((object) => !disabled.has(serviceOf(object)));
+    refuseLosses(await lossesOf(client, affected, whole.services, context), 'up');
+  }
   printWarnings(warnings, context);
   const translation = withoutHeld(whole, held);
   const changes = await planChanges(client, translation, existing, {
-    disabled: new Set([...project.disabled.keys(), ...held.map(({ service }) => service.name)].map(objectName)),
+    disabled,
     scratch: hasNamespace || !flags.dryRun ? namespace : 'default',
   });
   context.stdout.write(changesText(changes, existing));
   if (flags.dryRun) return;
   await recordHomes(client, machines.homes, whole.homes);
-  await rollOut(client, { translation, changes, existing, timeoutMs }, flags, context);
+  await rollOut(client, { translation, changes, existing, timeoutMs }, machines.homes, flags, context);
   await client.remove(changes.obsolete, timeoutMs);
   context.stdout.write(`Project ${project.name} is up in the namespace ${namespace}.\n`);
   for (const line of summaryOf(whole, await client.running(), await client.pods()))
@@ -169,6 +175,7 @@ async function checkDevices(client: ProjectClient, { services }: Translation): P
 async function rollOut(
   client: ProjectClient,
   plan: RolloutPlan,
+  earlierHomes: readonly Home[],
   { rollback }: Flags,
   context: CliContext,
 ): Promise<void> {
@@ -181,6 +188,7 @@ async function rollOut(
       context.stderr.write(`The project is left as it is; see skein get pods -n ${client.namespace}.\n`);
     } else {
       context.stdout.write('Rolling back.\n');
+      await restoreHomes(client, earlierHomes);
       const isHealthy = await rollout.rollBack();
       context.stderr.write(
         isHealthy

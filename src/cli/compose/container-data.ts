@@ -4,18 +4,46 @@
  * written so far, so the user must ask for that.
  */
 import type { KubeObject } from '../../api/object.js';
-import type { Pod } from '../../api/types/core-v1.js';
+import type { Container, Pod } from '../../api/types/core-v1.js';
 import { recordedImages } from '../../compose/translate/images.js';
-import { IMAGES_ANNOTATION } from '../../compose/translate/names.js';
+import { IMAGES_ANNOTATION, objectName } from '../../compose/translate/names.js';
 import type { ServicePlan, Translation } from '../../compose/translate/translate.js';
+import type { CliContext } from '../context.js';
+import { CliError } from '../failure.js';
+import { printable } from '../printers/printable.js';
 import { containersOf, serviceOf, templateOf } from './changes.js';
-import { isWorkload } from './project-client.js';
+import { inspectImages, inspectionSpec, type Inspection } from './inspection.js';
+import { isWorkload, type ProjectClient } from './project-client.js';
+
+/** A machine that is down never answers. */
+const READING_MS = 60_000;
+const UNKNOWN_PATHS = "its image's VOLUMEs, if there are any,";
 
 export interface Held {
   readonly service: ServicePlan;
   readonly paths: readonly string[];
   /** The files ask for another image, command, variable or file than it has. */
   readonly isChanged: boolean;
+}
+
+const isEarlier = ({ metadata }: KubeObject) => metadata.annotations?.[IMAGES_ANNOTATION] === undefined;
+const runs = ({ image = '' }: Container, reference: string) => image === reference || image.startsWith(`${reference}@`);
+
+/** The record of a container whose changed image could not be read is still that of the image before. */
+function unreadContainers(workload: KubeObject): Container[] {
+  const read = [...recordedImages([workload])].filter(([, { settings }]) => settings);
+  return containersOf(workload).filter(
+    (one) => !read.some(([service, { reference }]) => objectName(service) === one.name && runs(one, reference)),
+  );
+}
+
+/** Those of `paths` at which the containers have no mount, or one that ends with the pod and is not meant to. */
+function unkept(paths: readonly string[], workload: KubeObject, containers = containersOf(workload)): string[] {
+  const volumes = templateOf(workload)?.spec?.volumes ?? [];
+  const kept = containers
+    .flatMap(({ volumeMounts = [] }) => volumeMounts)
+    .filter(({ name }) => volumes.some((one) => one.name === name && (!one.emptyDir || one.emptyDir.medium)));
+  return paths.filter((path) => kept.every(({ mountPath }) => mountPath !== path));
 }
 
 /** A digest that only this release adds to a tag is no change. */
@@ -38,18 +66,13 @@ export function heldServices(
 ): Held[] {
   return services.flatMap((service) => {
     const isOwn = (object: KubeObject) => serviceOf(object) === serviceOf(service.workload);
-    const isRead = (workload: KubeObject) => recordedImages([workload]).get(service.name)?.settings !== undefined;
+    const isRead = (workload: KubeObject) => unreadContainers(workload).length === 0;
     const live = existing.find((one) => isWorkload(one) && isOwn(one));
     const isRunning = pods.some((pod) => isOwn(pod) && pod.status?.phase === 'Running');
     if (!live || !isRunning || isRead(live)) return [];
-    const volumes = templateOf(live)?.spec?.volumes ?? [];
-    const kept = containersOf(live)
-      .flatMap(({ volumeMounts = [] }) => volumeMounts)
-      .filter(({ name }) => volumes.some((one) => one.name === name && (!one.emptyDir || one.emptyDir.medium)));
-    const paths = service.unnamedPaths.filter((path) => kept.every(({ mountPath }) => mountPath !== path));
+    const paths = unkept(service.unnamedPaths, live);
     // The first `up` of this release replaces most pods, whether their files have changed or not.
-    const isEarlier = live.metadata.annotations?.[IMAGES_ANNOTATION] === undefined;
-    if (isEarlier && !isRead(service.workload) && !isDryRun) paths.push("its image's VOLUMEs, if there are any,");
+    if (isEarlier(live) && !isRead(service.workload) && !isDryRun) paths.push(UNKNOWN_PATHS);
     const isChanged = essenceOf(live, service) !== essenceOf(service.workload, service);
     return paths.length > 0 ? [{ service, paths, isChanged }] : [];
   });
@@ -71,3 +94,55 @@ export function withoutHeld(translation: Translation, held: readonly Held[]): Tr
   );
   return { ...translation, services, claims };
 }
+
+export interface Loss {
+  readonly service: string;
+  /** Undefined for a container of an earlier release whose image cannot be read. */
+  readonly paths: readonly string[] | undefined;
+}
+
+/**
+ * What is lost with the running containers of `objects` whose images were never read. It reads them now. A container
+ * that keeps its image in one of `successors` is left to {@link heldServices}.
+ */
+export async function lossesOf(
+  client: ProjectClient,
+  objects: readonly KubeObject[],
+  successors: readonly ServicePlan[],
+  context: CliContext,
+): Promise<Loss[]> {
+  const running = (await client.pods()).filter(({ status }) => status?.phase === 'Running');
+  const leaving = objects.filter(isWorkload).flatMap((workload) => {
+    const pod = running.find((one) => serviceOf(one) === serviceOf(workload));
+    const { images = [] } = successors.find((one) => serviceOf(one.workload) === serviceOf(workload)) ?? {};
+    const stays = (container: Container) =>
+      images.some(({ service, reference }) => objectName(service) === container.name && runs(container, reference));
+    return unreadContainers(workload).flatMap((own) => (pod && !stays(own) ? [{ workload, pod, own }] : []));
+  });
+  if (leaving.length === 0) return [];
+  const inspections = leaving.map(({ pod, own }, at): Inspection => {
+    const [reference, { nodeName, securityContext } = {}] = [own.image ?? '', pod.spec];
+    const specs = [inspectionSpec(reference, 'IfNotPresent', own, { nodeName, securityContext })];
+    const wish = { service: `${own.name}-${at}`, reference, pull: 'missing' } as const;
+    return { wish, isPulled: false, specs, isOptional: true };
+  });
+  const known = await inspectImages(client, inspections, new Map(), READING_MS, context);
+  return leaving.flatMap(({ workload, own }, at) => {
+    const volumes = known.get(`${own.name}-${at}`)?.settings?.Volumes;
+    const paths = volumes && unkept(volumes, workload, [own]);
+    // This release warned when it started a container without reading its image.
+    return (paths ? paths.length > 0 : isEarlier(workload)) ? [{ service: own.name, paths }] : [];
+  });
+}
+
+export function refuseLosses(losses: readonly Loss[], command: 'up' | 'down'): void {
+  const lines = losses.map(
+    ({ service, paths = [UNKNOWN_PATHS] }) =>
+      `${service}: what it wrote to ${paths.join(', ')} is only in its container, which would be deleted. ` +
+      `Save that data, and run skein ${command} --discard-container-data`,
+  );
+  if (lines.length > 0) throw new CliError(lines.map(printable).join('\nerror: '));
+}
+
+export const lossWarning = ({ service, paths = [UNKNOWN_PATHS] }: Loss): string =>
+  printable(`Warning about data: ${service}: what it wrote to ${paths.join(', ')} is deleted with its container`);

@@ -6,7 +6,7 @@
 import { IMAGE_INSPECTED, INSPECT_IMAGE, parseImageReport, type ImageReport } from '../../api/image-settings.js';
 import { isReady } from '../../api/readiness.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
-import type { Pod, PodSpec } from '../../api/types/core-v1.js';
+import type { Container, Pod, PodSpec } from '../../api/types/core-v1.js';
 import { safeSuffix, systemRandom } from '../../base/random.js';
 import { sameJson } from '../../base/same-json.js';
 import { present } from '../../compose/translate/draft.js';
@@ -30,9 +30,39 @@ export interface Inspection {
   readonly wish: ImageWish;
   readonly isPulled: boolean;
   readonly specs: readonly PodSpec[];
+  /** The image of a running container. It is not announced, and a failure only leaves it unknown. */
+  readonly isOptional?: boolean;
 }
 
 export const isInspection = ({ metadata }: Pod): boolean => metadata.annotations?.[INSPECT_IMAGE] !== undefined;
+
+/** `own` is the service's container, and `fields` are those of its pod that matter here. */
+export function inspectionSpec(
+  image: string,
+  imagePullPolicy: 'Always' | 'IfNotPresent' | 'Never',
+  own: Container | undefined,
+  fields: Partial<Record<keyof PodSpec, unknown>>,
+): PodSpec {
+  const { cpu, memory } = own?.resources?.limits ?? {};
+  const container = {
+    name: 'image',
+    image,
+    imagePullPolicy,
+    // An earlier kubelet does not know the annotation, and must not run the image's program.
+    command: ['/skein-never-runs'],
+    // For the namespace's Pod Security level and quota.
+    securityContext: own?.securityContext ?? {},
+    resources: { limits: present({ cpu, memory }), requests: { cpu: '0', memory: '0' } },
+  };
+  return {
+    containers: [container],
+    restartPolicy: 'Never',
+    activeDeadlineSeconds: DEADLINE_SECONDS,
+    automountServiceAccountToken: false,
+    enableServiceLinks: false,
+    ...(present(fields) as Partial<PodSpec>),
+  };
+}
 
 /** Those of images that are new, or whose tags are to be looked up again. */
 export function planInspections(
@@ -51,7 +81,8 @@ export function planInspections(
         ? Array.from(nodes, (nodeName) => ({ nodeName }))
         : [{ affinity: pod.affinity, nodeSelector: pod.nodeSelector }];
     // A machine that forbids them rejects this pod as it would the service's.
-    const { sysctls } = pod.securityContext ?? {};
+    const { securityContext } = pod;
+    const { sysctls } = securityContext ?? {};
     const hasNewSysctls =
       sysctls && !pods.some((one) => isReady(one) && sameJson(one.spec?.securityContext?.sysctls, sysctls));
     return images.flatMap((wish): Inspection[] => {
@@ -62,28 +93,8 @@ export function planInspections(
       const before = known.get(service);
       if (before?.reference === reference && before.settings && !isPulled && !hasNewSysctls) return [];
       const own = containersOf(workload).find(({ name }) => name === objectName(service));
-      const { cpu, memory } = own?.resources?.limits ?? {};
-      const container = {
-        name: 'image',
-        image: reference,
-        imagePullPolicy: isPulled ? 'Always' : pull === 'never' ? 'Never' : 'IfNotPresent',
-        // An earlier kubelet does not know the annotation, and must not run the image's program.
-        command: ['/skein-never-runs'],
-        // For the namespace's Pod Security level and quota.
-        securityContext: own?.securityContext ?? {},
-        resources: { limits: present({ cpu, memory }), requests: { cpu: '0', memory: '0' } },
-      } as const;
-      const specs = places.map((place) => ({
-        containers: [{ ...container, command: [...container.command] }],
-        restartPolicy: 'Never' as const,
-        activeDeadlineSeconds: DEADLINE_SECONDS,
-        automountServiceAccountToken: false,
-        enableServiceLinks: false,
-        ...(present<Partial<Record<keyof PodSpec, unknown>>>({
-          ...place,
-          securityContext: pod.securityContext,
-        }) as Partial<PodSpec>),
-      }));
+      const policy = isPulled ? 'Always' : pull === 'never' ? 'Never' : 'IfNotPresent';
+      const specs = places.map((place) => inspectionSpec(reference, policy, own, { ...place, securityContext }));
       return [{ wish, isPulled, specs }];
     });
   });
@@ -113,9 +124,12 @@ export function knownAfter(
   before: KnownImage | undefined,
 ): KnownImage {
   const { reference } = wish;
+  // The earlier settings remain the best guess, but only under the earlier name.
+  if (!report.settings && before?.settings && before.reference !== reference) return before;
   const isSame = before?.reference === reference && before.id === report.id;
   const isPinned = isSame && wish.pull !== 'always' ? before.isPinned : isPulled && report.id.includes('@');
-  return { reference, isPinned, id: report.id, settings: report.settings ?? before?.settings };
+  const settings = report.settings ?? (isSame ? before.settings : undefined);
+  return { reference, isPinned, id: report.id, ...(settings && { settings }) };
 }
 
 /** Resolves with what is known of the images then. Throws if one cannot be pulled. */
@@ -132,7 +146,7 @@ export async function inspectImages(
   try {
     for (const inspection of inspections) {
       const { service, reference } = inspection.wish;
-      stdout.write(`${service}: pulling ${printable(reference.split('@', 1)[0] ?? '')}\n`);
+      if (!inspection.isOptional) stdout.write(`${service}: pulling ${printable(reference.split('@', 1)[0] ?? '')}\n`);
       for (const spec of inspection.specs) {
         const name = `${objectName(service)}-pull-${safeSuffix(systemRandom, 5)}`;
         const labels = { [PROJECT_LABEL]: objectName(client.project) };
@@ -151,7 +165,7 @@ export async function inspectImages(
           : { type: 'failed', text: `the pod ${name} was deleted by somebody else` };
         const isPending = outcome.type === 'waiting' || (outcome.type === 'unscheduled' && elapsedMs < SCHEDULING_MS);
         if (isPending && elapsedMs <= timeoutMs) continue;
-        if (isPending || outcome.type === 'failed') {
+        if ((isPending || outcome.type === 'failed') && !inspection.isOptional) {
           const text = outcome.type === 'failed' ? outcome.text : `timed out while ${reference} is being pulled`;
           throw new CliError(`${service}: ${printable(text)}\nNothing was changed.`);
         }

@@ -42,12 +42,19 @@ export async function readMachines(client: ProjectClient): Promise<Machines> {
   return { nodes: nodes && byPreference(nodes, own), pods, homes: Array.isArray(homes) ? homes.filter(isHome) : [] };
 }
 
+const writeHomes = (client: ProjectClient, homes: readonly Home[]) =>
+  client.apply({ ...recordOf(client), data: { homes: JSON.stringify(homes) } } as ConfigMap);
+
 /** Services that are gone stay in the record: their paths may come back under another name. */
 export async function recordHomes(client: ProjectClient, before: readonly Home[], now: readonly Home[]): Promise<void> {
   const isSuperseded = ({ service, paths }: Home) =>
     now.some((one) => one.service === service && (one.paths.length > 0 || paths.length === 0));
   const others = before.filter((home) => !isSuperseded(home));
   const homes = [...now, ...others].slice(0, MAX_HOMES);
-  if (!sameJson(homes, before))
-    await client.apply({ ...recordOf(client), data: { homes: JSON.stringify(homes) } } as ConfigMap);
+  if (!sameJson(homes, before)) await writeHomes(client, homes);
+}
+
+/** For a rollback, which returns the services to the machines that have their data. */
+export async function restoreHomes(client: ProjectClient, homes: readonly Home[]): Promise<void> {
+  if (await client.find(recordOf(client))) await writeHomes(client, homes);
 }

@@ -8,7 +8,7 @@ import { RELATIVE } from '../read/long-forms.js';
 import { attach, isMounted, pathBelow, type Placement } from './attach.js';
 import { present, type Context, type Draft } from './draft.js';
 import type { Field } from './field.js';
-import { objectName, shortHash } from './names.js';
+import { DIRECTORY_ANNOTATION, objectName, shortHash } from './names.js';
 import { hasFiles, projectedFiles, readContent, readDirectory, type ProjectFile } from './project-files.js';
 
 /** Every machine has these, and they hold nobody's data. */
@@ -63,10 +63,31 @@ export class ProjectDirectories {
     return this.locations.get(path);
   }
 
-  /** The mounted directories inside `path` that have a claim of their own. */
+  /** The directories inside `path` that have a claim of their own, whether they are mounted now or were before. */
   volumesBelow(path: string): Location[] {
-    const inside = [...this.mounted.keys()].filter((other) => pathBelow(path, other) !== undefined).sort();
+    const earlier = [...this.context.claims.withData].flatMap(([name, { metadata }]) => {
+      const root = posix.resolve(this.context.project.directory, metadata.annotations?.[DIRECTORY_ANNOTATION] ?? '');
+      return this.own(root).claimName === name ? [root] : [];
+    });
+    const known = new Set([...this.mounted.keys(), ...earlier]);
+    const inside = [...known].filter((other) => pathBelow(path, other) !== undefined).sort();
     return inside.flatMap((other) => this.locate(other) ?? []).filter(({ root, subPath }) => !subPath && root !== path);
+  }
+
+  isMounted(path: string): boolean {
+    return this.mounted.has(path);
+  }
+
+  /** An unused claim that may be of a directory inside `path`. 400d1ee9 recorded none, so only its name tells. */
+  unrecordedBelow(path: string): string | undefined {
+    const prefix = `${objectName(posix.relative(this.context.project.directory, path))}-`.slice(0, 31);
+    return [...this.context.claims.withData].find(
+      ([name, { metadata }]) =>
+        metadata.annotations?.[DIRECTORY_ANNOTATION] === undefined &&
+        /-[0-9a-f]{10}$/.test(name) &&
+        name.slice(0, -11).startsWith(prefix) &&
+        [...this.mounted.keys()].every((other) => this.own(other).claimName !== name),
+    )?.[0];
   }
 
   /** The nearest volume around `path`, whether it is mounted now or was before. */
@@ -154,6 +175,14 @@ export function bindMount(draft: Draft, mount: Field, directories: ProjectDirect
   if (!location) return copiedMount(draft, mount, directories, placement);
   const { root, claimName, subPath } = location;
   const options = mount.get('x-skein');
+  const hidden = subPath ? undefined : directories.unrecordedBelow(path);
+  if (hidden !== undefined) {
+    const text =
+      `the claim ${hidden} may be that of a directory inside ${directories.shown(path)}, and would not show there; ` +
+      'run up once with that directory mounted too, or delete the claim';
+    if (!context.claims.existing.has(claimName)) throw mount.error(text);
+    mount.warnOfData(text);
+  }
   if (subPath) {
     context.claims.directoriesOf(claimName).add(subPath);
     if (options.isSet) options.warnOfData(`has no effect: the directory is in the volume ${directories.shown(root)}`);
@@ -183,6 +212,8 @@ export function addInnerVolumes(
     if (isMounted(draft, mountPath)) continue;
     attachLocation(draft, directories.shown(inner.root), inner, { ...placement, mountPath });
     const outer = directories.around(inner.root);
+    if (!outer && !directories.isMounted(inner.root))
+      mount.warnOfData(`${directories.shown(inner.root)} is still the volume ${inner.claimName}, and is not copied`);
     if (!outer) continue;
     const [innerName, outerName] = [directories.shown(inner.root), directories.shown(outer.root)];
     mount.warnOfData(

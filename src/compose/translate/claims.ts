@@ -2,9 +2,18 @@
 import { parseQuantity } from '../../api/quantity.js';
 import { ANNOTATION, annotationOf } from '../../api/storage/claims.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { isRecord } from '../../base/is-record.js';
 import { ComposeError } from '../problems.js';
 import { sizeText, type Field } from './field.js';
-import { DIRECTORIES_ANNOTATION, objectName, parseNote, PROJECT_ANNOTATION, PROJECT_LABEL } from './names.js';
+import {
+  DIRECTORIES_ANNOTATION,
+  DIRECTORY_ANNOTATION,
+  IMAGE_VOLUMES_ANNOTATION,
+  objectName,
+  parseNote,
+  PROJECT_ANNOTATION,
+  PROJECT_LABEL,
+} from './names.js';
 
 export const DEFAULT_STORAGE_CLASS = 'skein-replicated';
 const LOCAL_STORAGE_CLASS = 'skein-local';
@@ -27,6 +36,17 @@ export interface ClaimPlan {
   readonly hasDefaultSize: boolean;
 }
 
+/** Where a claim has a `VOLUME` of a service's image. */
+export interface ImageVolume {
+  readonly service: string;
+  readonly path: string;
+  /** In a claim of anonymous volumes, this is below the directory of each replica. */
+  readonly directory: string;
+}
+
+const isImageVolume = (value: unknown): value is ImageVolume =>
+  isRecord(value) && ['service', 'path', 'directory'].every((key) => typeof value[key] === 'string');
+
 export const requestedBytes = ({ spec }: PersistentVolumeClaim): number =>
   parseQuantity(spec?.resources?.requests?.['storage'] ?? 0).value;
 
@@ -37,6 +57,9 @@ export const isBlank = ({ spec, status }: PersistentVolumeClaim): boolean =>
 export class Claims {
   private readonly claims = new Map<string, Claim>();
   private readonly directories = new Map<string, Set<string>>();
+  private readonly imageVolumes = new Map<string, readonly ImageVolume[]>();
+  /** Those that have a volume, and are not being deleted. */
+  readonly withData: ReadonlyMap<string, PersistentVolumeClaim>;
   /** Those that earlier runs created. */
   readonly existing: ReadonlyMap<string, PersistentVolumeClaim>;
 
@@ -45,6 +68,11 @@ export class Claims {
     existing: readonly PersistentVolumeClaim[],
   ) {
     this.existing = new Map(existing.map((claim) => [claim.metadata.name ?? '', claim]));
+    this.withData = new Map([...this.existing].filter(([, one]) => !isBlank(one) && !one.metadata.deletionTimestamp));
+    for (const [name, { metadata }] of this.withData) {
+      const noted = parseNote(metadata.annotations?.[IMAGE_VOLUMES_ANNOTATION]);
+      if (Array.isArray(noted)) this.imageVolumes.set(name, noted.filter(isImageVolume));
+    }
   }
 
   /** `options` is the `x-skein` of the volume or mount. */
@@ -84,6 +112,19 @@ export class Claims {
     return directories;
   }
 
+  /** The `VOLUME`s of a service that this run or an earlier one has put into claims. The record outlives `down`. */
+  imageVolumesOf(service: string): (ImageVolume & { readonly claim: string })[] {
+    return [...this.imageVolumes].flatMap(([claim, volumes]) =>
+      volumes.filter((one) => one.service === service).map((one) => ({ ...one, claim })),
+    );
+  }
+
+  noteImageVolume(name: string, volume: ImageVolume): void {
+    const volumes = this.imageVolumes.get(name) ?? [];
+    const at = volumes.findIndex(({ service, path }) => service === volume.service && path === volume.path);
+    this.imageVolumes.set(name, at < 0 ? [...volumes, volume] : volumes.with(at, volume));
+  }
+
   /** Whether it is a claim of the project whose pods must all be on one machine. */
   keepsTogether(name: string): boolean {
     return this.claims.has(name) && KEEPS_PODS_TOGETHER.has(this.classOf(name));
@@ -105,9 +146,12 @@ export class Claims {
       const storage = sizeText(bytes ?? DEFAULT_BYTES);
       const grows = !kept || (bytes ?? 0) > requestedBytes(kept);
       const directories = [...this.directoriesOf(name)].sort();
+      const volumes = this.imageVolumes.get(name);
       const annotations = {
         [PROJECT_ANNOTATION]: project,
         ...(directories.length > 0 && { [DIRECTORIES_ANNOTATION]: JSON.stringify(directories) }),
+        ...(origin.startsWith('./') && { [DIRECTORY_ANNOTATION]: origin }),
+        ...(volumes && { [IMAGE_VOLUMES_ANNOTATION]: JSON.stringify(volumes) }),
       };
       const object: PersistentVolumeClaim = {
         apiVersion: 'v1',

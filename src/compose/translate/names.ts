@@ -12,6 +12,10 @@ export const VERSION_ANNOTATION = 'compose.skein.dev/version';
 export const IMAGES_ANNOTATION = 'compose.skein.dev/images';
 /** On a claim: the project directories below its own that are mounted from it, as a JSON list. */
 export const DIRECTORIES_ANNOTATION = 'compose.skein.dev/directories';
+/** On a claim: the project directory that it stands for, such as `./data`. */
+export const DIRECTORY_ANNOTATION = 'compose.skein.dev/directory';
+/** On a claim: the images' `VOLUME`s that it holds, as a JSON list. */
+export const IMAGE_VOLUMES_ANNOTATION = 'compose.skein.dev/image-volumes';
 
 /** Leaves room for the suffixes of StatefulSets, Jobs and their pods. */
 const MAX_NAME = 42;

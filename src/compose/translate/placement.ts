@@ -9,7 +9,7 @@
  */
 import { compileRequirement } from '../../api/selectors/node.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
-import { child, itemsOf, textAt } from '../read/tree.js';
+import { child, entriesOf, itemsOf, textAt } from '../read/tree.js';
 import { pathBelow } from './attach.js';
 import { HOSTNAME } from './constraints.js';
 import type { Context, Draft } from './draft.js';
@@ -21,6 +21,8 @@ interface Group {
   readonly claims: readonly string[];
   readonly paths: readonly string[];
 }
+
+const ADVICE = 'choose one with the constraint node.hostname == NAME';
 
 const distinct = (items: readonly string[]) => [...new Set(items)].sort();
 const overlap = (some: readonly string[], others: readonly string[]) =>
@@ -97,18 +99,45 @@ function fits({ constraints, pod, devices }: Draft, { metadata: { labels = {} },
   );
 }
 
+const placesOf = (pods: readonly Pod[]) =>
+  distinct(pods.filter(({ status }) => status?.phase !== 'Failed').flatMap(({ spec }) => spec?.nodeName ?? []));
+
 const nodesOf = (pods: readonly Pod[], { name }: Draft) =>
-  distinct(
-    pods
-      .filter(({ metadata, status }) => metadata.labels?.[SERVICE_LABEL] === name && status?.phase !== 'Failed')
-      .flatMap(({ spec }) => spec?.nodeName ?? []),
-  );
+  placesOf(pods.filter(({ metadata }) => metadata.labels?.[SERVICE_LABEL] === name));
+
+/** The pods of a global service say nothing about where data is, so they have none. */
+function hostPathsOf({ metadata, spec }: Pod, areWritten = false): string[] {
+  if (metadata.ownerReferences?.some(({ kind }) => kind === 'DaemonSet')) return [];
+  const containers = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
+  const written = containers.flatMap(({ volumeMounts = [] }) => volumeMounts).filter(({ readOnly }) => !readOnly);
+  return (spec?.volumes ?? [])
+    .filter(({ name }) => !areWritten || written.some((mount) => mount.name === name))
+    .flatMap(({ hostPath }) => hostPath?.path ?? []);
+}
 
 const namedIn = ({ constraints }: Draft) =>
   constraints.find(({ key, operator }) => key === HOSTNAME && operator === 'In')?.values ?? [];
 
 /** The first list that is not empty. */
 const firstOf = (...choices: readonly (readonly string[])[]) => choices.find(({ length }) => length > 0) ?? [];
+
+/** The machines of the pods with one of these paths, or else with a path around or inside one. */
+const placesWith = (paths: readonly string[], pods: readonly Pod[], areWritten = false) =>
+  firstOf(
+    placesOf(pods.filter((pod) => hostPathsOf(pod, areWritten).some((path) => paths.includes(path)))),
+    placesOf(pods.filter((pod) => overlap(paths, hostPathsOf(pod, areWritten)))),
+  );
+
+/** A service that has left the files may be this one under its earlier name. 400d1ee9 recorded no homes. */
+function nodesBeforeRenaming(draft: Draft, pods: readonly Pod[]): readonly string[] {
+  const { model, disabled } = draft.context.project;
+  const names = [...entriesOf(child(model, 'services'), 'services'), ...disabled].map(([key]) => objectName(key));
+  const others = pods.filter(({ metadata }) => !names.includes(metadata.labels?.[SERVICE_LABEL] ?? ''));
+  const nodes = placesWith([...draft.hostPaths.keys()], others, true);
+  if (nodes.length > 1 && namedIn(draft).length === 0)
+    throw draft.service.error(`its data may be on ${nodes.join(' or ')}; ${ADVICE}`);
+  return nodes;
+}
 
 /** The machines that have what the service wrote to its paths. */
 function formerNodes(draft: Draft, { pods, homes }: Machines): readonly string[] {
@@ -117,7 +146,8 @@ function formerNodes(draft: Draft, { pods, homes }: Machines): readonly string[]
     overlap(paths, spec?.volumes?.flatMap(({ hostPath }) => hostPath?.path ?? []) ?? []),
   );
   const home = homes.find((one) => one.service === draft.key && one.paths.length > 0);
-  return firstOf(nodesOf(writers, draft), home?.nodes ?? []);
+  const known = firstOf(nodesOf(writers, draft), home?.nodes ?? []);
+  return known.length > 0 ? known : nodesBeforeRenaming(draft, pods);
 }
 
 function machineOf({ drafts, claims, paths }: Group, machines: Machines, context: Context): readonly string[] {
@@ -125,13 +155,12 @@ function machineOf({ drafts, claims, paths }: Group, machines: Machines, context
   return firstOf(
     drafts.flatMap((draft) => formerNodes(draft, machines)),
     homes.filter((home) => overlap(home.paths, paths)).flatMap((home) => home.nodes),
+    placesWith(paths, pods),
     claims.length > 0 ? drafts.flatMap((draft) => nodesOf(pods, draft)) : [],
     claims.flatMap((name) => context.claims.placeOf(name)?.node ?? []),
     nodes.filter((node) => drafts.every((draft) => fits(draft, node))).map(({ metadata }) => metadata.name ?? ''),
   ).slice(0, 1);
 }
-
-const ADVICE = 'choose one with the constraint node.hostname == NAME';
 
 function tie(group: Group, machines: Machines, context: Context): Home[] {
   const named = group.drafts.flatMap(namedIn).slice(0, 1);

@@ -11,6 +11,28 @@ import { objectName, shortHash } from './names.js';
 
 const REPLICA = 'SKEIN_REPLICA';
 
+const anonymousClaimOf = ({ key }: Draft) => objectName(`${key}-anonymous`);
+
+/** The innermost mount around `path`, if the container can write to it and it outlives the pod. */
+function parentOf({ container, pod }: Draft, path: string) {
+  const [mount] = (container.volumeMounts ?? [])
+    .filter(({ mountPath }) => pathBelow(mountPath, path) !== undefined)
+    .toSorted((a, b) => b.mountPath.length - a.mountPath.length);
+  const volume = pod.volumes?.find(({ name }) => name === mount?.name);
+  if (!mount || !volume || mount.readOnly || !outlivesPod(volume)) return undefined;
+  const subPath = posix.join(mount.subPath ?? mount.subPathExpr ?? '', posix.relative(mount.mountPath, path));
+  return { mount, subPath, claim: volume.persistentVolumeClaim?.claimName };
+}
+
+/** Below a replica's directory. A `VOLUME` keeps its first one, and a new one shows what was written there before. */
+function directoryOf(draft: Draft, path: string, isImageVolume: boolean): string {
+  const claim = anonymousClaimOf(draft);
+  const noted = draft.context.claims.imageVolumesOf(draft.key).find((one) => one.claim === claim && one.path === path);
+  if (noted) return noted.directory;
+  const parent = isImageVolume ? parentOf(draft, path) : undefined;
+  return parent?.claim === claim ? parent.subPath.replace(/^[^/]*\//, '') : `${objectName(path)}-${shortHash(path)}`;
+}
+
 /**
  * One claim has all of a service's anonymous volumes, in a directory for each replica. Returns the name of the pod's
  * volume.
@@ -18,17 +40,21 @@ const REPLICA = 'SKEIN_REPLICA';
 export function attachAnonymous(draft: Draft, field: Field, placement: Placement, options?: Field): string {
   const { mountPath } = placement;
   const { mode, replicas, isJob, order } = draft.run;
-  if (mode === 'global' || (replicas > 1 && (isJob || order === 'start-first'))) {
+  const { claims } = draft.context;
+  const claimName = anonymousClaimOf(draft);
+  const startsFirst = order === 'start-first' && !claims.withData.has(claimName);
+  if (mode === 'global' || (replicas > 1 && (isJob || startsFirst))) {
     field.warnOfData(
       `what is written to ${mountPath} is lost when a pod is replaced, because these replicas have no lasting identity; mount a named volume there`,
     );
     options?.skip();
     return attach(draft, { emptyDir: {} }, placement);
   }
-  const claimName = objectName(`${draft.key}-anonymous`);
-  draft.context.claims.use(claimName, `the anonymous volumes of ${draft.key}`, draft.key, options);
+  claims.use(claimName, `the anonymous volumes of ${draft.key}`, draft.key, options);
   draft.unnamedPaths.push(mountPath);
-  const directory = `${objectName(mountPath)}-${shortHash(mountPath)}`;
+  const isImageVolume = draft.image?.settings?.Volumes.includes(mountPath) === true;
+  const directory = directoryOf(draft, mountPath, isImageVolume);
+  if (isImageVolume) claims.noteImageVolume(claimName, { service: draft.key, path: mountPath, directory });
   const source = { persistentVolumeClaim: { claimName } };
   if (replicas <= 1) return attach(draft, source, { ...placement, subPath: `0/${directory}` });
   // Only a StatefulSet numbers its pods.
@@ -40,35 +66,76 @@ export function attachAnonymous(draft: Draft, field: Field, placement: Placement
 }
 
 /**
- * A `VOLUME` inside a mounted volume stays in that one. Docker would hide it behind an anonymous volume, which
+ * A new `VOLUME` inside a mounted volume stays in that one. Docker would hide it behind an anonymous volume, which
  * surprises most users, and the containerd runtime has always written it there.
  */
-function attachInParent(draft: Draft, mountPath: string): string | undefined {
-  const { container, pod, service } = draft;
-  const [parent] = (container.volumeMounts ?? [])
-    .filter((mount) => pathBelow(mount.mountPath, mountPath) !== undefined)
-    .toSorted((a, b) => b.mountPath.length - a.mountPath.length);
-  const volume = pod.volumes?.find(({ name }) => name === parent?.name);
-  if (!parent || !volume || parent.readOnly || parent.subPathExpr || !outlivesPod(volume)) return undefined;
-  const subPath = posix.join(parent.subPath ?? '', posix.relative(parent.mountPath, mountPath));
-  if (!volume.persistentVolumeClaim) {
-    service
-      .get('image')
-      .warnOfData(
-        `its VOLUME ${mountPath} is kept in the mount at ${parent.mountPath}, and does not get the image's files`,
+function attachImageVolume(draft: Draft, mountPath: string): string {
+  const { key, context, container } = draft;
+  const [image, own, parent] = [draft.service.get('image'), anonymousClaimOf(draft), parentOf(draft, mountPath)];
+  const noted = context.claims.imageVolumesOf(key).filter(({ path }) => path === mountPath);
+  const isAnonymous = noted.some(({ claim }) => claim === own);
+  if (!parent || parent.claim === own) {
+    if (noted[0] && !isAnonymous) {
+      throw image.error(
+        `its VOLUME ${mountPath} is in the claim ${noted[0].claim}, which is no longer mounted around it; ` +
+          `mount that again, or add ${mountPath} to volumes to start with an empty directory`,
       );
+    }
+    return attachAnonymous(draft, image, { mountPath });
+  }
+  const { mount, subPath, claim } = parent;
+  if (isAnonymous) {
+    image.warnOfData(
+      `its VOLUME ${mountPath} stays in the claim ${own}, and is not part of the mount at ${mount.mountPath}`,
+    );
+    return attachAnonymous(draft, image, { mountPath });
+  }
+  if (claim !== undefined) context.claims.noteImageVolume(claim, { service: key, path: mountPath, directory: subPath });
+  else {
+    image.warnOfData(
+      `its VOLUME ${mountPath} is kept in the mount at ${mount.mountPath}, and does not get the image's files`,
+    );
   }
   draft.unnamedPaths.push(mountPath);
-  container.volumeMounts?.push({ name: parent.name, mountPath, subPath });
-  return parent.name;
+  container.volumeMounts?.push({ name: mount.name, mountPath, subPath });
+  return mount.name;
+}
+
+/** Without its image's settings, a service would start with empty directories in place of its earlier `VOLUME`s. */
+function refuseUnmounted(draft: Draft): void {
+  const { claims, options } = draft.context;
+  if (!options.knownImages || options.isDryRun) return;
+  const [own, noted] = [anonymousClaimOf(draft), claims.imageVolumesOf(draft.key)];
+  const refusal = (claim: string, data: string, mounted: string) =>
+    draft.service
+      .get('image')
+      .error(
+        `the image could not be read, and the claim ${claim} has ${data}, which would not be mounted; ` +
+          `try again when a machine of this release can run the service and you may create pods, or ${mounted}`,
+      );
+  const missing = noted.find(({ path }) => !isMounted(draft, path));
+  if (missing) {
+    const { claim, path, directory } = missing;
+    const advice = claim === own ? `add ${path} to volumes` : `mount its directory ${directory} at ${path}`;
+    throw refusal(claim, `the data of ${path}`, advice);
+  }
+  if (claims.withData.has(own) && draft.unnamedPaths.length === 0 && noted.every(({ claim }) => claim !== own))
+    throw refusal(own, 'data of this service', 'list its paths in volumes, or delete the claim');
 }
 
 /** After all other mounts: they take the place of a `VOLUME` at the same path. */
 export function addImageVolumes(draft: Draft): void {
-  const { service } = draft;
-  for (const mountPath of draft.image?.settings?.Volumes ?? []) {
+  const declared = draft.image?.settings?.Volumes;
+  if (!declared) return refuseUnmounted(draft);
+  // A new image may declare a directory around an earlier VOLUME in its place, and expect the data there.
+  const inner = draft.context.claims
+    .imageVolumesOf(draft.key)
+    .filter(({ claim }) => claim === anonymousClaimOf(draft))
+    .map(({ path }) => path)
+    .filter((path) => declared.some((outer) => pathBelow(outer, path) !== undefined));
+  for (const mountPath of [...declared, ...inner].sort()) {
     if (isMounted(draft, mountPath) || /^\/(dev|proc|sys)(\/|$)/.test(mountPath)) continue;
-    const name = attachInParent(draft, mountPath) ?? attachAnonymous(draft, service.get('image'), { mountPath });
+    const name = attachImageVolume(draft, mountPath);
     draft.annotate(FILLED_VOLUMES, mountPath.includes(',') ? name : `${name}:${mountPath}`);
   }
 }

@@ -30,9 +30,19 @@ function annotationsOf(...fields: Field[]): Record<string, string> {
   return Object.fromEntries(annotations);
 }
 
+function mustStopFirst(draft: Draft): boolean {
+  const { order } = draft.run;
+  if (order !== 'start-first') return order === 'stop-first' || draft.isExclusive;
+  const paths = [draft, ...draft.guests].flatMap(({ unnamedPaths }) => unnamedPaths);
+  if (paths.length === 0) return false;
+  const field = draft.service.get('deploy').get('update_config').get('order');
+  field.warnOfData(`the old pod stops first, because both pods would write to the same ${paths.join(', ')}`);
+  return true;
+}
+
 export function workloadOf(draft: Draft): Workload {
   const { service, pod, labels, name } = draft;
-  const { mode, replicas, order, when, attempts, isJob, mustFinish } = draft.run;
+  const { mode, replicas, when, attempts, isJob, mustFinish } = draft.run;
   const deploy = service.get('deploy');
   const members = [draft, ...draft.guests];
   const written = members.flatMap((one) => [one.service.get('labels'), one.service.get('annotations')]);
@@ -80,7 +90,7 @@ export function workloadOf(draft: Draft): Workload {
     revisionHistoryLimit: 0,
     template,
   };
-  const stopsFirst = order === undefined ? draft.isExclusive : order === 'stop-first';
+  const stopsFirst = mustStopFirst(draft);
   const rollingUpdate = stopsFirst ? { maxSurge: 0, maxUnavailable: atOnce } : { maxSurge: atOnce, maxUnavailable: 0 };
   // A Deployment replaces a deleted pod while that is still stopping; only a StatefulSet waits until it is gone.
   const [kind, spec] =

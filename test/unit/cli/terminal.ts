@@ -1,6 +1,6 @@
 /** Runs the command line in this process and keeps what it prints. */
 import { Readable } from 'node:stream';
-import { systemClock } from '../../../src/base/clock.js';
+import { systemClock, type Clock } from '../../../src/base/clock.js';
 
 export interface Printed {
   readonly code: number;
@@ -12,6 +12,7 @@ export interface TerminalOptions {
   readonly env?: Readonly<Record<string, string>>;
   readonly homeDir?: string;
   readonly stdin?: string;
+  readonly clock?: Clock;
 }
 
 export async function skein(args: readonly string[], options: TerminalOptions = {}): Promise<Printed> {
@@ -32,7 +33,7 @@ export async function skein(args: readonly string[], options: TerminalOptions = 
     stderr: sink((text) => (err += text)),
     env: { SKEIN_DATA_DIR: '/nonexistent', ...options.env },
     homeDir: options.homeDir ?? '/nonexistent',
-    clock: systemClock,
+    clock: options.clock ?? systemClock,
   });
   return { code, out, err };
 }

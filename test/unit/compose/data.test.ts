@@ -75,6 +75,74 @@ describe("a Compose project's data", () => {
       assert.equal(claimsOf(result, 'db'), 'db-anonymous');
     });
 
+    const OUTER = ['volumes: ["outer:/srv/store"]', 'volumes: {outer: }'] as const;
+    /** A later run, which finds the claims of `first`. Without `paths`, it cannot read the image. */
+    const after = (first: Result, paths?: string[], more = '', rest = '', isDryRun = false) =>
+      translated(
+        `services: {db: {image: db, ${more}}}\n${rest}`,
+        {},
+        { claims: bound(first), knownImages: imagesWith(paths ? { db: { Volumes: paths } } : {}), isDryRun },
+      );
+
+    it('is not left out after down because the image cannot be read', () => {
+      assert.throws(() => after(db()), /could not be read, and the claim db-anonymous has .*\/srv\/store\/data/);
+      assert.throws(() => after(db(...OUTER), undefined, ...OUTER), /could not be read, and the claim outer has/);
+      assert.throws(() => after(db('volumes: [/cache]'), undefined, 'volumes: [/cache]'), /could not be read/);
+      const listed = translated('services: {db: {image: db, volumes: [/cache]}}');
+      assert.throws(() => after(listed), /could not be read, and the claim db-anonymous/);
+      assert.deepEqual(after(listed, undefined, 'volumes: [/cache]').pod('db'), listed.pod('db'));
+      assert.deepEqual(mountsOf(after(db(), undefined, 'volumes: [/srv/store/data]'), 'db'), mountsOf(db(), 'db'));
+      assert.match(after(db(), undefined, '', '', true).warnings.join(), /a dry run does not read the image/);
+    });
+
+    it('stays in its directory when a volume or a VOLUME appears around it', () => {
+      const kept = '/srv/store/data db-anonymous 0/srv-store-data';
+      for (const first of [db(), db('volumes: [/srv/store/data]')]) {
+        const mounted = after(first, ['/srv/store/data'], ...OUTER);
+        assert.deepEqual(mountsOf(mounted, 'db'), ['/srv/store outer', kept]);
+        assert.match(mounted.warnings.join(), /stays in the claim db-anonymous, and is not part of .* \/srv\/store\b/);
+      }
+      for (const paths of [['/srv/store', '/srv/store/data'], ['/srv/store']])
+        assert.deepEqual(mountsOf(after(db(), paths), 'db'), ['/srv/store db-anonymous 0/srv-store', kept]);
+    });
+
+    it('stays in its directory when the VOLUME around it goes, or replicas are added', () => {
+      const paths = ['/srv/store', '/srv/store/data'];
+      const first = after(db('tmpfs: /srv/store/data'), paths);
+      assert.equal(mountsOf(first, 'db')[1], '/srv/store/data db-anonymous 0/srv-store/data');
+      assert.deepEqual(mountsOf(after(first, ['/srv/store/data']), 'db'), mountsOf(first, 'db').slice(1));
+      assert.equal(
+        mountsOf(after(first, paths, 'scale: 2'), 'db')[1],
+        '/srv/store/data db-anonymous $(SKEIN_REPLICA)/srv-store/data',
+      );
+    });
+
+    it('is not replaced by an empty directory when the volume around it goes', () => {
+      const first = db(...OUTER);
+      assert.throws(() => after(first, ['/srv/store/data']), /VOLUME \/srv\/store\/data is in the claim outer/);
+      assert.deepEqual(after(first, ['/srv/store/data'], ...OUTER).all('StatefulSet'), first.all('StatefulSet'));
+      assert.equal(claimsOf(after(first, ['/srv/store/data'], 'volumes: [/srv/store/data]'), 'db'), 'db-anonymous');
+    });
+
+    it('is never used by an old and a new pod at once', () => {
+      const order = 'deploy: {update_config: {order: start-first}}';
+      const scaled = after(db(), ['/srv/store/data'], `scale: 2, ${order}`);
+      for (const result of [db(order), db(`${order}, ${OUTER[0]}`, OUTER[1]), scaled]) {
+        assert.equal(result.workload('db').kind, 'StatefulSet');
+        assert.match(result.warnings.join(), /order: the old pod stops first, .* \/srv\/store\/data/);
+      }
+      assert.equal(db(`scale: 2, ${order}`).workload('db').kind, 'Deployment');
+    });
+
+    it('is not discarded with a container whose changed image was not read', () => {
+      const text = 'services: {db: {image: "db:2"}}';
+      const live = translated(text, {}, { knownImages: imagesWith({ db: {} }) });
+      const read = new Map([['db', { ...knownImages.get('db')!, reference: 'db:2' }]]);
+      const now = translated(text, {}, { knownImages: read });
+      const held = heldServices(now.translation, live.objects, [podOn(live, 'db', 'h1')]);
+      assert.deepEqual(held[0]?.paths, ['/srv/store/data']);
+    });
+
     it("is assumed in an earlier release's container whose image cannot be read", () => {
       const now = translated('services: {db: {image: db}}');
       const earlier = { ...now.workload('db'), metadata: { ...now.workload('db').metadata, annotations: {} } };
@@ -150,6 +218,16 @@ volumes: {shared: }`;
       assert.equal(places(on({ homes: [{ service: 'former', paths: ['/srv'], nodes: ['h2'] }] })), 'h2 h2 h2 -');
     });
 
+    it('keeps a renamed service where it runs, although nothing was recorded', () => {
+      const old = translated(compose().replace('app:', 'former:'));
+      assert.equal(places(on({ pods: [podOn(old, 'former', 'h2')] })), 'h2 h2 h2 -');
+      assert.equal(places(on({ pods: [podOn(old, 'former', 'h2'), podOn(old, 'backup', 'h1')] })), 'h2 h1 h2 -');
+      const readOnly = translated('services: {former: {image: x, volumes: ["/srv/app/db:/data:ro"]}}');
+      assert.equal(places(on({ pods: [podOn(readOnly, 'former', 'h2')] })), 'h2 h2 h2 -');
+      const pods = [podOn(old, 'former', 'h1'), podOn(old, 'former', 'h2')];
+      assert.throws(() => on({ pods }), /its data may be on h1 or h2; choose one/);
+    });
+
     it('is never left behind without a word', () => {
       const old = translated(compose());
       const apart = on({ pods: [podOn(old, 'app', 'h2'), podOn(old, 'backup', 'h1')] });
@@ -201,6 +279,18 @@ volumes: {shared: }`;
       assert.deepEqual(mountsOf(result, 'writer'), ['/new media-new']);
       assert.deepEqual(mountsOf(result, 'reader').slice(0, 2), ['/media media', '/media/new media-new']);
       assert.match(result.warnings.join(), /\.\/media\/new is a volume of its own/);
+    });
+
+    it('keeps that claim when only the outer directory is still mounted', () => {
+      const outer = 'services: {reader: {image: x, volumes: ["./media:/media"]}}';
+      const inner = translated(`services: {${writer}}`);
+      for (const first of [inner, translated(both, {}, { claims: bound(inner) })]) {
+        const result = translated(outer, {}, { claims: bound(first) });
+        assert.deepEqual(mountsOf(result, 'reader'), ['/media media', '/media/new media-new']);
+      }
+      const unrecorded = bound(inner, () => ({ 'compose.skein.dev/directory': undefined }));
+      assert.throws(() => translated(outer, {}, { claims: unrecorded }), /media-new-\w+ may be .* inside \.\/media/);
+      assert.equal(claimsOf(translated(both, {}, { claims: unrecorded }), 'reader').split(',').length, 2);
     });
 
     it('shows in a directory that is copied', () => {
@@ -290,6 +380,14 @@ describe("a Compose project's images", () => {
       [after(knownImages.get('web')!.id), after('docker.io/library/web@sha256:2')],
       ['web', 'web@sha256:2'],
     );
+  });
+
+  it('do not count as read with the settings of another image', () => {
+    const before = knownImages.get('web');
+    const [changed] = plan('services: {web: {image: "web:2"}}');
+    const [moved] = plan(compose(), knownImages, true);
+    assert.deepEqual(knownAfter(changed!, { id: 'other' }, before), before);
+    assert.equal(knownAfter(moved!, { id: 'other' }, before).settings, undefined);
   });
 
   it('end the update if they cannot be pulled, but not if a kubelet does not report them', () => {

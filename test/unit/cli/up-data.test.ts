@@ -1,0 +1,174 @@
+/** How `skein up` and `down` protect data, against the real API server. The tests stand in for controllers and kubelets. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { IMAGE_INSPECTED, INSPECT_IMAGE } from '../../../src/api/image-settings.js';
+import {
+  CONFIGMAPS,
+  DEPLOYMENTS,
+  EVENTS,
+  NAMESPACES,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PODS,
+} from '../../../src/api/resource.js';
+import type { ConfigMap, Event, Pod } from '../../../src/api/types/core-v1.js';
+import { systemClock, type Clock } from '../../../src/base/clock.js';
+import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
+import { translated, type Json } from '../compose/project.js';
+import { skein } from './terminal.js';
+
+/** The `VOLUME`s by image. Other images cannot be read. */
+const VOLUMES: Readonly<Record<string, string[]>> = { db: ['/rows'], plain: [] };
+
+describe('the data of a Compose project on an API server', function () {
+  this.timeout(60_000);
+  let cluster: TestCluster;
+  let dir: string;
+  let namespace = '';
+  let count = 0;
+  before(async () => {
+    cluster = await startCluster();
+    dir = mkdtempSync(join(tmpdir(), 'skein-up-'));
+    const servers = `clusters: [{name: c, cluster: {server: "${cluster.url}"}}]`;
+    writeFileSync(
+      join(dir, 'admin.kubeconfig'),
+      `${servers}\ncontexts: [{name: x, context: {cluster: c}}]\ncurrent-context: x\n`,
+    );
+  });
+  beforeEach(async () => {
+    namespace = `test-${++count}`;
+    await cluster.client.create(NAMESPACES, { metadata: { name: namespace } });
+  });
+  afterEach(async () => {
+    for (const { metadata } of (await cluster.client.list(NODES)).items)
+      await cluster.client.delete(NODES, '', metadata.name!);
+  });
+  after(async () => {
+    await cluster.stop();
+    rmSync(dir, { recursive: true });
+  });
+
+  async function answerInspections(): Promise<void> {
+    for (const pod of (await cluster.client.list<Pod>(PODS, { namespace })).items) {
+      if (!pod.metadata.annotations?.[INSPECT_IMAGE]) continue;
+      const image = pod.spec?.containers[0]?.image ?? '';
+      const message = JSON.stringify({ id: image, settings: VOLUMES[image] && { Volumes: VOLUMES[image] } });
+      const state = { waiting: { reason: IMAGE_INSPECTED, message } };
+      const containerStatuses = [{ name: 'image', image, imageID: '', ready: false, restartCount: 0, state }];
+      await cluster.client.updateStatus<Pod>(PODS, { ...pod, status: { containerStatuses } });
+    }
+  }
+
+  /** Stands in for the garbage collector. */
+  async function finishDeletions(): Promise<void> {
+    for (const { metadata } of (await cluster.client.list(DEPLOYMENTS, { namespace })).items) {
+      if (!metadata.deletionTimestamp) continue;
+      await cluster.client.patch(DEPLOYMENTS, namespace, metadata.name!, 'merge', { metadata: { finalizers: null } });
+    }
+  }
+
+  /** Each pause of the command takes a second on its clock, in which the cluster does its work. */
+  function cli(line: string, compose = '', meanwhile = answerInspections) {
+    writeFileSync(join(dir, 'compose.yaml'), compose);
+    let nowMs = 0;
+    const clock: Clock = Object.assign(Object.create(systemClock), {
+      monotonicMs: () => nowMs,
+      async sleep() {
+        nowMs += 1_000;
+        await meanwhile();
+        await finishDeletions();
+      },
+    });
+    const args = [...line.split(' '), '-p', 'shop', '-n', namespace, '--project-directory', dir];
+    return skein(args, { env: { SKEIN_DATA_DIR: dir }, clock });
+  }
+
+  /** The service `old` as 400d1ee9 left it: running, and without a record of its image. */
+  async function runEarlier(image: string): Promise<void> {
+    await cluster.client.create(NODES, { metadata: { name: 'h1' } });
+    const workload = translated(`services: {old: {image: ${image}}}`, {}, { namespace }).workload('old');
+    await cluster.client.create(DEPLOYMENTS, { ...workload, metadata: { ...workload.metadata, annotations: {} } });
+    const { metadata, spec } = workload.spec.template;
+    const wanted: Json = { metadata: { ...metadata, namespace, name: 'old' }, spec: { ...spec, nodeName: 'h1' } };
+    const pod = await cluster.client.create<Pod>(PODS, wanted);
+    await cluster.client.updateStatus<Pod>(PODS, { ...pod, status: { phase: 'Running' } });
+  }
+  const deployments = async () =>
+    (await cluster.client.list(DEPLOYMENTS, { namespace })).items.map(({ metadata }) => metadata.name);
+
+  for (const flag of ['--discard-container-data', '--volumes']) {
+    it(`is deleted with its container by down ${flag}, but not by down`, async () => {
+      await runEarlier('db');
+      const { code, err } = await cli('down');
+      assert.match(err, /^error: old: what it wrote to \/rows is only in its container.* --discard-container-data/);
+      assert.deepEqual([code, await deployments()], [1, ['old']]);
+      assert.deepEqual([(await cli(`down ${flag}`)).code, await deployments()], [0, []]);
+    });
+  }
+
+  it('does not hold up down if the image has no VOLUME', async () => {
+    await runEarlier('plain');
+    assert.deepEqual(await cli('down'), { code: 0, out: 'deployment/old deleted\n', err: '' });
+  });
+
+  it('gets a warning from down if the image cannot be read', async () => {
+    await runEarlier('unreadable');
+    const { code, err } = await cli('down');
+    assert.match(err, /^Warning about data: old: what it wrote to its image's VOLUMEs, if there are any, is deleted/);
+    assert.deepEqual([code, await deployments()], [0, []]);
+  });
+
+  for (const [what, image, services] of [
+    ['a renamed service', 'db', '{new: {image: db}}'],
+    ['a renamed service whose image cannot be read', 'unreadable', '{new: {image: plain}}'],
+    ['a service whose new image lacks the VOLUME', 'db', '{old: {image: plain}}'],
+  ] as const) {
+    it(`is not deleted with the container of ${what}`, async () => {
+      await runEarlier(image);
+      const { out, err } = await cli('up --timeout 3s', `services: ${services}`);
+      assert.match(err, /^error: old: what it wrote to .* is only in its container/);
+      assert.match(out, /^\w+: pulling \w+\n$/);
+      const forced = await cli('up --timeout 1ms --discard-container-data', `services: ${services}`);
+      assert.match(forced.out, /^(delete|update) deployment\/old$/m);
+    });
+  }
+
+  it('does not hold up the renaming of a service without a VOLUME', async () => {
+    await runEarlier('plain');
+    assert.match((await cli('up --timeout 3s', 'services: {new: {image: plain}}')).out, /^delete deployment\/old$/m);
+  });
+
+  it('is looked for on its earlier machine after a move was rolled back', async () => {
+    const on = (node: string) =>
+      `services: {app: {image: x, volumes: ["/srv:/srv"], deploy: {placement: {constraints: [node.hostname == ${node}]}}}}`;
+    await cli('up --timeout 1ms', on('h1'));
+    assert.match((await cli('up --timeout 1ms', on('h2'))).err, /The update was rolled back/);
+    const { data } = await cluster.client.get<ConfigMap>(CONFIGMAPS, namespace, 'shop.machines');
+    assert.deepEqual(JSON.parse(data?.['homes'] ?? ''), [{ service: 'app', paths: ['/srv'], nodes: ['h1'] }]);
+  });
+
+  it('ends up long before its timeout when a claim is refused', async () => {
+    let seconds = 0;
+    async function refuse(): Promise<void> {
+      if (++seconds > 1) return;
+      const { metadata } = await cluster.client.get(PERSISTENTVOLUMECLAIMS, namespace, 'data');
+      await cluster.client.create<Event>(EVENTS, {
+        metadata: { namespace, name: 'refusal' },
+        involvedObject: { kind: 'PersistentVolumeClaim', namespace, name: 'data', uid: metadata.uid! },
+        type: 'Warning',
+        reason: 'ProvisioningFailed',
+        message: 'no btrfs',
+      });
+    }
+    const { code, out, err } = await cli(
+      'up',
+      'services: {db: {image: x, volumes: ["data:/d"]}}\nvolumes: {data: }',
+      refuse,
+    );
+    assert.match(out, /^volume data: no btrfs$/m);
+    assert.match(err, /^error: the volume data cannot be made: no btrfs; set size or storage_class/);
+    assert.deepEqual([code, seconds], [1, 9]);
+  });
+});
