@@ -1,6 +1,10 @@
 /** What `skein protect`, `unprotect`, `move` and `status` share. */
 import { isNotFound } from '../api/errors.js';
+import { ENDING, FENCING_NAMESPACE } from '../api/federation/fencing.js';
 import { conditionOf, PROTECTIONS, STANDBY_READY, type Protection } from '../api/federation/protection.js';
+import { LEASES } from '../api/resource.js';
+import type { Lease } from '../api/types/coordination-v1.js';
+import { isRecord } from '../base/is-record.js';
 import type { Client } from '../client/client.js';
 import type { CliContext } from './context.js';
 import { parseDuration } from './duration.js';
@@ -34,6 +38,31 @@ export async function refuseIfProtecting(client: Client, link: string): Promise<
   throw new CliError(
     `link "${link}" protects the namespace "${name}", which could fail over: run "skein unprotect ${name}" first`,
   );
+}
+
+/** A third site that never learns of a forced end lets a returning standby start the namespace too. */
+export async function refuseIfEnding(client: Client, link: { name: string; clusterId: string }): Promise<void> {
+  const { items } = await client.list<Lease>(LEASES, { namespace: FENCING_NAMESPACE, labelSelector: ENDING });
+  const pending = items.find(({ metadata }) => {
+    const { witnessId, isAgreed } = recordIn(metadata.annotations?.[ENDING]);
+    return witnessId === link.clusterId && isAgreed !== true;
+  });
+  if (!pending) return;
+  const { name, labels } = pending.metadata;
+  throw new CliError(
+    `link "${link.name}" has not been told yet that the namespace "${labels?.[ENDING]}" is unprotected, so it could run twice. ` +
+      `If that site or the standby is gone for good, run "kubectl -n ${FENCING_NAMESPACE} delete lease ${name}" first`,
+  );
+}
+
+/** The controller reports a malformed message, and delivers nothing for it. */
+function recordIn(text = ''): Record<string, unknown> {
+  try {
+    const value: unknown = JSON.parse(text);
+    return isRecord(value) ? value : {};
+  } catch {
+    return {};
+  }
 }
 
 export function durationOf(flag: string, text: string): number {

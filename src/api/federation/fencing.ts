@@ -17,6 +17,9 @@ export const FENCED = 'federation.skein.dev/fenced';
  */
 export const NO_DEADLINE = 'federation.skein.dev/no-deadline';
 
+/** Label of a Lease that holds a message for the third site until it is delivered, and the annotation with its JSON. */
+export const ENDING = 'federation.skein.dev/ending';
+
 export const permitLeaseName = (node: string): string => `fence-${node}`;
 /** Label of such a Lease. */
 export const PERMITS = 'federation.skein.dev/permits';

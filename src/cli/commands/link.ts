@@ -6,7 +6,7 @@ import type { CliContext } from '../context.js';
 import { parseDuration, shortDuration } from '../duration.js';
 import { UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
-import { refuseIfProtecting } from '../protections.js';
+import { refuseIfEnding, refuseIfProtecting } from '../protections.js';
 import { configureThirdSite } from './link-witness.js';
 
 type Grants = Pick<LinkSummary, 'offered' | 'accepted'>;
@@ -79,7 +79,11 @@ export function configure(command: Command, context: CliContext): void {
   subcommand('remove', 'Remove a link: the other cluster loses all access at once')
     .argument('<name>', 'Name of the link')
     .action(async (name: string, flags: ConnectionFlags) => {
-      await refuseIfProtecting((await connect(flags, context)).client, name);
+      const { client } = await connect(flags, context);
+      await refuseIfProtecting(client, name);
+      const { items } = await call<{ items: LinkSummary[] }>(flags, 'GET', LINKS_PATH);
+      const link = items.find((one) => one.name === name);
+      if (link) await refuseIfEnding(client, link);
       await call(flags, 'DELETE', pathOf(name));
       context.stdout.write(`link "${name}" removed; remove it on the other side too\n`);
     });

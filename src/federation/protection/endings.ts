@@ -9,7 +9,7 @@ import { isRecord } from '../../base/is-record.js';
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
 import { isAlreadyExists, isForbidden, isNotFound } from '../../api/errors.js';
-import { FENCING_NAMESPACE } from '../../api/federation/fencing.js';
+import { ENDING, FENCING_NAMESPACE } from '../../api/federation/fencing.js';
 import { LEASES } from '../../api/resource.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Client } from '../../client/client.js';
@@ -22,8 +22,6 @@ import { isEpoch, type Operation } from '../lease/register.js';
 import type { Link } from '../links/link.js';
 import type { FederationEnvironment } from '../part.js';
 
-/** Label of such a Lease, and the annotation with its JSON. */
-const ENDING = 'federation.skein.dev/ending';
 /** Far less than the standby needs to take a register that it has just found again. */
 const RETRY_MS = 2_000;
 /** A message is dropped when the link to its third site has been gone for this long. */
