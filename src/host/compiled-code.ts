@@ -17,8 +17,8 @@ function buildId(): string | undefined {
 }
 
 /**
- * Before the files are imported. `dataDir` is only this user's, for whoever writes there decides what runs; one that is
- * not there yet is for others to make. Of other builds nothing is kept.
+ * Call this before the files are imported. Only this user may write to `dataDir`, because its content decides what
+ * runs; if it does not exist yet, creating it is left to others. The caches of other builds are deleted.
  */
 export function keepCompiledCode(dataDir: string, build: string | undefined = buildId()): void {
   const { enableCompileCache } = nodeModule as { enableCompileCache?: (directory: string) => unknown };
@@ -28,7 +28,7 @@ export function keepCompiledCode(dataDir: string, build: string | undefined = bu
     const others = existsSync(directory) ? readdirSync(directory).filter((name) => name !== build) : [];
     for (const other of others) rmSync(join(directory, other), { recursive: true, force: true });
   } catch {
-    // They stay until they can be removed.
+    // The caches of other builds stay until they can be removed.
   }
   enableCompileCache(join(directory, build));
 }

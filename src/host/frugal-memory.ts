@@ -14,7 +14,7 @@ export const ALLOCATOR = {
   MALLOC_MMAP_THRESHOLD_: '65536',
 } as const;
 
-/** For who keeps small things out of large messages: less of what was between them stays. */
+/** For a process that keeps small parts of large messages: less of the memory between those parts is retained. */
 const FRUGAL_ALLOCATOR = { ...ALLOCATOR, MALLOC_MMAP_THRESHOLD_: '16384' } as const;
 
 /** Code is interpreted: compilers take 10 MB, with their own code, and gain nothing for who mostly waits. */
@@ -25,12 +25,13 @@ const FRUGAL = [
   '--no-maglev',
   '--no-sparkplug',
 ];
-/** With what counts only when it is told before the start. */
+/** Adds the flags that take effect only when they are set before the start. */
 const FRUGAL_START = [...FRUGAL, '--max-semi-space-size=1', '--single-threaded', '--liftoff-only'];
 
 /**
- * Starts this program again in the same process, with an allocator and an engine that keep little, unless somebody else
- * than the service's unit has told the allocator how to be. Node.js can do so from 22.15 on; before, nothing happens.
+ * Restarts this program in the same process, with allocator and engine settings that retain little memory, unless
+ * something other than the service's unit has configured the allocator. This needs Node.js 22.15 or later; on earlier
+ * versions it does nothing.
  */
 export function restartFrugal(): void {
   const { execve } = process as { execve?: (file: string, args: readonly string[], env: NodeJS.ProcessEnv) => never };
@@ -39,7 +40,7 @@ export function restartFrugal(): void {
   execve.call(process, process.execPath, args, { ...process.env, ...FRUGAL_ALLOCATOR });
 }
 
-/** What this process was told is not for the programs that it starts. */
+/** Keeps child processes from inheriting this process's allocator settings. */
 export function keepAllocatorToItself(): void {
   for (const name of Object.keys(ALLOCATOR)) delete process.env[name];
 }

@@ -23,7 +23,7 @@ export function collectInventory(): Promise<Inventory | undefined> {
   });
 }
 
-/** Collects on demand, and at most once in five minutes however often it is asked. */
+/** Collects on demand, and at most once in five minutes however often it is called. */
 export function cachedInventory(clock: Clock, collect = collectInventory): () => Promise<Inventory | undefined> {
   let last: { readonly atMs: number; readonly inventory: Promise<Inventory | undefined> } | undefined;
   return () => {

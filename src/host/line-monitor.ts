@@ -1,6 +1,6 @@
 /**
- * Runs a program that goes on for good and prints a line for each thing that happens (`ip monitor`). It ends with this
- * process, also when that is killed.
+ * Runs a long-lived program that prints a line for each event (`ip monitor`). The program exits with this process, even
+ * when this process is killed.
  */
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -8,7 +8,7 @@ import { nativeScript } from './native.js';
 
 export interface Followed {
   readonly onLine: (line: string) => void;
-  /** It ended, or could not be started; not told after {@link Following.stop}. */
+  /** Called when the program has exited or could not be started; not called after {@link Following.stop}. */
   readonly onEnd: () => void;
 }
 
@@ -19,7 +19,7 @@ export interface Following {
 export function follow(program: string, args: readonly string[], { onLine, onEnd }: Followed): Following {
   const shell = spawn('/bin/sh', ['-c', nativeScript('shell/line-monitor.sh'), 'follow', program, ...args], {
     stdio: ['pipe', 'pipe', 'ignore'],
-    // Not meant by a Ctrl-C that ends this process in good order.
+    // A Ctrl-C that shuts this process down gracefully must not reach the child.
     detached: true,
   });
   let stopped = false;

@@ -31,13 +31,13 @@ export interface MachineAddressDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly read?: () => Promise<MachineNetwork>;
-  /** Says when it is worth a look. */
+  /** Notifies when the address should be checked again. */
   readonly events?: { onChange(listener: () => void): Cancel };
 }
 
 const LOOPBACK = '127.0.0.1';
 const FILE = 'address';
-/** Between looks that nothing gave cause for, in milliseconds. */
+/** The interval between checks that no event has triggered, in milliseconds. */
 const LOOK_MS = 10_000;
 /** What changes an address takes it away and gives it in several steps. */
 const SETTLE_MS = 300;
@@ -67,7 +67,7 @@ export function defaultDeviceOf(routes: string): string | undefined {
   );
 }
 
-/** By name too, for a container may see the devices of another network namespace in /sys. */
+/** The name is checked too, because a container may see the devices of another network namespace in /sys. */
 const isBridge = (device: string) =>
   /^(skein|docker|podman|cni|virbr|lxcbr|br-)/.test(device) || existsSync(`/sys/class/net/${device}/bridge`);
 

@@ -1,8 +1,8 @@
-/** Facts about this machine, as the kernel tells them. */
+/** Facts about this machine, as the kernel reports them. */
 import { readFile, statfs } from 'node:fs/promises';
 import { cpus, release, totalmem } from 'node:os';
 
-/** What the kubelet must be told of the machine it is on. */
+/** What the kubelet needs to know about its machine. */
 export interface MachineFacts {
   /** `amd64`, `arm64`: Go's names. */
   readonly architecture: string;
@@ -44,13 +44,13 @@ export async function readMachineFacts(dataDir: string): Promise<Omit<MachineFac
   };
 }
 
-/** Its firmware's UUID, or the serial number of a board that has none; empty where neither is to be read. */
+/** The firmware's UUID, or the serial number of a board that has none; empty if neither can be read. */
 async function hardwareId(): Promise<string> {
   const uuid = await readText('/sys/class/dmi/id/product_uuid');
   return uuid.toLowerCase() || (/^Serial\s*:\s*(\S+)/m.exec(await readText('/proc/cpuinfo'))?.[1] ?? '');
 }
 
-/** As the kubelet does: the distribution's pretty name (os-release(5)). */
+/** The distribution's pretty name (os-release(5)), as the kubelet reports it. */
 function osImageOf(osRelease: string): string {
   return /^PRETTY_NAME="?([^"\n]*)/m.exec(osRelease)?.[1] ?? 'Linux';
 }

@@ -18,7 +18,7 @@ const TICK_MS = 10;
 /** The position of `starttime` in proc_pid_stat(5), counted from the field after the command's name. */
 const START_FIELD = 19;
 
-/** With `hidepid`, only root may look at other processes. */
+/** With `hidepid`, only root may inspect other processes. */
 function ifReadable(read: () => string): string {
   try {
     return read();

@@ -25,7 +25,7 @@ export interface PipedOptions {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
   readonly env?: Readonly<Record<string, string>>;
-  /** By name, in the working directory. */
+  /** Files in the working directory, by name. */
   readonly files?: Readonly<Record<string, FileContent>>;
   /** If this fails, the program is interrupted: it never sees the end of a part of its input. */
   readonly input?: Bytes;
@@ -119,7 +119,7 @@ function environmentText(env: Readonly<Record<string, string>>): string {
 function relay(script: string, pipe: string, onError: (error: Error) => void) {
   const child = spawn('sh', ['-c', script, pipe], { stdio: ['pipe', 'pipe', 'ignore'] });
   const exited = new Promise((resolve) => child.on('error', onError).once('error', resolve).once('exit', resolve));
-  // At once: Node discards what nobody reads when a child exits.
+  // The output is piped immediately: Node discards unread output when a child exits.
   const output = child.stdout.pipe(new PassThrough());
   return {
     input: child.stdin.on('error', () => undefined),

@@ -17,7 +17,7 @@ export function raisePriority(niceness: number): unknown {
     // Where the kernel shares the CPU among sessions first, niceness only counts within one (sched(7)).
     writeFileSync('/proc/self/autogroup', String(niceness));
   } catch {
-    // It does not do so here.
+    // This kernel does not group by session.
   }
   return undefined;
 }

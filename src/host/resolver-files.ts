@@ -22,7 +22,7 @@ export function hostsEntry(ip: string, names: readonly string[]): string[] {
   return address === undefined ? [] : [[address, ...names.filter(isResolverWord)].join('\t')];
 }
 
-/** Empty when nothing is asked for. */
+/** The result is empty when no setting is requested. */
 export function resolvConf(dns: Readonly<Record<'servers' | 'searches' | 'options', readonly string[]>>): string {
   const line = (keyword: string, words: readonly string[]) =>
     words.length === 0 ? '' : `${keyword} ${words.join(' ')}\n`;

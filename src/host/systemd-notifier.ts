@@ -10,7 +10,7 @@ const MESSAGE_INTERVAL_MS = 10_000;
 export class SystemdNotifier {
   private extendedAtMs = -Infinity;
 
-  /** @param socket `NOTIFY_SOCKET`. Without it there is no systemd to tell. */
+  /** @param socket `NOTIFY_SOCKET`. Without it there is no systemd to notify. */
   constructor(
     private readonly deps: { readonly clock: Clock; readonly command: Command },
     private readonly socket: string | undefined,

@@ -45,7 +45,7 @@ export class WriterGuard {
     private readonly deps: {
       readonly command: Command;
       readonly monotonicMs: () => number;
-      /** What the writers of a subject are known by; undefined while nobody can have it. */
+      /** Returns what identifies the writers of a subject; undefined while no process can have it. */
       readonly writersOf: (subject: string) => Promise<string | undefined>;
       /** The btrfs subvolume that is the subject; undefined for others. */
       readonly subvolumeOf: (subject: string) => Promise<string | undefined>;
@@ -90,7 +90,7 @@ export class WriterGuard {
     return { writers, subvolume };
   }
 
-  /** Until the deadline that this agent or an earlier one has set; undefined without one. */
+  /** The time until the deadline that this agent or an earlier one has set; undefined without a deadline. */
   async remainingMs(subject: string): Promise<number | undefined> {
     checkName(subject);
     const file = join(this.directory, `${subject}.hold`);
@@ -106,7 +106,7 @@ export class WriterGuard {
     await rm(this.endedFile(subject), { force: true });
   }
 
-  /** When writers of the subject were last ended here, as the machine's clock says; 0: never. */
+  /** When writers of the subject were last ended here, by the machine's clock; 0 means never. */
   async endedAtMs(subject: string): Promise<number> {
     checkName(subject);
     const file = await stat(this.endedFile(subject)).catch((error: NodeJS.ErrnoException) => {
@@ -116,12 +116,12 @@ export class WriterGuard {
     return file?.mtimeMs ?? 0;
   }
 
-  /** Resolves when nobody on this machine writes to the subject any more. */
+  /** Resolves when no process on this machine writes to the subject any more. */
   async end(subject: string): Promise<void> {
     await this.noteEnd(subject);
     const subvolume = await this.deps.subvolumeOf(subject);
     const frozen = subvolume === undefined ? Promise.resolve() : this.freeze(subvolume, true);
-    // Whether it could be frozen or not, nobody goes on.
+    // The writers are stopped whether or not the subvolume could be frozen.
     await frozen.catch(() => undefined);
     const writers = await this.deps.writersOf(subject);
     if (writers !== undefined) {
@@ -139,7 +139,7 @@ export class WriterGuard {
 
   private async noteEnd(subject: string): Promise<void> {
     checkName(subject);
-    // Without the note they only start again later: no reason to let them write on.
+    // Without the record, writers only restart later, so a failure here is no reason to let them keep writing.
     await mkdir(this.directory, { recursive: true, mode: 0o700 })
       .then(() => writeFile(this.endedFile(subject), ''))
       .catch(() => undefined);
@@ -176,7 +176,10 @@ export class WriterGuard {
     await runOrThrow(this.deps.command, 'btrfs', ['property', 'set', '-t', 'subvol', subvolume, 'ro', String(frozen)]);
   }
 
-  /** One at a time, which the shell itself sees to: asking again costs little, and it may have been killed. */
+  /**
+   * Starts the guard shell, which itself ensures that only one runs. Repeating this is cheap, and the shell may have
+   * been killed.
+   */
   private start(): void {
     const now = this.deps.monotonicMs();
     if (now - this.startedMs < 10_000) return;

@@ -1,7 +1,7 @@
 /**
- * Who has a volume on this machine, as the kernel tells it: every process in whose mounts the volume is, but for those
- * that only see it where the node itself has it. Such mounts are named here by a basic regular expression for lines of
- * mountinfo(5), which a small shell can look for too.
+ * Finds the users of a volume on this machine, as the kernel reports them: every process that has the volume among its
+ * mounts, except those that only see it at the node's own mount point. Such mounts are identified here by a basic
+ * regular expression for lines of mountinfo(5), which a small shell can search for too.
  */
 import { readFile } from 'node:fs/promises';
 
@@ -30,7 +30,7 @@ const escaped = (text: string) => text.replace(/[.*[\]^$\\]/g, '\\$&');
 
 /** A volume of the btrfs that is mounted, or lies, at `mount`. */
 export async function poolWriters(mount: string, volume: string): Promise<string> {
-  // On btrfs anyhow, or mounted here from a file: the last mount with the longest way to it.
+  // The path is on btrfs already, or mounted here from a file: use the last mount with the longest matching path.
   const on = ({ point }: MountLine) => point === '/' || mount === point || mount.startsWith(`${point}/`);
   const candidates = (await ownMounts()).filter(on);
   const longest = Math.max(...candidates.map(({ point }) => point.length));
@@ -46,8 +46,8 @@ export const containerWriters = (ids: readonly string[]): string | undefined =>
   ids.length === 0 ? undefined : `cgroup ${ids.map(escaped).join('\\|')}`;
 
 /**
- * What is mounted at one of these places; undefined when nothing is, or nothing that could be told from the machine's
- * own disk.
+ * Identifies what is mounted at one of these places; undefined when nothing is, or when it cannot be distinguished from
+ * the machine's own disk.
  */
 export async function mountWriters(isPlace: (point: string) => boolean): Promise<string | undefined> {
   const mounts = await ownMounts();

@@ -39,7 +39,7 @@ export type Verdict =
 
 /** CPU time that one run may use without letting the event loop turn. */
 const CPU_LIMIT_MS = 4_000;
-/** On a slow machine the limit is this many times what loading the code took. */
+/** On a slow machine the limit is this multiple of the time that loading the code took. */
 const LOAD_FACTOR = 2;
 /** Added to the limit for each GiB of heap in use, because a full garbage collection counts as the run's CPU time. */
 const GC_MS_PER_GIB = 10_000;

@@ -30,7 +30,7 @@ const cellOf = (slot: number, field: number) => HEADER_CELLS + slot * SLOT_CELLS
 export interface RunView {
   readonly id: number;
   readonly slot: number;
-  /** By how much the heap has grown in the run's finished steps. */
+  /** The growth of the heap during the run's finished steps. */
   readonly retainedBytes: number;
 }
 

@@ -118,7 +118,7 @@ export class WorkTracker {
     const run = this.current;
     if (run) {
       run.allocatedBytes += bytes - this.heapBytes;
-      // Garbage that was collected in somebody else's step must not add up.
+      // Garbage that was collected during another run's step must not accumulate.
       this.board.setRetained(run.slot, Math.min(run.allocatedBytes, bytes - (run.heapAtStart ?? bytes)));
     }
     this.heapBytes = bytes;

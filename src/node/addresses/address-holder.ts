@@ -51,9 +51,12 @@ export interface AddressHolderOptions {
 const LIFETIME_S = 2;
 const RENEW_MS = 500;
 const ANNOUNCE_MS = 10_000;
-/** The first look at whether another one took it in the same moment. */
+/** The delay before the first check whether another machine took the address at the same moment. */
 const SECOND_LOOK_MS = 1_000;
-/** Between two questions to who is about to lose an address, and how long they go on without a pause. */
+/**
+ * The interval between probes of a machine that is about to lose an address, and how long probing continues without a
+ * pause.
+ */
 const ASK_AGAIN_MS = 100;
 const IMPATIENT_MS = 2 * LIFETIME_S * 1000;
 
@@ -71,9 +74,9 @@ export class AddressHolder implements Service {
   private readonly asking = new Map<string, Promise<void>>();
   private cancel: Cancel | undefined;
   private renewing: Promise<void> | undefined;
-  /** Addresses of which it was said that other machines have them. */
+  /** Addresses that have been reported as in use by other machines. */
   private readonly taken = new Set<string>();
-  /** Programs of which it was said that they are. */
+  /** Programs that have been reported as missing. */
   private readonly missing = new Set<string>();
 
   constructor(
@@ -213,8 +216,8 @@ export class AddressHolder implements Service {
   }
 
   /**
-   * No node before this one has it for this long: most likely it is some other machine's, and the pool has it by
-   * mistake.
+   * Reports an address in use. No previous node holds it this long, so it most likely belongs to some other machine and
+   * is in the pool by mistake.
    */
   private complain(ip: IpAddress, other: string): void {
     if (this.taken.has(ip)) return;

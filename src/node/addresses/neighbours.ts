@@ -1,6 +1,6 @@
 /**
- * What a machine says and asks on a link about addresses: by ARP for IPv4 (RFC 5227), by neighbour discovery for IPv6
- * (RFC 4861). The kernel has no way to do either, so small programs do.
+ * Announces and probes addresses on a link: by ARP for IPv4 (RFC 5227), by neighbour discovery for IPv6 (RFC 4861). The
+ * kernel has no way to do either, so small programs do.
  */
 import type { Command } from '../../host/command.js';
 import type { IpAddress } from '../../base/ip-address.js';
@@ -28,16 +28,16 @@ export function addAddressCommand(ip: IpAddress, device: string, seconds: number
 export const deleteAddressCommand = (ip: IpAddress, device: string): Iproute =>
   iproute`addr del ${ip}/${isSix(ip) ? 128 : 32} dev ${iproute.identifier(device)}`;
 
-/** For `ip`: what {@link interfaceStateOf} reads. */
+/** The `ip` command whose output {@link interfaceStateOf} parses. */
 export const showLinkCommand = (device: string): Iproute => iproute`link show dev ${iproute.identifier(device)}`;
 
 export interface InterfaceState {
-  /** Its hardware address. */
+  /** The interface's hardware address. */
   readonly address: string;
   readonly pluggedIn: boolean;
 }
 
-/** An interface in what `ip` says about some. */
+/** Finds the state of one interface in the output of `ip`. */
 export function interfaceStateOf(text: string, device: string): InterfaceState {
   // regex-exempt: the device is one of this machine, and the text is the output of `ip`.
   const at = text.search(new RegExp(`^\\d+: ${device.replaceAll('.', String.raw`\.`)}[@:]`, 'm'));
@@ -60,19 +60,19 @@ export async function probeAddress(
     const once = ['-q', '-1', '-r', '1', '-w', String(SILENCE_MS)];
     const { code, stdout, stderr } = await command.run('ndisc6', [...once, ip, device]);
     if (code === 0) return stdout.trim().toLowerCase();
-    // That is its word for silence.
+    // ndisc6 exits with 2 when there is no reply.
     if (code === 2) return undefined;
     throw new Error(`ndisc6 ended with ${code}: ${stderr.trim()}`);
   }
   const ask = ['arping', '-D', '-c', '1', '-w', '1', '-I', device, ip];
-  // It only waits for whole seconds by itself.
+  // arping's own timeout is in whole seconds only.
   const line = soon ? ['timeout', '--preserve-status', '-s', 'INT', String(SILENCE_MS / 1000), ...ask] : ask;
   const [program = '', ...args] = line;
   const { code, stdout } = await command.run(program, args);
   const found = /\[([0-9A-Fa-f:]{17})\]/.exec(stdout)?.[1]?.toLowerCase();
   if (found !== undefined) return found;
   if (code === 0 && (!soon || /^Sent [1-9]/m.test(stdout))) return undefined;
-  // It did not get to ask in time, or this machine's `timeout` cannot do this.
+  // arping did not send its probe in time, or this machine's `timeout` does not support this.
   if (soon) return probeAddress(command, ip, device);
   throw new Error(`arping ended with ${code}: ${stdout.trim()}`);
 }

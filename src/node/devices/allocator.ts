@@ -1,7 +1,7 @@
 /**
- * Gives containers the devices of extended resources. No device goes to two pods; a container keeps its devices for the
- * life of its pod, also across reboots, unless one is gone by then. What an init container had is given on to the
- * containers after it.
+ * Allocates the devices of extended resources to containers. No device is allocated to two pods; a container keeps its
+ * devices for the life of its pod, even across reboots, unless one is gone by then. An init container's devices are
+ * passed on to the containers after it.
  */
 import type { Container, Pod } from '../../api/types/core-v1.js';
 import { parseQuantity } from '../../api/quantity.js';
@@ -30,7 +30,7 @@ export class Allocator {
     }
   }
 
-  /** For a container that is about to be created. */
+  /** Returns the grants for a container that is about to be created. */
   async grantsFor(pod: Pod, container: string): Promise<Grant[]> {
     const spec = podContainers(pod).find((one) => one.spec.name === container)?.spec;
     const grants: Grant[] = [];

@@ -14,7 +14,7 @@ const MAX_FRAME_BYTES = 16_384;
 const HEADERS = 1;
 const FLAGS = { padded: 0x8, priority: 0x20 };
 const PRIORITY_BYTES = 5;
-/** In HPACK's static table. */
+/** The index of `:authority` in HPACK's static table. */
 const AUTHORITY_INDEX = 1;
 /** A string literal of one letter. */
 const REPLACEMENT = Buffer.from([1, 0x78]);
@@ -63,7 +63,7 @@ function repaired(frame: Buffer): Buffer {
   return result;
 }
 
-/** For the bytes that a client sends on one connection. */
+/** Creates a transform for the bytes that a client sends on one connection. */
 export function authorityRepair(): Transform {
   let pending = Buffer.alloc(0);
   let isPastPreface = false;

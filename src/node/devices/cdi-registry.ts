@@ -31,7 +31,7 @@ interface ReadFile {
 
 export class CdiRegistry {
   private files = new Map<string, ReadFile>();
-  /** A string says why the name cannot be used. */
+  /** A string value is the reason why the name cannot be used. */
   private byName = new Map<string, CdiDevice | string>();
   private readonly turns = new Turns();
 

@@ -1,5 +1,5 @@
 /**
- * Puts this folder's parts together on a node that has devices. Level-triggered: {@link DeviceManager.look} reads
+ * Assembles this folder's parts on a node that has devices. It is level-triggered: {@link DeviceManager.look} reads
  * everything again.
  */
 import type { Socket } from 'node:net';
@@ -191,7 +191,7 @@ export class DeviceManager {
     return sourcesOfCdi(devices, cdiDirectories[0] ?? '');
   }
 
-  /** Beside the look: the API may be away. */
+  /** Runs separately from the check, because the API may be unreachable. */
   private sweep(): void {
     if (this.isSweeping) return;
     this.isSweeping = true;

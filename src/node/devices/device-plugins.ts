@@ -87,7 +87,7 @@ export class DevicePlugins {
 
   constructor(private readonly deps: Deps) {}
 
-  /** By resource: the plugins that have listed their devices. */
+  /** The plugins that have listed their devices, by resource. */
   sources(): [string, DeviceSource][] {
     return [...this.plugins].filter(([, { hasListed }]) => hasListed);
   }

@@ -28,9 +28,9 @@ interface Deps {
   readonly bootId: string;
 }
 
-/** What one entry of a container's `resources.claims` comes to. */
+/** What one entry of a container's `resources.claims` resolves to. */
 export interface ContainerClaim {
-  /** As `allocatedResourcesStatus` names it. */
+  /** The name in `allocatedResourcesStatus`. */
   readonly statusName: string;
   readonly claim: HeldClaim;
   readonly devices: readonly ClaimedDevice[];

@@ -43,7 +43,7 @@ interface Instance {
   readonly methods: ReturnType<typeof draMethods>;
   readonly abort: AbortController;
   readonly reports: Map<string, Health & { readonly untilMs: number }>;
-  /** Its socket answers; a killed driver leaves the file behind. */
+  /** Whether the driver's socket responds; a killed driver leaves the file behind. */
   answers: boolean;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The extended resources of this node and where each comes from. A device plugin takes a name over from the agent's own
- * offers, and keeps it for a while after it is gone, with nothing allocatable. A resource that nobody offers any more
- * is reported as 0.
+ * The extended resources of this node and the source of each. A device plugin takes a name over from the agent's own
+ * offers, and keeps it for a while after it is gone, with nothing allocatable. A resource that no source offers any
+ * more is reported as 0.
  */
 import type { Clock } from '../../base/clock.js';
 import type { DeviceCounts } from '../kubelet/pod-devices.js';
@@ -10,7 +10,7 @@ import type { DeviceSource } from './source.js';
 
 /** After the agent's start, plugins have this long to register again before their devices stop being allocatable. */
 const RETURN_MS = 30_000;
-/** For this long, a resource is remembered after its source is gone, as upstream's kubelet does. */
+/** How long a resource is remembered after its source is gone, as in upstream's kubelet. */
 const GRACE_MS = 300_000;
 
 export class Inventory {

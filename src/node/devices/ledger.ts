@@ -58,7 +58,7 @@ export interface OfferedResource {
 export class Ledger {
   allocations: readonly Allocation[] = [];
   claims: readonly HeldClaim[] = [];
-  /** What the Node's status says of this agent's resources, so that the next agent can take it back. */
+  /** This agent's resources as reported in the Node's status, so that the next agent can withdraw them. */
   resources: readonly OfferedResource[] = [];
   /** DRA drivers whose ResourceSlices may exist. */
   drivers: readonly string[] = [];

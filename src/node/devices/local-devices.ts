@@ -22,7 +22,7 @@ interface FoundNode {
   readonly gid: number;
 }
 
-/** By resource. A resource whose devices are all unplugged has none. */
+/** Returns the sources by resource. A resource whose devices are all unplugged has none. */
 export async function sourcesOfOffers(offers: readonly Offer[]): Promise<Map<string, DeviceSource>> {
   const byResource = new Map<string, Map<string, { offer: Offer; path: string; nodes: FoundNode[] }>>();
   const seen = new Set<string>();
@@ -55,7 +55,7 @@ export async function sourcesOfOffers(offers: readonly Offer[]): Promise<Map<str
             permissions: 'rw',
           }));
         });
-        // Such as `dialout` or `render`, so that a container need not run as root.
+        // These are groups such as `dialout` or `render`, so that a container need not run as root.
         const groups = found.flatMap(({ nodes: own }) => own.map(({ gid }) => gid)).filter((gid) => gid !== 0);
         return { ...NO_GRANT, nodes, groups };
       };
@@ -97,8 +97,8 @@ async function nodesAt(path: string): Promise<FoundNode[]> {
 }
 
 /**
- * By kind: those that an administrator put into `ownDirectory`. Files that DRA drivers and device plugins write
- * describe devices that belong to some pod already; their vendors begin with `k8s.` by convention.
+ * Returns, by kind, the CDI devices that an administrator put into `ownDirectory`. Files that DRA drivers and device
+ * plugins write describe devices that belong to some pod already; their vendors begin with `k8s.` by convention.
  */
 export async function sourcesOfCdi(
   all: readonly CdiDevice[],
@@ -145,7 +145,7 @@ function distinct(devices: readonly CdiDevice[]): CdiDevice[] {
 
 async function isPluggedIn({ edits }: CdiDevice): Promise<boolean> {
   for (const { hostPath, path, type, major } of edits.deviceNodes) {
-    // With its own numbers, a node needs none on the machine.
+    // A device node that specifies its own numbers need not exist on the machine.
     if (type === 'p' || (type && major)) continue;
     const found = await stat(hostPath || path).catch(() => undefined);
     if (!found?.isCharacterDevice() && !found?.isBlockDevice()) return false;

@@ -1,6 +1,6 @@
 /**
- * The devices of this node, as the kubelet asks for them. On a node without devices this is all that is loaded: two
- * listening sockets and a slow look at three directories. The first sign of a device loads the rest.
+ * The kubelet's interface to the devices of this node. On a node without devices this is all that is loaded: two
+ * listening sockets and a slow poll of three directories. The first sign of a device loads the rest.
  */
 import { once } from 'node:events';
 import { watch, type FSWatcher } from 'node:fs';
@@ -167,7 +167,7 @@ export class NodeDevices implements PodDevices, Service {
     await chmod(path, 0o600);
   }
 
-  /** Loads nothing for whoever only checks that the socket is served. */
+  /** Loads nothing for a client that only checks that the socket is served. */
   private accept(socket: Socket, api: 'registration' | 'podResources'): void {
     this.connections.add(socket);
     socket.on('error', () => socket.destroy()).on('close', () => this.connections.delete(socket));

@@ -21,7 +21,7 @@ export interface PluginHandler {
   register(info: PluginInfo): Promise<void> | void;
   /** False once the plugin has to register again. */
   isRegistered(info: PluginInfo): boolean;
-  /** Its socket is gone. */
+  /** Called when the plugin's socket is gone. */
   unregister?(info: PluginInfo): void;
 }
 
@@ -45,7 +45,7 @@ export class PluginRegistry {
   constructor(
     private readonly deps: { readonly clock: Clock; readonly log: Logger },
     private readonly directory: string,
-    /** By the plugin's type. */
+    /** The handlers by plugin type. */
     private readonly handlers: ReadonlyMap<string, PluginHandler>,
   ) {}
 

@@ -78,7 +78,7 @@ export async function* stream<T>(socket: string, method: Method, signal: AbortSi
     (bytes) => messages.decode<T>(method.response, bytes),
     {},
   );
-  // Cancelling emits an error also when nobody reads any more.
+  // Cancelling emits an error even when the stream is no longer read.
   answers.on('error', () => undefined);
   const cancel = () => answers.cancel();
   signal.addEventListener('abort', cancel, { once: true });
@@ -124,7 +124,7 @@ export class RpcServer {
     const repaired = socket.pipe(authorityRepair());
     const connection = Duplex.from({ readable: repaired, writable: socket });
     for (const side of [socket, repaired, connection]) {
-      // A client that goes away is no failure of the server.
+      // A client that disconnects is not a failure of the server.
       side.on('error', () => side.destroy());
     }
     socket.once('close', () => connection.destroy());

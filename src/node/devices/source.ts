@@ -20,13 +20,13 @@ export interface DeviceState {
 }
 
 export interface DeviceSource {
-  /** By id. */
+  /** The devices by id. */
   readonly devices: ReadonlyMap<string, DeviceState>;
-  /** Its grants hold until the machine reboots; other sources are asked at each start of a container. */
+  /** A plugin's grants are valid until the machine reboots; other sources are queried at each start of a container. */
   readonly isPlugin: boolean;
   /** The `size` devices that work best together; may be empty, and is only advice. */
   prefer?(available: readonly string[], required: readonly string[], size: number): Promise<readonly string[]>;
   allocate(ids: readonly string[]): Promise<Grant>;
-  /** Before each start of a container that has these. */
+  /** Called before each start of a container that has these devices. */
   preStart?(ids: readonly string[]): Promise<void>;
 }

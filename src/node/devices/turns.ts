@@ -4,7 +4,7 @@ export class Turns {
 
   run<T>(key: string, work: () => Promise<T>): Promise<T> {
     const mine = (this.last.get(key) ?? Promise.resolve()).then(work);
-    // The caller is told of a failure; the next in line only waits.
+    // The caller receives a failure; the next in the queue only waits.
     const over: Promise<unknown> = mine
       .catch(() => undefined)
       .then(() => this.last.get(key) === over && this.last.delete(key));

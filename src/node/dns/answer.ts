@@ -11,7 +11,7 @@ import { RCODE, type Question, type Reply } from './message.js';
 import type { EndpointRecord, NamedPort, ServiceRecord, ZoneIndex } from './zone-index.js';
 
 export interface ZoneOptions {
-  /** Without a trailing dot, lower case: `cluster.local`. */
+  /** The domain in lower case, without a trailing dot: `cluster.local`. */
   readonly clusterDomain: string;
   /** Lifetime of every record, in seconds. */
   readonly ttl: number;
@@ -24,7 +24,7 @@ export interface ZoneOptions {
 /** The zone's answer; `alias` is a name outside the zone that a CNAME leads to, still to be resolved elsewhere. */
 export type ZoneAnswer = Reply & { readonly alias?: string };
 
-/** An address that a name has, or what else it stands for. */
+/** The addresses or other records that a name resolves to. */
 interface Found {
   readonly addresses: readonly string[];
   readonly srv?: readonly { readonly port: number; readonly target: string; readonly addresses: readonly string[] }[];
@@ -35,7 +35,7 @@ interface Found {
 const NOTHING: Found = { addresses: [] };
 const family = (ip: string) => (ip.includes(':') ? 'AAAA' : 'A');
 
-/** Undefined when the question is not about this zone: somebody else knows. */
+/** Returns undefined when the query is not for this zone: another server has the answer. */
 export function answer(question: Question, zone: ZoneIndex, options: ZoneOptions): ZoneAnswer | undefined {
   const name = question.name.toLowerCase();
   const { clusterDomain } = options;
@@ -211,7 +211,7 @@ function answerReverse(
     owners.length > 0
       ? owners
       : zone.endpointsAt(ip).map(({ service, label }) => `${label}.${service.name}.${service.namespace}.${suffix}`);
-  // Addresses that are not the cluster's belong to somebody else's reverse zone.
+  // Addresses that are not the cluster's belong to another server's reverse zone.
   if (names.length === 0) return undefined;
   if (type !== 'PTR' && type !== 'ANY') return negative(RCODE.NOERROR, options);
   const answers = names
@@ -220,7 +220,7 @@ function answerReverse(
   return { rcode: RCODE.NOERROR, authoritative: true, answers, authorities: [], additionals: [] };
 }
 
-/** The address a reverse name stands for, in the form that objects hold it. */
+/** The address that a reverse name encodes, in the form that objects store it. */
 function addressOfReverse(name: string): string | undefined {
   if (name.endsWith('.in-addr.arpa')) {
     const parts = name.slice(0, -'.in-addr.arpa'.length).split('.').reverse();

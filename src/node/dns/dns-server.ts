@@ -48,7 +48,7 @@ export interface DnsOptions {
   readonly maxForwarded?: number;
   /** Most TCP connections per address; 256. */
   readonly maxConnections?: number;
-  /** A silent TCP connection is closed after this long, in milliseconds; 10,000. */
+  /** The idle timeout of a TCP connection in milliseconds; 10,000 by default. */
   readonly idleMs?: number;
 }
 
@@ -97,7 +97,7 @@ export class DnsServer implements Service {
     ]);
   }
 
-  /** Where it listens, one for each address asked for. Valid after {@link start}. */
+  /** The listening addresses, one for each requested address. Valid after {@link start}. */
   get addresses(): readonly Address[] {
     return this.listeners.map(({ address }) => address);
   }

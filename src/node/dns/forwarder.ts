@@ -38,7 +38,8 @@ export class Forwarder {
   }
 
   /**
-   * The first reply of any resolver, asked one after the other; undefined when none replies or too much is under way.
+   * Queries the resolvers in turn and returns the first reply; undefined when none replies or too many queries are in
+   * flight.
    */
   async ask(query: Buffer, transport: 'udp' | 'tcp'): Promise<Buffer | undefined> {
     if (this.inFlight >= this.options.maxInFlight) return undefined;
@@ -63,7 +64,7 @@ export class Forwarder {
     const asked = Buffer.from(query);
     asked.writeUInt16BE(this.deps.random.int(65_536), 0);
     const result = deferred<Buffer | undefined>();
-    // Without arguments, whatever a socket says of its error: the next resolver is asked.
+    // This ignores its arguments: whatever error a socket reports, the next resolver is tried.
     const giveUp = () => result.resolve(undefined);
     const judge = (reply: Buffer) => {
       if (answers(reply, asked)) result.resolve(reply);
@@ -104,8 +105,8 @@ function exchangeUdp(query: Buffer, { ip, port }: Address, judge: (reply: Buffer
   const socket = createSocket(ip.includes(':') ? 'udp6' : 'udp4');
   socket.on('error', finish);
   socket.on('message', judge);
-  // Connected: the kernel drops datagrams from anybody else, and tells about an unreachable port.
-  // A callback of `connect` would also be called after a failure, such as a missing route.
+  // On a connected socket the kernel drops datagrams from other senders, and reports an unreachable port. A callback of
+  // `connect` would also be called after a failure, such as a missing route.
   socket.once('connect', () => {
     socket.send(query, (error) => {
       if (error) finish();

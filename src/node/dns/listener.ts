@@ -9,7 +9,7 @@ import { FrameReader, framed } from './tcp-frame.js';
 export interface ListenerOptions {
   /** Most TCP connections at once; further ones are closed. */
   readonly maxConnections: number;
-  /** A TCP connection without a question for this long is closed, in milliseconds. */
+  /** The idle timeout of a TCP connection that sends no query, in milliseconds. */
   readonly idleMs: number;
   /** Most questions of one TCP connection that wait for their answer; more close it. */
   readonly maxPipelined: number;
@@ -41,7 +41,7 @@ export class Listener {
     private readonly options: ListenerOptions,
   ) {}
 
-  /** Where it listens: differs from what was asked for when that was port 0. */
+  /** The listening address; it differs from the requested one when that had port 0. */
   get address(): Address {
     return { ip: this.wanted.ip, port: this.port };
   }
@@ -60,7 +60,7 @@ export class Listener {
       }));
       udp.bind(this.port, this.wanted.ip);
       await once(udp, 'listening');
-      // What goes wrong later concerns single datagrams or connections.
+      // Later errors affect only single datagrams or connections.
       udp.on('error', () => undefined);
       tcp.on('error', () => undefined);
       udp.on('message', (message, { address, port }) => {

@@ -8,7 +8,7 @@ export const RCODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP:
 export type Rcode = (typeof RCODE)[keyof typeof RCODE];
 
 export interface Question {
-  /** As asked: case kept, no trailing dot. */
+  /** The name as in the query: case preserved, no trailing dot. */
   readonly name: string;
   /** `A`, `SRV`, …; `UNKNOWN_n` for types without a name. */
   readonly type: string;
@@ -28,7 +28,7 @@ export interface Query {
 
 export type Decoded =
   | { readonly kind: 'query'; readonly query: Query }
-  /** Not a query we answer; `reply` says so to the asker. */
+  /** Not a query that we answer; `reply` is the refusal for the client. */
   | { readonly kind: 'refused'; readonly reply: Buffer }
   /** Nothing that may be answered: too short, or itself a response (answering those would loop). */
   | { readonly kind: 'drop' };
@@ -155,8 +155,7 @@ export function encodeError(query: Query, rcode: Rcode): Buffer {
 function encodeRecord(record: Answer, asked: string): Buffer {
   const whole = encode({ type: 'response', answers: [record] }).subarray(HEADER_BYTES);
   if (record.name === '' || record.name.toLowerCase() !== asked.toLowerCase()) return whole;
-  // Most records are about the name that was asked for: point to it instead of repeating it (dns-packet does not
-  // compress).
+  // Most records are for the queried name: point to it instead of repeating it (dns-packet does not compress).
   const rest = whole.subarray(Buffer.byteLength(record.name) + 2);
   return Buffer.concat([Buffer.from([0xc0, HEADER_BYTES]), rest]);
 }

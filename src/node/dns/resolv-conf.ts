@@ -18,8 +18,8 @@ const RESOLVED_FILE = '/run/systemd/resolve/resolv.conf';
 const FRESH_MS = 1_000;
 
 /**
- * Of several `search` or `domain` lines the last counts. A lone dot, as systemd-resolved writes, is no domain to
- * search; older musl fails on it.
+ * The last `search` or `domain` line wins. A lone dot, as systemd-resolved writes, is not a search domain; older musl
+ * fails on it.
  */
 export function parseResolvConf(text: string): ResolverSettings {
   const lines = text.split('\n').map((line) => line.trim().split(/\s+/));

@@ -1,4 +1,4 @@
-/** DNS over TCP: each message goes after its length in two bytes (RFC 1035, 4.2.2). */
+/** DNS over TCP: each message is prefixed with its length in two bytes (RFC 1035, 4.2.2). */
 export function framed(message: Buffer): Buffer {
   const out = Buffer.alloc(message.length + 2);
   out.writeUInt16BE(message.length, 0);

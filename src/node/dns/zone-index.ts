@@ -83,7 +83,7 @@ export class ZoneIndex {
   /** Namespace to the keys of its Services that stand for imports. */
   private readonly imports = new Map<string, Set<string>>();
 
-  /** In that namespace, or else in any. */
+  /** Whether there are imports in the namespace, or in any namespace if none is given. */
   hasImports(namespace?: string): boolean {
     return namespace === undefined ? this.imports.size > 0 : this.imports.has(namespace);
   }

@@ -14,7 +14,7 @@ export interface ImageCollectorDeps {
   readonly managed: Pick<ManagedImages, 'originOf' | 'forget'>;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Bytes free and in all where images are; undefined when it cannot be told. */
+  /** The free and total bytes where images are stored; undefined when they cannot be determined. */
   readonly room: () => Promise<{ readonly available: number; readonly capacity: number } | undefined>;
   /** True when another node has this image and keeps it. */
   readonly keptElsewhere: (image: Image) => Promise<boolean>;
@@ -25,7 +25,7 @@ export interface ImageCollectorDeps {
 export interface ImageCollectorOptions {
   readonly highPercent: number;
   readonly lowPercent: number;
-  /** Milliseconds between two looks; 300 000 by default. */
+  /** The check interval in milliseconds; 300,000 by default. */
   readonly intervalMs?: number;
   /** Milliseconds that an image is left alone after it was first seen; 120 000 by default. */
   readonly minAgeMs?: number;
@@ -66,7 +66,7 @@ export class ImageCollector implements Service {
     if (!room || room.capacity <= 0) return;
     const { highPercent, lowPercent } = this.options;
     const usedPercent = Math.round((1 - room.available / room.capacity) * 100);
-    // Also when there is room: what is used now counts later.
+    // This runs even when there is enough space, because later collections depend on what is in use now.
     const unused = await this.unused();
     if (usedPercent < highPercent) return;
     const wanted = Math.ceil((room.capacity * (100 - lowPercent)) / 100 - room.available);
@@ -96,7 +96,7 @@ export class ImageCollector implements Service {
     this.running = undefined;
   }
 
-  /** Not used for longest first. */
+  /** Returns the unused images, least recently used first. */
   private async unused(): Promise<Image[]> {
     const { runtime, clock } = this.deps;
     const now = clock.monotonicMs();

@@ -36,10 +36,10 @@ export type EnsuredImage =
     };
 
 export interface ImageRequest {
-  /** As written in the pod. */
+  /** The image reference as written in the pod. */
   readonly reference: string;
   readonly policy: PullPolicy;
-  /** Who wants it (the pod's uid): back-offs are per owner. */
+  /** The requester (the pod's uid): back-offs are per owner. */
   readonly owner: string;
   /** The pod's namespace: slow pulls of one namespace do not hold up the others. */
   readonly namespace?: string;
@@ -130,7 +130,7 @@ export class ImageManager {
     }
     const result = this.backedOff(request) ?? (await this.transfer(request, reference));
     if (result.ok || !present || policy === 'Always') return result;
-    // It may run all the same, by an emulator.
+    // The image may still run, under an emulator.
     const text = `Container image "${written}" is for ${present.platform}, and none for this node is available`;
     request.event('Warning', 'ForeignImage', text);
     return { ok: true, image: present };
@@ -218,7 +218,9 @@ export class ImageManager {
     return { ok: false, reason: 'ErrImagePull', message: lastError, retryAfterMs };
   }
 
-  /** One transfer per image and credentials: a private image of one pod must not come by the secret of another. */
+  /**
+   * There is one transfer per image and credentials: one pod's private image must not be pulled with another's secret.
+   */
   private shared(request: ImageRequest, reference: string): Promise<Image> {
     const key = JSON.stringify([normalizeReference(reference), request.policy, request.auths]);
     const { namespace = '' } = request;
@@ -252,7 +254,7 @@ export class ImageManager {
     return image;
   }
 
-  /** With every credential that fits, until one does. */
+  /** Tries each matching credential until one works. */
   private async fromRegistry({ auths = [] }: ImageRequest, reference: string): Promise<Brought> {
     const pull = async (auth: Credentials | undefined) => ({
       image: await this.deps.runtime.pullImage(reference, auth && { username: auth.username, password: auth.password }),
@@ -272,8 +274,8 @@ export class ImageManager {
   }
 
   /**
-   * The image from a peer; undefined when none has it for these credentials, or the transfer failed: then the registry
-   * is asked.
+   * Pulls the image from a peer; undefined when none has it for these credentials, or the transfer failed: then the
+   * registry is used.
    */
   private async fromPeer({ auths }: ImageRequest, reference: string): Promise<Brought | undefined> {
     const { peers, runtime, log } = this.deps;
@@ -316,7 +318,7 @@ function keyOf(request: ImageRequest): string {
   return `${request.owner}_${request.reference}`;
 }
 
-/** As Go prints a duration rounded to milliseconds. */
+/** Formats a duration, rounded to milliseconds, as Go does. */
 function durationText(ms: number): string {
   if (ms < 1000) return `${ms}ms`;
   const minutes = Math.floor(ms / 60_000);

@@ -9,7 +9,7 @@ import { parseReference } from './reference.js';
 /** Archives that are sent at the same time. Each costs the engine a process's worth of compression and disk. */
 const MAX_STREAMS = 4;
 
-/** @param allowedFor says whose credentials let a pod use an image. The other node applies the same rule. */
+/** @param allowedFor returns whose credentials let a pod use an image. The other node applies the same rule. */
 export function imageHandlers(
   runtime: Pick<Runtime, 'imageStatus' | 'saveImage'>,
   allowedFor: (id: string, reference: string) => Promise<Allowed>,
@@ -28,7 +28,7 @@ export function imageHandlers(
     return { ...image, allowed };
   }
 
-  /** The engine may take minutes for the first byte, so it is asked only after the answer has begun. */
+  /** The engine may take minutes for the first byte, so it is called only after the response has begun. */
   async function* archiveOf(reference: string): AsyncGenerator<Buffer> {
     yield* await runtime.saveImage(reference);
   }

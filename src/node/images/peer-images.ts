@@ -20,9 +20,11 @@ export interface PeerImage {
 }
 
 export interface PeerImages {
-  /** Who has an image; undefined when no peer in reach does. Does not throw for peers out of reach. */
+  /**
+   * Finds the peers that have an image; undefined when no reachable peer does. Does not throw for unreachable peers.
+   */
   find(reference: string): Promise<PeerImage | undefined>;
-  /** Its `docker save` archive. Throws when no peer sends it. */
+  /** Opens the image's `docker save` archive. Throws when no peer sends it. */
   open(source: PeerImage): Promise<Readable>;
 }
 
@@ -35,14 +37,14 @@ export interface PeerImageClient {
 }
 
 /**
- * Labels are compared to decide who keeps an image. The address comes first because earlier releases compare addresses;
- * the name tells apart two sites' nodes that have the same one.
+ * Labels are compared to decide which node keeps an image. The address comes first because earlier releases compare
+ * addresses; the name distinguishes two sites' nodes that have the same one.
  */
 export const peerLabel = ({ name, server }: { readonly name: string; readonly server: string }): string =>
   `${server}/${name}`;
 const nodeIn = (label: string) => label.slice(label.lastIndexOf('/') + 1);
 
-/** Peers asked for one image at most: a sample is enough, and a question costs each of them an engine call. */
+/** The most peers queried for one image: a sample is enough, and a query costs each of them an engine call. */
 const MAX_PEERS_ASKED = 16;
 
 /** {@link PeerImages} over the `images` methods. */

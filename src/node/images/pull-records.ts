@@ -19,7 +19,7 @@ export interface Credentials {
 export type Allowed = readonly string[] | undefined;
 
 const ANYONE = '*';
-/** For each image and repository; the oldest are forgotten, and their pods ask the registry again. */
+/** The limit for each image and repository; the oldest are discarded, and their pods contact the registry again. */
 const MAX_FINGERPRINTS = 100;
 
 export const fingerprintsOf = ({ username, password, secretUid }: Credentials): string[] => [
@@ -41,7 +41,7 @@ const strings = (value: unknown): string[] =>
   Array.isArray(value) ? value.filter((one) => typeof one === 'string') : [];
 
 export class PullRecords {
-  /** By image id and repository. */
+  /** Fingerprints by image id and repository. */
   private readonly images = new Map<string, Map<string, readonly string[]>>();
   /**
    * References of pulls that may have brought an image and not recorded it yet, with the number of those still running.

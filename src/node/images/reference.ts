@@ -66,8 +66,8 @@ export function normalizeReference(text: string): string {
 }
 
 /**
- * What a container's status calls its image: `REPOSITORY@sha256:…` where the registry's digest is known, for scanners
- * and updaters look there; else the engine's own id.
+ * The image id in a container's status: `REPOSITORY@sha256:…` if the registry's digest is known, because scanners and
+ * updaters read it there; otherwise the engine's own id.
  */
 export function publicImageId(image: { readonly id: string; readonly digests: readonly string[] }, reference: string) {
   const repository = (text: string) => {
@@ -78,7 +78,9 @@ export function publicImageId(image: { readonly id: string; readonly digests: re
   return own === undefined ? image.id : normalizeReference(own);
 }
 
-/** As written, with `:latest` where neither tag nor digest is given: what the kubelet hands to the runtime. */
+/**
+ * The reference as written, with `:latest` if it has neither tag nor digest: what the kubelet passes to the runtime.
+ */
 export function withDefaultTag(text: string): string {
   const { tag, digest } = split(text);
   return tag === undefined && digest === undefined ? `${text}:latest` : text;

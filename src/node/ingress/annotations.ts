@@ -65,7 +65,7 @@ const STRUCTURAL = new Set([
 const PROTECTING = new Set([
   'auth-type',
   'auth-url',
-  // They may tell the authenticator what to ask for.
+  // These may tell the authenticator what to require.
   'auth-snippet',
   'auth-proxy-set-headers',
   'auth-tls-secret',
@@ -105,7 +105,7 @@ export interface ReadOptions {
   readonly options: RouteOptions;
   /** Names of annotations that do nothing here, with the reason. */
   readonly problems: readonly string[];
-  /** One of them is an access control. */
+  /** Whether one of those annotations is an access control. */
   readonly unprotected: boolean;
 }
 
@@ -143,7 +143,7 @@ const APPLY: Readonly<Record<string, Apply>> = {
   'proxy-body-size': (options, value) => {
     const bytes = sizeOf(value);
     if (bytes === undefined) return 'must be a size such as 8m';
-    // 0 is nginx's word for no limit.
+    // In nginx, 0 means no limit.
     if (bytes > 0) options.maxBodyBytes = bytes;
     return undefined;
   },
@@ -330,7 +330,7 @@ function ranges(text: string, set: (found: string[]) => void): string | void {
 function seconds(text: string, set: (ms: number) => void): string | void {
   const value = Number(/^(\d{1,12})s?$/.exec(text)?.[1] ?? NaN);
   if (!Number.isFinite(value)) return 'must be a number of seconds';
-  // To HAProxy a timeout of 0 means none at all.
+  // In HAProxy, a timeout of 0 means no timeout.
   if (value > 0) set(value * 1000);
   return undefined;
 }

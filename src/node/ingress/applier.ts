@@ -17,7 +17,7 @@ export interface ApplierDeps {
   readonly haproxy: Pick<Haproxy, 'hasLua' | 'check' | 'load' | 'update'>;
   readonly services: Services;
   readonly log: Logger;
-  /** With it, rendering pauses for the event loop. */
+  /** With a clock, rendering yields to the event loop. */
   readonly clock?: Clock;
 }
 
@@ -30,7 +30,7 @@ export class Applier {
     private readonly settings: ProxySettings,
   ) {}
 
-  /** After HAProxy was stopped. */
+  /** Call this after HAProxy was stopped. */
   reset(): void {
     this.running = undefined;
   }

@@ -62,7 +62,7 @@ export function backendRules(options: RouteOptions, context: BackendContext): Fr
   ];
 }
 
-/** In nginx's order: rate limits come before authentication, so they also slow down password guessing. */
+/** The rules are in nginx's order: rate limits come before authentication, so they also slow down password guessing. */
 function accessRules(
   { allow, deny, limits, cors, auth, forwardAuth }: RouteOptions,
   context: BackendContext,
@@ -99,7 +99,7 @@ function corsRules({
     ...(credentials ? [conf`Access-Control-Allow-Credentials true`] : []),
     ...(expose ? [conf`Access-Control-Expose-Headers ${literal(expose)}`] : []),
   ];
-  // `*` does not count in requests with credentials, so it is answered with what the client asked for.
+  // `*` is not a wildcard in requests with credentials, so the response echoes what the client requested.
   const allowed = (list: string, requested: Fragment) =>
     list === '*' ? conf`%[req.fhdr(${requested})]` : literal(list);
   const preflight = [
@@ -219,7 +219,7 @@ function replacePathRule({ prefix, by }: Option<'replacePath'>): Fragment {
     : conf`http-request replace-path ${quoted(`^${start}(.*)$`)} ${prefixReplacement(target)}`;
 }
 
-/** Without a port, that of the scheme is used, or the one that the request came to if the scheme stays. */
+/** Without a port, the scheme's default is used, or the request's port if the scheme is unchanged. */
 function redirectRules({ code, scheme, host, port: given }: Option<'redirectTo'>): Fragment[] {
   const to = scheme === undefined ? conf`%[var(txn.scheme)]` : identifier(scheme);
   const name = host === undefined ? conf`%[req.hdr(host),field(1,:)]` : hostname(host);

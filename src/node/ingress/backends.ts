@@ -44,7 +44,7 @@ const PROTOCOLS = { http: EMPTY, h2c: conf` proto h2`, https: TLS, h2: conf`${TL
 export class Backends {
   readonly sections = new Map<string, Section>();
   readonly lines: Line[] = [];
-  /** With the first owner that needs each. */
+  /** The Lua scripts, each with the first owner that needs it. */
   readonly scripts = new Map<LuaScript, string>();
   private readonly digests = new Map<object, string>();
   private readonly bytes = new Map<string, number>();

@@ -18,7 +18,7 @@ export function hashCostMs(hash: string): number {
   return /^\$y\$j(?:[78]5|[7-9]T)\$/.test(hash) ? 32 : Infinity;
 }
 
-/** From `name:hash` lines in the key `auth`, or with `isMap` from one key for each user. */
+/** Reads users from `name:hash` lines in the key `auth`, or with `isMap` from one key for each user. */
 export function usersOf(secret: Secret, isMap: boolean): User[] {
   const users = isMap
     ? Object.keys(secret.data ?? {}).map((name): User => [name, secretText(secret, name).trim()])

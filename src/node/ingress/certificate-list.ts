@@ -3,7 +3,7 @@ import { digest } from './backends.js';
 import { conf, hostname, identifier, joined, pem, type Fragment } from './emitter.js';
 import { certificateOwner, type Certificate } from './routes.js';
 
-/** Its file is named after its content and its hosts, so any change is one entry added and another removed. */
+/** An entry's file is named after its content and its hosts, so any change adds one entry and removes another. */
 export interface CertificateEntry {
   readonly owner: string;
   readonly port: number;

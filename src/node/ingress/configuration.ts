@@ -32,13 +32,13 @@ export interface ProxyState {
   /** A digest of the global settings and frontends, which only a reload can change. */
   readonly base: string;
   readonly sections: ReadonlyMap<string, Section>;
-  /** By file name. */
+  /** The maps by file name. */
   readonly maps: ReadonlyMap<string, readonly MapEntry[]>;
   readonly certificates: readonly CertificateEntry[];
 }
 
 export interface Configuration extends ProxyState {
-  /** By file name. */
+  /** The file contents by file name. */
   readonly files: ReadonlyMap<string, string>;
   ownerOf(file: string, line: number): string | undefined;
   /**
@@ -47,7 +47,7 @@ export interface Configuration extends ProxyState {
   readonly rejected: ReadonlyMap<string, string>;
 }
 
-/** It yields now and then, so that the event loop can turn. */
+/** Yields periodically, so that the event loop can run. */
 export function* render(
   table: RoutingTable,
   services: Services,
@@ -181,7 +181,7 @@ class Renderer {
     const { owner } = origin;
     const share = (all: readonly Target[], part: number) => all.map((one) => ({ ...one, weight: one.weight * part }));
     const split = [...share(route.targets, total - weight), ...share(targets, weight)];
-    // Its own backend, so the rules below apply to no other route.
+    // The route gets its own backend, so the rules below apply to no other route.
     const weighted = this.backends.http(owner, split, route.options, owner);
     const canary = this.backends.http(owner, targets, route.options);
     const send = (backend: Fragment, condition: Fragment) => {

@@ -50,7 +50,7 @@ export interface Referents {
 }
 
 export interface AdmittedRouting extends RoutingObjects {
-  /** Those of `ingresses` that are there only to answer 503. */
+  /** The members of `ingresses` that are included only to respond with 503. */
   readonly closed: ReadonlySet<Ingress>;
   readonly problems: readonly Problem[];
   readonly suspect: Suspect | undefined;
@@ -77,7 +77,7 @@ function bytesOf(secret: Secret | undefined): number {
   return bytes;
 }
 
-/** What can be said of an Ingress without looking at other objects. */
+/** The size of an Ingress, as far as it is known without reading other objects. */
 interface IngressSize {
   /** What its rules and routes cost. */
   readonly routes: number;
@@ -104,7 +104,7 @@ function sizeOf(ingress: Ingress): IngressSize {
   }
   const routes = paths.length * (1 + aliases);
   const size = {
-    // One that is too large by itself gets no routes for its paths.
+    // An Ingress that is too large by itself gets no routes for its paths.
     routes: rules.length + ROUTE_COST * (routes + rules.length > MAX_ROUTES_PER_OBJECT ? paths.length : routes),
     backends: [...backends.values()],
     annotationBytes: sum(annotations, ([name, value]) => name.length + value.length),

@@ -79,7 +79,7 @@ export const fieldName = (text: string) => checked(text, /^[\w.-]+$/, 'a valid n
 /** Any header name of RFC 9110, quoted. */
 export const headerName = (text: string) => quoted(checked(text, /^[\w!#$%&'*+.^`|~-]+$/, 'a header name').text);
 
-/** With an optional `*.` in front. */
+/** The name may have a `*.` prefix. */
 export const isHostname = (text: string): boolean =>
   text.length <= 253 &&
   text
@@ -104,7 +104,7 @@ export function port(value: number | string): Fragment {
   return conf`${value}`;
 }
 
-/** From 0 to 100, with a fraction. */
+/** A number from 0 to 100, which may have a fraction. */
 export function percentage(value: number): Fragment {
   if (!(value >= 0 && value <= 100)) throw new InvalidValueError(value, 'is not a percentage');
   return new Fragment(value.toFixed(4));
@@ -152,7 +152,7 @@ function oneLine(text: string): string {
   return text;
 }
 
-/** One argument, whatever it contains. HAProxy would take an empty one for the end of the line. */
+/** Quotes any text as one argument. HAProxy would take an empty one for the end of the line. */
 export function quoted(text: string): Fragment {
   if (text === '') throw new InvalidValueError(text, 'must not be empty');
   return new Fragment(`'${oneLine(text).replaceAll("'", `'\\''`)}'`);
@@ -173,7 +173,7 @@ const VARIABLES: ReadonlyMap<string, string> = new Map([
 
 const withoutFormats = (text: string) => text.replaceAll('%', '%%');
 const withVariables = (text: string) => text.replaceAll(/\$[a-z_]+/g, (name) => VARIABLES.get(name) ?? name);
-/** An unset variable, which is how a log-format argument says "empty". */
+/** An unset variable, which is how a log-format argument expresses "empty". */
 const EMPTY_FORMAT = '%[var(txn.empty)]';
 
 /** A log-format argument that yields exactly this text. */
@@ -192,7 +192,7 @@ export const prefixReplacement = (text: string): Fragment =>
 
 export const escapeRegex = (text: string) => text.replaceAll(/[\\^$.|?*+()[\]{}]/g, String.raw`\$&`);
 
-/** Backtracking steps that one match may take before PCRE gives up and reports no match. */
+/** The backtracking steps that one match may take before PCRE aborts and reports no match. */
 export const MAX_REGEX_STEPS = 10_000;
 
 interface RegexContext {

@@ -5,7 +5,7 @@ import type { ForwardAuth } from './routes.js';
 
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'DELETE'] as const;
 const URL_PARTS = /^(https?):\/\/(\$(?:http_)?host|\[[0-9a-f:]+\]|[-a-z0-9.]+)(?::(\d{1,5}))?(\/[^\s#]*)?$/i;
-/** As the cluster's DNS names them; its domain may be any. */
+/** A Service's name in the cluster's DNS, with any cluster domain. */
 const SERVICE = /^([^.]+)\.([^.]+)\.svc(\.|$)/;
 
 export interface ForwardAuthPolicy {
@@ -73,7 +73,7 @@ export function readForwardAuth(
   };
 }
 
-/** Tells the page where to send the client back to, unless its URL says so already. */
+/** Adds the address to which the page returns the client, unless the URL already has one. */
 function withReturn(url: string, parameter: string): string {
   const [, query] = url.split('?');
   if (query?.split('&').some((part) => part.startsWith(`${parameter}=`))) return url;

@@ -33,10 +33,10 @@ import { forbiddenRanges } from './forward-auth-annotations.js';
 import type { ForwardAuth } from './routes.js';
 import type { ProxySettings } from './settings.js';
 
-/** As many as the Lua action copies: sessions are split over cookies of 4 KiB. */
+/** As many cookies as the Lua action copies: sessions are split over cookies of 4 KiB. */
 const COOKIES = [0, 1, 2, 3];
 
-/** For the backend of a protected route. `backend` is that of the authentication service. */
+/** The rules for the backend of a protected route. `backend` is that of the authentication service. */
 export function forwardAuthRules(auth: ForwardAuth, backend: Fragment): Fragment[] {
   const result = (value: Fragment) => conf`{ var(txn.auth_result) -m str ${value} }`;
   const headers = auth.headers.map((name) => fieldName(name.toLowerCase()).text).join(',') || ',';

@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 /** Whether this machine's kernel has IPv6. */
 export const hasIpv6 = (): boolean => existsSync('/proc/net/if_inet6');
 
-/** Whether nobody listens on a TCP port of this machine, on any address. */
+/** Whether a TCP port of this machine is free on all addresses. */
 export async function isFreePort(port: number): Promise<boolean> {
   const hosts = hasIpv6() ? ['0.0.0.0', '::'] : ['0.0.0.0'];
   for (const host of hosts) if (!(await isFreeAt(host, port))) return false;

@@ -129,7 +129,7 @@ function passthroughsOf({ origin, kind, route, port, hosts }: Placed, services: 
   return hosts.map((host) => ({ origin, port, host, targets }));
 }
 
-/** Those that can be used, and the share of requests that would go to the others. */
+/** Returns the usable targets, and the share of requests that would go to the others. */
 function targetsOf(
   kind: Placed['kind'],
   route: AnyRoute,

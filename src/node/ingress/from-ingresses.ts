@@ -39,7 +39,7 @@ export const routesOf = (
   settings: ForwardAuthPolicy,
 ): RoutingTable => atOnce(ingressSteps(ingresses, secretOf, settings));
 
-/** Of the Ingresses in `closed` only the paths are read, and they answer 503. */
+/** For the Ingresses in `closed`, only the paths are read, and they respond with 503. */
 export function* ingressSteps(
   ingresses: readonly Ingress[],
   secretOf: SecretOf,
@@ -262,7 +262,7 @@ class IngressReader {
       return undefined;
     }
     const match: Route['match'] = regex ? 'regex' : pathType === 'Exact' ? 'exact' : 'prefix';
-    // As in ingress-nginx: the path `/` with the target `/` would otherwise turn every request into one for `/`.
+    // This follows ingress-nginx: the path `/` with the target `/` would otherwise turn every request into one for `/`.
     if (rewrite?.target === path) return { path, match, targets: [target], options: unchanged };
     const options = rewrite
       ? { ...common, rewrite: { ...rewrite, pattern: regex ? path : escapeRegex(path) } }

@@ -13,7 +13,7 @@ const EXEC_TRIES = 5;
 const EXEC_MS = 20;
 
 export class Master {
-  /** To the runtime API of its current worker. */
+  /** Sends to the runtime API of the current worker. */
   readonly send: Send;
   private known: number | undefined;
 
@@ -57,7 +57,7 @@ export class Master {
       await clock.sleep(20);
       if ((await this.worker()) === undefined) break;
     }
-    // It may still be finishing connections, and must not be taken for one that can be reloaded.
+    // The process may still be finishing connections, and must not be mistaken for one that can be reloaded.
     this.known = undefined;
     await rm(join(this.runDirectory, 'pid'), { force: true });
   }

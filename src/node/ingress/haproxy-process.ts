@@ -31,7 +31,7 @@ export interface Account {
 
 const NOBODY: Account = { uid: 65_534, gid: 65_534 };
 
-/** The user of the haproxy package, or else nobody. Undefined if the agent itself is not root. */
+/** The user of the haproxy package, or else `nobody`. Undefined if the agent itself is not root. */
 export async function haproxyAccount(): Promise<Account | undefined> {
   if (process.getuid?.() !== 0) return undefined;
   const [, uid, gid] = /^haproxy:[^:\n]*:([1-9]\d*):([1-9]\d*):/m.exec(await readFile('/etc/passwd', 'utf8')) ?? [];
@@ -40,7 +40,7 @@ export async function haproxyAccount(): Promise<Account | undefined> {
 
 /**
  * The arguments of `env` that run a program in `directory` as `account`, with no capability except binding low ports,
- * if asked.
+ * if requested.
  */
 export function unprivileged(directory: string, account: Account | undefined, mayBind: boolean): string[] {
   if (!account) return ['-C', directory];

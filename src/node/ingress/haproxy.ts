@@ -121,8 +121,8 @@ export class Haproxy {
     // The kernel lets only processes of one user share a port, so the root process of an earlier release must stop
     // listening first.
     await this.legacy?.stop();
-    // Copied first: a process that starts after the timeout holds these ports too, and they must not look like another
-    // program's.
+    // The file is copied first: a process that starts after the timeout holds these ports too, and they must not look
+    // like another program's.
     await copyFile(this.path('haproxy.cfg'), this.path(SERVING));
     const started = await this.run(args, true);
     if (started.code !== 0) throw new HaproxyError(`HAProxy did not start: ${alertsOf(started)[0] ?? started.stderr}`);
@@ -201,7 +201,7 @@ export class Haproxy {
   }
 }
 
-/** Without the prefix that says where HAProxy found the problem. */
+/** The alert without the prefix that says where HAProxy found the problem. */
 function messageOf(alert: string): string {
   if (alert.includes("unknown keyword 'lua-load"))
     return 'this HAProxy was built without Lua, which auth-url and request mirroring need';

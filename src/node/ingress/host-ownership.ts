@@ -161,7 +161,7 @@ function scopeOf({ match, path }: Route): string {
 class SitePaths {
   private readonly exact = new Map<string, Origin>();
   private readonly others = new Map<string, Origin>();
-  /** By scope, the length of its shortest pattern; 0 if it has a prefix path, which is tried after every pattern. */
+  /** The length of each scope's shortest pattern; 0 if it has a prefix path, which is tried after every pattern. */
   private readonly shortest = new Map<string, number>();
 
   add(route: Route): void {

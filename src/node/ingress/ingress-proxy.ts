@@ -32,7 +32,7 @@ export interface IngressProxyDeps extends SharedWorkDeps {
   readonly event: (object: KubeObject, reason: string, message: string) => void;
   /** Every node finds the same problems, so only one of them records Events. */
   readonly recordsEvents: () => boolean;
-  /** Whether nobody listens on a port of this machine. */
+  /** Whether a port of this machine is free. */
   readonly isFree: (port: number) => Promise<boolean>;
 }
 
@@ -49,7 +49,7 @@ const RESYNC_MS = 60_000;
 /** A port that another program holds may be free again soon. */
 const PORT_RETRY_MS = 5_000;
 const MAX_EVENTS_PER_OBJECT = 10;
-/** Objects that are told that this node has no usable HAProxy. */
+/** The most objects that get a warning that this node has no usable HAProxy. */
 const MAX_WARNED_OWNERS = 100;
 const MAX_MESSAGE_LENGTH = 1000;
 

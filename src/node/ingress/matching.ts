@@ -196,8 +196,8 @@ class Groups {
   }
 
   /**
-   * Those with more conditions first, up to one without any. A prefix continues with the shorter prefixes that cover
-   * it.
+   * Returns entries with more conditions first, up to one without any. A prefix continues with the shorter prefixes
+   * that cover it.
    */
   private choiceOf({ site, match, path, entries }: Place): Entry[] {
     const choice: Entry[] = [];

@@ -16,8 +16,8 @@ export interface OldWorker {
 }
 
 /**
- * Those with the fewest connections. Among equals the newer one goes, so a long-lived connection outlasts any number of
- * reloads. The worker that was just replaced is spared: it is still finishing ordinary requests.
+ * Selects the workers with the fewest connections. On a tie the newer one is stopped, so a long-lived connection
+ * outlasts any number of reloads. The worker that was just replaced is spared: it is still finishing ordinary requests.
  */
 export function workersToStop(workers: readonly OldWorker[], limit = MAX_OLD_WORKERS): number[] {
   return workers

@@ -76,15 +76,15 @@ export interface RouteOptions {
     readonly credentials: boolean;
     readonly maxAgeSeconds: number;
   };
-  /** The host that the pods are told. */
+  /** The host that is sent to the pods. */
   readonly host?: string;
   readonly requestHeaders?: readonly (readonly [name: string, value: string])[];
   readonly responseHeaders?: readonly (readonly [name: string, value: string])[];
   readonly requestChange?: HeaderChange;
   readonly responseChange?: HeaderChange;
-  /** Requests that also go there, in percent; nobody waits for their answers. */
+  /** Targets that also receive a percentage of the requests; their responses are not awaited. */
   readonly mirrors?: readonly { readonly target: Target; readonly percent: number }[];
-  /** The share of requests, from 0 to 1, whose pods nobody may use or knows: they are answered with 500. */
+  /** The share of requests, from 0 to 1, whose pods are not permitted or unknown: they get a 500 response. */
   readonly failing?: number;
   readonly balance?: 'roundrobin' | 'leastconn' | 'source' | 'uri';
   readonly limits?: RateLimits;
@@ -109,16 +109,16 @@ export interface ForwardAuth {
   readonly host: string;
   /** The usual one by default. */
   readonly port?: number;
-  /** The pods behind that name; without them it is looked up. */
+  /** The pods behind `host`; without them the name is resolved. */
   readonly target?: Target;
-  /** With the query; the variables of nginx stand for the request's, as in the next two. */
+  /** The path with the query. Here and in the next two, nginx variables stand for the request's values. */
   readonly path: string;
   readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE';
   /** Where those are sent whom it does not know. */
   readonly signIn?: string;
   /** Where they are to come back to. */
   readonly redirect?: string;
-  /** Headers of its answer that the pods are told. */
+  /** The headers of the authenticator's response that are passed to the pods. */
   readonly headers: readonly string[];
 }
 
@@ -147,11 +147,11 @@ export interface Route {
   readonly path: string;
   readonly match: 'exact' | 'prefix' | 'regex';
   readonly ports: readonly number[];
-  /** Only what is sent to this address; any that is nobody's own by default. */
+  /** Matches only requests to this address; by default, to any address that is not a dedicated one. */
   readonly at?: string | undefined;
   /** A wildcard is for names of any depth, a pattern for the whole path, in the letters' case. */
   readonly strict?: boolean;
-  /** All of them must hold. Where several routes have one path, the one with more of them comes first. */
+  /** All conditions must hold. Where several routes have one path, the one with more conditions comes first. */
   readonly conditions?: readonly Condition[];
   readonly targets: readonly Target[];
   readonly options: RouteOptions;

@@ -18,7 +18,7 @@ const TIMEOUT_MS = 5_000;
 const MAX_RESPONSE_BYTES = 1024 * 1024;
 /** HAProxy reads a request into one buffer of 16 KiB. */
 const MAX_REQUEST_BYTES = 14_000;
-/** Their first matching entry wins, so they can only be replaced as a whole. */
+/** In these maps the first matching entry wins, so they can only be replaced as a whole. */
 const ORDERED_MAPS = new Set(['regex.map', 'wildcards.map']);
 /** Keys that can be an argument of a command. Others, such as paths with `;`, only go into a payload. */
 const PLAIN_KEY = /^[\w.:/*~+%@=,-]+$/;
@@ -62,7 +62,7 @@ export async function update(send: Send, running: ProxyState, wanted: ProxyState
   const servers = [...wanted.sections].flatMap(([id, section]) =>
     serverCommands(id, running.sections.get(id), section),
   );
-  // Only `set server addr` responds to success.
+  // Only `set server addr` prints a response on success.
   await runAll(send, servers, /^(?:IP changed|port changed|no need to change|nothing changed|$)/i);
   for (const entry of missingFrom(running.certificates, wanted.certificates)) await addCertificate(send, entry);
   const removals: Fragment[] = [];

@@ -33,7 +33,7 @@ export function weighted(targets: readonly Target[], endpointsOf: (target: Targe
   const even = wanted.every(({ share }) => share === most);
   return wanted.map(({ endpoint, share }) => ({
     endpoint,
-    // All alike is 100: then a pod more changes no other's weight.
+    // Equal weights are all 100, so that an added pod changes no other pod's weight.
     weight: even ? 100 : Math.max(1, Math.round((share / most) * MAX_WEIGHT)),
   }));
 }

@@ -112,7 +112,7 @@ export class RoutingSources implements Running {
     return Object.values(this.caches).map((one) => one as unknown as Informer<KubeObject>);
   }
 
-  /** `ask` when somebody may ask for something else, `serve` when only what serves them may have changed. */
+  /** Calls `ask` when what is requested may have changed, and `serve` when only what serves it may have changed. */
   onChange(ask: () => void, serve: () => void): void {
     const asking = new Set<Informer<KubeObject>>([
       untyped(this.caches.ingresses),
@@ -169,7 +169,7 @@ export class RoutingSources implements Running {
     return admitRouting(objects, { countEndpoints, secretOf: (...key) => secrets.get(...key) }, isQuarantined);
   }
 
-  /** Undefined when nobody wants anything. */
+  /** Returns undefined when there are no Ingresses and no listeners. */
   *table(admitted: AdmittedRouting): ObjectSteps<RoutingTable | undefined> {
     const { ingresses, closed } = admitted;
     const listeners = attach(this.gatewayObjects(admitted)).listeners;
@@ -189,7 +189,8 @@ export class RoutingSources implements Running {
   }
 
   /**
-   * Only well-formed addresses, so one bad EndpointSlice does not take a route away. An ExternalName Service has none.
+   * Returns only well-formed addresses, so one bad EndpointSlice does not break a route. An ExternalName Service has
+   * none.
    */
   endpointsOf({ service: key, port }: Target): Endpoint[] {
     const service = this.serviceOf(key);
@@ -242,7 +243,7 @@ export class RoutingSources implements Running {
   }
 }
 
-/** One table in which no namespace exceeds its limits or takes another's hosts. */
+/** Merges the tables into one in which no namespace exceeds its limits or takes another's hosts. */
 export const mergeTables = (ingresses: RoutingTable, gateways: RoutingTable): RoutingTable =>
   atOnce(mergeSteps(ingresses, gateways));
 
@@ -267,7 +268,7 @@ function endpointAt(address: string, port: number | string): Endpoint | undefine
 
 const untyped = <T extends KubeObject>(informer: Informer<T>) => informer as unknown as Informer<KubeObject>;
 
-/** Only what RFC 8555 allows in tokens and key authorizations. */
+/** Accepts only what RFC 8555 allows in tokens and key authorizations. */
 const readChallenges = (map: ConfigMap | undefined): ReadonlyMap<string, string> =>
   new Map(
     Object.entries(map?.data ?? {}).filter(([token, answer]) =>

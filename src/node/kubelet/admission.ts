@@ -1,4 +1,7 @@
-/** The node's own check of a pod that was bound to it: what the scheduler could not know, or nobody asked. */
+/**
+ * The node's own admission check of a pod that was bound to it: it covers what the scheduler could not know, or was
+ * never asked.
+ */
 import { parseQuantity } from '../../api/quantity.js';
 import { labelMatcher } from '../../api/selectors/label.js';
 import type { Node, NodeSelectorTerm, Pod } from '../../api/types/core-v1.js';

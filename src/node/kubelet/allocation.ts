@@ -45,7 +45,7 @@ export const desiredAllocation = (pod: Pod): Allocation => ({
   containers: resizableContainers(pod).map(({ resources }) => requirementsOf(resources)),
 });
 
-/** As this node last reported it; the spec where it has reported nothing. */
+/** The allocation that this node last reported, or the spec where it has reported nothing. */
 export function reportedAllocation(pod: Pod): Allocation {
   const reported = hasPodLevelResources(pod.spec) && pod.status?.resources;
   return {

@@ -1,4 +1,4 @@
-/** From a container's spec to what the runtime is asked to create. */
+/** Converts a container's spec to the configuration that the runtime creates it from. */
 import { join } from 'node:path';
 import { annotatedList, containerAnnotation, FILLED_VOLUMES, IMAGE_USER } from '../../api/docker-annotations.js';
 import type { Pod, VolumeMount } from '../../api/types/core-v1.js';
@@ -24,7 +24,7 @@ export interface ConfigContext {
   readonly start: Extract<Action, { type: 'start' }>;
   readonly image: Image;
   readonly volumes: ReadonlyMap<string, MountedVolume>;
-  /** By the names of the volumes. */
+  /** The images by volume name. */
   readonly imageVolumes?: ReadonlyMap<string, Image>;
   /** The runtime can make submounts read-only. */
   readonly recursiveReadOnly?: boolean;

@@ -17,7 +17,7 @@ export interface KillerDeps {
   readonly log: Logger;
   readonly event: (pod: Pod, type: EventType, reason: string, message: string, container?: string) => void;
   readonly again: (uid: string) => void;
-  /** Without it, containers are asked to stop at once. */
+  /** Without a drain, containers are asked to stop immediately. */
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
 }
 

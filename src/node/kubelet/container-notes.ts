@@ -21,7 +21,7 @@ export const NOTE = {
   podLimits: 'skein.dev/pod-limits',
   /** How often all containers of the pod were restarted before it; absent for never. */
   round: 'skein.dev/restart-round',
-  /** Only of a container that stays stopped after an exit with 0: the boot of the machine in which it ran. */
+  /** The machine boot in which the container ran; set only for one that stays stopped after exiting with 0. */
   boot: 'skein.dev/boot-id',
 } as const;
 
@@ -44,7 +44,7 @@ export interface BackoffRule {
   readonly baseMs: number;
   /** Longest wait in milliseconds. */
   readonly maxMs: number;
-  /** A run of this many milliseconds or more makes the back-off start over. */
+  /** A run of at least this many milliseconds resets the back-off. */
   readonly resetMs: number;
 }
 

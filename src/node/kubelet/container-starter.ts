@@ -1,6 +1,4 @@
-/**
- * Makes sandboxes and containers; what goes wrong becomes a {@link Failure} with a time for the next try and an event.
- */
+/** Creates sandboxes and containers; an error becomes a {@link Failure} with a retry time, and an event. */
 import { readFile } from 'node:fs/promises';
 import { backoffMs } from '../../base/backoff.js';
 import type { Clock } from '../../base/clock.js';
@@ -44,7 +42,7 @@ import type { SyncSlots } from './sync-slots.js';
 import { VolumeError } from '../volumes/volume-error.js';
 import type { PodState } from './pod-state.js';
 
-/** What a pod must be told of the machine and the cluster. */
+/** What a pod needs to know about the machine and the cluster. */
 export interface NodeContext {
   readonly nodeName: string;
   /** IPv4 first. */
@@ -78,12 +76,13 @@ export interface StarterDeps {
 
 type Start = Extract<Action, { type: 'start' }>;
 
-/** Between tries of what failed for reasons other than the image: 1 s doubling to 30 s. */
+/** The retry delay after failures unrelated to the image: 1 s, doubling up to 30 s. */
 const RETRY = { baseMs: 1_000, maxMs: 30_000 };
 /** What a volume waits for, as the certificate of a new namespace, is often there a moment later. */
 const MOUNT_RETRY = { baseMs: 200, maxMs: 30_000 };
 /**
- * A try to get a volume from another machine waits by itself: whoever waits longer between two is late when it is free.
+ * An attempt to get a volume from another machine already waits, so a longer retry delay would be late when the volume
+ * becomes free.
  */
 const AWAITED_RETRY = { baseMs: 1_000, maxMs: 1_000 };
 const INSPECTION_RETRY = { baseMs: 3_600_000, maxMs: 3_600_000 };
@@ -269,7 +268,7 @@ export class ContainerStarter {
     if (result.ok) return result.image;
     const { reason, message, retryAfterMs } = result;
     this.deps.event(pod, 'Warning', 'Failed', `Error: ${reason}`, spec.name);
-    // ErrImagePull is shown for a moment, then the back-off that follows it: both are asked of the image manager.
+    // ErrImagePull is shown briefly, then the back-off that follows it: both come from the image manager.
     const soon = reason === 'ErrImagePull' || retryAfterMs === 0 ? RETRY.baseMs * 5 : retryAfterMs;
     const sinceMs = this.deps.clock.nowMs();
     state.failures.set(spec.name, { reason, message, sinceMs, retryAtMs: sinceMs + soon, image: spec.image });
@@ -326,7 +325,7 @@ export class ContainerStarter {
     return runtime.createContainer(devices ? await slots.waitFor(devices.configure(pod, config)) : config, warn);
   }
 
-  /** The container that an ephemeral one was added to look at (`kubectl debug --target`). */
+  /** The container that an ephemeral container targets (`kubectl debug --target`). */
   private targetOf(state: PodState, { spec }: Start): string | undefined {
     const { targetContainerName } = spec as EphemeralContainer;
     if (!targetContainerName) return undefined;

@@ -1,6 +1,6 @@
 /**
- * In which order the containers of a pod end: all at once, but sidecars after everything that may still need them, the
- * last one first (KEP-753).
+ * The order in which a pod's containers stop: all at once, but sidecars after everything that may still need them, in
+ * reverse order (KEP-753).
  */
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Container } from '../runtime/runtime.js';
@@ -8,11 +8,11 @@ import { podContainers } from './pod-model.js';
 
 export interface Ending {
   readonly container: Container;
-  /** Ids of those whose end it waits for before it is asked to stop, as long as there is grace left. */
+  /** The ids of the containers that must exit before this one is asked to stop, as long as the grace period lasts. */
   readonly after: readonly string[];
 }
 
-/** Those that wait come after those they wait for. Pure. */
+/** Each container is listed after those that it waits for. Pure. */
 export function endOrder(pod: Pod, alive: readonly Container[]): Ending[] {
   const kinds = podContainers(pod);
   const named = (kind: 'app' | 'sidecar') => kinds.filter((one) => one.kind === kind).map(({ spec }) => spec.name);

@@ -1,7 +1,7 @@
 /**
- * A pod that a Service sends requests to is asked to stop when they go elsewhere: until every node's proxies know that
- * it ends, new connections still come, and a program that has stopped listening refuses them. Kubernetes leaves that to
- * `preStop` hooks that sleep.
+ * A pod behind a Service is asked to stop only once requests go elsewhere: until every node's proxies know that it is
+ * terminating, new connections still arrive, and a program that has stopped listening refuses them. Kubernetes leaves
+ * that to `preStop` hooks that sleep.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -11,9 +11,9 @@ import type { Informer } from '../../client/informer.js';
 /** All EndpointSlices, as the node's proxy knows them. */
 export type Slices = Pick<Informer<EndpointSlice>, 'addHandler' | 'list'>;
 
-/** From here knowing it to every node's proxies having it in their rules. */
+/** The time from this node seeing the change until every node's proxies have it in their rules. */
 const SETTLE_MS = 300;
-/** Nobody may tell, as where no controller runs. */
+/** The longest wait: the change may never be reported, for example where no controller runs. */
 const MAX_WAIT_MS = 2_000;
 const HEADLESS = 'service.kubernetes.io/headless';
 

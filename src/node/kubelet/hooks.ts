@@ -20,8 +20,8 @@ const LATE = 'timed out';
 const BEGIN_LIMIT_MS = 20_000;
 
 /**
- * Runs a command in a container and collects what it prints. Throws what the runtime throws. With `sinceBegun` its time
- * counts from when it runs: what an engine takes to begin it says nothing of the container.
+ * Runs a command in a container and collects its output. Throws what the runtime throws. With `sinceBegun` the timeout
+ * counts from when the command runs: the time an engine takes to start it says nothing about the container.
  */
 export async function runCommand(
   runtime: Pick<Runtime, 'exec'>,
@@ -50,7 +50,7 @@ export async function runCommand(
   if (timeoutMs !== undefined && !sinceBegun) cancel = clock.timer(timeoutMs, () => expire(LATE));
   if (timeoutMs !== undefined && sinceBegun) {
     const lastMs = clock.monotonicMs() + BEGIN_LIMIT_MS;
-    /** Its time counts from the last look that did not find it running. */
+    /** The timeout counts from the last poll that did not find the command running. */
     const look = async (sinceMs: number): Promise<void> => {
       const nowMs = clock.monotonicMs();
       // An engine that does not answer either has not begun anything.

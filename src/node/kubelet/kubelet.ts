@@ -51,7 +51,7 @@ import { SyncSlots } from './sync-slots.js';
 export interface NodeView {
   known(): Node | undefined;
   /**
-   * Not older than any pod that this kubelet has been given. Throws what the API answers, except that it is not there.
+   * The result is not older than any pod that this kubelet has received. Throws the API's errors, except "not found".
    */
   read(): Promise<Node | undefined>;
 }
@@ -79,7 +79,7 @@ export interface KubeletDeps {
   readonly devices?: PodDevices;
   /** Lets pods go on until Services send their requests elsewhere. */
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
-  /** Without it, pods' tokens are replaced only when they are due. */
+  /** Without it, pods' tokens are refreshed only when they are due. */
   readonly tokenKeys?: TokenKeys;
   /** Where pods' files are kept; on this machine's disk by default. */
   readonly files?: (sources: PodVolumesDeps) => PodFiles;
@@ -93,9 +93,9 @@ export interface KubeletOptions {
   readonly tmpfs?: boolean;
   /** Pods worked on at the same time; 10 by default. */
   readonly workers?: number;
-  /** Each pod is looked at again after this many milliseconds, and its volumes refreshed; 60 000 by default. */
+  /** The interval at which each pod is synced again and its volumes refreshed, in milliseconds; 60,000 by default. */
   readonly resyncMs?: number;
-  /** Orphans are looked for this often, in milliseconds; 60 000 by default. */
+  /** The interval between searches for orphans, in milliseconds; 60,000 by default. */
   readonly sweepMs?: number;
   /** Back-off of crashing containers; 10 s to 5 min, forgotten after 10 min, by default. */
   readonly backoff?: BackoffRule;
@@ -299,7 +299,7 @@ export class Kubelet implements Service {
     this.queue.add(uid);
   }
 
-  /** There is one pod of a name at a time: an earlier one is gone, though nobody said so. */
+  /** Only one pod has a name at a time, so an earlier one is gone even if its deletion was not reported. */
   private replaceNamesake({ metadata: { uid = '', name, namespace } }: Pod): void {
     for (const { pod, uid: other, removed } of this.states.values()) {
       const same = pod.metadata.name === name && pod.metadata.namespace === namespace;
@@ -333,7 +333,7 @@ export class Kubelet implements Service {
     });
   }
 
-  /** Its grace period is over, and its syncs keep failing. */
+  /** Whether the pod's grace period is over and its syncs keep failing. */
   private isStuckTerminating(uid: string): boolean {
     const state = this.states.get(uid);
     if (!state || this.stopped || this.queue.failuresOf(uid) < FAILURES_BEFORE_REMOVAL) return false;

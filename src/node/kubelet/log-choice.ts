@@ -1,6 +1,6 @@
 /**
- * Which run of a container `kubectl logs` shows: what the pod's status says, in the kubelet's words where there is
- * none.
+ * Chooses which run of a container `kubectl logs` shows, from the pod's status; where there is none, the message is the
+ * kubelet's.
  */
 import type { Pod } from '../../api/types/core-v1.js';
 import { statusOf } from './pod-model.js';
@@ -8,7 +8,7 @@ import { statusOf } from './pod-model.js';
 export type LogChoice =
   { readonly ok: true; /** The runtime's id. */ readonly id: string } | { readonly ok: false; readonly reason: string };
 
-/** Why a container has never run, as told to who asks for its log. */
+/** Why a container has never run, as reported to a client that requests its log. */
 const WAITING: Readonly<Record<string, string>> = {
   ErrImagePull: "image can't be pulled",
   ImagePullBackOff: 'trying and failing to pull image',

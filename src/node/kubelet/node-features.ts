@@ -1,4 +1,4 @@
-/** What this node tells the cluster that it can do, and the refusal of pods that need more. */
+/** The features that this node declares to the cluster, and the rejection of pods that need more. */
 import { missingFeature, neededFeatures } from '../../api/node-features.js';
 import type { NodeStatus, Pod } from '../../api/types/core-v1.js';
 import type { Runtime, RuntimeFeatures } from '../runtime/runtime.js';

@@ -14,7 +14,7 @@ export interface NodeIdentityOptions {
   /** IPv4 first. */
   readonly addresses: readonly string[];
   readonly labels?: Readonly<Record<string, string>>;
-  /** Only at the first registration. */
+  /** Taints that are applied only at the first registration. */
   readonly taints?: readonly Taint[];
   readonly providerId?: string | undefined;
   /**

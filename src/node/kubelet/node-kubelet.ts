@@ -50,7 +50,7 @@ export interface NodeKubeletDeps
 export interface NodeKubeletSettings {
   readonly nodeName: string;
   readonly address: string;
-  /** In a cluster with IPv6. */
+  /** The IPv6 address, in a cluster with IPv6. */
   readonly address6?: string | undefined;
   readonly kubeletPort: number;
   readonly node?: Pick<NodeIdentityOptions, 'labels' | 'taints' | 'providerId' | 'providedAddress'>;
@@ -66,7 +66,7 @@ export interface NodeKubeletSettings {
 
 export interface NodeKubelet {
   readonly images: ImageManager;
-  /** To be started in this order. */
+  /** These must be started in this order. */
   readonly kubelet: Kubelet;
   readonly registration: NodeRegistration;
 }

@@ -1,6 +1,6 @@
 /**
- * The Lease by which Kubernetes' clients see that a node lives: made once for each Node, and again should somebody
- * delete it. It is not renewed here: whoever serves it shows in `renewTime` when the node was last heard.
+ * The Lease by which Kubernetes clients see that a node is alive. It is created once for each Node, and again if it is
+ * deleted. It is not renewed here: the peer that serves it sets `renewTime` to when the node was last heard from.
  */
 import { rfc3339Micro, type Clock } from '../../base/clock.js';
 import { isAlreadyExists, isNotFound } from '../../api/errors.js';
@@ -10,7 +10,7 @@ import type { Node } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 
 const NAMESPACE = 'kube-node-lease';
-/** As the kubelet of Kubernetes asks for. */
+/** The duration that the Kubernetes kubelet requests. */
 const LEASE_SECONDS = 40;
 
 /** Whether it is there; false while its namespace is still to be made. Rejects when the API does. */

@@ -26,9 +26,9 @@ export interface NodeRegistrationOptions extends NodeIdentityOptions {
   readonly maxPods?: number;
   /** Kept from pods, by resource name in base units (cpu in thousandths). */
   readonly reserved?: { readonly cpuMilli?: number; readonly memoryBytes?: number; readonly storageBytes?: number };
-  /** The status is looked at this often, in milliseconds; 10 000 by default. */
+  /** The interval between status checks in milliseconds; 10,000 by default. */
   readonly checkMs?: number;
-  /** An unchanged status is written this often, in milliseconds; 300 000 by default. */
+  /** The interval at which an unchanged status is written, in milliseconds; 300,000 by default. */
   readonly heartbeatMs?: number;
   /** Images named in the status; 50 by default. */
   readonly maxImages?: number;
@@ -46,7 +46,8 @@ interface Deps {
 }
 
 /**
- * After a failed write, in milliseconds: sooner than the controllers would evict the pods of a node that looks dead.
+ * The retry delay after a failed write, in milliseconds: shorter than the time after which the controllers evict the
+ * pods of a node that looks dead.
  */
 const RETRY_MS = 1_000;
 
@@ -102,8 +103,8 @@ export class NodeRegistration implements Service {
   }
 
   /**
-   * Looks now instead of at the next turn; what changes while it looks is looked at again. Nothing before the start: a
-   * node whose pod network is back early must not call itself ready while its kubelet is not.
+   * Checks now instead of at the next interval; a change during a check causes another. Does nothing before the start:
+   * a node whose pod network is back early must not report ready while its kubelet is not.
    */
   refresh(): void {
     if (!this.cancel || this.stopped) return;
@@ -165,7 +166,7 @@ export class NodeRegistration implements Service {
     this.writtenMs = Math.max(1, this.deps.clock.monotonicMs());
   }
 
-  /** Once for each Node, and as often as an unchanged status is written. */
+  /** Ensures the Lease once for each Node, and as often as an unchanged status is written. */
   private async lease(node: Node, late: boolean): Promise<void> {
     const { uid } = node.metadata;
     if (uid === this.leasedUid && !late) return;
@@ -200,7 +201,8 @@ export class NodeRegistration implements Service {
       return undefined;
     });
     const images = version === undefined ? [] : await runtime.listImages();
-    // As the API keeps them: a status that reads otherwise there would be written at every look.
+    // Quantities are in the API's canonical form: a status that reads differently there would be written at every
+    // check.
     const capacity = (cpuMilli: number, memoryBytes: number, storageBytes: number) => ({
       cpu: canonicalQuantity(`${cpuMilli}m`),
       memory: canonicalQuantity(`${Math.floor(memoryBytes / 1024)}Ki`),

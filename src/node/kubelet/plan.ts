@@ -62,11 +62,11 @@ export function failureOf(failures: ReadonlyMap<string, Failure>, spec: Containe
 export interface Verdict {
   readonly reason: string;
   readonly message: string;
-  /** The node never took the pod: nothing is said of its containers. */
+  /** The node never admitted the pod, so no container statuses are reported. */
   readonly rejected?: boolean;
   /** Seconds that its containers get at most to end. */
   readonly graceSeconds?: number;
-  /** The pod is not to blame: says so in the condition `DisruptionTarget`, by which Jobs do not count the failure. */
+  /** The pod is not at fault. This sets the condition `DisruptionTarget`, by which Jobs do not count the failure. */
   readonly disruption?: boolean;
 }
 
@@ -77,7 +77,7 @@ export interface PlanInput {
   readonly observed: Observed;
   readonly probes: ProbeResults;
   readonly nowMs: number;
-  /** By container name; `''` is the sandbox or the volumes. */
+  /** The failures by container name; `''` is the sandbox or the volumes. */
   readonly failures: ReadonlyMap<string, Failure>;
   /** Containers being killed now, with the grace given. */
   readonly killing: ReadonlyMap<string, number>;
@@ -88,7 +88,7 @@ export interface PlanInput {
   /** See restart-rules.ts. */
   readonly round: number;
   readonly verdict: Verdict | undefined;
-  /** Its volumes are given back already. */
+  /** Whether the pod's volumes have been released. */
   readonly freed: boolean;
   readonly backoff: BackoffRule;
 }
@@ -116,7 +116,7 @@ export type Action =
       readonly after: readonly string[];
     }
   | { readonly type: 'remove-container'; readonly id: string }
-  /** A back-off is in force: tell the user (once in a while). */
+  /** A back-off is in effect: notify the user (periodically). */
   | { readonly type: 'note-backoff'; readonly name: string }
   /** Nothing will run again: give volumes back. Logs and last words stay. */
   | { readonly type: 'free' }
@@ -167,11 +167,11 @@ function planEnd(input: PlanInput, leaving: boolean): Plan {
     actions.push(...removals(observed));
     return { actions, wakeAtMs: undefined, finished: true };
   }
-  // The final status comes from these containers, so the API hears it before they are removed.
+  // The final status comes from these containers, so it is reported to the API before they are removed.
   if (!removed) actions.push({ type: 'clean' }, { type: 'release' });
   for (const { id } of observed.containers) actions.push({ type: 'remove-container', id });
   for (const { id } of observed.sandboxes) actions.push({ type: 'remove-sandbox', id });
-  // At the next look, when that is done.
+  // Cleanup follows at the next sync, when the removals are done.
   if (removed && actions.length === 0) actions.push({ type: 'clean' });
   return { actions, wakeAtMs: undefined, finished: true };
 }

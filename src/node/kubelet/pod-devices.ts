@@ -51,7 +51,7 @@ export const claimStatusesOf = ({ resourceClaimStatuses, extendedResourceClaimSt
   ...(extendedResourceClaimStatus ? { extendedResourceClaimStatus } : {}),
 });
 
-/** On a sandbox: its containers run by the same handler, whatever becomes of the RuntimeClass. */
+/** An annotation on a sandbox: its containers use the same handler, whatever happens to the RuntimeClass. */
 export const HANDLER_NOTE = 'skein.dev/runtime-handler';
 
 const RUNTIME_CLASSES = {

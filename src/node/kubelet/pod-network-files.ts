@@ -35,7 +35,9 @@ export function domainOf(pod: Pod, clusterDomain: string): string {
   return subdomain && !pod.spec?.hostnameOverride ? `${subdomain}.${pod.metadata.namespace}.svc.${clusterDomain}` : '';
 }
 
-/** What hostname(1) says: with `setHostnameAsFQDN` all of the name. Throws where the kernel could not hold it. */
+/**
+ * What hostname(1) prints: with `setHostnameAsFQDN`, the fully qualified name. Throws if the kernel could not hold it.
+ */
 export function kernelHostnameOf(pod: Pod, nodeName: string, clusterDomain: string): string {
   const hostname = hostnameOf(pod, nodeName);
   const domain = domainOf(pod, clusterDomain);

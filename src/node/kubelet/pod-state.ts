@@ -20,7 +20,7 @@ export interface ResizeState {
   /** Why the desired resources are not allocated. */
   pending: Refusal | undefined;
   error: { readonly message: string; readonly retryAtMs: number } | undefined;
-  /** By container id, where it may differ from what the container was created with. */
+  /** The resources by container id, where they may differ from what the container was created with. */
   readonly actuated: Map<string, Granted>;
   /** The same by sandbox id. */
   readonly podLimits: Map<string, CgroupLimits>;
@@ -31,7 +31,7 @@ export interface ResizeState {
 /** What the kubelet knows of one pod beside the API and the runtime. */
 export interface PodState {
   readonly uid: string;
-  /** With this node's own newest status, which the API may not have yet, and with the allocated resources. */
+  /** The pod with this node's newest status, which the API may not have yet, and with the allocated resources. */
   pod: Pod;
   /** The newest version that the API has shown. */
   known: Pod;
@@ -42,13 +42,13 @@ export interface PodState {
   removed: boolean;
   admitted: boolean;
   verdict: Verdict | undefined;
-  /** It has ended and its volumes are given back. */
+  /** Whether the pod has ended and its volumes have been released. */
   freed: boolean;
   readonly failures: Map<string, Failure>;
   readonly killing: Map<string, number>;
   readonly condemned: Map<string, string>;
   /** Aborted when the pod begins to end: nothing new is started for it. */
   readonly ending: AbortController;
-  /** Newest observation, for those who only look. */
+  /** The newest observation, for read-only callers. */
   observed: Observed;
 }

@@ -63,7 +63,7 @@ export interface ContainerResize {
   readonly granted: Granted;
   readonly limits: CgroupLimits;
   readonly before: CgroupLimits;
-  /** Its `resizePolicy` asks for that. */
+  /** Whether the container's `resizePolicy` requires a restart. */
   readonly restarts: boolean;
 }
 

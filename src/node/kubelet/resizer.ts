@@ -129,7 +129,7 @@ export class Resizer {
     return resize.actuated.get(container.id) ?? createdWith(container);
   }
 
-  /** Before containers start or stop with a new allocation. */
+  /** Call this before containers start or stop with a new allocation. */
   async save(state: PodState): Promise<void> {
     const { resize, allocation } = state;
     if (!resize.unsaved || !isResizable(state)) return;

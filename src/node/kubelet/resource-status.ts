@@ -20,7 +20,7 @@ import type { ResizeState } from './pod-state.js';
 import type { Restarts } from './restart-rules.js';
 
 export interface DetailInput {
-  /** With its allocated resources. */
+  /** The pod with its allocated resources. */
   readonly pod: Pod;
   readonly observed: Observed;
   readonly nowMs: number;
@@ -40,14 +40,14 @@ export const PASSING_CONDITIONS: ReadonlySet<string> = new Set([
   'AllContainersRestarting',
 ]);
 
-/** `own` tells the conditions that this node writes. */
+/** `own` identifies the conditions that this node writes. */
 export function withDetails(
   status: PodStatus,
   input: DetailInput,
   own: (condition: PodCondition) => boolean,
 ): PodStatus {
   const { pod, observed, servesNewFields } = input;
-  // What is said of an ended pod stays when its containers are gone.
+  // The status of an ended pod is kept when its containers are gone.
   if (isTerminalPhase(status.phase) && observed.containers.length === 0 && status === pod.status) return status;
   const specs = new Map(podContainers(pod).map(({ spec }) => [spec.name, spec]));
   const detailed: PodStatus = { ...status };

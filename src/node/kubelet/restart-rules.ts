@@ -14,7 +14,7 @@ import { instancesOf, podContainers, type Observed, type PodContainer } from './
 
 type Exit = Pick<Container, 'exitCode'> & Partial<Pick<Container, 'annotations'>>;
 
-/** Only in what the kubelet observes: why the container runs again in any case. */
+/** An annotation that exists only in the kubelet's observations: why the container restarts in any case. */
 const FORCED = 'skein.dev/forced-restart';
 
 function actionOn({ restartPolicyRules = [] }: ContainerSpec, exitCode: number): string | undefined {
@@ -35,7 +35,7 @@ export function restartsAfter(pod: Pod, { spec, kind }: PodContainer, { exitCode
 export const staysStopped = ({ metadata }: Pod, container: string): boolean =>
   containerAnnotation(metadata, RESTART, container) === 'on-failure';
 
-/** Only in what the kubelet observes. */
+/** An annotation that exists only in the kubelet's observations. */
 const FINISHED = 'skein.dev/finished';
 
 /** Marks a container that has done its work. One that exited with 0 because the machine shut down has not. */
@@ -44,17 +44,17 @@ export const withFinish = (container: Container, bootId = ''): Container =>
     ? { ...container, annotations: { ...container.annotations, [FINISHED]: 'true' } }
     : container;
 
-/** It does not run again, although its pod goes on. */
+/** Whether the container will not run again, although its pod continues. */
 export const hasFinished = ({ annotations }: Container): boolean =>
   annotations[FINISHED] !== undefined && annotations[FORCED] === undefined;
 
-/** It belongs to a round that has ended. */
+/** Whether the container belongs to a round that has ended. */
 export const isSuperseded = ({ annotations }: Container): boolean => annotations[FORCED] === 'all';
 
 export interface Restarts {
-  /** With the marks that {@link restartsAfter} and {@link isSuperseded} read. */
+  /** The observation with the marks that {@link restartsAfter} and {@link isSuperseded} read. */
   readonly observed: Observed;
-  /** For containers that start now. */
+  /** The round of containers that start now. */
   readonly round: number;
   /** A round has ended, and no container of the next one exists yet. */
   readonly restartingAll: boolean;

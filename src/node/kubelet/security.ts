@@ -39,11 +39,14 @@ export function verifyNonRoot(pod: Pod, spec: Container, image: Pick<Image, 'use
 const seccompProfile = (pod: Pod, spec: Container): SeccompProfile | undefined =>
   spec.securityContext?.seccompProfile ?? pod.spec?.securityContext?.seccompProfile;
 
-/** As the runtime takes it. Without any wish a container is not confined, as upstream has it by default. */
+/**
+ * The seccomp profile in the runtime's format. If none is requested, a container is unconfined, as is upstream's
+ * default.
+ */
 export async function seccompOf(
   pod: Pod,
   spec: Container,
-  /** Where `localhostProfile` is looked for, in this order. */
+  /** The directories searched for `localhostProfile`, in this order. */
   directories: readonly string[],
 ): Promise<string | undefined> {
   const profile = seccompProfile(pod, spec);
@@ -82,7 +85,7 @@ export function appArmorProfile(pod: Pod, spec: Container): AppArmorProfile | un
     : undefined;
 }
 
-/** As the runtime takes it. */
+/** The AppArmor profile in the runtime's format. */
 export function appArmorOf(pod: Pod, spec: Container): string | undefined {
   const profile = appArmorProfile(pod, spec);
   if (profile?.type === 'Unconfined') return 'unconfined';

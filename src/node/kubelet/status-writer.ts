@@ -27,16 +27,16 @@ export interface StatusWriterDeps {
 }
 
 /**
- * Milliseconds that a mere step of a start may wait for the next one: this many for each that waits, for pods that
- * start together take longer …
+ * How long an intermediate status of a starting pod may wait for the next one, in milliseconds. It is added for each
+ * waiting pod, because pods that start together take longer.
  */
 const PROGRESS_DELAY_MS = 1_000;
 /**
- * … more while the API is slow, this many times what the last write took: a busy cluster is not asked to write steps as
- * well …
+ * While the API is slow, the delay is this multiple of the last write's duration, so that a busy cluster need not write
+ * intermediate statuses too.
  */
 const PROGRESS_SHARE = 20;
-/** … and this many at most. */
+/** The upper limit of that delay, in milliseconds. */
 const MAX_PROGRESS_DELAY_MS = 10_000;
 /** Milliseconds that a pod which has begun to run waits for each that is still starting, and at most. */
 const COMPANY_MS = 100;
@@ -89,7 +89,10 @@ export class StatusWriter {
     else this.cancelCompany ??= this.deps.clock.timer(waitMs, () => this.beginAll());
   }
 
-  /** Resolves when the API has the newest status of the pod, or has no such pod. Rejects when it cannot be told. */
+  /**
+   * Resolves when the API has the newest status of the pod, or has no such pod. Rejects when the status cannot be
+   * written.
+   */
   async flush(state: PodState): Promise<void> {
     for (let job = this.jobs.get(state); job; job = this.jobs.get(state)) {
       if (!job.running) {
@@ -185,7 +188,8 @@ export class StatusWriter {
   }
 
   /**
-   * Only over the version that is known: conditions that others set meanwhile, of an eviction say, must not be lost.
+   * Writes only over the known version: conditions that others set meanwhile, such as for an eviction, must not be
+   * lost.
    */
   private replaceStatus({ uid, known }: PodState, status: PodStatus): Promise<Pod> {
     const { namespace, name } = identityOf(known);

@@ -51,7 +51,7 @@ export function podStatus(input: StatusInput): PodStatus {
   const previous = pod.status ?? {};
   const none = input.observed.containers.length === 0;
   if (verdict?.rejected && none) return rejectedStatus(input, verdict);
-  // What is said of an ended pod stays when its containers are gone.
+  // The status of an ended pod is kept when its containers are gone.
   if (isTerminalPhase(previous.phase) && none) return previous;
   const containers = podContainers(pod);
   const initialized = isInitialized(input);
@@ -185,7 +185,7 @@ const waiting = (reason: string, message?: string): ContainerState => ({
   waiting: { reason, ...(message ? { message } : {}) },
 });
 
-/** What is said of a container that ended with its traces gone, or that the end of its pod came before. */
+/** The state of a container that ended and left no trace, or whose pod ended before it ran. */
 function lost(before: ContainerStatus | undefined, ended: boolean): ContainerState | undefined {
   if (before?.state?.terminated) return { terminated: before.state.terminated };
   if (!before?.state?.running && !ended) return undefined;
@@ -256,7 +256,7 @@ const OWN_CONDITIONS = new Set([
 export const isOwnCondition = ({ type, reason }: PodCondition): boolean =>
   OWN_CONDITIONS.has(type) || reason === BY_KUBELET;
 
-/** This node's newest status over the one the API has: conditions of others (readiness gates) are theirs. */
+/** Overlays this node's newest status on the API's; conditions that others own (readiness gates) are kept. */
 export function overlayStatus(theirs: PodStatus, ours: PodStatus): PodStatus {
   const { nominatedNodeName, resourceClaimStatuses, extendedResourceClaimStatus } = theirs;
   const own = (ours.conditions ?? []).filter(isOwnCondition);

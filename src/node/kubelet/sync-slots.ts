@@ -25,7 +25,7 @@ export class SyncSlots {
     }
   }
 
-  /** Only within {@link run}, one at a time. Settles as `step` does, once the caller has a slot again. */
+  /** Call this only within {@link run}, one at a time. Settles as `step` does, once the caller has a slot again. */
   async waitFor<T>(step: Promise<T>): Promise<T> {
     let isReleased = false;
     const cancel = this.clock.timer(SHORT_WAIT_MS, () => {

@@ -1,6 +1,6 @@
 /**
- * One container's log in CRI format: `N.log`, and beside it those put aside as `N.log.YYYYMMDD-hhmmss`, as a kubelet
- * does.
+ * One container's log in CRI format: `N.log`, and beside it the rotated files `N.log.YYYYMMDD-hhmmss`, as with a
+ * kubelet.
  */
 import { appendFile, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';

@@ -1,7 +1,7 @@
 /**
- * Copies a container's log from the engine's file to one in CRI format, each line once, also over restarts of the
- * agent. A container that says nothing costs nothing: its file is watched by the kernel. One that says much is looked
- * at a few times a second.
+ * Copies a container's log from the engine's file to one in CRI format, each line once, even across restarts of the
+ * agent. A silent container costs nothing: its file is watched by the kernel. One that logs a lot is polled a few times
+ * a second.
  */
 import { existsSync, watch } from 'node:fs';
 import type { Clock } from '../../base/clock.js';
@@ -11,9 +11,9 @@ import { RotatedFile } from '../runtime/rotated-file.js';
 
 /** How long lines gather before they are copied, in milliseconds. */
 const GATHER_MS = 200;
-/** By how much lines may be out of order, in milliseconds. */
+/** How far lines may be out of order, in milliseconds. */
 const DISORDER_MS = 1_000;
-/** Bytes from the end in which the last line is looked for. */
+/** The number of bytes at the end that are searched for the last line. */
 const TAIL_BYTES = 64 * 1024;
 
 export interface LogCopyOptions {
@@ -111,9 +111,9 @@ export class LogCopy {
         watcher = watch(this.source.path, () => resolve());
         watcher.on('error', () => resolve());
       } catch {
-        // Between a rotation and the runtime's next file.
+        // The file has been rotated, and the runtime has not created the next one yet.
         if (existsSync(`${this.source.path}.1`)) return void this.clock.timer(GATHER_MS, resolve);
-        // The file is gone, and with it whoever could write more.
+        // The file is gone, and so is anything that could write more.
         this.ended = true;
         resolve();
       }

@@ -1,12 +1,12 @@
 /**
- * What containers say here, for those who follow it. A follower that falls behind is told so, and reads the files
- * again.
+ * The live output of this node's containers, for followers. A follower that falls behind is notified, and reads the
+ * files again.
  */
 import { lineJoiner, sortable, type LogLine } from '../runtime/cri-lines.js';
 import type { LoggedPod } from './logged-pod.js';
 
 export interface MergedLine {
-  /** With nine digits, so that text order is that of time. */
+  /** The time with nine fractional digits, so that text order is chronological. */
   readonly time: string;
   /** `NAMESPACE/POD/CONTAINER` */
   readonly source: string;
@@ -24,7 +24,7 @@ export const sourceOf = ({ namespace, name }: LoggedPod, container: string): str
 export class LogFeed {
   private readonly followers = new Set<LogReader>();
 
-  /** What is to be told of the lines of one run of a container. */
+  /** Returns the function that receives the lines of one run of a container. */
   source(pod: LoggedPod, container: string): (lines: readonly LogLine[]) => void {
     const join = lineJoiner();
     const source = sourceOf(pod, container);
@@ -37,7 +37,7 @@ export class LogFeed {
     };
   }
 
-  /** Until the returned function is called. */
+  /** Follows the feed until the returned function is called. */
   follow(follower: LogReader): () => void {
     this.followers.add(follower);
     return () => this.followers.delete(follower);

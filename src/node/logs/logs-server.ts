@@ -1,6 +1,6 @@
 /**
- * Serves `/podLogs` of a kubelet: a line is `TIME NAMESPACE/POD/CONTAINER TEXT`. With `follow`, an empty line says that
- * what follows is told as it happens.
+ * Serves `/podLogs` of a kubelet: a line is `TIME NAMESPACE/POD/CONTAINER TEXT`. With `follow`, an empty line marks the
+ * start of the live output.
  */
 import { Readable } from 'node:stream';
 import { lastOf } from './merge-by-time.js';

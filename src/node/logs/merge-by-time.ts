@@ -1,5 +1,5 @@
-/** Sequences that are ordered by time, read no faster than whoever takes them. */
-/** One sequence out of several that are ordered by time each. */
+/** Sequences that are ordered by time, read no faster than their consumer takes them. */
+/** Merges several sequences that are each ordered by time into one. */
 export async function* mergeByTime<T extends { readonly time: string }>(
   sources: readonly AsyncIterable<T>[],
 ): AsyncGenerator<T> {

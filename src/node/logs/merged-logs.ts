@@ -1,4 +1,4 @@
-/** The kept logs of many pods, dead or alive, as one sequence by time, and how it goes on. */
+/** The retained logs of many pods, running or not, as one sequence ordered by time, and its live continuation. */
 import { createReadStream } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -95,8 +95,8 @@ export async function mergedLogs(folder: string, selection: LogSelection): Promi
 }
 
 /**
- * What is said from now on, in the order of its arrival; nothing is left out, however slowly it is taken. To be begun
- * before the files are read, and told of what was found there, which is not given again.
+ * The lines logged from now on, in order of arrival; none is dropped, however slowly they are consumed. Start it before
+ * the files are read, and pass it what was found there, which it then does not repeat.
  */
 export class FollowedLogs {
   private waiting: MergedLine[] = [];

@@ -23,7 +23,7 @@ export interface PodLogsOptions {
   /** `/var/log` on an ordinary node. */
   readonly folder: string;
   readonly limits: RotationLimits;
-  /** For how long, and up to which size together, logs of pods that are gone are kept. */
+  /** How long, and up to what total size, the logs of deleted pods are kept. */
   readonly keepMs: number;
   readonly keepBytes: number;
 }
@@ -34,7 +34,7 @@ export interface PodLogsDeps {
   readonly log: Logger;
   /** The pod, for its labels. */
   readonly pod: (namespace: string, name: string) => Pod | undefined;
-  /** Is told what containers say as it is written. */
+  /** Receives container output as it is written. */
   readonly feed?: LogFeed;
 }
 
@@ -199,7 +199,7 @@ export async function removeKeptLogs(folder: string, nodeName: string): Promise<
     if (pod.node === nodeName) await rm(logs, { recursive: true, force: true });
   }
   await dropDeadLinks(folder);
-  // Not those that others use.
+  // Directories that others still use are not removed.
   for (const name of ['pods', 'containers']) await rmdir(join(folder, name)).catch(() => undefined);
 }
 

@@ -30,16 +30,16 @@ export function vethName(sandboxId: string): string {
 }
 
 /**
- * The hardware address that goes with an address, as the bridge plugin of CNI has it: who had the address before had
- * the same, so what the node remembers of it stays right. Otherwise a restarted server is out of reach until that
- * memory fades, half a minute and more.
+ * The hardware address derived from an IP address, as in CNI's bridge plugin: the address's previous owner had the same
+ * one, so the node's cached entry stays valid. Otherwise a restarted server is unreachable until that entry expires,
+ * after half a minute or more.
  */
 export function hardwareAddress(address: string): string {
   const digits = (parseIp(address) ?? 0).toString(16).padStart(8, '0');
   return ['0a', '58', ...(digits.match(/../g) ?? [])].join(':');
 }
 
-/** By programs where there is no `netlink`, or that fails. */
+/** Falls back to running programs when there is no `netlink`, or it fails. */
 export async function attachSandbox(
   {
     command,
@@ -62,8 +62,8 @@ export async function attachSandbox(
 }
 
 /**
- * Container engines switch IPv6 off where they made no network. Only the gateway that is told here routes, whoever
- * claims to.
+ * Container engines disable IPv6 where they created no network. Only the gateway configured here is used as a router,
+ * whatever others advertise.
  */
 const IPV6_SETTINGS = ['net/ipv6/conf/all/disable_ipv6', 'net/ipv6/conf/eth0/accept_ra'] as const;
 
@@ -73,7 +73,7 @@ async function attachByNetlink(netlink: Netlink, veth: string, to: Attachment): 
     (await netlink.send(namespace, [showLink(link)]))[0]?.index ?? 0;
   const bridge = await indexOf(undefined, to.bridge);
   const peer = { name: 'eth0', hardwareAddress: hardwareAddress(address), pid };
-  // They are done in this order, and need not wait for each other's answers.
+  // The requests are executed in this order, and need not wait for each other's replies.
   const [, own] = await Promise.all([
     netlink.send(undefined, [addVeth({ name: veth, mtu, bridge, peer }), setHairpin(veth)]),
     indexOf(pid, peer.name),
@@ -115,7 +115,7 @@ function attachScript(veth: string, { mtu, pid, bridge, address, gateway, ipv6 }
   if (!ipv6) return outside + batch(inPod, inside);
   const settings = `${inPod}sysctl -qw ${IPV6_SETTINGS.map((name) => `${name}=0`).join(' ')}\n`;
   const second = [
-    // `nodad`: nobody else can have the address, and a pod is not to wait for it.
+    // `nodad`: no other host can have the address, and a pod should not wait for it.
     `addr add ${ipv6.address}/128 dev eth0 nodad`,
     `route add ${ipv6.gateway} dev eth0`,
     `route add default via ${ipv6.gateway} dev eth0`,

@@ -1,7 +1,7 @@
 /**
- * Firewalls of this machine. ufw writes iptables rules, before which ours come (packet-filter.ts); firewalld is told of
- * pods (firewalld.ts). What other machines and clients ask of this one is for its administrator to open, and so are
- * rules that somebody wrote for nftables (nftables-tables.ts): one line says how.
+ * Firewalls of this machine. ufw writes iptables rules, which ours precede (packet-filter.ts); firewalld is configured
+ * for pods (firewalld.ts). Opening the ports that other machines and clients need is left to the administrator, as are
+ * custom nftables rules (nftables-tables.ts): one line says how.
  */
 import type { Command } from '../../host/command.js';
 import { Firewalld } from './firewalld.js';
@@ -14,11 +14,11 @@ export interface FirewallSettings {
   readonly tcpPorts: readonly number[];
   readonly vxlanPort: number;
   readonly wireguardPort?: number | undefined;
-  /** Where firewalld keeps what its administrator says. */
+  /** The directory in which firewalld keeps its administrator's configuration. */
   readonly firewalldDir?: string;
 }
 
-/** What may change from one look to the next. */
+/** What may change from one check to the next. */
 export interface FirewallContext {
   /** The device by which other machines come. */
   readonly uplink?: string | undefined;
@@ -26,7 +26,7 @@ export interface FirewallContext {
   readonly prefix?: string | undefined;
   /** Further TCP ports, at which clients ask this machine now. */
   readonly served?: Iterable<number> | undefined;
-  /** While there is a tunnel. */
+  /** The WireGuard port, while there is a tunnel. */
   readonly wireguardPort?: number | undefined;
 }
 
@@ -125,7 +125,7 @@ export class Firewall {
     }
   }
 
-  /** Takes back what {@link admit} told others. */
+  /** Undoes what {@link admit} configured elsewhere. */
   withdraw(): Promise<void> {
     return this.firewalld.withdraw();
   }

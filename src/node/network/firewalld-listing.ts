@@ -19,7 +19,7 @@ export function parseListing(text: string): Listing {
 const field = (section: Section, name: string) => section.get(name) ?? [];
 const accepting = (section: Section) => field(section, 'rule').filter((rule) => / accept(?: |$)/.test(rule));
 
-/** Also for some sources only: the cluster's machines may be those. */
+/** Also true if only some sources are accepted: those may be the cluster's machines. */
 export const acceptsAll = (zone: Section): boolean =>
   field(zone, 'target')[0] === 'ACCEPT' ||
   accepting(zone).some((rule) => !/ (?:port|service|protocol|icmp-type|source-port) /.test(rule));
@@ -38,7 +38,7 @@ export function zonesEntered(zones: Listing, uplink: string | undefined, default
   return all.filter((zone) => zone === byDevice || field(zone, 'sources').length > 0);
 }
 
-/** As `6443/tcp` or `8000-9000/udp`. */
+/** Returns ports in the form `6443/tcp` or `8000-9000/udp`. */
 export const portsOf = (section: Section): string[] => [
   ...field(section, 'ports'),
   ...accepting(section).flatMap(

@@ -45,7 +45,7 @@ export function firewalldFiles(bridge: string, ranges: readonly string[]): reado
   ];
 }
 
-/** What firewall-cmd said while the kernel had these rules. */
+/** The output of firewall-cmd while the kernel had these rules. */
 interface Answers {
   readonly table: string;
   readonly byArguments: Map<string, string>;
@@ -62,8 +62,9 @@ export class Firewalld {
   ) {}
 
   /**
-   * Whether it is on; to be called before the other methods. Its rules are not interpreted, for their layout changes
-   * between versions: they only tell when to ask firewall-cmd again, which takes a third of a second each time.
+   * Whether firewalld is on; call this before the other methods. Its rules are not interpreted, because their layout
+   * changes between versions: they only show when to query firewall-cmd again, which takes a third of a second each
+   * time.
    */
   async isOn(): Promise<boolean> {
     const table = await this.output('nft', ['list', 'table', 'inet', 'firewalld']);
@@ -100,7 +101,7 @@ export class Firewalld {
     }
   }
 
-  /** Those of `ports` (`6443/tcp`) that other machines cannot reach by the device `uplink`. */
+  /** Returns the `ports` (`6443/tcp`) that other machines cannot reach through the device `uplink`. */
   async refused(uplink: string | undefined, ports: readonly string[]): Promise<string[]> {
     const zones = new Map(await this.zones());
     zones.delete(ZONE);

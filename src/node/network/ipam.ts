@@ -58,7 +58,10 @@ export class AddressPool {
     return this.take(sandboxId, ip);
   }
 
-  /** Notes an address that a sandbox has already, though nobody here gave it; undefined when it belongs to another. */
+  /**
+   * Records an address that a sandbox already has but that was not allocated here; undefined when it belongs to
+   * another.
+   */
   async adopt(sandboxId: string, address: string): Promise<string | undefined> {
     const ip = parseIp(address);
     return ip === undefined || this.owners.has(ip) ? undefined : this.take(sandboxId, ip);

@@ -1,7 +1,7 @@
 /**
- * Tells at once what others change in this machine's network: addresses and routes (DHCP, programs that tidy up), and
- * rules (a firewall that is read again takes all of iptables away). Only a hint: whoever listens looks for itself, and
- * now and then unasked, for events can be lost and the program that tells them may not be there.
+ * Immediately reports what others change in this machine's network: addresses and routes (DHCP, cleanup programs), and
+ * rules (a firewall reload removes all iptables rules). An event is only a hint: listeners read the state themselves,
+ * and also poll, because events can be lost and the monitoring program may be missing.
  */
 import { backoffMs } from '../../base/backoff.js';
 import type { Cancel, Clock } from '../../base/clock.js';
@@ -9,7 +9,7 @@ import { follow, type Following } from '../../host/line-monitor.js';
 import type { Service } from '../../base/lifecycle.js';
 import { ROUTE_PROTOCOL } from './model.js';
 
-/** A program that prints a line for each event, and what a line is about; undefined of what concerns nobody here. */
+/** A program that prints a line for each event, and the change that a line means; undefined for irrelevant lines. */
 export interface EventSource<Change> {
   readonly argv: readonly [string, ...string[]];
   readonly changeOf: (line: string) => Change | undefined;
@@ -25,7 +25,10 @@ export const ADDRESSES_AND_ROUTES: EventSource<'address' | 'route-lost'> = {
   },
 };
 
-/** Of iptables' nf_tables kind; the other tells nobody. It gives up when very much happens at once. */
+/**
+ * Events of iptables' nf_tables backend; the other backend reports none. The monitor exits under a large burst of
+ * events.
+ */
 export const RULES: EventSource<'rules-lost' | 'events-missed'> = {
   argv: ['stdbuf', '-oL', 'xtables-monitor', '--event'],
   // regex-exempt: one iptables rule, which only root can write.

@@ -46,7 +46,7 @@ export const parseRoutes = (text: string): ObservedRoute[] =>
 const parseNeighbours = (text: string) =>
   new Map(parse<{ dst: string; lladdr?: string }>(text).map(({ dst, lladdr }) => [dst, lladdr ?? '']));
 
-/** Reading tens of thousands of chains takes seconds of CPU time, whichever table is asked for. */
+/** Reading tens of thousands of chains takes seconds of CPU time, whichever table is requested. */
 const SAVE_TIMEOUT_MS = 120_000;
 
 type Program = 'iptables' | 'ip6tables';
@@ -58,8 +58,8 @@ export class Kernel {
   ) {}
 
   /**
-   * `withIpv6`: it is looked at too, where the kernel has it. The iptables rules of `known` are taken unread: there may
-   * be very many.
+   * With `withIpv6`, IPv6 is read too if the kernel has it. The iptables rules of `known` are reused instead of read:
+   * there may be very many.
    */
   async observe(withIpv6 = false, known?: Observed): Promise<Observed> {
     const { command, settings } = this;

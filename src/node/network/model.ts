@@ -58,7 +58,7 @@ export interface NetworkSettings {
   readonly vni: number;
   readonly vxlanPort: number;
   /**
-   * TCP ports of this machine that pods must reach whatever its firewall says, besides DNS: the API's and the
+   * TCP ports of this machine that pods must reach regardless of its firewall, besides DNS: the API's and the
    * kubelet's.
    */
   readonly hostPorts: readonly number[];
@@ -74,7 +74,7 @@ export interface Peer {
   readonly name: string;
   readonly address: IpAddress;
   readonly podCIDR: IpNetwork;
-  /** Its IPv6 network, in a cluster that has both families. */
+  /** The node's IPv6 network, in a dual-stack cluster. */
   readonly podCIDR6?: IpNetwork;
   /**
    * The route that was chosen for it, or null for none. Absent where nothing probes: its address and the mode decide
@@ -84,8 +84,8 @@ export interface Peer {
   /** No agent registered it, so none will announce anything. */
   readonly isForeign?: boolean;
   /**
-   * It stays a peer of the VXLAN device whatever its route: that path is being probed, or was in use until a moment
-   * ago.
+   * The node stays a peer of the VXLAN device whatever its route: that path is being probed, or was in use until a
+   * moment ago.
    */
   readonly keepsVxlan?: boolean;
 }
@@ -144,7 +144,7 @@ export interface Observed {
 export interface Ipv6Network {
   /** All addresses of the cluster. */
   readonly prefix: string;
-  /** Those of this node's pods. */
+  /** The addresses of this node's pods. */
   readonly podCIDR: string;
 }
 

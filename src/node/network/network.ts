@@ -31,7 +31,9 @@ import { Reconciler } from './reconciler.js';
 
 export interface NetworkOptions {
   readonly nodeName: string;
-  /** All nodes' pod CIDRs are in here; traffic that leaves it is masqueraded. `10.244.0.0/16` by default. */
+  /**
+   * The range that contains all nodes' pod CIDRs; traffic that leaves it is masqueraded. `10.244.0.0/16` by default.
+   */
   readonly clusterCidr?: string;
   /** `auto` by default. */
   readonly mode?: RouteMode;
@@ -52,7 +54,7 @@ export interface NetworkOptions {
   /** See `NetworkSettings`; none by default. */
   readonly unmasqueradedPorts?: readonly number[];
   /**
-   * TCP ports at which other machines ask this one: its firewall is looked at for them, and for
+   * TCP ports on which other machines connect to this one: its firewall is checked for them, and for
    * {@link NetworkDeps.servedPorts}.
    */
   readonly openPorts?: readonly number[];
@@ -73,7 +75,9 @@ export interface NetworkDeps extends ProblemReporterDeps {
   readonly openNetlink?: (path: string) => Promise<Netlink & { close(): void }>;
   /** Started and stopped by the caller. */
   readonly nodes: Informer<Node>;
-  /** Say at once when others changed what was made here; without them that is noticed at the next look. */
+  /**
+   * Sources that immediately report when others change what was set up here; without them the next check notices it.
+   */
   readonly events?: readonly Pick<KernelEvents<string>, 'onChange'>[];
   /** TCP ports at which this machine serves clients now. */
   readonly servedPorts?: () => Promise<Iterable<number>>;
@@ -110,7 +114,7 @@ export class NodeNetwork implements Service, PathView {
   private readonly reconciler: Reconciler;
   private pathManager: PathManager | undefined;
   private readonly pathListeners = new Set<() => void>();
-  /** What has asked for the next pass. */
+  /** What has triggered the next pass. */
   private readonly causes = new Set<'path' | 'other'>();
   private verifiedMs = -Infinity;
   private readonly pool: AddressPool;
@@ -153,7 +157,7 @@ export class NodeNetwork implements Service, PathView {
         const isOnlyPath = this.causes.has('path') && !this.causes.has('other');
         this.causes.clear();
         const changed = await this.apply(isOnlyPath && deps.clock.monotonicMs() - this.verifiedMs < verifyMs);
-        // Others (the proxy, Docker) write at the same time as we do when a machine starts: look again soon.
+        // Others (the proxy, Docker) write at the same time as we do when a machine starts: check again soon.
         return { requeueAfterMs: changed ? Math.min(SETTLE_MS, verifyMs) : verifyMs };
       },
     });
@@ -273,8 +277,8 @@ export class NodeNetwork implements Service, PathView {
   }
 
   /**
-   * What runs here from before, and is in no list (somebody deleted the data directory), keeps its address until it is
-   * gone: given to another pod, both would answer to it.
+   * A sandbox that is still running from before and is not recorded (the data directory was deleted) keeps its address
+   * until it is gone: if another pod got the address, both would respond to it.
    */
   private async adopt(sandboxId: string, pid: number): Promise<string | undefined> {
     const [address] = await attachedAddresses(pid);

@@ -1,6 +1,6 @@
 /**
- * Tables that somebody wrote for nftables (nftables.service) judge beside iptables: what either refuses is refused.
- * They are their owner's alone, so a line says which rules they lack. Pure.
+ * Custom nftables tables (nftables.service) filter alongside iptables: a packet that either rejects is rejected. Only
+ * their owner may change them, so a line says which rules they lack. Pure.
  */
 
 /** The part of a table that matters: what judges packets to this machine, or through it. */

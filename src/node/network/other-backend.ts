@@ -58,7 +58,7 @@ export class OtherBackend {
     return (await this.output(program, '--version')).includes('nf_tables') ? `${program}-legacy` : `${program}-nft`;
   }
 
-  /** Empty when the program fails or is not there: then nobody can have used it. */
+  /** The output is empty when the program fails or is missing: then nothing can have used it. */
   private async output(program: string, ...args: string[]): Promise<string> {
     try {
       const { code, stdout } = await this.command.run(program, args);

@@ -14,7 +14,7 @@ interface OwnChain {
   readonly chain: string;
   /** The built-in chain that leads into it, unless one of ours does. */
   readonly hook?: string;
-  /** In the spelling of `iptables-save`, so that what is there can be compared as text. */
+  /** The rules in the format of `iptables-save`, so that existing ones can be compared as text. */
   readonly rules: readonly Iptables[];
 }
 
@@ -80,7 +80,7 @@ function vxlanChains(nodes: readonly IpAddress[]): OwnChain[] {
 const relayRule = ({ address, gateway }: Neighbour): Iptables =>
   ipt`-A SKEIN-POSTROUTING -s ${hostNetwork(address)} -o ${ipt.identifier(TUNNEL_PREFIX)}+ -j SNAT --to-source ${gateway}`;
 
-/** Those that have a rule in what `iptables-save` shows. */
+/** Returns the neighbours that have a rule in the output of `iptables-save`. */
 export function neighboursIn(saved: string): Neighbour[] {
   const rules = saved.matchAll(/^-A SKEIN-POSTROUTING -s ([\d.]+)\/32 -o \S+ -j SNAT --to-source ([\d.]+)$/gm);
   return [...rules].flatMap(([, from = '', to = '']) => {
@@ -121,7 +121,7 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
               ipt`-A SKEIN-INPUT -s ${clusterCidr} -p udp -m udp --dport ${probes} ${iptablesComment('skein probes')} -j ACCEPT`,
             ]),
         ...(vxlan ? [ipt`-A SKEIN-INPUT -p udp -m udp --dport ${vxlan.port} -j SKEIN-VXLANIN`] : []),
-        // By ICMP pods find their gateway (RFC 4861).
+        // Pods find their gateway by ICMP (RFC 4861).
         ...(isIpv6 ? [ipt`-A SKEIN-INPUT -i ${bridge} -p ipv6-icmp ${note} -j ACCEPT`] : []),
       ],
     },

@@ -26,7 +26,7 @@ export function internalIp(node: Node): IpAddress | undefined {
 export const ipv6CidrOf = (node: Node): IpNetwork | undefined =>
   (node.spec?.podCIDRs ?? []).flatMap((cidr) => parseNetwork(cidr) ?? []).find((cidr) => ipFamilyOf(cidr) === 'IPv6');
 
-/** Its kubelet is not skein's. */
+/** Whether the node's kubelet is not skein's. */
 export const isForeign = (node: Node): boolean => node.status?.nodeInfo?.kubeletVersion?.includes('skein') !== true;
 
 const routingOf = (node: Node) => [internalIps(node), node.spec?.podCIDR, node.spec?.podCIDRs, isForeign(node)];
@@ -51,7 +51,9 @@ function problemOf(cidr: IpNetwork, ranges: PodRanges): string | undefined {
   return own && (isSubnet(cidr, own) || isSubnet(own, cidr)) ? `its pod CIDR ${cidr} overlaps this node's` : undefined;
 }
 
-/** A string says why the node gets no route; undefined is for one without an address or a pod CIDR yet. */
+/**
+ * A string result is the reason why the node gets no route; undefined means that it has no address or no pod CIDR yet.
+ */
 export function peerOf(node: Node, ranges: PodRanges, ranges6?: PodRanges): Peer | string | undefined {
   const [named] = internalIps(node);
   if (named === undefined || !node.spec?.podCIDR) return undefined;

@@ -23,7 +23,7 @@ import {
 } from './model.js';
 import { planRemovals, planReplacements, type WantedRoute } from './plan-routes.js';
 
-/** In the order of the steps. */
+/** The fields are in the order of the steps. */
 export interface Ipv6Plan {
   readonly sysctls: readonly string[];
   readonly ip: readonly Iproute[];
@@ -33,7 +33,7 @@ export interface Ipv6Plan {
 const FORWARDING = 'net/ipv6/conf/all/forwarding';
 const disabled = (device: string) => `net/ipv6/conf/${device}/disable_ipv6`;
 const acceptRa = (device: string) => `net/ipv6/conf/${device}/accept_ra`;
-/** By which the machine may have its own addresses: not bridges, tunnels and what belongs to containers. */
+/** Whether the device may carry the machine's own addresses: not a bridge, a tunnel or a container's device. */
 const isUplink = (device: string) =>
   !/^(lo$|skein|sk[0-9a-f]{12}$|docker|podman|cni|virbr|lxcbr|br-|veth|tun|tap|wg)/.test(device);
 
@@ -131,8 +131,8 @@ export function planIpv6(
 }
 
 /**
- * A machine that forwards does not listen to routers any more, and would lose its own addresses and default route after
- * a while, unless `accept_ra` is 2 (the kernel's ip-sysctl documentation). Where it is 0 somebody else listens.
+ * A machine that forwards ignores router advertisements, and would lose its own addresses and default route after a
+ * while, unless `accept_ra` is 2 (the kernel's ip-sysctl documentation). Where it is 0, something else handles them.
  */
 function planSysctls(devices: readonly string[], sysctls: ReadonlyMap<string, string>): string[] {
   const listening = [...sysctls].filter(([key, value]) => key.endsWith('/accept_ra') && value === '1');

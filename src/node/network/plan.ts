@@ -40,7 +40,7 @@ export interface NetworkPlan {
   readonly iptables: string;
   /** `key=value` for `sysctl -w`; after `ip`, because some belong to a device. */
   readonly sysctls: readonly string[];
-  /** To be carried out after the rest. */
+  /** The IPv6 plan, which is executed after the rest. */
   readonly ipv6: Ipv6Plan | undefined;
   /** Peers that cannot be reached in this mode, with the reason. */
   readonly unreachable: readonly { readonly peer: string; readonly reason: string }[];
@@ -145,7 +145,7 @@ const neighboursAmong = (peers: readonly Routed[]): Neighbour[] =>
     .filter(({ route }) => route.carrier === 'direct' && route.relay === undefined)
     .map(({ address, podCIDR }) => ({ address, gateway: gatewayAddress(podCIDR) }));
 
-/** A string says why there is none. */
+/** A string result is the reason why there is no route. */
 function routeByAddress(settings: NetworkSettings, links: readonly ObservedInterface[], peer: Peer): Route | string {
   const { mode } = settings;
   if (mode === 'wireguard') return "there is no tunnel to it and the mode is 'wireguard'";
@@ -198,7 +198,7 @@ function planVxlan(
   }
   const mac = macOf(self.address);
   const endpoint = hostNetwork(requireAddress(formatIp(own.base)));
-  // The MAC says for which node address the device was made: another one means to recreate it.
+  // The MAC encodes the node address for which the device was created: if it differs, the device is recreated.
   const keep = link?.mac === mac;
   if (link && !keep) ip.push(iproute`link del ${device}`);
   if (!keep) {

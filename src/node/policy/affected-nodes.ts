@@ -9,10 +9,7 @@ import { POLICY_BUDGET, SELECTOR_BUDGET, sizeOf } from './cost.js';
 import type { PolicyPod } from './pod-directory.js';
 import { selectedPods, selects } from './selection.js';
 
-/**
- * Policies past their namespace's budgets are not looked at. Their nodes learn the address from the API, a moment
- * later.
- */
+/** Policies over their namespace's budgets are ignored. Their nodes learn the address from the API, a moment later. */
 export function affectedNodes(world: PolicyWorld, pod: PolicyPod): ReadonlySet<string> {
   const home = world.namespaces.find(({ metadata }) => metadata.name === pod.namespace)?.metadata.labels;
   const nodes = new Set<string>();

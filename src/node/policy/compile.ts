@@ -39,7 +39,7 @@ export function* compileRules(
   const selections = new Map<string, Selection>();
   const known = new Map<string, string>();
   const parts = new Map<string, Part>();
-  /** Pods to which the same rules apply have the same chain, whatever else tells them apart. */
+  /** Pods to which the same rules apply share a chain, however else they differ. */
   function* chainOf(
     pod: PolicyPod,
     allowing: readonly Numbered[],
@@ -100,7 +100,7 @@ export function portsKey(ports: readonly NamedPort[]): string {
 
 export function isolates({ spec }: NetworkPolicy, direction: Direction): boolean {
   const types = spec?.policyTypes ?? [];
-  // As upstream's default: egress only when the policy has rules for it.
+  // This is upstream's default: egress applies only when the policy has rules for it.
   if (types.length === 0) return direction === 'ingress' || (spec?.egress ?? []).length > 0;
   return types.includes(direction === 'ingress' ? 'Ingress' : 'Egress');
 }
@@ -118,7 +118,7 @@ export function rulesOf({ spec }: NetworkPolicy, direction: Direction): readonly
 
 /** What one policy adds to a chain. */
 interface Part {
-  /** By their text: rules that say the same are one. */
+  /** The rules by their text, so that identical ones are merged. */
   readonly allowances: ReadonlyMap<string, AllowRule>;
   readonly selections: ReadonlyMap<string, Selection>;
 }
@@ -129,7 +129,7 @@ const partsOf = new WeakMap<NetworkPolicy, Map<string, Part>>();
 /** Pods with ever new named ports would otherwise add parts for as long as the policy exists. */
 const MAX_PARTS_PER_POLICY = 8;
 
-/** `variant` tells apart the lists of ports that give different parts. */
+/** `variant` distinguishes the lists of ports that give different parts. */
 function partOf(
   policy: NetworkPolicy,
   direction: Direction,

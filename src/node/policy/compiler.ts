@@ -1,6 +1,7 @@
 /**
- * The {@link PolicyTable} of a node, over and over, namespace by namespace. What a change does not touch is kept: in a
- * large cluster most changes are pods that come and go on other nodes, and cost this one a look at its selectors.
+ * Compiles a node's {@link PolicyTable} repeatedly, namespace by namespace. What a change does not affect is kept: in a
+ * large cluster most changes are pods that start and end on other nodes, and cost this node only a check of its
+ * selectors.
  */
 import { groupBy } from '../../base/group-by.js';
 import { atOnce } from '../../base/steps.js';
@@ -36,7 +37,7 @@ export interface Compiled {
 interface Inputs {
   readonly policies: readonly NetworkPolicy[];
   readonly quarantined: readonly NetworkPolicy[];
-  /** Those on this node that have an address. */
+  /** The pods on this node that have an address. */
   readonly pods: readonly PolicyPod[];
 }
 
@@ -144,7 +145,7 @@ function* fillSets(
   changed: readonly PolicyPod[],
 ): ObjectSteps<Map<string, AddressSet>> {
   const homes = new Map(world.namespaces.map(({ metadata }) => [metadata.name, metadata.labels]));
-  // Nodes change often, but are seldom looked for.
+  // Nodes change often, but are seldom selected.
   const isStale = ({ selected }: Selection) =>
     selected.some(namesProxies) ||
     changed.some((pod) => selected.some((one) => selects(one, pod, homes.get(pod.namespace))));

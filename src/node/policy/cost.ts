@@ -50,10 +50,10 @@ interface PodSet {
   readonly namespaceTerms: number;
 }
 
-/** What can be said of a policy without looking at any pod. */
+/** The size of a policy, as far as it is known without reading any pod. */
 export interface PolicySize {
   readonly selector: number;
-  /** Its rules, ports, CIDRs and requirements; those of a rule once more for each named egress port. */
+  /** The number of rules, ports, CIDRs and requirements; those of a rule count once more for each named egress port. */
   readonly rules: number;
   /** Ingress rules with a named port, which are compiled for each distinct list of ports that its pods have. */
   readonly namedRules: number;
@@ -173,10 +173,10 @@ class Estimate {
 }
 
 export interface AdmittedPolicies {
-  /** Those that select a pod here, or what is enforced in their place. */
+  /** The policies that select a pod on this node, or what is enforced in their place. */
   readonly enforced: readonly NetworkPolicy[];
   readonly problems: readonly Problem[];
-  /** Whom the work on this namespace is charged to. */
+  /** The subject that the work on this namespace is charged to. */
   readonly costliest: Subject | undefined;
   readonly suspect: Suspect | undefined;
 }
@@ -195,7 +195,7 @@ export function* admitPolicies(
   const estimate = new Estimate(pods, population);
   const enforced: NetworkPolicy[] = [];
   const problems: Problem[] = [];
-  /** By their policy types: one of each is enough. */
+  /** The policies by their policy types: one of each is enough. */
   const isolatingAll = new Map<string, NetworkPolicy>();
   const refusalOf = (policy: NetworkPolicy, selected: readonly PolicyPod[]): Refusal | undefined => {
     const size = sizeOf(policy);

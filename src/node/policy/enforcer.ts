@@ -57,7 +57,7 @@ export interface PolicyEnforcerOptions {
   readonly nodeName: string;
   /** A pod's containers wait this long for its policies, in milliseconds, and then fail to start; 10,000 by default. */
   readonly waitMs?: number;
-  /** Whether the rules are still there is looked at this often unasked, in milliseconds; 300,000 by default. */
+  /** The interval between periodic checks that the rules still exist, in milliseconds; 300,000 by default. */
   readonly verifyMs?: number;
 }
 
@@ -108,7 +108,7 @@ export class PolicyEnforcer implements Service {
   private readonly work: SharedWork;
   private readonly controller: Controller;
   private readonly waiting = new Set<Waiting>();
-  /** What the Node says, once that is known. */
+  /** What the Node reports, once that is known. */
   private reported: { readonly problem: string | undefined } | undefined;
   private verifiedMs = -Infinity;
   private begun = false;
@@ -170,7 +170,7 @@ export class PolicyEnforcer implements Service {
 
   /** To be called with a pod's addresses before its first container starts. Throws {@link PolicyNotInPlaceError}. */
   async ready(pod: PodName, addresses: readonly string[]): Promise<void> {
-    // The API is asked, not the cache, which may be behind what the kubelet has seen.
+    // This reads from the API, not the cache, which may be behind what the kubelet has seen.
     const { items } = await this.deps.client.list(NETWORKPOLICIES, { resourceVersion: '0' });
     if (items.length === 0) return;
     const { waitMs = 10_000 } = this.options;
@@ -198,7 +198,7 @@ export class PolicyEnforcer implements Service {
   }
 
   /**
-   * Other nodes whose policies let this pod through to or from pods of theirs. To be asked once it is {@link ready}.
+   * Other nodes whose policies allow traffic between this pod and their pods. Call this once the pod is {@link ready}.
    */
   affected({ uid }: PodName): ReadonlySet<string> {
     const pod = this.directory.get(uid);
@@ -291,7 +291,10 @@ export class PolicyEnforcer implements Service {
     return problems;
   }
 
-  /** Pods and namespaces are looked at from the first policy on. False while this node's own pods are not known. */
+  /**
+   * Pods and namespaces are watched once the first policy exists. Returns false while this node's own pods are not
+   * known.
+   */
   private async watch(): Promise<boolean> {
     if (this.watching) return true;
     for (const informer of [this.namespaces, this.pods]) {

@@ -4,8 +4,8 @@ import type { PodIdentity, Runtime, Sandbox } from '../runtime/runtime.js';
 import type { NodePolicies } from './node-policies.js';
 
 /**
- * The runtime as the kubelet is given it. A sandbox's address goes to the packet filter as soon as it has one, while
- * its first container is being made; what is waited for is mostly there when that is to start.
+ * Wraps the runtime for the kubelet. A sandbox's address is passed to the packet filter as soon as it has one, while
+ * its first container is being created, so the wait is usually over when that container is to start.
  */
 export function guarded(runtime: Runtime, policies: Pick<NodePolicies, 'ready'>): Runtime {
   const sandboxes = new Map<string, Promise<void>>();
@@ -15,10 +15,10 @@ export function guarded(runtime: Runtime, policies: Pick<NodePolicies, 'ready'>)
   const protect = ({ id, uid, namespace, name, ips, hostNetwork }: Sandbox) => {
     const ready = hostNetwork ? Promise.resolve() : policies.ready({ uid, namespace, name }, ips);
     sandboxes.set(id, ready);
-    // Whoever starts a container is told, and the next one asks again.
+    // The caller that starts a container gets the error, and the next one retries.
     ready.catch(() => sandboxes.delete(id));
   };
-  /** One that an earlier life of the agent made. */
+  /** Adopts a sandbox that an earlier run of the agent created. */
   const adopt = async ({ uid }: PodIdentity, sandboxId: string) => {
     const sandbox = (await runtime.listPod(uid)).sandboxes.find(({ id }) => id === sandboxId);
     if (sandbox) protect(sandbox);

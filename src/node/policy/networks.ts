@@ -1,6 +1,6 @@
 /**
- * What `ipBlock`s come to, as ranges of addresses without overlaps: one look-up for the packet filter, however many
- * there are. Pure.
+ * Converts `ipBlock`s to address ranges without overlaps: one lookup for the packet filter, however many there are.
+ * Pure.
  */
 import { firstAddress, parseNetwork, prefixLength, requireAddress, type IpAddress } from '../../base/ip-address.js';
 import { formatIp, parseIp } from '../../base/ipv4.js';
@@ -17,7 +17,7 @@ interface Range {
 
 const BITS = { 4: 32, 6: 128 } as const;
 
-/** As `10.0.0.0-10.0.3.255`, in order. Blocks of the other family are left out. */
+/** Returns sorted ranges in the form `10.0.0.0-10.0.3.255`. Blocks of the other family are left out. */
 export function rangesOf(blocks: readonly IPBlock[], family: Family): readonly Nftables[] {
   const ranges = blocks.flatMap(({ cidr, except = [] }) => {
     const [network, ...holes] = [cidr, ...except].map((one) => parse(one, family));

@@ -14,7 +14,10 @@ import type { AddressSet, AllowRule, Chain, Family, Peer, PolicyTable, PortRange
 
 export const TABLE = nft`inet skein-policy`;
 
-/** Tells that somebody has taken the table away, as firewalls do that restart; also of changes that replace it. */
+/**
+ * Reports that the table was deleted, as firewalls do when they restart; it also reports changes that replace the
+ * table.
+ */
 export const TABLE_EVENTS = {
   argv: ['nft', 'monitor', 'destroy', 'tables'],
   changeOf: (line: string) => (line.trim() === `delete table ${TABLE}` ? 'table-gone' : undefined),
@@ -40,7 +43,7 @@ export function renderTable(table: PolicyTable): string {
   }
   lines.push(
     nft`chain forward {`,
-    // Before other filters, which may accept for good.
+    // This runs before other filters, whose accept may be final.
     nft`type filter hook forward priority -5; policy accept;`,
     nft`ct direction reply accept`,
     nft`ct state related accept`,
@@ -93,7 +96,7 @@ function typeOf({ family, withPorts }: AddressSet): Nftables {
   return withPorts ? nft`${ADDRESS[family]} . inet_service` : ADDRESS[family];
 }
 
-/** What leaves comes first: a key of a map has one verdict at a time. */
+/** Deletions come first: a key of a map has one verdict at a time. */
 function changeElements(
   lines: Nftables[],
   name: string,

@@ -3,7 +3,10 @@ import type { IpAddress } from '../../base/ip-address.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { usableAddresses } from './pod-directory.js';
 
-/** Its own, and where nodes do not share a link the first of its pod ranges, which is that of the tunnel's end. */
+/**
+ * The node's own addresses, and the first address of each pod range, which is the tunnel's end where nodes do not share
+ * a link.
+ */
 export function nodeAddressesOf({ spec, status }: Node): IpAddress[] {
   const ranges = spec?.podCIDRs ?? (spec?.podCIDR ? [spec.podCIDR] : []);
   return usableAddresses([

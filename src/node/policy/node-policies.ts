@@ -35,7 +35,7 @@ export function createPolicies(deps: PolicyParts, nodeName: string): NodePolicie
   const events = createEventRecorder(deps, { component: 'skein', host: nodeName });
   const nodeEvent = (reason: string, message: string) =>
     events.event(nodeReference(nodeName), 'Warning', reason, message);
-  // Before the network is there the runtime shows pods without their addresses.
+  // Before the network is up, the runtime lists pods without their addresses.
   const sandboxes = async () =>
     deps.network.ready ? (await deps.runtime.list()).sandboxes.filter(({ state }) => state === 'ready') : undefined;
   const tableEvents = new KernelEvents(deps, TABLE_EVENTS);
@@ -55,12 +55,12 @@ export function createPolicies(deps: PolicyParts, nodeName: string): NodePolicie
   };
 }
 
-/** For a machine that leaves its cluster. */
+/** Removes the policies from a machine that leaves its cluster. */
 export async function removePolicies(): Promise<void> {
   try {
     await new PacketFilter(launchedCommand).remove();
   } catch (error) {
-    // Without nft there is nothing to take away.
+    // Without nft there is nothing to remove.
     if (!(error instanceof PacketFilterUnusableError)) throw error;
   }
 }

@@ -7,7 +7,7 @@ import { complaintOf } from '../../host/rejected-input.js';
 import { removeTable, renderDifference, renderTable, TABLE } from './nftables.js';
 import { EMPTY_TABLE, type PolicyTable } from './table.js';
 
-/** This machine cannot enforce policies at all, whatever they say; the message tells what helps. */
+/** This machine cannot enforce any policy at all; the message says how to fix that. */
 export class PacketFilterUnusableError extends Error {
   readonly code = 'ERR_PACKET_FILTER_UNUSABLE';
 }

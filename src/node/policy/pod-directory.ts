@@ -29,7 +29,7 @@ export interface PolicyPod {
 }
 
 interface Entry extends PolicyPod {
-  /** All that it was ever given; others may have got some of them since. */
+  /** The addresses that the pod was given; other pods may have got some of them since. */
   readonly shown: readonly IpAddress[];
 }
 
@@ -79,7 +79,7 @@ export class PodDirectory {
   private readonly byNode = new Index();
   private readonly changes = new Set<PolicyPod>();
 
-  /** False when nothing changed that policies look at. */
+  /** Returns false when nothing changed that policies depend on. */
   upsert(pod: Pod): boolean {
     const uid = pod.metadata.uid ?? '';
     const over = pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed';
@@ -120,7 +120,7 @@ export class PodDirectory {
     if (pod) this.put({ ...pod, shown });
   }
 
-  /** For a pod that never came. */
+  /** Drops the claim of a pod that never appeared. */
   disclaim(uid: string): void {
     if (!this.pods.has(uid)) this.claims.delete(uid);
   }
@@ -144,7 +144,7 @@ export class PodDirectory {
     return this.pods.size;
   }
 
-  /** Those of one namespace that a selector matches. */
+  /** Yields the pods of one namespace that a selector matches. */
   *select(namespace: string, selector: Selector): Iterable<PolicyPod> {
     const matcher = matcherOf(selector);
     for (const bucket of this.candidates(namespace, selector)) {
@@ -152,7 +152,7 @@ export class PodDirectory {
     }
   }
 
-  /** How many pods {@link select} would look at. */
+  /** How many pods {@link select} would examine. */
   countCandidates(namespace: string, selector: Selector): number {
     return countOf(this.candidates(namespace, selector));
   }
@@ -171,7 +171,7 @@ export class PodDirectory {
     return fewest;
   }
 
-  /** An address goes to whoever got it last: its former owner may be shown with it for a moment longer. */
+  /** An address belongs to the pod that got it last: its former owner may be shown with it for a moment longer. */
   private put(pod: Omit<PolicyPod, 'addresses'> & { readonly shown: readonly IpAddress[] }): void {
     const { uid, shown } = pod;
     const before = this.pods.get(uid);
@@ -207,7 +207,7 @@ export class PodDirectory {
   }
 }
 
-/** They become part of a script for nft: nothing but addresses gets there, each once and in one spelling. */
+/** The result becomes part of an nft script, so it contains only addresses, each once and in canonical form. */
 export const usableAddresses = (addresses: readonly string[]): IpAddress[] => [
   ...new Set(addresses.flatMap((address) => parseAddress(address) ?? [])),
 ];

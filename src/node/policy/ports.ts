@@ -5,7 +5,7 @@ import { isProtocol, type NamedPort, type Protocol } from './pod-directory.js';
 import type { PortRange } from './table.js';
 
 export interface RulePorts {
-  /** Without overlaps, in order. */
+  /** The port ranges, sorted and without overlaps. */
   readonly ranges: ReadonlyMap<Protocol, readonly PortRange[]>;
   readonly named: readonly { readonly protocol: Protocol; readonly name: string }[];
 }
@@ -30,7 +30,7 @@ export function portsOf(ports: readonly NetworkPolicyPort[] | undefined): RulePo
   return { ranges: merged(ranges), named };
 }
 
-/** With names in place of which a pod has numbers. */
+/** Resolves named ports to a pod's port numbers. */
 export function resolvePorts({ ranges, named }: RulePorts, pod: readonly NamedPort[]): RulePorts['ranges'] {
   if (named.length === 0) return ranges;
   const all = new Map([...ranges].map(([protocol, list]) => [protocol, [...list]]));

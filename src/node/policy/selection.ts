@@ -22,9 +22,9 @@ export interface SelectedPods {
 export interface Selection {
   readonly family: Family;
   readonly selected: readonly SelectedPods[];
-  /** With it, each address comes with the pod's own number of the port of this name. */
+  /** If set, each address is paired with the pod's own number for the port of this name. */
   readonly port?: Pick<NamedPort, 'protocol' | 'name'>;
-  /** Only those of the pods' addresses that are in one of these ranges. */
+  /** Selects only the pod addresses that are in one of these ranges. */
   readonly within?: readonly string[];
 }
 
@@ -38,9 +38,9 @@ export interface Population {
 export const EVERY: Selector = Object.freeze({});
 
 /**
- * The HTTP proxies for Ingresses run on the nodes themselves. So that a policy can let them through without naming
- * every node's address, they can be selected as if they were pods: in this namespace, and only by this label, for a
- * selector of all pods must not mean nodes, by which traffic from outside comes as well.
+ * The HTTP proxies for Ingresses run on the nodes themselves. So that a policy can allow them without naming every
+ * node's address, they can be selected as if they were pods: in this namespace, and only by this label, because a
+ * selector of all pods must not match nodes, through which external traffic arrives as well.
  */
 export const INGRESS_PROXIES = {
   namespace: 'kube-system',

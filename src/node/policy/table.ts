@@ -20,10 +20,10 @@ export type PortRange = readonly [from: number, to: number];
  */
 export type Peer = { readonly set: string } | { readonly ranges: readonly Nftables[] } | { readonly anywhere: true };
 
-/** One way for a packet to be let through. */
+/** One rule that allows a packet. */
 export type AllowRule =
   | { readonly peer: Peer; readonly protocol?: Protocol; readonly ports?: readonly PortRange[] }
-  /** By a set of addresses each with a port: where ports are named, every pod has its own. */
+  /** Matches a set of address and port pairs: with named ports, every pod has its own number. */
   | { readonly endpoints: string; readonly protocol: Protocol };
 
 export interface Chain {

@@ -1,5 +1,5 @@
 /**
- * Says where people look that this node cannot enforce NetworkPolicies, and why: the condition
+ * Reports that this node cannot enforce NetworkPolicies, and why, where users will see it: the condition
  * `skein.dev/NetworkPolicyUnenforced` of its Node, and one Event. A node that always could has no such condition.
  */
 import { rfc3339, type Clock } from '../../base/clock.js';
@@ -16,7 +16,7 @@ export interface UnenforcedDeps {
   readonly nodeEvent: (reason: string, message: string) => void;
 }
 
-/** `problem` is undefined when policies are enforced. Does nothing when the node says so already. */
+/** `problem` is undefined when policies are enforced. Does nothing when the Node already reports that. */
 export async function reportUnenforced(
   { client, clock, nodeEvent }: UnenforcedDeps,
   nodeName: string,

@@ -14,7 +14,7 @@ export type ProbeAnswer =
       /** Worth an Event all the same. */ readonly warning?: string;
     }
   | { readonly outcome: 'failure'; readonly output: string }
-  /** It could not be found out. */
+  /** The result could not be determined. */
   | { readonly outcome: 'unknown'; readonly output: string };
 
 export const success = (output = ''): ProbeAnswer => ({ outcome: 'success', output });

@@ -98,7 +98,7 @@ function get(url: URL, headers: Readonly<Record<string, string>>, answered: (res
     : httpRequest({ ...options, agent: false }, answered);
 }
 
-/** Where a redirect leads; undefined without a place that can be asked. */
+/** The target of a redirect; undefined without a location that can be requested. */
 function nextUrl(from: URL, location: string | undefined): URL | undefined {
   if (!location) return undefined;
   try {

@@ -58,7 +58,7 @@ interface Entry {
   podIp: string;
   readonly container: ProbedContainer;
   readonly workers: Map<ProbeKind, ProbeWorker>;
-  /** By kind and result. */
+  /** The counts by kind and result. */
   readonly counts: Map<string, number>;
   started: boolean;
   ready: boolean;
@@ -70,7 +70,7 @@ const RESULTS: Readonly<Record<string, string>> = { success: 'successful', failu
 
 export class Prober {
   private readonly entries = new Map<string, Entry>();
-  /** The ids of entries by pod: a node has many, and each looks often. */
+  /** The ids of entries by pod: a node has many pods, and each looks up its entries often. */
   private readonly byPod = new Map<string, Set<string>>();
 
   constructor(private readonly deps: ProberDeps) {}

@@ -14,7 +14,10 @@ export interface Reservations {
   /** The ranges of pods and cluster IPs. */
   readonly networks: readonly IpNetwork[];
   readonly nodeAddresses: ReadonlySet<IpAddress>;
-  /** As `6443/TCP`. Ports of the agent and of ssh: no host port takes them, and no Service at a node's address. */
+  /**
+   * The ports of the agent and of ssh, in the form `6443/TCP`: no host port takes them, and no Service at a node's
+   * address.
+   */
   readonly machinePorts: ReadonlySet<string>;
   /** Ports of the nodes at which Ingresses and Gateways are served: no external IP takes them. */
   readonly ingressPorts: ReadonlySet<string>;
@@ -72,7 +75,7 @@ export function* settleClaims(
     if (nodePort > 0) claims.take(`node ${portName(nodePort, protocol)}`, name);
   for (const { hostPort, protocol, pod } of hostPorts) claims.take(`host ${portName(hostPort, protocol)}`, pod);
 
-  // Those of added ServiceCIDRs are outside the reserved networks.
+  // The cluster IPs of added ServiceCIDRs are outside the reserved networks.
   const clusterIps = new Set(served.map(({ clusterIp }) => clusterIp));
   const whyUnusable = (ip: IpAddress) => {
     const special = specialRangeOf(ip);

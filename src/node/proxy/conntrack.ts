@@ -19,8 +19,8 @@ type Argument = `--${string}` | IpAddress | number;
 const forget = (...args: Argument[]): string[] => ['-D', '-p', 'udp', ...args.map(String)];
 
 /**
- * Per Service or pod and sync: each call starts a process, and the next change of any Service waits for them. Further
- * flows time out.
+ * The limit per Service or pod and sync: each call starts a process, and the next change of any Service waits for them.
+ * Further flows time out.
  */
 const MAX_CALLS = 256;
 const CALL_BUDGET: Budget = { name: 'deletions of UDP flows', limit: 1_024 };
@@ -40,7 +40,7 @@ function collector(calls: string[][]): (owner: string, ...args: Argument[]) => b
 
 /** Arguments of the `conntrack -D` calls for a change. Pure. */
 export function staleFlows(before: FlowTargets | undefined, after: FlowTargets): string[][] {
-  // What changed while nobody looked is not known: all translated flows start over, by the rules of now.
+  // Earlier changes are unknown, so all translated flows start over under the current rules.
   if (!before) return [forget('--dst-nat'), ...staleHostPorts([], after.hostPorts)];
   return [...staleServices(before.ports, after.ports), ...staleHostPorts(before.hostPorts, after.hostPorts)];
 }
@@ -58,7 +58,7 @@ function staleHostPorts(before: readonly HostPortState[], after: readonly HostPo
   const calls: string[][] = [];
   const add = collector(calls);
   for (const { pod, hostPort, podIp } of gone) add(pod, '--orig-port-dst', hostPort, '--dst-nat', podIp);
-  // Those from before there was a pod are not translated.
+  // Flows from before the pod existed are not translated.
   for (const { pod, hostPort } of come) add(pod, '--orig-port-dst', hostPort);
   return calls;
 }
@@ -91,7 +91,9 @@ function staleServices(
   return calls;
 }
 
-/** In seconds. A connection that is half closed for longer than `close_wait` would lose its translation. */
+/**
+ * The timeouts in seconds. A connection that is half closed for longer than `close_wait` would lose its translation.
+ */
 const TIMEOUTS = [
   { key: 'net/netfilter/nf_conntrack_tcp_timeout_established', kernel: 432_000, wanted: 86_400 },
   { key: 'net/netfilter/nf_conntrack_tcp_timeout_close_wait', kernel: 60, wanted: 3_600 },
@@ -130,7 +132,7 @@ export class ConntrackCleaner {
           this.family === 'ipv6' ? ['-f', 'ipv6', ...args] : args,
         );
         if (code === 127 || /failed to execute/.test(stderr)) throw new Error(stderr.trim());
-        // Code 1 with "0 flow entries" only says that there was nothing to forget.
+        // Code 1 with "0 flow entries" only means that there was nothing to delete.
       } catch (error) {
         this.available = false;
         this.log.warn('UDP flows to removed endpoints last until they time out: `conntrack` cannot be run', {

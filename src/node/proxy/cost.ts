@@ -3,7 +3,7 @@ import type { Budget } from '../../api/namespace-budget.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { MAX_SERVICE_SIZE, sizeOf, type ServiceDimensions } from './model.js';
 
-/** For each address family. */
+/** The budget for each address family. */
 export const PROXY_BUDGET: Budget = { name: 'Service rules', limit: 150_000 };
 
 /**

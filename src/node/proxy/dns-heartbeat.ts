@@ -1,7 +1,7 @@
 /**
- * The agent answers for some Services itself: the cluster's DNS. So that pods go on while it is stopped, upgraded,
- * frozen or without CPU time, the kernel keeps in a list of its `recent` match when the agent last said that it
- * answers. Rules lead to other nodes' agents when that was too long ago; nobody has to change them.
+ * The agent serves some Services itself: the cluster's DNS. So that pods keep working while it is stopped, upgraded,
+ * frozen or without CPU time, the kernel records the agent's last heartbeat in a list of its `recent` match. When the
+ * heartbeat is too old, the rules lead to other nodes' agents without having to be changed.
  */
 import { writeFileSync } from 'node:fs';
 import { access } from 'node:fs/promises';
@@ -10,14 +10,14 @@ import type { Clock } from '../../base/clock.js';
 import type { Command } from '../../host/command.js';
 import { ipt } from '../../host/network-languages.js';
 
-/** Who manages the EndpointSlices of Services that agents answer for. */
+/** The manager of the EndpointSlices of Services that agents serve. */
 export const SERVED_BY_AGENTS = 'node-dns.skein.dev';
 
 const LIST = 'skein-agent';
 const RENEWED_EVERY_MS = 1_000;
 const VALID_SECONDS = 3;
 
-/** Matches packets to an address for which this node's agent said so lately. */
+/** Matches packets to an address for which this node's agent has sent a recent heartbeat. */
 export const WHILE_AGENT_ALIVE = ipt`-m recent --name ${ipt.identifier(LIST)} --rcheck --seconds ${VALID_SECONDS} --rdest`;
 
 export class DnsHeartbeat {
@@ -47,7 +47,7 @@ export class DnsHeartbeat {
     this.say('+');
   }
 
-  /** At once, not when the last sign is too old. */
+  /** Takes effect immediately, rather than when the last heartbeat expires. */
   end(): void {
     this.cancel?.();
     this.cancel = undefined;

@@ -19,7 +19,7 @@ import type { EndpointHints, EndpointSlice } from '../../api/types/discovery-v1.
 export interface EndpointState {
   readonly ip: IpAddress;
   readonly port: number;
-  /** On this node. */
+  /** Whether the endpoint is on this node. */
   readonly local: boolean;
 }
 
@@ -52,7 +52,7 @@ function targetPort(slice: EndpointSlice, port: ServicePort): number | undefined
   return index.get(portKey(port));
 }
 
-/** In the order of their addresses. Link-local, multicast and unspecified addresses are left out. */
+/** Returns the candidates sorted by address. Link-local, multicast and unspecified addresses are left out. */
 export function candidatesOf(
   port: ServicePort,
   slices: readonly EndpointSlice[],

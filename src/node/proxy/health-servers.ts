@@ -18,7 +18,7 @@ export interface HealthServersDeps {
 export interface HealthServersOptions {
   /** The proxy's own port; 0 for none. */
   readonly port: number;
-  /** All addresses of both families by default. */
+  /** The listening address; all addresses of both families by default. */
   readonly host: string | undefined;
   /** The proxy is unhealthy when a change has waited this long to be written. */
   readonly timeoutMs: number;
@@ -30,7 +30,7 @@ interface Answer {
   readonly headers?: Readonly<Record<string, number>>;
 }
 
-/** Per port. Anybody may connect, and the agent needs its file descriptors. */
+/** The limit per port. Any client may connect, and the agent needs its file descriptors. */
 const MAX_CONNECTIONS = 256;
 const CONNECTION_TIMEOUT_MS = 5_000;
 

@@ -20,7 +20,10 @@ export interface IptablesProxierDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly metrics: Metrics;
-  /** By which the kernel knows that this node's agent answers; without it, it is taken to. */
+  /**
+   * The heartbeat by which the kernel knows that this node's agent responds; without it, the agent is assumed to
+   * respond.
+   */
   readonly heartbeat?: Pick<DnsHeartbeat, 'isSupported'> | undefined;
 }
 
@@ -192,8 +195,8 @@ export class IptablesProxier implements Proxier {
   }
 
   /**
-   * All rules, with missing jumps put in front and chains that nothing wants any more deleted. Before them come the
-   * changes, in the order that leaves no gap, unless others removed what they build on.
+   * Returns all rules, with missing jumps prepended and unused chains deleted. The changes come before them, in the
+   * order that leaves no gap, unless others removed what they build on.
    */
   private async everything(rules: Rules, changes: Iterable<string>): Promise<Iterable<string>[]> {
     const { command } = this.deps;

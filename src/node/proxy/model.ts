@@ -185,7 +185,7 @@ function usablePorts({ spec }: Service, report: Report): ServicePort[] {
 /** What the rules of a Service grow with. */
 export interface ServiceDimensions {
   readonly ports: number;
-  /** Its cluster IP, external IPs and load balancer IPs. */
+  /** The number of the Service's cluster IP, external IPs and load balancer IPs. */
   readonly addresses: number;
   readonly sourceRanges: number;
   readonly endpoints: number;
@@ -194,7 +194,10 @@ export interface ServiceDimensions {
 export const sizeOf = ({ ports, addresses, sourceRanges, endpoints }: ServiceDimensions): number =>
   ports * (addresses + sourceRanges + endpoints);
 
-/** In time that is linear in the size of the Service and in the number of its slices. No ports if it is not proxied. */
+/**
+ * Takes time linear in the size of the Service and in the number of its slices. A Service that is not proxied has no
+ * ports.
+ */
 export function dimensionsOf(service: Service, slices: readonly EndpointSlice[], family: IpFamily): ServiceDimensions {
   const externalIps = addressesOf(service.spec?.externalIPs ?? [], family, 'external IP', ignore);
   const { loadBalancerIps, sourceRanges } = loadBalancerOf(service, family, ignore);
@@ -271,7 +274,10 @@ export function servicePorts(
   return [...listed, ...otherPorts(name, clusterIp, candidatesFor(first))];
 }
 
-/** Their rules follow those of the listed ports, so they also take what these cannot serve while no pod is ready. */
+/**
+ * The rules for unlisted ports follow those of the listed ports, so they also take what these cannot serve while no pod
+ * is ready.
+ */
 function otherPorts(service: string, clusterIp: IpAddress, candidates: readonly Candidate[]): ServicePortState[] {
   const chosen = chooseAny(candidates);
   const cluster = [...new Map(chosen.map(({ ip, local }) => [ip, { ip, port: ANY_PORT, local }])).values()];
@@ -311,7 +317,7 @@ export function healthCheckOf(
   return { service: keyOf(service), port, localEndpoints: new Set(ready).size };
 }
 
-/** The next few after this node, so that each node stands in for as many as any other. */
+/** The next few endpoints after this node's, so that every node is the fallback for equally many others. */
 function neighbours(cluster: readonly EndpointState[]): EndpointState[] {
   const here = cluster.findIndex(({ local }) => local);
   return [...cluster.slice(here + 1), ...cluster.slice(0, here)].filter(({ local }) => !local).slice(0, FALLBACKS);

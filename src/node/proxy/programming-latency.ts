@@ -1,5 +1,5 @@
 /**
- * How long the network took to follow a change of endpoints, from the time that their slices tell: one figure for each
+ * How long the network took to apply a change of endpoints, from the time recorded in their slices: one sample for each
  * change and Service.
  */
 import type { Clock } from '../../base/clock.js';
@@ -11,7 +11,7 @@ const TRIGGER_TIME = 'endpoints.kubernetes.io/last-change-trigger-time';
 const upTo = (from: number, step: number, count: number) => Array.from({ length: count }, (_, i) => from + step * i);
 const BUCKETS = [...upTo(0.25, 0.25, 2), ...upTo(1, 1, 59), ...upTo(60, 5, 12), ...upTo(120, 30, 7)];
 
-/** While rules cannot be written. */
+/** The most changes that are kept while rules cannot be written. */
 const MOST_PENDING = 10_000;
 
 export class ProgrammingLatency {
@@ -36,12 +36,15 @@ export class ProgrammingLatency {
     const text = slice.metadata.annotations?.[TRIGGER_TIME];
     if (text === undefined || text === previous?.metadata.annotations?.[TRIGGER_TIME]) return;
     const at = Date.parse(text);
-    // What happened before this proxy began says nothing about it.
+    // A change from before this proxy started says nothing about its latency.
     if (!(at >= this.startedMs)) return;
     if (this.pending.length < MOST_PENDING) this.pending.push(at);
   }
 
-  /** Asked before rules are made, and told when those are in place; after a failure the next ones count for both. */
+  /**
+   * Call this before rules are generated, and the returned function when they are in place; after a failure the next
+   * rules count for both.
+   */
   begin(): () => void {
     const { length } = this.pending;
     return () => {

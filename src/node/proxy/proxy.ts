@@ -56,9 +56,9 @@ export interface ProxyOptions {
   /** `none` does nothing at all. */
   readonly mode: 'iptables' | 'userspace' | 'none';
   readonly nodeName: string;
-  /** All pods; `10.244.0.0/16` by default. Traffic to cluster IPs from elsewhere is masqueraded. */
+  /** The range of all pods; `10.244.0.0/16` by default. Traffic to cluster IPs from elsewhere is masqueraded. */
   readonly clusterCidr?: string;
-  /** All cluster IPs; no external IP may be among them. */
+  /** The range of all cluster IPs; no external IP may be in it. */
   readonly serviceCidr?: string;
   /** TCP ports of the agent and of ssh, which no Service or host port may take on a node. */
   readonly machinePorts?: Iterable<number>;
@@ -138,7 +138,7 @@ class NodeProxy implements Proxy {
   private fullDueMs = 0;
   private rulesLost = false;
   private eventsMissed = false;
-  /** From when the cluster has it. */
+  /** The IPv6 proxier, once the cluster has IPv6. */
   private ipv6: Proxier | undefined;
   private ipv6Problem: string | undefined;
   private ignoreEvents: () => void = () => undefined;
@@ -228,7 +228,7 @@ class NodeProxy implements Proxy {
     };
     this.slices.addHandler({
       onUpsert: slice,
-      // The time on a slice that goes is that of an earlier change.
+      // The time on a deleted slice is that of an earlier change.
       onDelete: (object) => slice(object, object),
     });
     const hasHostPort = (pod: Pod) =>

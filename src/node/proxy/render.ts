@@ -28,7 +28,7 @@ import {
 import { WHILE_AGENT_ALIVE } from './dns-heartbeat.js';
 
 export interface RenderOptions {
-  /** All pods; traffic to a cluster IP from elsewhere is masqueraded. Empty: nothing is. */
+  /** The range of all pods; traffic to a cluster IP from elsewhere is masqueraded. If it is empty, none is. */
   readonly clusterCidr: string;
   /** The bit of the packet mark that asks for masquerading; 0x4000 is kube-proxy's. */
   readonly masqueradeMark: number;
@@ -36,7 +36,7 @@ export interface RenderOptions {
   readonly masqueradeAll: boolean;
   /** NodePorts answer on 127.0.0.1 too (needs `route_localnet`). */
   readonly localhostNodePorts: boolean;
-  /** For ip6tables: there NodePorts never answer on loopback. IPv4 by default. */
+  /** Whether to render for ip6tables, where NodePorts never answer on loopback. IPv4 by default. */
   readonly ipv6?: boolean;
   /** The kernel knows whether this node's agent answers ({@link WHILE_AGENT_ALIVE}). */
   readonly fallbacks?: boolean;
@@ -50,7 +50,7 @@ type Share = Readonly<Record<'services' | 'nodePorts' | 'refused' | 'refusedExte
 
 /** Blocks are rendered when they are written, and not kept: as text, an endpoint takes over a kilobyte. */
 export interface Rules {
-  /** By name and protocol. */
+  /** The Service ports by name and protocol. */
   readonly ports: ReadonlyMap<string, ServicePortState>;
   readonly options: RenderOptions;
   readonly shares: ReadonlyMap<ServicePortState, Share>;
@@ -340,8 +340,8 @@ function forwardRules(mark: Iptables): Iptables[] {
 }
 
 /**
- * Of "unreachable" messages the kernel soon sends each client only one a second, and others wait for a retry; resets
- * are not limited.
+ * The kernel soon limits "unreachable" messages to one a second per client, and other connections wait for a retry;
+ * resets are not limited.
  */
 const refusal = ({ protocol }: ServicePortState) =>
   protocol === 'TCP' ? ipt`-j REJECT --reject-with tcp-reset` : ipt`-j REJECT`;
@@ -393,7 +393,7 @@ function renderExternal(
   }
 }
 
-/** As the `portmap` CNI plugin: DNAT, and masquerade for the pod itself and for this node's loopback. */
+/** Works like the `portmap` CNI plugin: DNAT, and masquerade for the pod itself and for this node's loopback. */
 function hostPortRules(port: HostPortState, options: RenderOptions): Iptables[] {
   const note = comment(`${port.pod} hostport ${port.hostPort}`);
   const to = ipt`${match(port.protocol, port.hostPort)}${port.hostIp ? ipt` -d ${hostNetwork(port.hostIp)}` : NOTHING}`;
@@ -424,8 +424,8 @@ function write(
     deletions.push(`-X ${chain}`);
   }
   if (declared.length === 0) return '';
-  // iptables' nf_tables backend keeps the chains it is told of in a sorted list and searches it from the front for
-  // every one: 11,000 chains in no order take it half a minute, from last to first three seconds.
+  // iptables' nf_tables backend keeps declared chains in a sorted list and searches it from the front for every one:
+  // 11,000 unsorted chains take it half a minute, in reverse order three seconds.
   declared.sort().reverse();
   return [`*${table}`, ...declared, ...rules, ...deletions, 'COMMIT', ''].join('\n');
 }

@@ -52,7 +52,7 @@ export interface TrackerSources {
   readonly services: Lister<Service>;
   readonly slices: Lister<EndpointSlice>;
   readonly pods: Lister<Pod>;
-  /** This node's; mark all when it changes. */
+  /** This node's zone; mark all when it changes. */
   readonly zone?: () => string | undefined;
 }
 
@@ -175,7 +175,7 @@ export class StateTracker {
     return fits ? undefined : OVER_BUDGET;
   }
 
-  /** They get what the Services leave of the budget, so that the same Services are served on every node. */
+  /** Host ports get what the Services leave of the budget, so that the same Services are served on every node. */
   private *hostPorts({ machinePorts }: Reservations, pass: Pass): ObjectSteps<HostPortState[]> {
     const { admission, isQuarantined, problems } = pass;
     const pods = this.sources.pods.list().filter((pod) => pod.spec?.nodeName === this.nodeName);

@@ -8,7 +8,7 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import { bytesOf, diskOf, podDisk, type PodUse } from './usage.js';
 
 export interface BrokenLimit {
-  /** As upstream counts it. */
+  /** The signal under which upstream counts the eviction. */
   readonly signal: 'emptydirfs.limit' | 'ephemeralpodfs.limit' | 'ephemeralcontainerfs.limit';
   readonly message: string;
 }

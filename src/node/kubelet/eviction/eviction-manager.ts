@@ -43,7 +43,7 @@ export interface EvictionDeps {
 
 export interface EvictionOptions {
   readonly thresholds: readonly Threshold[];
-  /** Milliseconds between two looks; 10 000 by default. */
+  /** The check interval in milliseconds; 10,000 by default. */
   readonly intervalMs?: number;
   /** Milliseconds that a condition outlives its cause, so that it does not flap; 300 000 by default. */
   readonly transitionMs?: number;
@@ -96,7 +96,7 @@ export class EvictionManager implements Service {
     return [...this.observedMs].filter(([, atMs]) => atMs > since).map(([condition]) => condition);
   }
 
-  /** What a new pod is told that a node under pressure does not take; undefined when it may come. */
+  /** The reason why a node under pressure rejects a new pod; undefined when the pod is admitted. */
   refusal(pod: Pod): Verdict | undefined {
     const conditions = this.conditions();
     if (conditions.length === 0 || isCritical(pod)) return undefined;
@@ -112,7 +112,7 @@ export class EvictionManager implements Service {
     return { reason: 'Evicted', message, rejected: true };
   }
 
-  /** One look at the node. */
+  /** Checks the node once. */
   async check(): Promise<void> {
     const met = this.met(await this.deps.readings());
     this.note(met);

@@ -13,7 +13,7 @@ interface Disk {
   readonly inodes: Reading | undefined;
 }
 
-/** As df(1) counts: what is kept for root is nobody's to use. */
+/** Counts as df(1) does: space reserved for root is not available. */
 async function readDisk(path: string): Promise<Disk> {
   try {
     const { blocks, bfree, bavail, bsize, files, ffree } = await statfs(path);

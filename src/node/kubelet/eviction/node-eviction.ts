@@ -92,8 +92,8 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
 }
 
 /**
- * Whether this node may give its copy up: of all that have the image, the one whose address comes first keeps it,
- * whoever asks. Two that ask at the same time cannot both be told to.
+ * Whether this node may delete its copy: of all nodes that have the image, the one whose address sorts first keeps it,
+ * whichever node checks. Two nodes that check at the same time cannot both delete it.
  */
 async function keptElsewhere(peers: PeerImages, image: Image, server: string): Promise<boolean> {
   for (const name of image.tags) {

@@ -25,7 +25,10 @@ const DU_TIMEOUT_MS = 60_000;
 export class PodMeter {
   constructor(private readonly deps: Deps) {}
 
-  /** Only what is asked for is measured: a disk's use is not cheap to count. Undefined when it cannot be told. */
+  /**
+   * Measures only what is requested, because disk usage is expensive to count. Returns undefined when it cannot be
+   * determined.
+   */
   async measure(
     { pod, containers }: MeteredPod,
     wanted: { readonly memory?: boolean; readonly disk?: boolean },

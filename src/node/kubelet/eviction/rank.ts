@@ -1,4 +1,4 @@
-/** Whom a node under pressure gives up first, and what is said to them: upstream's order and words. */
+/** Which pods a node under pressure evicts first, and with which message: upstream's order and wording. */
 import { Quantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { limitOf, resourceOf, type Reading, type Threshold } from './thresholds.js';
@@ -19,7 +19,7 @@ export function isCritical({ metadata, spec }: Pod): boolean {
   return mirror || (source !== undefined && source !== 'api') || (spec?.priority ?? 0) >= SYSTEM_CRITICAL;
 }
 
-/** The first to go first: who uses more than it asked for, then the lower priority, then the larger excess. */
+/** Sorts in eviction order: pods whose usage exceeds their request, then by lower priority, then by larger excess. */
 export function ranked(candidates: readonly Candidate[], threshold: Threshold): Candidate[] {
   const resource = resourceOf(threshold.signal);
   const excess = ({ pod, use }: Candidate): number => {
@@ -28,7 +28,7 @@ export function ranked(candidates: readonly Candidate[], threshold: Threshold): 
     return podDisk(use) - requested(pod, 'ephemeral-storage');
   };
   const priority = ({ pod }: Candidate) => pod.spec?.priority ?? 0;
-  // Of processes and inodes nothing can be asked for: only the priority counts, then the use.
+  // Processes and inodes cannot be requested: only the priority counts, then the usage.
   const exceeds = (candidate: Candidate) =>
     resource === 'memory' || resource === 'ephemeral-storage' ? Number(excess(candidate) > 0) : 0;
   return candidates.toSorted(

@@ -1,4 +1,4 @@
-/** What the pods of a node use of it, and what they asked for: the ground on which evictions are decided. */
+/** The resource usage and requests of a node's pods, on which evictions are decided. */
 import { annotatedList, COPIED_VOLUMES } from '../../../api/docker-annotations.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';
@@ -12,7 +12,7 @@ export interface ContainerUse {
 }
 
 export interface PodUse {
-  /** By the container's name. */
+  /** The usage by container name. */
   readonly containers: ReadonlyMap<string, ContainerUse>;
   /** Bytes of each `emptyDir` on disk, by the volume's name. */
   readonly volumes: ReadonlyMap<string, number>;

@@ -67,7 +67,7 @@ const MAX_HEADER_BYTES = 1024 * 1024;
 const TIMEOUTS = { requestTimeout: 0, headersTimeout: 60_000 };
 export const BODY_TIMEOUT_MS = 300_000;
 
-/** By the first segment of a path. All other paths, and all upgrades, need `nodes/proxy`. */
+/** The subresources by the first segment of a path. All other paths, and all upgrades, need `nodes/proxy`. */
 const SUBRESOURCES: ReadonlyMap<string, string> = new Map([
   ['stats', 'stats'],
   ['metrics', 'metrics'],
@@ -187,7 +187,9 @@ export class KubeletServer implements Service {
     request.once('close', () => cancel());
   }
 
-  /** For whoever may do what he asks for: strangers' traces cost nothing. Ends with the answer. */
+  /**
+   * Starts a span, for authorized requests only, so that other clients' traces cost nothing. It ends with the response.
+   */
   private spanOf({ method, url = '/', headers: { traceparent } }: IncomingMessage, answer: Writable): Span | undefined {
     if (typeof traceparent !== 'string') return undefined;
     const [pathname = ''] = url.split('?', 1);

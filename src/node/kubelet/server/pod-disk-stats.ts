@@ -1,6 +1,6 @@
 /**
- * What pods have written, for `/stats/summary`. Counting files is slow, so it is done only when somebody asks, for one
- * pod at a time, and at most once a minute however often they ask.
+ * The disk usage of pods, for `/stats/summary`. Counting files is slow, so it is done only on request, for one pod at a
+ * time, and at most once a minute however often it is requested.
  */
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
@@ -12,7 +12,7 @@ import { readFileSystem, type FileSystemStats } from './node-stats.js';
 
 export interface PodDiskStats {
   readonly atMs: number;
-  /** By container id. */
+  /** The disk usage by container id. */
   readonly containers: ReadonlyMap<string, ContainerDiskUse>;
   /** Volumes in the pod's directory, by name. */
   readonly volumes: ReadonlyMap<string, FileSystemStats>;
@@ -34,7 +34,7 @@ const FRESH_MS = 60_000;
 const DU_TIMEOUT_MS = 60_000;
 
 export class PodDiskCache {
-  /** By pod uid. */
+  /** The stats by pod uid. */
   private readonly known = new Map<string, PodDiskStats>();
   private counting: Promise<void> | undefined;
 

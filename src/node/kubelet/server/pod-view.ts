@@ -7,6 +7,6 @@ import type { Observed } from '../pod-model.js';
 export interface PodView {
   list(): Pod[];
   find(namespace: string, name: string): { readonly pod: Pod; readonly observed: Observed } | undefined;
-  /** What probes of running containers have said so far. */
+  /** The probe results of running containers so far. */
   probeCounts?(): readonly ProbeCount[];
 }

@@ -1,4 +1,4 @@
-/** Figures that are read when they are asked for, in Prometheus' text format. */
+/** Values that are read on request, in Prometheus' text format. */
 export interface Sample {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
@@ -8,7 +8,7 @@ export const PROMETHEUS_TEXT = 'text/plain; version=0.0.4; charset=utf-8';
 
 const escaped = (text: string) => text.replace(/[\\"\n]/g, (char) => (char === '\n' ? '\\n' : `\\${char}`));
 
-/** One metric with its samples; nothing when there are none. `atMs` is for what was measured at another time. */
+/** Formats one metric with its samples; nothing when there are none. `atMs` is for values measured at another time. */
 export function metricText(
   name: string,
   type: 'counter' | 'gauge',

@@ -8,7 +8,7 @@ import type { Container, Pod } from '../../../api/types/core-v1.js';
 
 export interface PodVisibility {
   readonly showsNamespace: (namespace: string | undefined) => boolean;
-  /** With arguments, environment and annotations. */
+  /** Whether arguments, environment and annotations are included. */
   readonly details: boolean;
 }
 

@@ -3,7 +3,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 export interface RuntimeUse {
-  /** After the machine's boot. */
+  /** The start time, counted from the machine's boot. */
   readonly startedAfterMs: number;
   readonly cpuNanoseconds: number;
   readonly rssBytes: number;

@@ -63,9 +63,9 @@ interface Reading {
   readonly imageFs: FileSystemStats | undefined;
 }
 
-/** A CPU rate is taken over at least this long. */
+/** The shortest window over which a CPU rate is computed. */
 const MIN_RATE_MS = 1_000;
-/** An answer waits this long for files to be counted; later answers have the rest. */
+/** How long a response waits for files to be counted; later responses include the rest. */
 const DISK_WAIT_MS = 2_000;
 const NODE = 'node';
 const AGENT = 'agent';
@@ -191,7 +191,7 @@ export class StatsSummary {
     };
   }
 
-  /** The whole agent, under the name that monitoring looks for. */
+  /** The stats of the whole agent, under the name that monitoring expects. */
   private agentStats(time: string) {
     const { userCPUTime, systemCPUTime, minorPageFault, majorPageFault } = process.resourceUsage();
     const startedAtMs = this.deps.clock.nowMs() - process.uptime() * 1000;

@@ -1,6 +1,5 @@
 /**
- * `/logs/`: the machine's own log files, as folders to look through and files to read. Nothing outside of the folder is
- * shown.
+ * `/logs/`: the machine's own log files, as folders to browse and files to read. Nothing outside the folder is served.
  */
 import { createReadStream } from 'node:fs';
 import { readdir, realpath, stat } from 'node:fs/promises';
@@ -52,7 +51,7 @@ export async function sendSystemLog(
   if (!found.isFile()) return refuse(404, '404 page not found\n');
   response.writeHead(200, { 'Content-Type': 'text/plain; charset=utf-8' });
   if (method === 'HEAD') return void response.end();
-  // As long as it is now: what is added meanwhile would never end.
+  // Read only up to the current size: a file that keeps growing would never end.
   const file = createReadStream(path, found.size > 0 ? { end: found.size - 1 } : {});
   await pipeline(file, response).catch(() => response.destroy());
 }

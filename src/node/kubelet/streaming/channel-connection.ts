@@ -9,7 +9,7 @@ import type { RawData, WebSocket } from 'ws';
 import { ownBytes } from './own-bytes.js';
 import { answerPings, webSockets } from '../../../net/web-sockets.js';
 
-/** Bytes that may wait for the client before whoever sends is asked to wait. */
+/** The bytes that may be buffered for the client before the sender has to wait. */
 const OUTPUT_BUFFER = 256 * 1024;
 /** Bytes of one message: what upstream's servers take. */
 export const MAX_MESSAGE = 32 * 1024 * 1024;
@@ -24,7 +24,7 @@ export interface ChannelProtocol {
   readonly text: boolean;
 }
 
-/** Protocols that may be asked for, the best first. */
+/** The protocols that a client may request, the best first. */
 export function channelProtocols(...names: readonly string[]): ChannelProtocol[] {
   return names.map((name) => ({ name, text: name.includes('base64.') }));
 }
@@ -34,7 +34,7 @@ const ZERO = '0'.charCodeAt(0);
 export class ChannelConnection {
   constructor(
     readonly client: WebSocket,
-    /** Empty when none was asked for. */
+    /** Empty when the client requested none. */
     readonly protocol: string,
     private readonly text: boolean,
   ) {
@@ -42,7 +42,7 @@ export class ChannelConnection {
     answerPings(client);
   }
 
-  /** Resolves when there is room for more, or when nobody is left to take it. */
+  /** Resolves when there is room for more data, or when no reader is left. */
   async send(channel: number, data: Uint8Array): Promise<void> {
     const { client } = this;
     if (client.readyState !== client.OPEN) return;

@@ -49,7 +49,7 @@ function serveChannels(connection: ChannelConnection, ports: readonly number[], 
 }
 
 class ForwardedPort {
-  /** From the client, also while the port is dialled. */
+  /** Data from the client, also while the port is being dialled. */
   readonly input = new PassThrough();
   private target: Duplex | undefined;
 

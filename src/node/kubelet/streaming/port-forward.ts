@@ -93,7 +93,7 @@ function servePairs(socket: Duplex, connect: ConnectPort, clock: Clock): void {
     const { port, requestid } = stream.headers;
     const key = requestid ?? port ?? '';
     const first = unpaired.get(key);
-    // Clients send nothing on an error stream, and nobody reads it.
+    // Clients send nothing on an error stream, and it is not read.
     if (!isData(stream)) stream.input.destroy();
     if (!first || first.stream.destroyed) return wait(key, stream);
     if (isData(first.stream) === isData(stream)) return discard(stream);
@@ -121,7 +121,7 @@ async function forward(
     };
     target.on('error', close);
     target.on('close', close);
-    // Input that nobody reads would stop all streams of the session.
+    // Unread input would block all streams of the session.
     target.on('close', () => input.destroy());
     target.on('end', close);
     data.on('close', () => target.destroy());

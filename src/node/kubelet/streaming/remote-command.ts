@@ -162,7 +162,7 @@ function serveOnSpdy(
       resize: resize ? sizesOf(resize.input) : none(),
       signal: abort.signal,
     });
-    // Input that nobody reads would stop the session, and a client that is blocked in a write cannot close.
+    // Unread input would block the session, and a client that is blocked in a write cannot close.
     stdin?.input.destroy();
     const text =
       protocol === 'v4.channel.k8s.io'
@@ -199,7 +199,7 @@ function serveOnSpdy(
   );
 }
 
-/** Resolves when the stream takes more, or when nobody is left to read it. */
+/** Resolves when the stream accepts more data, or when no reader is left. */
 function write(stream: Writable | undefined, data: Uint8Array): Promise<void> {
   if (!stream || stream.destroyed || stream.writableEnded) return Promise.resolve();
   return new Promise((resolve) => stream.write(data, () => resolve()));
@@ -243,7 +243,7 @@ async function commandOnChannels(connection: ChannelConnection, options: RemoteO
     resize: sizesOf(resize),
     signal: abort.signal,
   });
-  // Before version 4 only a failure is told, as text.
+  // Before version 4 only a failure is reported, as text.
   const versioned = /^v[45]\./.test(connection.protocol);
   if (versioned) await connection.send(3, Buffer.from(JSON.stringify(outcome(result))));
   else if (result !== 0) await connection.send(3, Buffer.from(outcome(result).message ?? ''));

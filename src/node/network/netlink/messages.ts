@@ -60,7 +60,7 @@ function addressOf(text: string): { readonly family: number; readonly bytes: Buf
   return { family, bytes: Buffer.from(number.toString(16).padStart(digits, '0'), 'hex') };
 }
 
-/** The reply tells its index. */
+/** The reply contains the link's index. */
 export const showLink = (link: string): Message => message(`link show ${link}`, TYPE.getLink, 0, device(link));
 
 export interface VethPair {
@@ -72,7 +72,7 @@ export interface VethPair {
   readonly peer: { readonly name: string; readonly hardwareAddress: string; readonly pid: number };
 }
 
-/** This end is up. */
+/** Creates a veth pair with this end up. */
 export function addVeth({ name: link, mtu, bridge, peer }: VethPair): Message {
   const other = attribute(
     VETH_PEER,
@@ -118,7 +118,7 @@ function route(text: string, index: number, [family, bits, scope]: readonly [num
   return message(text, TYPE.newRoute, CREATE | EXCLUSIVE, head, to, attribute(ROUTE.device, word(index)));
 }
 
-/** That host is at the other end of the device. */
+/** Adds a route to a host at the other end of the device. */
 export function addNeighbour(index: number, address: string): Message {
   const { family, bytes } = addressOf(address);
   const scope = family === IPV4 ? SCOPE.link : SCOPE.universe;
@@ -133,11 +133,11 @@ export function addDefaultRoute(index: number, gateway: string): Message {
 export interface Reply {
   /** An error number; 0 when it was done. */
   readonly error: number;
-  /** The index of the device that was asked for. */
+  /** The index of the requested device. */
   readonly index: number | undefined;
 }
 
-/** One for each message, in their order. */
+/** Returns one reply for each message, in their order. */
 export function repliesIn(bytes: Buffer): Reply[] {
   const replies: Reply[] = [];
   let index: number | undefined;

@@ -24,9 +24,9 @@ const ANSWER_HEADER_BYTES = 8;
 export type Namespace = number | undefined;
 
 export interface Netlink {
-  /** All are tried. Throws {@link NetlinkError} with the first that the kernel refused. */
+  /** All messages are attempted. Throws {@link NetlinkError} with the first that the kernel refused. */
   send(namespace: Namespace, messages: readonly Message[]): Promise<Reply[]>;
-  /** As `sysctl -w`; the name with slashes. */
+  /** Works like `sysctl -w`; the name is written with slashes. */
   set(namespace: Namespace, name: `net/${string}`, value: string): Promise<void>;
 }
 
@@ -42,7 +42,7 @@ interface Answer {
   readonly bytes: Buffer;
 }
 
-/** One life of the program. */
+/** One run of the program. */
 class Running {
   private readonly child: ChildProcessByStdio<Writable, Readable, null>;
   private readonly waiting: { resolve(answer: Answer): void; reject(error: Error): void; cancel: Cancel }[] = [];
@@ -53,7 +53,7 @@ class Running {
     path: string,
     private readonly clock: Clock,
   ) {
-    // Not meant by a Ctrl-C that ends this process in good order.
+    // A Ctrl-C that shuts this process down gracefully must not reach the child.
     this.child = spawn(path, [], { stdio: ['pipe', 'pipe', 'ignore'], detached: true });
     this.child.on('error', () => undefined);
     // Without free file descriptors there are not even streams.
@@ -98,7 +98,7 @@ class Running {
     this.hold();
   }
 
-  /** This process stays for as long as somebody waits. */
+  /** Keeps this process alive while a request is pending. */
   private hold(): void {
     for (const handle of [this.child, this.child.stdout as Socket]) {
       if (this.waiting.length > 0) handle.ref();
@@ -149,7 +149,7 @@ export class NetlinkProgram implements Netlink {
     if (error !== 0) throw refusal(`${name} in ${networkOf(namespace)}`, error);
   }
 
-  /** Who still waits is told so. */
+  /** Callers that are still waiting are notified. */
   close(): void {
     this.running?.end('it was stopped');
   }

@@ -64,7 +64,7 @@ export interface PathOptions {
 }
 
 export interface Routing {
-  /** With their routes. */
+  /** The peers with their routes. */
   readonly peers: readonly Peer[];
   readonly devices: TunnelDevices;
   /** A device was created or deleted since the kernel was observed. */
@@ -74,7 +74,7 @@ export interface Routing {
 /** How long VXLAN to a node is kept after their path has moved into a tunnel. */
 const VXLAN_LINGER_MS = 5_000;
 const KEY_FILE = 'wireguard.key';
-/** How often a machine without WireGuard looks whether it has been installed. */
+/** How often a machine without WireGuard checks whether it has been installed. */
 const INSTALL_CHECK_MS = 25_000;
 
 const needsVxlan = ({ pair, isRunning }: Remote) =>
@@ -223,7 +223,7 @@ export class PathManager {
       });
     }
     this.isActive = true;
-    // Only now, so that whoever hears of it finds the probes answered.
+    // This is announced only now, so that the probes of a node that sees the announcement are answered.
     mesh.setAttribute('tunnel', this.announcement);
     for (const remote of remotes) {
       this.prober.hurry(remote);
@@ -300,7 +300,7 @@ export class PathManager {
     return this.deps.clock.monotonicMs() - (this.lastClearMs.get(remote) ?? -Infinity) < VXLAN_LINGER_MS;
   }
 
-  /** What the kernel has to be told about a node. */
+  /** What must be configured in the kernel for a node. */
   private demandOf(remote: Remote): string {
     const route = routeOf(remote, this.remotes.byName);
     const lanes = [needsTunnel(remote), needsVxlan(remote), remote.pair.works('wireguard')];

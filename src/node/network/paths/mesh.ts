@@ -74,7 +74,7 @@ export function counterpartOf({ attributes }: MeshMember): Counterpart {
   return lacksCapability(attributes, 'encryptedPaths') ? 'legacy' : parseAnnouncement(attributes['tunnel']);
 }
 
-/** The member that stands for each node name: a live one before a dead one. */
+/** The member that represents each node name: a live one is preferred to a dead one. */
 export function membersByName(members: readonly MeshMember[]): ReadonlyMap<string, MeshMember> {
   const found = new Map<string, MeshMember>();
   for (const member of members) {

@@ -102,7 +102,7 @@ export class Pair {
     for (const path of [this.path, policy.allowed[0] as Carrier]) if (path !== undefined) this.healthOf(path);
   }
 
-  /** The other agent has started again: its silence until now says nothing about the paths. */
+  /** The other agent has restarted: its silence until now says nothing about the paths. */
   otherRestarted(): void {
     for (const health of this.health.values()) health.missed = 0;
     if (!this.leads) this.switchCount = 0;

@@ -29,15 +29,13 @@ import {
 export const probeAddress = (podCIDR: IpNetwork, carrier: Carrier): IpAddress =>
   carrier === 'wireguard' ? firstAddress(podCIDR) : gatewayAddress(podCIDR);
 
-/** As `ip -j rule` prints it. */
+/** A rule as `ip -j rule` prints it. */
 export interface ObservedRule {
   readonly src?: string;
   readonly table?: string;
 }
 
-/**
- * The rules select by source address and not by `iif lo`, with which the reverse path filter would not look at ports.
- */
+/** The rules select by source address and not by `iif lo`, with which the reverse path filter would ignore ports. */
 export function planProbeRules(podCIDR: IpNetwork, observed: readonly ObservedRule[]): Iproute[] {
   return CARRIERS.flatMap((carrier) => {
     const [source, port] = [probeAddress(podCIDR, carrier), PROBE_PORTS[carrier]];

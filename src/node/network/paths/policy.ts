@@ -18,7 +18,7 @@ export interface PathPolicy {
   readonly tolerated: readonly PathKind[];
   /** Used without a probe while there is no other. */
   readonly initial?: PathKind;
-  /** Both agents probe. */
+  /** Whether both agents probe. */
   readonly probed: boolean;
   /** No packet may travel in clear text, not even on the private link of a relay. */
   readonly strict: boolean;
@@ -69,7 +69,7 @@ export function policyOf(
   const probed = says !== 'legacy' && says.probeKey !== undefined && own.says.probeKey !== undefined;
   const tolerated = probed ? [...clear, ...(obstacle === undefined ? ENCRYPTED : [])] : [];
   const policy = { tolerated, probed, strict: false };
-  // A legacy agent goes by addresses alone, whatever is set here.
+  // A legacy agent decides by addresses alone, whatever is set here.
   if (mode === 'auto' || says === 'legacy') {
     if (obstacle === undefined) return { ...policy, allowed: lan === 'private' ? ['direct', ...ENCRYPTED] : ENCRYPTED };
     const initial = lan === 'none' ? 'vxlan' : 'direct';

@@ -25,7 +25,7 @@ export class ProbeRouting {
       if (lines.length > 0) await runOrThrow(command, 'ip', ['-batch', '-'], { input: `${lines.join('\n')}\n` });
       this.isUsable = true;
     } catch (error) {
-      // Once it has worked, a failure is a passing one and no reason to give up encryption.
+      // Once the routing has worked, a failure is transient and no reason to give up encryption.
       if (this.isUsable || !isRefusal(error)) throw error;
       if (!this.hasWarned) log.warn('paths to other nodes cannot be probed or encrypted', { reason: errorText(error) });
       this.hasWarned = true;

@@ -10,12 +10,12 @@ import type { LanKind } from './policy.js';
 
 export interface Remote {
   peer: Peer;
-  /** Its agent's id in the mesh. */
+  /** The mesh id of the node's agent. */
   id: string | undefined;
-  /** It must not relay for others: a relay sees their packets. */
+  /** A worker must not relay for others: a relay sees their packets. */
   isWorker: boolean;
   says: Counterpart;
-  /** Its agent is connected and probes, so silence is the network's fault. */
+  /** Whether the node's agent is connected and probes, so that silence is the network's fault. */
   isRunning: boolean;
   observedHosts: readonly IpAddress[];
   link: LanKind;
@@ -23,11 +23,11 @@ export interface Remote {
   key: Buffer | undefined;
   readonly pair: Pair;
   readonly mtus: Map<Carrier, MtuSearch>;
-  /** What a relay last said of it. */
+  /** A relay's last report about the node. */
   relayed: (Forwarded & { readonly by: string }) | undefined;
   /** Where its WireGuard was when it last worked. */
   endpoint: Endpoint | undefined;
-  /** That endpoint is the node itself on this machine's link, and not a router in front of it. */
+  /** Whether that endpoint is the node itself on this machine's link, and not a router in front of it. */
   isEndpointOnLink: boolean;
   /** Ticks since the path in use was last answered, while its agent runs. */
   silentTicks: number;

@@ -22,7 +22,7 @@ export interface RemotesDeps {
   readonly mesh: Pick<PathMesh, 'peers' | 'isRemoved'>;
   readonly probeKeys: KeyPair;
   readonly saved: Map<string, SavedPath>;
-  /** Its agent restarted, or it has another address. */
+  /** Called when a node's agent has restarted, or its address has changed. */
   readonly onNews: (remote: Remote) => void;
   readonly onGone: (remote: Remote) => void;
 }
@@ -31,7 +31,7 @@ export interface Situation {
   readonly name: string;
   readonly says: Announcement;
   readonly around: Surroundings;
-  /** The path that the kernel's route to a node stands for. */
+  /** The path that corresponds to the kernel's route to a node. */
   readonly pathInKernel: (peer: Peer) => Path | undefined;
 }
 

@@ -19,7 +19,7 @@ export interface SavedPath {
   readonly endpoint: Endpoint | undefined;
 }
 
-/** The file's word for a `legacy` agent. */
+/** The value that the file uses for a `legacy` agent. */
 const LEGACY = 'released';
 
 function parseSaved(value: unknown): SavedPath[] {

@@ -40,7 +40,7 @@ export async function hasWireguard(command: Command): Promise<boolean> {
 }
 
 export class WireguardDevice {
-  /** As it was last read; undefined while there is no device. */
+  /** The device as it was last read; undefined while there is none. */
   state: ObservedDevice | undefined;
 
   constructor(
@@ -66,7 +66,7 @@ export class WireguardDevice {
     }
   }
 
-  /** After {@link ensure}. */
+  /** Call this after {@link ensure}. */
   async configure(wanted: WantedDevice, observed: ObservedDevice): Promise<void> {
     const args = planWireguard(wanted, observed);
     if (args.length === 0) return;
@@ -95,8 +95,8 @@ export class WireguardDevice {
     const { command, name } = this;
     this.state = undefined;
     if (await succeeds(command, 'ip', 'link', 'add', name, 'type', 'wireguard')) return;
-    // It returns once the device and the control socket exist. These variables would keep it, or its output, attached
-    // to us.
+    // The program returns once the device and the control socket exist. These variables would keep it, or its output,
+    // attached to us.
     await runOrThrow(command, 'env', [
       '-C',
       '/',

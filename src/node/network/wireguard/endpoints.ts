@@ -39,7 +39,7 @@ export interface Surroundings {
   readonly isOnLink: (address: IpAddress) => boolean;
   /** Two homes may give their machines the same address. */
   readonly isOwn: (address: IpAddress) => boolean;
-  /** This machine has a public IPv6 address. */
+  /** Whether this machine has a public IPv6 address. */
   readonly hasIpv6: boolean;
   /** Pod addresses: sending the tunnel there would loop. */
   readonly podRanges: readonly IpNetwork[];

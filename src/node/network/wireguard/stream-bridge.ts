@@ -1,7 +1,6 @@
 /**
  * Carries WireGuard's datagrams over a byte stream: the device's peer has a loopback socket as its endpoint. Each
- * datagram is preceded by its length in two bytes. They are encrypted already, so whoever relays the stream learns
- * nothing.
+ * datagram is preceded by its length in two bytes. They are encrypted already, so a relay of the stream learns nothing.
  */
 import type { Socket } from 'node:dgram';
 import type { Duplex } from 'node:stream';

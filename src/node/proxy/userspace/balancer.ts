@@ -2,14 +2,14 @@
 import { forgetOldest } from '../../../base/oldest-first.js';
 import type { EndpointState, ServicePortState } from '../model.js';
 
-/** Clients remembered per Service port; the one that was seen longest ago goes first. */
+/** The most clients remembered per Service port; the least recently seen is evicted first. */
 const MAX_CLIENTS = 10_000;
 
 export class Balancer {
   private next = 0;
   private readonly clients = new Map<string, { endpoint: string; seenMs: number }>();
 
-  /** Undefined when nobody can answer. */
+  /** Returns undefined when there is no endpoint to choose. */
   pick(port: ServicePortState, client: string, nowMs: number, external: boolean): EndpointState | undefined {
     const isLocal = external ? port.externalLocal : port.internalLocal;
     const endpoints = isLocal ? port.local : port.cluster;

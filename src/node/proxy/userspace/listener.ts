@@ -28,7 +28,7 @@ export async function listenTcp(address: string, port: number, deps: ListenerDep
     client.on('error', () => undefined);
     const target = deps.pick(client.remoteAddress ?? '');
     if (!target || !isPort(target.port) || !deps.acquire()) {
-      // A reset tells the client at once that nobody answers.
+      // A reset tells the client immediately that no endpoint responds.
       client.resetAndDestroy();
       return;
     }
@@ -52,7 +52,7 @@ export async function listenTcp(address: string, port: number, deps: ListenerDep
   });
   server.listen({ host: address, port });
   await once(server, 'listening');
-  // A connection that cannot be accepted (no file descriptor left) concerns nobody else.
+  // A connection that cannot be accepted (no file descriptor left) affects no other.
   server.on('error', () => undefined);
   return {
     retain: () => undefined,

@@ -35,7 +35,7 @@ const MAX_HEADER_MEMORY = 2 << 20;
 const HEADER_COST = 64;
 /** Bytes of data in one frame. */
 const FRAME_BYTES = 32 * 1024;
-/** What a queued control frame counts for: far more memory goes into its write request than into its bytes. */
+/** The accounted size of a queued control frame: its write request takes far more memory than its bytes. */
 const CONTROL_FRAME_COST = 1024;
 /** Stream id, associated stream id, priority and slot. */
 const SYN_STREAM_FIELDS = 10;
@@ -96,7 +96,7 @@ class Session implements SpdySession {
       }
       socket.end();
     } catch {
-      // SPDY has no way to tell the reason; the client sees the connection close.
+      // SPDY has no way to report the reason; the client sees the connection close.
       socket.destroy();
     } finally {
       this.finish();
@@ -106,7 +106,7 @@ class Session implements SpdySession {
   private onData({ stream, payload, fin }: Frame & { kind: 'data' }): void {
     this.streams.get(stream)?.receive(payload, fin);
     if (payload.length === 0) return;
-    // For clients that do obey windows; stream 0 is the connection's.
+    // Window updates are sent for clients that do obey flow control; stream 0 stands for the connection.
     for (const id of [0, stream]) this.sendControl(FrameType.windowUpdate, words(id, payload.length));
   }
 
@@ -119,7 +119,7 @@ class Session implements SpdySession {
       this.streams.delete(id);
       stream?.destroy();
     } else if (type === FrameType.headers) {
-      // Not used, but part of the one compressed stream.
+      // These headers are unused, but must be decoded because they are part of the one compressed stream.
       await this.decoder.decode(payload.subarray(4));
       this.streams.get(streamIdOf(payload))?.receive(Buffer.alloc(0), fin);
     }

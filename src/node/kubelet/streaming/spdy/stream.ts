@@ -35,7 +35,7 @@ export class SpdyStream extends Writable {
     this.on('error', () => undefined).on('finish', () => this.closeIfFinished());
   }
 
-  /** For the session: data from the client. */
+  /** The session calls this with data from the client. */
   receive(data: Buffer, fin: boolean): void {
     if (this.inputEnded) return;
     if (data.length > 0 && !this.input.destroyed && !this.input.push(ownBytes(data))) {
