@@ -103,7 +103,7 @@ export async function restoreFromTarget(
   });
 }
 
-/** With the credentials that have just worked; those in the backup may have been replaced since. */
+/** Uses the credentials that have just worked; those in the backup may have been replaced since. */
 function restoreObjects(
   { clock, random }: TargetDeps,
   { place, credentials }: TargetAccess,
@@ -151,7 +151,7 @@ export async function* rewritten(
   }
 }
 
-/** As if the write of `model` had created the object. */
+/** Builds the record as if the write of `model` had created the object. */
 function recordWith(
   { revision, version }: ObjectRecord,
   key: string,

@@ -13,14 +13,14 @@ export type Action =
       readonly argv: readonly [string, ...string[]];
       readonly input?: string;
       readonly timeoutMs?: number;
-      /** Part of a failure's text that says there was nothing to do. */
+      /** Matches an error message that means there was nothing to do. */
       readonly unless?: RegExp;
     };
 
-/** For a step that names no timeout. On a very slow machine even `systemctl daemon-reload` takes a minute. */
+/** The default timeout of a step. On a very slow machine even `systemctl daemon-reload` takes a minute. */
 export const STEP_TIMEOUT_MS = 300_000;
 
-/** For people: what a step does. */
+/** Returns a human-readable description of a step. */
 export function describeAction(action: Action): string {
   if (action.do === 'run') return action.argv.join(' ');
   return action.do === 'link' ? `link ${action.path} to ${action.to}` : `${action.do} ${action.path}`;
@@ -56,7 +56,9 @@ export async function applyAction(command: Command, action: Action): Promise<voi
   }
 }
 
-/** All steps, whatever fails on the way: the failures. For undoing, which must get as far as it can. */
+/**
+ * Runs all steps even if some fail, and returns the failures. It is used for undoing, which must get as far as it can.
+ */
 export async function applyAll(command: Command, actions: readonly Action[]): Promise<Error[]> {
   const failures: Error[] = [];
   for (const action of actions) {

@@ -27,7 +27,7 @@ export interface MachineFacts extends Distribution {
   readonly memoryBytes: number;
   readonly freeDiskBytes: number;
   readonly freeDiskShare: number;
-  /** Programs that were looked for and are not in the PATH. */
+  /** Programs that were not found in the PATH. */
   readonly missing: readonly string[];
   /** For each program that is installed but too old, a sentence that says so. */
   readonly outdated?: readonly string[];
@@ -62,7 +62,7 @@ export const PROGRAMS: Readonly<Record<string, string>> = {
   nsenter: 'util-linux',
 };
 const NO_WIREGUARD = 'pod traffic to other networks is not encrypted and cannot pass a NAT';
-/** Without these an agent works, with less. */
+/** Optional programs: without them an agent works, but with fewer features. */
 const USEFUL: Readonly<Record<string, { readonly package: string; readonly without: string }>> = {
   conntrack: { package: 'conntrack', without: 'UDP flows to deleted endpoints last until they time out' },
   btrfs: { package: 'btrfs-progs', without: 'volumes have no size limits, replicas or snapshots' },
@@ -179,7 +179,7 @@ function judgeIptables({ iptables, isEnterpriseLinux }: MachineFacts): Finding[]
 function judgeEngine(distribution: Distribution, engine: EngineFacts): Finding {
   const packages = engine.package === undefined ? [] : [engine.package];
   const install = installCommand(distribution, packages);
-  // Without packages: --with-docker must not install a second engine beside the snap.
+  // No packages are listed: --with-docker must not install a second engine beside the snap.
   if (engine.isSnap) return { level: 'error', text: DOCKER_SNAP_PROBLEM, remedy: `snap remove docker && ${install}` };
   if (engine.problem === undefined) return { level: 'ok', text: `${engine.name} is running` };
   const remedy = packages.length > 0 ? install : 'start CRI-O or containerd, and name its socket with --cri-endpoint';
@@ -202,7 +202,7 @@ export async function hasMemoryCgroup(root = '/sys/fs/cgroup'): Promise<boolean>
 const inPath = (name: string, path: string) =>
   [...path.split(':'), '/usr/sbin', '/sbin'].some((dir) => dir !== '' && existsSync(`${dir}/${name}`));
 
-/** Only root with iproute2 can try it; for others the module's file has to do. */
+/** Only root with iproute2 can test WireGuard; otherwise the presence of the module's file must suffice. */
 async function kernelOffersWireguard(command: Command): Promise<boolean> {
   if (existsSync('/sys/module/wireguard') || (await kernelHasWireguard(command).catch(() => false))) return true;
   const modules = await readFile(`/lib/modules/${release()}/modules.dep`, 'utf8').catch(() => '');

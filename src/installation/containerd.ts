@@ -26,7 +26,7 @@ export async function loadIntoContainerd(clock: Clock, place: Place, file: strin
   }
 }
 
-/** Removes this node's containers, and all images: nobody else has any there. */
+/** Removes this node's containers and all images: no other client has images there. */
 export async function removeFromContainerd(
   clock: Clock,
   place: Place,

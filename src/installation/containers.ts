@@ -26,7 +26,9 @@ type Listed = Pick<ContainerInfo, 'Labels'>;
 const SANDBOXES_LAST = (a: Listed, b: Listed) =>
   Number(a.Labels[LABEL.kind] === 'sandbox') - Number(b.Labels[LABEL.kind] === 'sandbox');
 
-/** Those that may stay when skein goes; none where it has a place of its own. */
+/**
+ * Lists the images that may remain after skein is uninstalled; none if the runtime stores skein's images separately.
+ */
 export async function listImages(clock: Clock, { runtime, dockerHost: host }: EnginePlace): Promise<string[]> {
   if (runtime !== 'docker') return [];
   const images = await new DockerEngine(clock, { host }).call((docker) => docker.listImages());
@@ -85,7 +87,7 @@ export async function removeContainers(
     const origin = (await managed.originOf(Id)) ?? 'unknown';
     const wasPulled = used.has(Id) && isInRegistry(origin, { digests: RepoDigests ?? [], hasLocalDigests });
     if (imagesBefore.includes(Id) || !(wasPulled || RepoTags?.includes(PAUSE_IMAGE))) continue;
-    // By its names: the engine then refuses what somebody else's container uses.
+    // The image is removed by name, so the engine refuses if another user's container uses it.
     for (const name of RepoTags?.length ? RepoTags : [Id]) {
       const gone = await engine
         .call((docker) => docker.getImage(name).remove())

@@ -54,7 +54,7 @@ export async function removeFromCri(
       const isImported = image.cannotBeSaved !== true;
       const isOurs = isPauseImage(image) || (await managed.originOf(image.id)) !== undefined;
       if (isImported ? keepsImported : !isOurs) continue;
-      // CRI-O refuses what somebody else's container uses.
+      // CRI-O refuses to remove an image that another user's container uses.
       images += await runtime.removeImage(image.id).then(
         () => 1,
         () => 0,

@@ -1,6 +1,6 @@
 /**
- * What an agent leaves on its machine, and the steps that take it away. Pure: {@link readFootprint} in observe.ts
- * looks.
+ * What an agent leaves on its machine, and the steps that remove it. Pure: {@link readFootprint} in observe.ts inspects
+ * the machine.
  */
 import type { Action } from './actions.js';
 import { ORIGINAL_STATE, COMMAND, CONFIG_DIR, HOME, NETWORKD, UNIT, UNIT_NAME } from './layout.js';
@@ -54,7 +54,7 @@ export function withoutOwnChains(saved: string): string {
   return text;
 }
 
-/** firewalld was told of pods, and forgets them when it reads its files again. */
+/** firewalld was configured for pods, and drops that configuration when it reloads its files. */
 const firewalldRemoval = ({ tables }: Footprint): Action[] => [
   ...FIREWALLD_FILES.map((path) => ({ do: 'remove', path }) as const),
   ...(tables.includes('inet firewalld') ? [{ do: 'run', argv: FIREWALLD_RELOAD } as const] : []),
@@ -71,7 +71,7 @@ export function planNetworkRemoval(footprint: Footprint, before: OriginalState |
     const input = withoutOwnChains(saved);
     if (input) actions.push({ do: 'run', argv: [`${program}-restore`, '-w', '5', '--noflush'], input });
   }
-  // After those, for it may take the rules of iptables away.
+  // This comes after the iptables steps, because it may remove the iptables rules.
   actions.push(...firewalldRemoval(footprint));
   for (const table of footprint.tables) {
     const [family = '', name = ''] = table.split(' ');
@@ -129,7 +129,7 @@ export function planServiceRemoval(
   ];
 }
 
-/** Last, and only when all else is gone: without the program nobody could try again. */
+/** These steps run last, and only when all else is gone: without the program, the removal could not be retried. */
 export const PROGRAM_REMOVAL: readonly Action[] = [
   { do: 'remove', path: ORIGINAL_STATE },
   { do: 'remove', path: HOME },

@@ -34,7 +34,7 @@ export interface Installation {
   readonly hasOtherCommand: boolean;
 }
 
-/** Pure. What was there before is written down first, the service comes last. */
+/** Pure. The machine's original state is recorded first, and the service is set up last. */
 export function planInstallation({ config, joinToken, build, before, hasOtherCommand }: Installation): Action[] {
   return [
     ...(before
@@ -68,7 +68,7 @@ export async function install(
   say('copying the program to /opt/skein');
   const build = await placeBuild(root, node);
   for (const action of planInstallation({ ...rest, build })) await applyAction(command, action);
-  // Only a running networkd has to read it.
+  // networkd has to reload only if it is running.
   await command.run('systemctl', ['try-reload-or-restart', 'systemd-networkd.service'], { timeoutMs: STEP_TIMEOUT_MS });
 }
 

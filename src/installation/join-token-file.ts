@@ -1,6 +1,6 @@
 /**
- * Deletes the file of `--join @FILE` once the machine has joined: whoever reads a token can join another machine until
- * it expires.
+ * Deletes the file of `--join @FILE` once the machine has joined: anyone who reads a token can join another machine
+ * until it expires.
  */
 import { readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { parseDocument } from 'yaml';
@@ -25,7 +25,7 @@ const fileOf = (join: unknown) => (typeof join === 'string' && join.startsWith('
 export async function deleteTokenFile({ token, given, configFile }: UsedToken): Promise<void> {
   const config = !given && configFile !== undefined ? parseDocument(await readFile(configFile, 'utf8')) : undefined;
   const path = fileOf(config ? config.get('join') : given);
-  // Not /dev/stdin or a pipe.
+  // This skips /dev/stdin and pipes.
   if (path === undefined || !(await stat(path)).isFile() || /^\/(dev|proc)\//.test(path)) return;
   try {
     if (config && configFile !== undefined) {

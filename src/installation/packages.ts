@@ -18,7 +18,7 @@ const FROM_DOCKER: Readonly<Record<string, { readonly name: string; readonly uni
 };
 const DOCKER_REPOSITORY = 'https://download.docker.com/linux/rhel/docker-ce.repo';
 
-/** From the text of /etc/os-release. Amazon Linux 2 calls itself like RHEL, but has its own packages. */
+/** Takes the text of /etc/os-release. Amazon Linux 2 declares itself to be like RHEL, but has its own packages. */
 export function isEnterpriseLinux(osRelease: string): boolean {
   const ids = [...osRelease.matchAll(/^ID(?:_LIKE)?=["']?([^"'\n]*)/gm)].flatMap(([, value = '']) => value.split(' '));
   return ids.some((id) => ['rhel', 'centos', 'ol'].includes(id)) && !ids.includes('amzn');

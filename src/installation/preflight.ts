@@ -27,17 +27,17 @@ export class PreflightError extends Error {
   readonly code = 'ERR_PREFLIGHT';
 }
 
-/** Throws what is wrong with the form of a join token; whether it is still good the cluster says. */
+/** Throws if a join token is malformed; the cluster decides whether it is still valid. */
 export const checkToken = (text: string): void => void parseToken(text, 0);
 
 const PING_TIMEOUT_MS = 10_000;
 
 export async function preflight(config: PreflightSettings, address: string): Promise<void> {
   await checkDataDir(config.dataDir);
-  // Whoever gives another cluster's token is told so, rather than that this machine's agent has the ports.
+  // A token of another cluster is reported as such, rather than as ports being in use by this machine's agent.
   if (config.join !== undefined) await loadIdentity(config.dataDir, parseToken(config.join, 0));
   await checkPorts(config, address);
-  // An agent that comes back goes on without its engine and waits for it: after a boot the engine may be the later one.
+  // A restarting agent continues without its engine and waits for it: after a boot, the engine may start later.
   if (await hasIdentity(config.dataDir)) return;
   if (config.runtime === 'docker') await checkDocker(config.dockerHost);
   if (config.runtime === 'containerd') await checkContainerd(config.containerdAddress);

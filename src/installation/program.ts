@@ -13,7 +13,7 @@ export class InvalidReleaseError extends Error {
   readonly code = 'ERR_NO_PROGRAM';
 }
 
-/** `0.2.0-1a2b3c4d`: the version, and what tells two builds of one version apart. */
+/** Returns a name such as `0.2.0-1a2b3c4d`: the version, and a suffix that distinguishes builds of one version. */
 export async function buildOf(root: string): Promise<string> {
   const id = await readFile(join(root, 'bundle/build'), 'utf8').catch(() => undefined);
   const about = await readFile(join(root, 'package.json'), 'utf8').catch(() => undefined);
@@ -46,7 +46,7 @@ export async function placeBuild(root: string, fallbackNode: string): Promise<st
   if (existsSync(node)) await cp(await realpath(node), join(part, 'bin/node'));
   else {
     const own = await realpath(fallbackNode);
-    // Another build's goes with that build.
+    // Another build's Node.js is copied, because it is removed with that build.
     await (own.startsWith(`${HOME}/`) ? cp : symlink)(own, join(part, 'bin/node'));
   }
   await rename(part, place);
@@ -68,7 +68,7 @@ export async function unpack(command: Command, archive: string, into: string): P
 export const currentBuild = async (): Promise<string | undefined> =>
   existsSync(CURRENT) ? basename(await realpath(CURRENT)) : undefined;
 
-/** All but the one that runs and the one before. */
+/** Removes all builds except the running one and the previous one. */
 export async function removeOldBuilds(keep: readonly string[]): Promise<void> {
   for (const name of await readdir(BUILDS)) {
     if (!keep.includes(name)) await rm(join(BUILDS, name), { recursive: true, force: true });

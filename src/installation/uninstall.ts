@@ -1,6 +1,6 @@
 /**
- * Takes an agent and what it made off this machine. Works with whatever is there: after a half-way installation, after
- * a half-way removal, without a service at all. The program itself goes last, and only when nothing else is left.
+ * Removes an agent and what it created from this machine. It handles any state: a partial installation, a partial
+ * removal, or no service at all. The program itself is removed last, and only when nothing else is left.
  */
 import { join } from 'node:path';
 import { realpath } from 'node:fs/promises';
@@ -29,7 +29,7 @@ export interface Removal {
   readonly engine: EnginePlace;
   /** Where the logs of its pods are kept. */
   readonly logs: string;
-  /** Also program, unit and configuration. */
+  /** Whether to remove the program, the unit and the configuration too. */
   readonly everything: boolean;
   readonly keepData: boolean;
 }

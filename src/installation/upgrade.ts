@@ -1,6 +1,6 @@
 /**
- * One machine's part of an upgrade: an archive becomes a build beside the others, and the service restarts with it, on
- * trial (trial.ts). Wherever it is broken off, the machine runs the one build or the other.
+ * One machine's part of an upgrade: an archive is unpacked as a build beside the others, and the service restarts with
+ * it on trial (trial.ts). If this is interrupted at any point, the machine runs either the old build or the new one.
  */
 import { existsSync } from 'node:fs';
 import { readFile, realpath, rm } from 'node:fs/promises';
@@ -33,11 +33,11 @@ async function tryBuild(command: Command, place: string): Promise<string | undef
       .run(join(place, 'bin/skein'), args, { timeoutMs: 60_000 })
       .catch((error: Error) => ({ code: -1, stderr: error.message }));
   const said = ({ stderr }: { stderr: string }) => stderr.trim().split('\n')[0] ?? '';
-  // Also finds an archive for another kind of CPU.
+  // This also detects an archive for another CPU architecture.
   const version = await ask('--version');
   if (version.code !== 0) return `does not run on this machine (${process.arch}): ${said(version)}`;
   const settings = await ask('agent', '--config', CONFIG, '--dry-run');
-  // Builds that cannot be asked are taken at their word.
+  // A build that does not support `--dry-run` is accepted unchecked.
   if (settings.code === 0 || settings.stderr.includes('--dry-run')) return undefined;
   return `rejects this machine's settings in ${CONFIG}: ${said(settings).replace(/^error: /, '')}`;
 }
@@ -60,8 +60,8 @@ export async function stageArchive(command: Command, archive: string): Promise<s
 }
 
 /**
- * Pure: how another build takes over. After any of these steps the machine may lose its power: the next start runs the
- * one build or the other, and the upgrade can be asked for again.
+ * Plans the switch to another build. Pure. The machine may lose power after any of these steps: the next start runs
+ * either the old build or the new one, and the upgrade can be requested again.
  */
 export function planSwitch(present: string, next: string): Action[] {
   return [

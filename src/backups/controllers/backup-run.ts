@@ -1,7 +1,7 @@
 /**
- * One backup: the objects as of one revision, then each volume that they name, then the registry's images. A part that
- * fails does not stop the others. What a namespace's users can cause at will, a failing command or a claim that is
- * deleted or Lost, is only a warning.
+ * Runs one backup: the objects as of one revision, then each volume that they name, then the registry's images. A part
+ * that fails does not stop the others. Problems that a namespace's users can cause at will (a failing command, a claim
+ * that is deleted or Lost) are only warnings.
  */
 import type { BackupName, Manifest, Problem, SavedVolume } from '../../api/backups/catalog.js';
 import { claimClassifier, objectsOf, type StoredObject } from '../../api/backups/contents.js';
@@ -40,13 +40,13 @@ export interface BackupRunDeps {
   readonly signal: AbortSignal;
 }
 
-/** For all volumes of one namespace together, so that the others are saved before the run's deadline. */
+/** The time limit for all volumes of one namespace together, so that the others are saved before the run's deadline. */
 const NAMESPACE_VOLUME_HOURS = 12;
 
 export class BackupRun {
   private readonly volumes: SavedVolume[] = [];
   private readonly problems: Problem[] = [];
-  /** By pod uid: why its command failed. Each runs once, however many claims the pod has. */
+  /** Why each pod's command failed, by pod uid. Each command runs once, however many claims the pod has. */
   private readonly hooks = new Map<string, string | undefined>();
   /** Time spent, by namespace. */
   private readonly hookMs = new Map<string, number>();
@@ -83,7 +83,7 @@ export class BackupRun {
 
   private async saveClaims(objects: readonly StoredObject[]): Promise<void> {
     const dataOf = claimClassifier(objectsOf<PersistentVolume>(objects, PERSISTENTVOLUMES));
-    // Not by the claim's own word, which any user could write.
+    // The claim itself is not trusted for this, because any user could write to it.
     const restores = objectsOf<BackupRestore>(objects, BACKUPRESTORES);
     const awaited = new Set(restores.flatMap(({ status }) => status?.claims ?? []).map(({ uid }) => uid));
     for (const claim of objectsOf<PersistentVolumeClaim>(objects, PERSISTENTVOLUMECLAIMS)) {

@@ -46,7 +46,7 @@ export async function cleanUp(
     for (const { backup, keep, reason } of verdicts)
       if (keep) log.info('keeping a backup', { backup: backup.id, reason });
     const expired = verdicts.filter(({ keep }) => !keep);
-    // After a failure the target may be full, and holds data that nothing names.
+    // After a failure, the target may be full and holds unreferenced data.
     const isGood = result === 'Succeeded';
     const prunes = expired.length > 0 || !isGood || schedule.status?.retentionFailure !== undefined;
     // Last, so that it covers the claims and the policy that were just read.

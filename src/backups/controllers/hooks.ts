@@ -12,7 +12,7 @@ export interface Hook {
 }
 
 const DEFAULT_TIMEOUT_SECONDS = 600;
-/** For all commands of one namespace together, so that none can hold up the backups of the others. */
+/** The time limit for all commands of one namespace together, so that no namespace can delay the others' backups. */
 export const NAMESPACE_HOOK_SECONDS = 3_600;
 const MAX_COMMAND_LENGTH = 8_192;
 

@@ -10,8 +10,8 @@ import { isUsable } from './retention.js';
 export type ManifestOf = (backup: StoredBackup) => Promise<Manifest | undefined>;
 
 /**
- * Of the `expired` backups, those to spare, each with its claims as `namespace/name`. `own` has the newest first.
- * A manifest is read only if its backup has a part of a claim that is still looked for: usually just the newest.
+ * Returns the `expired` backups to keep, each with its claims as `namespace/name`. `own` is sorted newest first. A
+ * manifest is read only if its backup has a part of a claim that has not been found yet: usually just the newest.
  */
 export async function lastBackups(
   own: readonly StoredBackup[],

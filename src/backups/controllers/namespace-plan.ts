@@ -19,10 +19,10 @@ import { isPodTerminated } from '../../control/controllers/pod-state.js';
 export interface PlannedObject {
   readonly resource: ResourceRef;
   readonly object: KubeObject;
-  /** As in the backup. Owners are set when all objects have their new uids. */
+  /** The uid in the backup. Owners are set once all objects have their new uids. */
   readonly uid: string;
   readonly owners: readonly OwnerReference[];
-  /** Who owned which fields. Without them, a later apply would not remove the fields that it no longer sets. */
+  /** The field managers. Without them, a later apply would not remove the fields that it no longer sets. */
   readonly managers: readonly ManagedFieldsEntry[];
   /** The saved volume of a claim that gets data. */
   readonly volume?: SavedVolume | undefined;
@@ -48,8 +48,8 @@ const MADE_BY_THEIR_CONTROLLER = new Set([
   'resource.k8s.io/resourceclaims',
 ]);
 /**
- * What pods need comes before what makes pods, and a StatefulSet finds its claims there. A new quota refuses everything
- * for a moment.
+ * The dependencies of pods are restored before the objects that create pods, so a StatefulSet finds its claims. A new
+ * quota briefly rejects everything.
  */
 const FIRST = [
   'networkpolicies',
@@ -113,12 +113,12 @@ function isDerived(
   if (kind === '/pods') return isPodTerminated(object as Pod);
   if (kind === '/endpoints') return selectingServices.has(object.metadata.name);
   if (kind === '/configmaps') return object.metadata.name === 'kube-root-ca.crt';
-  // It would run again.
+  // A finished Job would run again.
   const conditions = kind === 'batch/jobs' ? (object as Job).status?.conditions : undefined;
   return conditions?.some(({ type, status }) => ['Complete', 'Failed'].includes(type) && status === 'True') ?? false;
 }
 
-/** The status is not restored, so nobody owns any of it. */
+/** The status is not restored, so its field managers are dropped. */
 export const managersOf = ({ metadata }: KubeObject): ManagedFieldsEntry[] =>
   (metadata.managedFields ?? []).filter(({ subresource }) => subresource !== 'status');
 
@@ -135,7 +135,7 @@ const without = <T extends object>(value: T | undefined, ...keys: readonly strin
 
 const JOB_UID_LABELS = ['controller-uid', 'batch.kubernetes.io/controller-uid'];
 
-/** Without what the old cluster had allocated to it. */
+/** Returns the object without what the old cluster had allocated to it. */
 function renewed({ group, resource, object: original }: StoredObject, from: string, to: string): KubeObject {
   const object = from === to ? original : (withImagesMoved(original, from, to) as KubeObject);
   switch (`${group}/${resource}`) {

@@ -45,7 +45,7 @@ export function objectController<T extends KubeObject>(
     const deleted = new AbortController();
     let uid: string | undefined;
     try {
-      // Not the informer's: it may lack the status that the last step wrote.
+      // The informer's copy is not used: it may lack the status that the last step wrote.
       const object = await deps.client.get<T>(resource, '', key);
       uid = object.metadata.uid;
       stepping.set(uid, deleted);

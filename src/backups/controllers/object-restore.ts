@@ -31,7 +31,8 @@ const problemsOf = ({ problems }: Manifest, { namespace, claim }: BackupRestore[
   );
 
 /**
- * The id of the backup that is named, else of the newest that has all of what is asked for. Throws {@link BackupError}.
+ * Returns the id of the named backup, or else of the newest one that has everything requested. Throws
+ * {@link BackupError}.
  */
 export async function chooseBackup(
   client: Client,
@@ -150,7 +151,7 @@ export class ObjectRestore {
     return isRestoredClaim(claim) && claim.spec?.dataSourceRef?.name === this.restore.metadata.name;
   }
 
-  /** In a second write, because a create makes its client the owner of every field. */
+  /** This takes a second write, because a create makes its client the owner of every field. */
   private async setMetadata(
     resource: ResourceRef,
     { metadata: { namespace = '', name = '' } }: KubeObject,

@@ -34,7 +34,7 @@ import { writeStatus } from './status.js';
 
 const LOOK_MS = 1_000;
 const RETRY_MS = 20_000;
-/** For controllers to make the pods that decide where claims go. */
+/** The time allowed for controllers to create the pods that decide where claims are placed. */
 const SETTLE_MS = 15_000;
 const MAX_WARNINGS = 100;
 
@@ -86,7 +86,7 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
     }
   }
 
-  // It requeues itself, and its own status must not cut a pause short.
+  // The controller requeues by itself, and its own status updates must not cut a delay short.
   return objectController(deps, {
     name: 'backup-restore',
     resource: BACKUPRESTORES,
@@ -196,7 +196,7 @@ async function restoreVolumes(
   const message = `${state.bound.size} of ${claims.length} volumes are restored${waiting.filter(Boolean).slice(0, 3).join('')}`;
   if (waiting.length === 0) return finish(deps, restore, state, message);
   await update(deps, restore, { message });
-  // One that has not failed yet first, and then everything is looked at again.
+  // A claim that has not failed yet is loaded first; then all claims are checked again.
   const [first] = next.sort(
     ([a], [b]) => (state.failures.get(a.uid)?.atMs ?? 0) - (state.failures.get(b.uid)?.atMs ?? 0),
   );

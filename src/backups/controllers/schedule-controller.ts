@@ -26,7 +26,7 @@ import { RUN_DEADLINE_MS } from './retention.js';
 import { planSchedule, type RunKind } from './schedule-plan.js';
 import { writeStatus } from './status.js';
 
-/** Also how late a step of the clock is noticed. */
+/** The check interval, which also bounds how late a clock jump is noticed. */
 const LOOK_MS = 60_000;
 const BUSY_MS = 1_000;
 const FIELD = { backup: 'lastRun', trial: 'lastTrial' } as const;
@@ -149,7 +149,7 @@ async function backUp(
   const outcome = await new BackupRun({ ...deps, target, signal }, name)
     .run(spec.withCA === true)
     .then((manifest) => outcomeOf(manifest, run), failed);
-  // It is good whatever becomes of the pruning, which may take hours.
+  // The backup is valid regardless of the pruning, which may take hours.
   if (outcome.status) await update(deps, schedule, outcome.status);
   return { ...outcome, status: await cleanUp(deps, schedule, target, name.id, outcome.result) };
 }
@@ -180,7 +180,7 @@ async function ensureRepository(
   await update(deps, schedule, { repository: url });
 }
 
-/** Of the newest complete backup; after a partition, the status may name an older one. */
+/** Runs a trial restore of the newest complete backup; after a partition, the status may name an older one. */
 async function tryRestore(
   { actions }: BackupControllerDeps,
   { metadata, spec }: BackupSchedule,

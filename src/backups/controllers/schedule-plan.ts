@@ -15,15 +15,15 @@ export type RunKind = 'backup' | 'trial';
 
 export type ScheduleStep =
   | { readonly type: 'invalid'; readonly message: string }
-  /** The status says that it runs, but this controller does not run it. */
+  /** The status shows the run as in progress, but this controller is not running it. */
   | { readonly type: 'interrupted'; readonly kind: RunKind; readonly run: Run }
   | { readonly type: 'start'; readonly kind: RunKind; readonly request: string | undefined }
   /** Infinity when nothing is planned. */
   | { readonly type: 'wait'; readonly backupAtMs: number; readonly untilMs: number };
 
 /**
- * After the first, second and third failure in a row. Together they outlast the 30 minutes after which a restic lock is
- * stale.
+ * The retry delays after the first, second and third consecutive failure. Together they outlast the 30 minutes after
+ * which a restic lock is stale.
  */
 const RETRY_MS = [1, 10, 30].map((minutes) => minutes * 60_000);
 

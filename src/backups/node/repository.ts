@@ -21,7 +21,7 @@ import type { Restic } from './restic.js';
 
 /** A stopping agent waits for it. */
 const CLEANUP_MS = 10_000;
-/** For a target to show that it can be read. */
+/** The timeout for checking that a target is readable. */
 const ANSWER_MS = 30_000;
 const SHORT_MS = 10 * 60_000;
 export const TRANSFER_MS = 12 * 3_600_000;
@@ -53,8 +53,8 @@ export class Repository {
     const list = (timeoutMs: number) => this.restic.run(['snapshots', '--no-lock', '--json'], { timeoutMs });
     const text = await list(ANSWER_MS).catch(async (error: unknown) => {
       if (!hasBackupCode(error, 'ERR_RESTIC_TIMEOUT')) throw error;
-      // From 0.17 on, restic retries for 15 minutes, even with a wrong access key. One small file tells that from a
-      // large repository.
+      // Since 0.17, restic retries for 15 minutes, even with a wrong access key. Reading one small file distinguishes
+      // that case from a large repository.
       await this.restic.run(['cat', '--no-lock', 'config'], { timeoutMs: ANSWER_MS });
       return list(SHORT_MS);
     });
@@ -66,7 +66,7 @@ export class Repository {
     await this.restic.run(['init'], { timeoutMs: SHORT_MS });
   }
 
-  /** Those of dead processes on this machine, and those that nobody has refreshed for 30 minutes. */
+  /** Removes the locks of dead processes on this machine, and locks that have not been refreshed for 30 minutes. */
   async removeStaleLocks(): Promise<void> {
     await this.restic.run(['unlock'], { timeoutMs: SHORT_MS });
   }
@@ -97,7 +97,7 @@ export class Repository {
     return parseManifest(Buffer.concat(chunks).toString());
   }
 
-  /** One of the files beside the manifest. */
+  /** Reads one of the files stored with the manifest. */
   readFile({ manifest = '' }: StoredBackup, file: string, use: (content: Bytes) => Promise<void>): Promise<void> {
     return this.dump(manifest, file, use);
   }
@@ -119,7 +119,7 @@ export class Repository {
     await this.dump(part.snapshot, part.file, (content) => use(verified(content)));
   }
 
-  /** Takes the exclusive lock, so it fails while somebody else writes. */
+  /** Takes the exclusive lock, so it fails while another process is writing. */
   async forget(snapshots: readonly string[]): Promise<void> {
     await this.locked(['forget', '--', ...snapshots]);
   }
@@ -152,7 +152,9 @@ export class Repository {
   }
 }
 
-/** `--force`: no parent snapshot is looked for. Data that the repository has is still not sent again. */
+/**
+ * With `--force`, restic does not search for a parent snapshot. Data that the repository has is still not sent again.
+ */
 const backupArguments = (tags: readonly string[]) => [
   'backup',
   '--json',

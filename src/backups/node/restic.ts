@@ -9,9 +9,9 @@ import { NOT_INSTALLED, runPiped, TIMED_OUT, type PipedDeps, type PipedOptions }
 import { LEAST_VERSIONS, versionProblem } from '../../host/program-versions.js';
 
 export interface ResticDeps extends PipedDeps {
-  /** For messages: `node h1`, `this machine`. */
+  /** The machine's name in messages: `node h1`, `this machine`. */
   readonly machine: string;
-  /** Without it, everything is read from the target. */
+  /** Without a cache, everything is read from the target. */
   readonly cache?: string | undefined;
 }
 
@@ -75,16 +75,16 @@ export function accessTo(target: TargetPlace, credentials: Credentials): Access 
   };
 }
 
-/** From restic 0.17 on. Earlier releases tell it only in words. */
+/** The exit code since restic 0.17. Earlier releases report this only in the error message. */
 const NO_REPOSITORY = 10;
 const NO_CONFIG = /unable to open config file: [^\n]{0,100}(?:specified key|specified bucket|file) does not exist/i;
-/** From 0.17 on restic takes this for a passing fault, and retries until it is stopped. */
+/** Since 0.17, restic treats this as a transient error and retries until it is stopped. */
 const NO_BUCKET = /Stat\(<config\/[^\n]{0,150}specified bucket does not exist/i;
 const MAX_MESSAGE_LENGTH = 500;
 
 /** Throws `ERR_RESTIC_MISSING` for a restic that would misread the repository or skein's options. */
 export async function checkRestic({ command, machine }: Pick<ResticDeps, 'command' | 'machine'>): Promise<void> {
-  // That there is none at all, the first real command says.
+  // If restic is not installed, the first real command reports that.
   const answer = await command.run('restic', LEAST_VERSIONS.restic.args).catch(() => undefined);
   const problem = versionProblem('restic', answer?.stdout ?? '');
   if (problem !== undefined) throw new BackupError(`on ${machine}, ${problem}`, 'ERR_RESTIC_MISSING');
@@ -150,7 +150,7 @@ export class Restic {
     return new BackupError(text(`took longer than ${limit}`), 'ERR_RESTIC_TIMEOUT');
   }
 
-  /** Its first words name the cause and its last the consequence; stack traces and retries lie between. */
+  /** The start of stderr names the cause and its end the consequence; stack traces and retries lie between. */
   private reasonIn(stderr: string): string {
     const { passphrase, secretAccessKey } = this.credentials;
     const secrets = [passphrase, secretAccessKey].filter((secret): secret is string => Boolean(secret));

@@ -1,4 +1,6 @@
-/** Backups in `skein status` and `/metrics`, from the objects, so that every peer tells the same. */
+/**
+ * Reports backups in `skein status` and `/metrics`. The data comes from the objects, so that all peers report the same.
+ */
 import {
   BACKUPRESTORES,
   BACKUPSCHEDULES,

@@ -93,7 +93,7 @@ export class PeerBackups implements BackupActions {
           packBlobs(wanted, (digest, size) => blobs.open({ digest, size })),
         );
       },
-      // Without the cache, which new machines would not have either.
+      // The trial runs without the cache, which new machines would not have either.
       tryRestore: async (backup) => {
         const uncached = await this.repository(target, signal, undefined);
         const load = (part: Part, volume: ArchiveDestination['volume']) =>

@@ -15,7 +15,7 @@ import type { StoreSnapshot } from '../../store/replication/replica.js';
 import type { ApiResponse } from '../../control/apiserver/http/messages.js';
 
 export interface BackupDeps {
-  /** Until what was acknowledged before the request is applied here. */
+  /** Waits until all writes acknowledged before the request are applied here. */
   fresh(): Promise<unknown>;
   /** All records as of one revision. */
   snapshot(): StoreSnapshot;
@@ -44,7 +44,7 @@ export async function takeBackup(deps: BackupDeps, withKeys: boolean) {
 async function sendBackup(deps: BackupDeps, response: ApiResponse, withKeys: boolean): Promise<void> {
   const { header, records } = await takeBackup(deps, withKeys);
   response.writeHead(200, { 'Content-Type': 'application/octet-stream' });
-  // One chunk ahead: the reader sets the pace.
+  // Only one chunk is buffered, so the reader sets the pace.
   await pipeline(Readable.from(writeBackup(header, records), { highWaterMark: 1 }), bodyOf(response));
 }
 

@@ -1,6 +1,6 @@
 /**
- * Clusters on one machine, made of containers of its Docker Engine: what Docker is told. All state is in Docker, found
- * by labels.
+ * The Docker calls for clusters that run on one machine, in containers of its Docker Engine. All state is in Docker and
+ * is found by labels.
  */
 import { existsSync } from 'node:fs';
 import { mkdtemp, realpath, rm, writeFile } from 'node:fs/promises';
@@ -23,12 +23,12 @@ import {
   type NodeProgram,
 } from './node-container.js';
 
-/** A failure that says all there is to say. */
+/** An error whose message needs no further explanation. */
 export class ClusterError extends Error {
   readonly code = 'ERR_CLUSTER';
 }
 
-/** Kind's own label, by which its clusters are told from ours. */
+/** Kind's own label, which distinguishes its clusters from ours. */
 const KIND_LABEL = 'io.x-k8s.kind.cluster';
 const LOAD_TIMEOUT_MS = 600_000;
 const lines = (text: string) => text.split('\n').filter((line) => line !== '');
@@ -110,13 +110,13 @@ export class LocalClusters {
     return published.replace(/^0\.0\.0\.0:/, '127.0.0.1:');
   }
 
-  /** Lets a node join. The token comes by standard input: arguments are seen by everybody. */
+  /** Lets a node join. The token is passed on standard input, because arguments are visible to all users. */
   async invite(node: string, token: string): Promise<void> {
     const write = `umask 077; cat >${TOKEN_FILE}.part && mv ${TOKEN_FILE}.part ${TOKEN_FILE}`;
     await runOrThrow(this.command, 'docker', ['exec', '-i', node, 'sh', '-c', write], { input: token });
   }
 
-  /** What a node said last. */
+  /** Returns a node's most recent output. */
   async lastWords(node: string): Promise<string> {
     const { stdout, stderr } = await this.command.run('docker', ['logs', '--tail', '15', node]);
     return stdout + stderr;
@@ -181,7 +181,7 @@ export class LocalClusters {
   }
 }
 
-/** This very program, as it runs: from a checkout, a package or an archive. */
+/** Locates the running program, which may come from a checkout, a package or an archive. */
 async function ownProgram(): Promise<NodeProgram> {
   const main = join(fileURLToPath(new URL('../../cli/', import.meta.url)), 'main.js');
   if (!existsSync('/usr/sbin/dockerd') && !existsSync('/usr/bin/dockerd')) {
@@ -193,7 +193,7 @@ async function ownProgram(): Promise<NodeProgram> {
   return { command: [node, file], folders: machineFolders(places), withheld: withheldCapabilities() };
 }
 
-/** One that stays the same when the container restarts, unlike one that Docker picks. */
+/** Finds a free port. Unlike a port that Docker picks, it stays the same when the container restarts. */
 function freePort(address: string): Promise<number> {
   return new Promise((found, reject) => {
     const server = createServer();

@@ -116,7 +116,10 @@ const schema = z.strictObject({
 });
 type Parsed = z.output<typeof schema>;
 
-/** What a file says, or the default: one node. `name` goes before the file's. Throws {@link ClusterConfigError}. */
+/**
+ * Returns the cluster that a file describes, or the default of one node. `name` overrides the file's name. Throws
+ * {@link ClusterConfigError}.
+ */
 export function describeCluster(
   text: string | undefined,
   name: string | undefined,
@@ -136,7 +139,7 @@ export function describeCluster(
   const described = wanted.map((one): ClusterNode => {
     const count = ++counts[one.role];
     return {
-      // As kind names them.
+      // Nodes are named as in kind.
       name: `${chosen}-${one.role}${count === 1 ? '' : count}`,
       role: one.role,
       labels: { ...common, ...labelsOfPatches(one.kubeadmConfigPatches), ...one.labels },

@@ -42,7 +42,7 @@ const FILES: Readonly<Record<string, string>> = {
 };
 /** Where programs and libraries are: links into /usr, or folders on older systems. */
 const ROOTS = ['bin', 'sbin', 'lib', 'lib32', 'lib64', 'libx32'];
-/** Of the machine's settings, what its programs need: which iptables it is, whom it trusts. */
+/** The host settings that the machine's programs need: the iptables variant and the trusted certificates. */
 const SETTINGS = [
   '/etc/alternatives',
   '/etc/ssl',
@@ -86,7 +86,7 @@ const CAPABILITIES = (
   'BLOCK_SUSPEND AUDIT_READ'
 ).split(' ');
 
-/** What nobody may do on this machine, such as one that is itself a container or a sandbox. */
+/** Returns the capabilities that no process can have on this machine, as when it is itself a container or a sandbox. */
 export function withheldCapabilities(status = readFileSync('/proc/self/status', 'utf8')): string[] {
   const bound = BigInt(`0x${/^CapBnd:\s*([0-9a-f]+)$/m.exec(status)?.[1] ?? 'ffffffffffffffff'}`);
   return CAPABILITIES.filter((_, bit) => ((bound >> BigInt(bit)) & 1n) === 0n);

@@ -1,4 +1,4 @@
-/** What the processes of a container use, from the files of its control groups (version 1 or 2): no engine is asked. */
+/** Reads a container's resource usage from its cgroup files (v1 or v2), without querying an engine. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readPressures, type Pressures } from './pressure.js';
@@ -14,14 +14,14 @@ export interface DiskUse {
 }
 
 export interface CgroupUse {
-  /** Its path below the root. */
+  /** The cgroup's path below the root. */
   readonly id: string;
   readonly cpuSeconds: number;
   readonly periods: number;
   readonly throttledPeriods: number;
   readonly throttledSeconds: number;
   readonly memoryBytes: number;
-  /** Without what the kernel can drop from the page cache at once. */
+  /** Excludes page cache that the kernel can drop immediately. */
   readonly workingSetBytes: number;
   readonly rssBytes: number;
   readonly pageFaults: number;

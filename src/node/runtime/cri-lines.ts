@@ -1,14 +1,14 @@
 /**
- * Lines of a container's log as collectors expect them (CRI): `TIME STREAM F text`, or `P` where the line goes on in
- * the next one; and as Docker writes them.
+ * Container log lines in the CRI format that collectors expect (`TIME STREAM F text`, or `P` if the line continues in
+ * the next one), and in Docker's format.
  */
 export interface LogLine {
   /** RFC 3339 with up to nine digits; times of one container can be compared as text once they are {@link sortable}. */
   readonly time: string;
   readonly stream: string;
-  /** The line goes on in the next one. */
+  /** The line continues in the next one. */
   readonly partial: boolean;
-  /** Without the line's end. */
+  /** The text without the line ending. */
   readonly text: string;
 }
 

@@ -4,7 +4,7 @@ export function killSession(pid: number): void {
     try {
       process.kill(target, 'SIGKILL');
     } catch {
-      // It ended just now, or leads no group.
+      // The process has just exited, or is not a group leader.
     }
   }
 }

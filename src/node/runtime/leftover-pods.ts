@@ -1,4 +1,4 @@
-/** Ends every pod on this machine, whatever the API says: of a machine that is no node any more. */
+/** Stops every pod on a machine that is no longer a node, regardless of the state in the API. */
 import type { Runtime } from './runtime.js';
 
 const GRACE_SECONDS = 10;

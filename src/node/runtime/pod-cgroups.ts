@@ -1,7 +1,7 @@
 /**
  * The cgroup that holds all containers of a pod with pod-level resources. The OCI runtime creates it as the parent of
- * the sandbox's cgroup; here it gets its limits, and is removed. Where it is, is kept in a file for each sandbox: at
- * the removal no process is left to tell.
+ * the sandbox's cgroup; this module sets its limits and removes it. Its location is stored in a file for each sandbox,
+ * because at removal no process is left to read it from.
  */
 import { constants, existsSync } from 'node:fs';
 import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
@@ -88,7 +88,7 @@ export class PodCgroups {
 function properties({ cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes }: CgroupLimits, isV2: boolean): string[] {
   return [
     isV2 ? `CPUWeight=${weightOf(cpuShares)}` : `CPUShares=${cpuShares}`,
-    // In whole percents, as runc sets a container's: on cgroup v1 no child may have more than its parent.
+    // The quota is in whole percents, as runc sets a container's: on cgroup v1 no child may have more than its parent.
     `CPUQuota=${cpuQuotaUs > 0 ? `${Math.ceil((cpuQuotaUs * 100) / cpuPeriodUs)}%` : ''}`,
     `${isV2 ? 'MemoryMax' : 'MemoryLimit'}=${memoryLimitBytes || 'infinity'}`,
   ];

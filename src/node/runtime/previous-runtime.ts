@@ -1,6 +1,6 @@
 /**
- * A machine may be told to run its pods by another program than before. Whatever the former one still runs is ended
- * first: nobody would look after it, and it may write to volumes of pods that begin now.
+ * A machine may be switched to another container runtime. Whatever the former one still runs is stopped first: nothing
+ * would manage it, and it may write to the volumes of pods that start now.
  */
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ export function leaveFormerRuntime(
         try {
           await endPods(await make(former));
         } catch (error) {
-          // It is asked again by the next start.
+          // The next start retries.
           log.warn('pods of the former runtime may still run', { runtime: former, error: errorText(error) });
           return;
         }
@@ -41,7 +41,7 @@ export function leaveFormerRuntime(
   };
 }
 
-/** Before the name was written down there was Docker, or something for trials. */
+/** Before the name was recorded, the runtime was Docker or one meant for testing. */
 async function formerIn(directory: string): Promise<Name | undefined> {
   const name = await readFile(join(directory, FILE), 'utf8').catch(() => undefined);
   if (name !== undefined) return name as Name;

@@ -7,7 +7,7 @@ import { open, stat, type FileHandle } from 'node:fs/promises';
 const BLOCK_BYTES = 64 * 1024;
 /** A longer line is none: what is in the file is not a log. */
 const MAX_LINE_BYTES = 4 * 1024 * 1024;
-/** Files put aside that are looked for. */
+/** The maximum number of rotated files to look for. */
 const MAX_ASIDE = 20;
 
 const inodeOf = (path: string): Promise<number | undefined> =>
@@ -34,7 +34,7 @@ export class RotatedFile {
 
   /** The next complete lines; none when there is nothing new. */
   async read(): Promise<string[]> {
-    // Not kept: most containers say nothing for long.
+    // The buffer is not kept, because most containers log nothing for long periods.
     const block = Buffer.allocUnsafe(BLOCK_BYTES);
     for (;;) {
       if (!this.file && !(await this.next())) return [];

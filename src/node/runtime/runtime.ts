@@ -37,7 +37,10 @@ export interface SandboxConfig extends PodIdentity {
   /** A container of the pod is privileged. */
   readonly privileged?: boolean;
   readonly seLinux?: SeLinuxLabel | undefined;
-  /** One container is all there ever is in it, but for others that join that one: it may hold the namespaces itself. */
+  /**
+   * The sandbox only ever has one container, apart from others that join it, so that container may hold the namespaces
+   * itself.
+   */
   readonly lone?: boolean;
   /**
    * The handler of the pod's RuntimeClass; absent for the runtime's default. A runtime that does not have it refuses
@@ -45,7 +48,8 @@ export interface SandboxConfig extends PodIdentity {
    */
   readonly handler?: string | undefined;
   /**
-   * Its containers share a user namespace of their own. Not with `lone`; needs {@link RuntimeFeatures.userNamespaces}.
+   * The sandbox's containers share their own user namespace. This excludes `lone`, and needs
+   * {@link RuntimeFeatures.userNamespaces}.
    */
   readonly userNamespace?: boolean;
   /** Limits of all its containers together, which then are in a cgroup of the pod. Not with `lone`. */
@@ -86,8 +90,8 @@ export interface Mount {
   /** A device, which the container may use as such. */
   readonly isDevice?: boolean;
   /**
-   * While it is empty, it gets the image's files at `containerPath` before the container starts. Docker and containerd
-   * only.
+   * An empty volume is filled with the image's files at `containerPath` before the container starts. Docker and
+   * containerd only.
    */
   readonly fromImage?: boolean;
   /** An image on this node is mounted, read-only, instead of `hostPath`. Needs {@link RuntimeFeatures.imageVolumes}. */
@@ -120,7 +124,9 @@ export interface Ulimit {
 export interface ContainerConfig {
   readonly pod: PodIdentity;
   readonly sandboxId: string;
-  /** Id of the container whose processes this one sees and can signal; undefined: as the sandbox says. */
+  /**
+   * The id of the container whose processes this one sees and can signal; if undefined, the sandbox's setting applies.
+   */
   readonly processesOf?: string | undefined;
   /** The container's name in the pod. */
   readonly name: string;
@@ -154,11 +160,11 @@ export interface ContainerConfig {
   /** The pod asked for the runtime's default AppArmor profile: the container must not run without one. */
   readonly requiresAppArmor?: boolean;
   readonly seLinux?: SeLinuxLabel | undefined;
-  /** By its number, in place of the image's. Docker and containerd only, as are `ulimits`. */
+  /** The number of the stop signal, overriding the image's. Docker and containerd only, as are `ulimits`. */
   readonly stopSignal?: number;
   readonly ulimits?: readonly Ulimit[];
   readonly devices?: DeviceGrants | undefined;
-  /** That of its sandbox. */
+  /** The handler of the container's sandbox. */
   readonly handler?: string | undefined;
   readonly stdin: boolean;
   readonly stdinOnce: boolean;
@@ -220,7 +226,7 @@ export interface Container {
   /** Human-readable detail of a failure, may be empty. */
   readonly message: string;
   readonly pid: number;
-  /** Who its first process started as; absent where that is not known. */
+  /** The user that the container's first process started as; absent if unknown. */
   readonly user?: ProcessUser | undefined;
   readonly annotations: Readonly<Record<string, string>>;
 }
@@ -238,7 +244,7 @@ export interface Image {
   readonly sizeBytes: number;
   /** The image's configured user, may be empty. */
   readonly user: string;
-  /** Absent where the runtime does not tell, and possibly in a list of images. */
+  /** Absent if the runtime does not report them, and possibly in a list of images. */
   readonly settings?: ImageSettings | undefined;
   /** `linux/amd64`; absent where the runtime knows none. */
   readonly platform?: string;
@@ -281,13 +287,13 @@ export interface ExecOptions {
   readonly signal: AbortSignal;
   /** An abort also kills what the command has started; without it, that may go on. */
   readonly killOnAbort?: boolean;
-  /** When the signal will abort, for a runtime that must be told beforehand to kill a command. */
+  /** The time until the signal aborts, for a runtime that needs the timeout in advance to kill a command. */
   readonly abortsAfterMs?: number | undefined;
-  /** Called at once where the runtime can tell whether the command runs already, or has ended. */
+  /** Called immediately if the runtime can report whether the command is already running or has exited. */
   readonly observe?: (hasBegun: () => Promise<boolean>) => void;
 }
 
-/** Something happened to this pod's containers: look again. Level-triggered, may be spurious. */
+/** Notifies the listener to re-read this pod's containers. It is level-triggered and may be spurious. */
 export interface RuntimeEvent {
   readonly podUid: string;
 }
@@ -332,7 +338,9 @@ export interface Runtime {
   stopSandbox(id: string): Promise<void>;
   removeSandbox(id: string): Promise<void>;
 
-  /** `warn` is told of settings that this machine cannot enforce, such as a memory limit without the memory cgroup. */
+  /**
+   * `warn` is called for settings that this machine cannot enforce, such as a memory limit without the memory cgroup.
+   */
   createContainer(config: ContainerConfig, warn?: Warn): Promise<string>;
   startContainer(id: string): Promise<void>;
   /** Changes the limits of a running container. A limit cannot be removed. */
@@ -354,7 +362,10 @@ export interface Runtime {
   portForward(sandboxId: string, port: number): Promise<Duplex>;
   /** CPU and memory use; undefined when it does not run. */
   stats(id: string): Promise<{ readonly cpuNanoseconds: number; readonly memoryBytes: number } | undefined>;
-  /** What it has written outside of volumes; undefined when it does not exist or that cannot be told. Not cheap. */
+  /**
+   * Returns what the container has written outside of volumes; undefined if it does not exist or the usage is unknown.
+   * This call is expensive.
+   */
   diskUse(id: string, countInodes?: boolean): Promise<ContainerDiskUse | undefined>;
 
   imageStatus(reference: string): Promise<Image | undefined>;

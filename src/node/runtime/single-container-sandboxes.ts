@@ -44,7 +44,7 @@ export class SingleContainerSandboxes {
     return this.known.get(id);
   }
 
-  /** All, or those of one pod. */
+  /** Lists all sandboxes, or those of one pod. */
   list(uid?: string): LoneSandbox[] {
     return [...this.known.values()].filter((one) => uid === undefined || one.uid === uid);
   }

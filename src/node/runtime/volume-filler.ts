@@ -114,7 +114,7 @@ export async function fillVolume(source: string, volume: string, mountPoints: re
 async function fillNow(source: string, volume: string, mountPoints: readonly string[]): Promise<void> {
   if (!(await needsFilling(volume, mountPoints))) return;
   const facts = await stat(source);
-  // All that an image without the directory has; the volume stays writable for every user then.
+  // This is how an image without the directory looks; the volume then stays writable for every user.
   if (facts.uid === 0 && (facts.mode & 0o7777) === 0o755 && (await readdir(source)).length === 0) return;
   await withRoomFor(source, volume, () => copyInto(volume, source, facts), MAX_BYTES);
 }

@@ -54,7 +54,7 @@ const keyValues = (map: Readonly<Record<string, string>> = {}) =>
     .sort()
     .join('\n');
 
-/** The figure asked for, divided and rounded up as Kubernetes does. Throws {@link DownwardError}. */
+/** Returns the requested value, divided and rounded up as Kubernetes does. Throws {@link DownwardError}. */
 export function resourceField(
   pod: Pod,
   selector: ResourceFieldSelector,

@@ -1,6 +1,6 @@
 /**
- * Gives a program its input. Rejects when the input breaks off. The program may leave before the end: archives and
- * streams say themselves where they end, and padding may follow. Whether it was content, only its exit code says.
+ * Pipes input to a program. Rejects if the input fails. The program may exit before the end: archives and streams mark
+ * their own end, and padding may follow. Only its exit code shows whether it succeeded.
  */
 import type { Readable, Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
@@ -9,7 +9,7 @@ import { finished } from 'node:stream/promises';
 export async function feed(input: Readable, program: Writable, ended: Promise<unknown>): Promise<void> {
   program.on('error', () => undefined);
   input.pipe(program);
-  // What is left is read and forgotten, or the connection that it comes from would never be free. After `pipe`, whose
+  // The remaining input is read and discarded, or its connection would never be freed. This comes after `pipe`, whose
   // own listener pauses the input.
   program.once('close', () => input.resume());
   await Promise.race([finished(input, { writable: false }), ended]);

@@ -1,4 +1,4 @@
-/** Directories, files and devices of the machine itself, checked or made as the type of a `hostPath` says. */
+/** Directories, files and devices of the host, checked or created according to the type of a `hostPath`. */
 import { open, stat } from 'node:fs/promises';
 import { makeDirectories } from '../../base/directories.js';
 import type { HostPathVolumeSource } from '../../api/types/core-v1.js';

@@ -39,7 +39,7 @@ export interface NodeVolumes {
   readonly use: VolumeUsage['of'];
   /** For features that copy the data of volumes. */
   readonly data: PoolParts & { stateOf(volume: string): ReturnType<typeof stateOf> };
-  /** In the order to start them. */
+  /** The services, in start order. */
   readonly services: readonly Service[];
   readonly handlers: NodeHandlers;
 }
@@ -214,6 +214,6 @@ const archivesOf = (known: PoolParts, replicated: ReplicatedVolumes, nodeName: s
 async function stateOf(replicated: ReplicatedVolumes, dataDir: string, volume: string) {
   if (!(await replicated.has(volume))) return 'absent';
   if (!(await volumesInUse(dataDir)).has(volume)) return 'idle';
-  // Without its lease, this node may be cut off from the one that writes now.
+  // Without the lease, this node may be partitioned from the current writer.
   return replicated.leases.holding().has(volume) ? 'used' : 'absent';
 }

@@ -27,7 +27,7 @@ import { VolumeError } from './volume-error.js';
 
 export interface MountedVolume {
   readonly path: string;
-  /** Whether the volume itself may only be read, whatever the mount says. */
+  /** Whether the volume itself is read-only, regardless of the mount's setting. */
   readonly readOnly: boolean;
   /** The agent changes no file or owner in it. */
   readonly isUnmanaged?: true;
@@ -101,7 +101,7 @@ const PLUGIN: Readonly<Record<(typeof KINDS)[number], string>> = {
   hostPath: 'host-path',
 };
 
-/** As upstream names them in its figures. */
+/** Returns the plugin name that upstream uses in its metrics. */
 function pluginOf(volume: Volume): string {
   const kind = KINDS.find((one) => volume[one] !== undefined);
   return `kubernetes.io/${kind === undefined ? 'csi' : PLUGIN[kind]}`;
@@ -241,8 +241,8 @@ export class PodVolumes implements PodFiles {
     const { objects, tokens } = this.deps;
     if (volume.projected && annotatedList(pod.metadata, COPIED_VOLUMES).includes(name)) {
       const { copyOnce } = await import('./copied-volume.js');
-      // Not at `path`: the annotation can be removed, and nothing may then write to a directory that a container has
-      // changed.
+      // The copy is not at `path`: the annotation can be removed, and nothing may then write to a directory that a
+      // container has changed.
       const copy = join(path, '../..', `kubernetes.io~${PLUGIN.emptyDir}`, name);
       await copyOnce(copy, pod, () =>
         payloadOf(volume, { pod, objects, facts, tokens, present: async () => undefined }),
@@ -267,7 +267,7 @@ export class PodVolumes implements PodFiles {
     if (medium === 'Memory' && this.options.tmpfs && !(await isMountPoint(path))) {
       const size = sizeLimit === undefined ? [] : tmpfsSize(parseQuantity(sizeLimit).value);
       await runOrThrow(launchedCommand, 'mount', mountArguments('tmpfs', size, TMPFS_SOURCE, path));
-      // Also after a reboot, when the directory was there already.
+      // This also applies after a reboot, when the directory already existed.
       isNew = true;
     }
     if (!isNew) return;

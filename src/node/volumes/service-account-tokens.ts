@@ -1,7 +1,7 @@
 /**
- * The token files of projected volumes. A token is asked of the API, bound to its pod, and kept as the file it was
- * written to: that file says itself when it is due to be replaced, so a restarted agent asks for nothing, and a machine
- * that boots while no API is in reach starts its pods with what is on its disk.
+ * The token files of projected volumes. A token is requested from the API, bound to its pod, and stored in its file.
+ * The file itself shows when it is due for replacement, so a restarted agent requests nothing, and a machine that boots
+ * while the API is unreachable starts its pods with the tokens on its disk.
  */
 import type { Clock } from '../../base/clock.js';
 import { SERVICEACCOUNTS } from '../../api/resource.js';
@@ -29,7 +29,7 @@ export interface TokenKeys {
   onChange(listener: () => void): () => void;
 }
 
-/** As the kubelet: a token is replaced when this much of its life is over, */
+/** As in the kubelet, a token is replaced after this share of its lifetime, */
 const REFRESH_SHARE = 0.8;
 /** and in any case after a day. */
 const MAX_AGE_SECONDS = 24 * 3600;
@@ -82,7 +82,7 @@ interface TokenTimes {
 const refreshAtMs = ({ issuedMs, dueMs }: TokenTimes) =>
   issuedMs + Math.min((dueMs - issuedMs) * REFRESH_SHARE, MAX_AGE_SECONDS * 1000);
 
-/** What a token on disk says of its times; undefined when it is another pod's or account's, or cannot be read. */
+/** Returns the times in a token on disk; undefined if it belongs to another pod or account, or cannot be read. */
 function timesOf(token: string, { metadata, spec }: Pod, { audience }: WantedToken): TokenTimes | undefined {
   try {
     const text = Buffer.from(token.split('.')[1] ?? '', 'base64url').toString();

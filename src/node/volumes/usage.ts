@@ -28,18 +28,18 @@ export interface VolumeUsageDeps {
   readonly events: EventRecorder;
   readonly claims: Lister<PersistentVolumeClaim>;
   readonly volumes: Lister<PersistentVolume>;
-  /** The usage of volumes that others made; undefined when they are not here, or nobody knows. */
+  /** Returns the usage of third-party volumes; undefined if they are not on this node or the usage is unknown. */
   readonly otherUse?: (volume: PersistentVolume) => Promise<VolumeUse | undefined>;
 }
 
 export const NEARLY_FULL = 'skein.dev/NearlyFull';
-/** Its file system refuses writes, as one does after an error of its disk. */
+/** The volume's file system refuses writes, as happens after a disk error. */
 const READ_ONLY = 'skein.dev/ReadOnly';
 const REASONS: Readonly<Record<string, string>> = {
   [NEARLY_FULL]: 'VolumeNearlyFull',
   [READ_ONLY]: 'VolumeReadOnly',
 };
-/** Shares of the size at which the condition comes and goes. */
+/** The shares of the size at which the condition is set and cleared. */
 const FULL_FROM = 0.9;
 const FULL_UNTIL = 0.85;
 const INTERVAL_MS = 60_000;

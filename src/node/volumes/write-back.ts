@@ -1,7 +1,7 @@
 /** Files that a program wrote are in memory for half a minute, while their names may be on the disk at once. */
 import { runOrThrow, type Command } from '../../host/command.js';
 
-/** For a fifth of a large machine's memory, on a slow disk. */
+/** Long enough to write a fifth of a large machine's memory to a slow disk. */
 const TIMEOUT_MS = 30 * 60_000;
 
 /** Resolves when all that was written to the file system of that path would outlast a power failure. */

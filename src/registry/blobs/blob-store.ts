@@ -43,7 +43,8 @@ export class PartialBlob {
   ) {}
 
   /**
-   * Appends all of `source` or, if that fails, nothing. `admit` is told the size as it grows, and throws to refuse it.
+   * Appends all of `source` or, if that fails, nothing. `admit` is called with the size as it grows, and throws to
+   * refuse it.
    */
   async append(source: AsyncIterable<Buffer>, admit: (size: number) => void): Promise<void> {
     const [before, hash, { store }] = [this.size, this.hash.copy(), this];

@@ -27,7 +27,7 @@ const isOwnedBy = ({ metadata }: ConfigMap, namespace: Namespace | undefined) =>
 export class Catalog {
   constructor(private readonly client: Client) {}
 
-  /** By tag or digest. Throws `MANIFEST_UNKNOWN`. */
+  /** Resolves a tag or digest. Throws `MANIFEST_UNKNOWN`. */
   async resolve(repository: Repository, reference: string): Promise<ManifestRecord> {
     const digest = isDigest(reference) ? reference : (await this.get(repository, reference))?.digest;
     const record = digest === undefined ? undefined : await this.get(repository, digest);
@@ -77,7 +77,7 @@ export class Catalog {
     }
   }
 
-  /** A manifest goes together with its tags. Throws `MANIFEST_UNKNOWN`. */
+  /** A manifest is removed together with its tags. Throws `MANIFEST_UNKNOWN`. */
   async remove(repository: Repository, reference: string): Promise<void> {
     await this.resolve(repository, reference);
     const tags = (await this.records(repository.namespace)).flatMap((record) =>

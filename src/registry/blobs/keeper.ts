@@ -20,7 +20,7 @@ export interface KeeperDeps {
 }
 
 export class BlobKeeper {
-  /** By the monotonic clock. */
+  /** The times are on the monotonic clock. */
   private readonly unneededSince = new Map<string, number>();
 
   constructor(private readonly deps: KeeperDeps) {

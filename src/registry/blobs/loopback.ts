@@ -1,7 +1,7 @@
 /**
  * The registry as this node's container runtime sees it: read-only, on loopback, without TLS. Runtimes fetch only the
- * layers they lack, and need no configuration for it. Pods on the host's network reach the port too, so it wants a
- * password that only the runtime is told.
+ * layers they lack, and need no configuration for it. Pods on the host's network reach the port too, so it requires a
+ * password that only the runtime is given.
  */
 import { timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -34,8 +34,8 @@ export class LoopbackRegistry {
   }
 
   /**
-   * `host:port`; begins to listen when first asked. Whoever holds the usual port must not be sent the password, so
-   * another is taken then.
+   * Returns `host:port`, and starts listening on the first call. If another process holds the usual port, it must not
+   * be sent the password, so another port is used.
    */
   address(): Promise<string> {
     return (this.listening ??= this.listen(this.port).catch(() => this.listen(0)));

@@ -1,6 +1,6 @@
 /**
- * Which machines keep a blob. Every peer computes the same order, and a machine that comes or goes moves only its own
- * share. Pure.
+ * Decides which machines keep a blob. Every peer computes the same order, and a machine that joins or leaves moves only
+ * its own share. Pure.
  */
 import { createHash } from 'node:crypto';
 import { compareText } from '../../base/text-order.js';

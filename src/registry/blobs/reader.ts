@@ -13,7 +13,7 @@ export interface Content extends Descriptor {
   open(): Promise<Readable>;
 }
 
-/** Both throw a {@link RegistryError} for what is not there. */
+/** Both methods throw a {@link RegistryError} for content that does not exist. */
 export interface RegistryReader {
   manifest(repository: Repository, reference: string): Promise<Content>;
   blob(repository: Repository, digest: string): Promise<Content>;
@@ -23,11 +23,11 @@ export const headersOf = ({ mediaType, size, digest }: Content): OutgoingHttpHea
   'Content-Type': mediaType,
   'Content-Length': size,
   'Docker-Content-Digest': digest,
-  // The dashboard shares this origin, and a blob is whatever somebody pushed.
+  // The dashboard shares this origin, and a blob is arbitrary user content.
   'X-Content-Type-Options': 'nosniff',
 });
 
-/** A namespace sees only the blobs of its own manifests, and those that `uploaded` says it has just sent. */
+/** A namespace sees only the blobs of its own manifests, and those that it has just sent according to `uploaded`. */
 export function localReader(
   catalog: Catalog,
   blobs: SharedBlobs,
@@ -49,7 +49,7 @@ export function localReader(
       const size =
         (owner === undefined ? undefined : uploaded(owner, digest)) ??
         blobsOf(await catalog.records(namespace)).get(digest);
-      // One that no live machine has counts as unknown, so that pushing the image again restores it.
+      // A blob that no live machine has counts as unknown, so that pushing the image again restores it.
       if (size === undefined || (await blobs.nearestHolder(digest)) === undefined)
         throw new RegistryError('BLOB_UNKNOWN', `no machine that is up has ${digest} for the namespace ${namespace}`);
       return contentOf({ digest, size }, 'application/octet-stream');

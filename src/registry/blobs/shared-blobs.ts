@@ -16,7 +16,7 @@ export interface BlobPeers {
   readonly signal?: AbortSignal;
 }
 
-/** Peers that are asked at the same time. */
+/** The number of peers that are queried concurrently. */
 const BATCH = 8;
 /** Peers that are tried for a second copy, in case some are full or of an earlier release. */
 const MAX_COPY_TARGETS = 4;

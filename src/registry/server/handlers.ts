@@ -70,7 +70,7 @@ export class DistributionApi implements RegistryHandlers {
     await sendJson(request, response, 200, { items });
   }
 
-  /** As an upload does, for a blob from elsewhere than a request. */
+  /** Adds a blob as an upload does, but from a source other than a request. */
   async addBlob(namespace: string, { digest, size }: Descriptor, content: Readable): Promise<void> {
     const { uploads, catalog } = this.deps;
     const owner = await catalog.uidOf(namespace);

@@ -11,7 +11,7 @@ const MAX_UPLOADS_PER_NAMESPACE = 32;
 const MAX_FINISHED_PER_NAMESPACE = 1000;
 const IDLE_MS = 600_000;
 /**
- * An upload that has been idle for this long makes room for a new one. A client that is still pushing goes on sooner.
+ * An upload that has been idle for this long makes room for a new one. A client that is still pushing resumes sooner.
  */
 const ABANDONED_MS = 10_000;
 /** Shorter than the time for which the keeper leaves a blob that nothing refers to. */
@@ -20,7 +20,7 @@ const FINISHED_MS = 3_000_000;
 interface Upload {
   readonly blob: PartialBlob;
   isBusy: boolean;
-  /** From when it may be discarded to make room, on the monotonic clock. */
+  /** The time from which the upload may be discarded to make room, on the monotonic clock. */
   abandonedMs: number;
   cancel: Cancel;
 }
@@ -112,7 +112,7 @@ export class Uploads {
     return all.reduce((sum, { size }) => sum + size, 0);
   }
 
-  /** Once a manifest names them. */
+  /** Called once a manifest references the blobs. */
   forget(owner: string, digests: readonly string[]): void {
     const own = this.namespaces.get(owner);
     for (const digest of digests) {
@@ -140,7 +140,7 @@ export class Uploads {
   }
 
   private expireLater(owner: string, id: string): Cancel {
-    // A file that cannot be deleted now goes at the next start.
+    // A file that cannot be deleted now is deleted at the next start.
     return this.deps.clock.timer(IDLE_MS, () => void this.end(owner, id).catch(() => undefined));
   }
 }

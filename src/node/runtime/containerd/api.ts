@@ -1,6 +1,6 @@
 /**
- * What is said to containerd and heard of it (its API version 1, since containerd 1.2). Numbers and names are those of
- * its interface; what is not used here is left out.
+ * The requests and responses of containerd's API (version 1, since containerd 1.2). Numbers and names are those of its
+ * interface; what is not used here is omitted.
  */
 import { MessageTable, type MessageFields } from '../../../api/protobuf/message-table.js';
 

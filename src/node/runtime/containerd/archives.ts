@@ -44,7 +44,7 @@ export async function readArchive(content: Sink, archive: Readable, lease: strin
   const files = new Map<string, Descriptor>();
   const links = new Map<string, string>();
   const extract = tar().extract();
-  // A failure shows in the loop below. The archive is left open, so that whoever sends it can be told why.
+  // A failure surfaces in the loop below. The archive is left open, so that the sender can receive the error.
   pipeline(decompressed(archive), extract as unknown as Writable).catch(() => undefined);
   let entries = 0;
   try {
@@ -95,8 +95,8 @@ async function* decompressed(archive: Readable): AsyncGenerator<Uint8Array> {
 }
 
 /**
- * As a layer. containerd finds out how a layer of the plain type is compressed; before 2.0 it knows no Docker type for
- * zstd.
+ * Stores the data as a layer. containerd detects the compression of a layer of the plain type; before 2.0 it knows no
+ * Docker type for zstd.
  */
 async function store(content: Sink, source: AsyncIterable<unknown>, lease: string): Promise<Descriptor> {
   let head = Buffer.alloc(0);

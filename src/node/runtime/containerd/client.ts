@@ -5,7 +5,7 @@ import type { Clock } from '../../../base/clock.js';
 import { RuntimeError, type RuntimeErrorCode } from '../runtime.js';
 import { messages, type Method } from './api.js';
 
-/** gRPC's numbers for what is told apart here. */
+/** The gRPC status codes that are distinguished here. */
 const STATUS = { cancelled: 1, deadline: 4, notFound: 5, alreadyExists: 6, unavailable: 14 } as const;
 const CALL_TIMEOUT_MS = 30_000;
 /** Lists of all containers with their specifications are long. */
@@ -27,11 +27,11 @@ export const isNotFound = (error: unknown): boolean =>
   error instanceof ContainerdError && error.status === STATUS.notFound;
 export const alreadyExists = (error: unknown): boolean =>
   error instanceof ContainerdError && error.status === STATUS.alreadyExists;
-/** Not a call that took too long: containerd may be well, and what it waits for hang. */
+/** A timeout does not count: containerd may be healthy while something that it waits for hangs. */
 export const isAway = (error: unknown): boolean =>
   error instanceof ContainerdError && error.status === STATUS.unavailable;
 
-/** For what is to be gone afterwards. */
+/** Ignores "not found" errors, for calls that remove something. */
 export const unlessGone = (error: unknown): undefined => {
   if (isNotFound(error)) return undefined;
   throw error;
@@ -89,7 +89,7 @@ export class ContainerdClient {
     });
   }
 
-  /** What containerd goes on telling, until the signal aborts. */
+  /** Yields the responses of a containerd stream until the signal aborts. */
   async *stream<T>(method: Method, content: object, signal?: AbortSignal): AsyncGenerator<T> {
     const { path, request, response } = method;
     const call = this.connect().makeServerStreamRequest<object, T>(
@@ -113,7 +113,7 @@ export class ContainerdClient {
     }
   }
 
-  /** Both sides speak, one after the other. */
+  /** Opens a bidirectional stream, on which requests and responses alternate. */
   openStream<Request extends object, Response>(method: Method, lease?: string): BidiStream<Request, Response> {
     const { path, request, response } = method;
     const call = this.connect().makeBidiStreamRequest<Request, Response>(

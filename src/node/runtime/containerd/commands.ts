@@ -1,4 +1,4 @@
-/** Commands in containers, and what is said to and heard of a running program. */
+/** Runs commands in containers, and handles the input and output of a running program. */
 import { randomUUID } from 'node:crypto';
 import { mkdir, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
@@ -14,7 +14,7 @@ import { FifoReader, makeFifos, openFifoWriter } from './fifos.js';
 import { followOutput } from './logs.js';
 
 const PROCESS_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
-/** For how long output is waited for that others hold open whom a command has left behind, in milliseconds. */
+/** How long to wait for output that a command's leftover processes hold open, in milliseconds. */
 const LINGER_MS = 2_000;
 
 interface Process {
@@ -83,7 +83,7 @@ export class Commands {
       return code;
     } finally {
       if (signal.aborted && options.killOnAbort && pid > 0) killSession(pid);
-      // What still runs goes on, and its output to nowhere.
+      // A process that is still running continues, and its output is discarded.
       const over = (ended ?? Promise.resolve()).catch(() => undefined);
       void over.then(async () => {
         for (const reader of readers) reader.destroy();
@@ -98,11 +98,11 @@ export class Commands {
     const { id: containerId, facts } = known;
     const folder = this.folderOf(containerId);
     if (options.tty && options.resize) void this.resize(options.resize, { containerId });
-    // Only once the output is followed: the reply to the first line may come at once.
+    // Input is passed only once the output is followed: the reply to the first line may come immediately.
     const passInput = () => {
       if (!stdin || !facts.container?.stdin) return;
       const fed = this.feed(join(folder, 'stdin'), stdin, signal, undefined);
-      // The first who is attached is then the last who says anything.
+      // With `stdinOnce`, only the first client that attaches can send input.
       if (facts.container.stdinOnce) void fed.then(() => this.closeInput({ containerId }));
     };
     const output = followOutput(this.clock, folder, () => mayWriteLog(known), signal, passInput);
@@ -163,7 +163,7 @@ async function take(socket: Socket, give: TakeOutput, signal: AbortSignal): Prom
   try {
     for await (const data of socket) if (!signal.aborted) await give(data as Buffer);
   } catch {
-    // It was closed.
+    // The socket was closed.
   }
 }
 

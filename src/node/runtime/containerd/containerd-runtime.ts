@@ -59,7 +59,9 @@ import { isStateSearchable } from './user-namespaces.js';
 export interface ContainerdRuntimeOptions {
   /** Path of containerd's socket. */
   readonly address: string;
-  /** For what must outlive the agent; absolute, and containerd sees it under the same path. */
+  /**
+   * The directory for state that must outlive the agent. It is absolute, and containerd sees it under the same path.
+   */
   readonly stateDirectory: string;
   /** Sets the containers of several agents at one containerd apart. */
   readonly scope: string;
@@ -302,7 +304,7 @@ export class ContainerdRuntime implements Runtime {
       const { exitStatus, exitedAt } = await end;
       await this.containers.ended(known, exitStatus, timestampMs(exitedAt));
     } catch (error) {
-      // It was let go of meanwhile, by whoever heard of its end first.
+      // The task was released meanwhile, by the caller that first saw it exit.
       unlessGone(error);
       await this.containers.all();
     }
@@ -402,14 +404,14 @@ export class ContainerdRuntime implements Runtime {
     return this.images.directory();
   }
 
-  /** Lets the program begin. Its time is written down first: if nobody sees its end, it had one. */
+  /** Starts the program. The start time is recorded first, so that it is known even if the exit is missed. */
   private async begin(known: TrackedContainer, pid: number): Promise<void> {
     this.sandboxes.isSettled(known.id);
     await this.containers.began(known, pid, this.deps.clock.nowMs());
     try {
       await this.client.call(METHODS.start, { containerId: known.id }, { code: 'ERR_RUN_CONTAINER' });
     } catch (error) {
-      // It ended so soon that containerd, which looks again before it answers, found it let go of.
+      // The program exited so soon that containerd, which checks again before it responds, found the task released.
       if (!known.ending && !hasEnded(known)) throw error;
       await known.ending;
     }
@@ -419,7 +421,7 @@ export class ContainerdRuntime implements Runtime {
   private async signal(containerId: string, signal: number): Promise<void> {
     const known = this.containers.get(containerId);
     if (known && signal === SIGKILL) known.killed = true;
-    // It may have ended, which some versions call not found, and others a failure.
+    // The process may have exited, which some versions report as not found and others as a failure.
     await this.client.call(METHODS.kill, { containerId, signal }).catch(() => undefined);
   }
 

@@ -52,7 +52,7 @@ export interface TrackedContainer {
   course: RunRecord;
   /** 0 unless it runs. */
   pid: number;
-  /** Its file system, from when it was made until it starts. */
+  /** The container's root file system, from its creation until it starts. */
   rootfs?: readonly FileSystemMount[] | undefined;
   /** Known for containers that this process started. */
   cgroup?: MemoryCgroup | undefined;
@@ -60,7 +60,7 @@ export interface TrackedContainer {
   killed?: boolean;
   /** Counts what was learned of it. */
   changes: number;
-  /** Its end is being written down. */
+  /** Pending while the container's exit is being recorded. */
   ending?: Promise<void> | undefined;
 }
 
@@ -130,12 +130,12 @@ export class Containers {
     return Array.from(this.known.values(), ({ facts }) => facts.firstId);
   }
 
-  /** Their uids. */
+  /** Returns the pods' uids. */
   pods(): ReadonlySet<string> {
     return new Set(Array.from(this.known.values(), ({ facts }) => facts.pod.uid));
   }
 
-  /** As containerd has them now. */
+  /** Returns all containers, refreshed from containerd. */
   async all(): Promise<readonly TrackedContainer[]> {
     await this.refresh();
     return [...this.known.values()];
@@ -157,7 +157,7 @@ export class Containers {
     this.changed(known);
   }
 
-  /** It may have been told of something here that was not heard. */
+  /** Marks the cache as stale, because an event may have been missed. */
   expire(): void {
     this.isCurrent = false;
   }

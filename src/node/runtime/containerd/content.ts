@@ -31,15 +31,15 @@ export class Content {
   constructor(private readonly client: ContainerdClient) {}
 
   /**
-   * Keeps bytes as they come. With `expected`, others are refused; nothing is read when they are there already, and the
-   * size is then not told.
+   * Stores a stream of bytes. With `expected`, other content is rejected; if the content already exists, nothing is
+   * read and the size is not reported.
    */
   async write(
     source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
     { expected = '', labels = {}, lease }: { expected?: string; labels?: Labels; lease?: string | undefined } = {},
   ): Promise<Blob> {
-    // containerd locks a name while it is written. With one of its own no write finds it locked, and what a failed one
-    // leaves goes with its lease.
+    // containerd locks a ref while it is written. With a unique ref no write finds it locked, and the leftovers of a
+    // failed write are removed with its lease.
     const ref = `skein-${randomUUID()}`;
     const writer = this.client.openStream<object, object>(METHODS.writeContent, lease);
     const hash = createHash('sha256');
@@ -68,7 +68,7 @@ export class Content {
     return { ...blob, size: text.length };
   }
 
-  /** Labels are what containerd's own clean-up goes by. */
+  /** containerd's garbage collection is driven by labels. */
   async label(digest: string, labels: Labels): Promise<void> {
     const paths = Object.keys(labels).map((name) => `labels.${name}`);
     await this.client.call(METHODS.updateContent, { info: { digest, labels }, updateMask: { paths } });

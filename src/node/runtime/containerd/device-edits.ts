@@ -45,7 +45,7 @@ export async function withDevices(specification: object, grants: DeviceGrants | 
     .map(({ type, major, minor, access }) => ({ allow: true, type: type === 'b' ? 'b' : 'c', major, minor, access }));
   return {
     ...spec,
-    // What lies below another mount comes after it.
+    // A nested mount comes after its parent.
     mounts: mounts.size === 0 ? all : all.toSorted((a, b) => depth(a.destination) - depth(b.destination)),
     ...(hooks.length > 0 ? { hooks: Object.fromEntries(hooks) } : {}),
     linux: {

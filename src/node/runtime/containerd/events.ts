@@ -1,4 +1,4 @@
-/** What containerd tells of: followed for as long as the agent lives, again whenever it broke off. */
+/** Follows containerd's events for as long as the agent runs, and resubscribes whenever the stream breaks. */
 import { backoffMs } from '../../../base/backoff.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -41,7 +41,8 @@ export async function followEvents(
   const filters = TOPICS.map((topic) => `namespace=="${namespace}",${topic}`);
   for (let failures = 0; !signal.aborted;) {
     try {
-      // It answers nothing until something happens: whoever is there now hears all that follows.
+      // A subscription sends nothing until an event occurs, so this call checks that containerd is up and will deliver
+      // all later events.
       await client.call(METHODS.version, {}, { signal });
       const events = client.stream<Envelope>(METHODS.subscribe, { filters }, signal);
       const first = events.next();

@@ -5,7 +5,7 @@ import { Socket } from 'node:net';
 import { promisify } from 'node:util';
 
 const { O_NONBLOCK, O_RDONLY, O_WRONLY } = constants;
-/** Plain numbers: a socket closes what it was given, and nobody else may. */
+/** Returns plain file descriptors: a socket closes the one that it was given, and nothing else may close it. */
 const open = promisify(openFile);
 
 export async function makeFifos(paths: readonly string[]): Promise<void> {
@@ -13,7 +13,7 @@ export async function makeFifos(paths: readonly string[]): Promise<void> {
   if (paths.length > 0) await promisify(execFile)('mkfifo', ['-m', '600', ...paths]);
 }
 
-/** The reading end. It does not end before {@link begin}, although nobody writes yet. */
+/** The read end. It does not reach EOF before {@link begin}, although there is no writer yet. */
 export class FifoReader {
   private constructor(
     readonly socket: Socket,
@@ -38,6 +38,6 @@ export class FifoReader {
   }
 }
 
-/** The writing end; somebody must be reading already. */
+/** Opens the write end; a reader must already exist. */
 export const openFifoWriter = async (path: string): Promise<Socket> =>
   new Socket({ fd: await open(path, O_WRONLY | O_NONBLOCK), readable: false, writable: true });

@@ -4,7 +4,7 @@
 import { RuntimeError } from '../runtime.js';
 import { runtimeOf } from './oci-program.js';
 
-/** By the names that their own guides give them. One that is not installed fails with containerd's reason. */
+/** The handlers, under the names that their own guides use. One that is not installed fails with containerd's error. */
 const KNOWN: Readonly<Record<string, string>> = {
   runc: 'runc',
   crun: 'crun',

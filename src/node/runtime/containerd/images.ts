@@ -1,4 +1,4 @@
-/** The images that containerd has. What is known of them is kept until containerd says that something changed. */
+/** The images in containerd. Their details are cached until containerd reports a change. */
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
@@ -33,11 +33,11 @@ export interface UsedImage {
   readonly id: string;
   readonly name: string;
   readonly config: ImageConfig;
-  /** Its file system; empty for an image without layers. */
+  /** The image's file system; empty for an image without layers. */
   readonly snapshot: string;
 }
 
-/** What is made is cleaned up after a day if whoever made it died. */
+/** Leased resources are cleaned up after a day if their creator died. */
 const LEASE_MS = 24 * 3_600_000;
 /** Images whose descriptions are remembered. */
 const MAX_KNOWN = 500;

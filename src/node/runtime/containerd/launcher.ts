@@ -1,4 +1,4 @@
-/** Makes containers and starts them: what they are told, where their output goes, whom they join. */
+/** Creates and starts containers: their configuration, where their output goes, and which container they join. */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -55,7 +55,7 @@ export interface LogLimits {
 }
 
 export interface LauncherSettings {
-  /** For the programs that containers begin with. */
+  /** The directory for the programs that containers start with. */
   readonly directory: string;
   readonly scope: string;
   readonly log: LogLimits;
@@ -73,7 +73,7 @@ const MAX_USERS = 200;
 /** Containers of one pod share the process that watches over them. */
 const GROUP = 'io.containerd.runc.v2.group';
 
-/** Whom a container joins. */
+/** The container that another container joins. */
 export interface Joined {
   readonly id: string;
   readonly facts: ContainerMetadata;
@@ -116,7 +116,7 @@ export class Launcher {
     await chmod(this.sandboxRoot, 0o755);
     await putProgram(join(this.sandboxRoot, 'pause'), pause);
     await putProgram(this.logWriter, logs);
-    // In the background: the first pod is not to wait for it.
+    // This runs in the background, so that the first pod does not wait for it.
     void this.runtime();
   }
 
@@ -414,8 +414,8 @@ export class Launcher {
   }
 
   /**
-   * Output goes to a program that lives as long as the container. Where there is input without a terminal, containerd
-   * wants to be given all three.
+   * Output goes to a program that lives as long as the container. For input without a terminal, containerd requires all
+   * three streams.
    */
   private async streamsOf(id: string, container: ContainerMetadata['container']): Promise<object> {
     const { stdin = false, tty = false } = container ?? {};
@@ -437,7 +437,7 @@ export class Launcher {
     await makeFifos([input, output, errors]);
     const writer = spawn(this.logWriter, ['fifos', logSettings], { detached: true, stdio: 'ignore' });
     await once(writer, 'spawn');
-    // The agent comes first, not what it starts.
+    // The agent's higher priority must not apply to the processes that it starts.
     if (writer.pid !== undefined) setPriority(writer.pid, 0);
     writer.unref();
     return { stdin: input, stdout: output, stderr: errors };

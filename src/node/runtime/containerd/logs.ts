@@ -5,7 +5,7 @@ import { fromCri, type LogLine } from '../cri-lines.js';
 import { RotatedFile } from '../rotated-file.js';
 import type { LogChunk, LogOptions } from '../runtime.js';
 
-/** When a followed log is looked at although nothing was noticed, in milliseconds. */
+/** The poll interval of a followed log when no change was noticed, in milliseconds. */
 const LOOK_MS = 1_000;
 /** Bytes that are held to find the last lines of a log; a larger tail is read twice instead. */
 const TAIL_BUFFER_BYTES = 4 * 1024 * 1024;
@@ -26,7 +26,7 @@ class Changes {
       this.watcher = watch(folder, () => this.tell());
       this.watcher.on('error', () => this.tell());
     } catch {
-      // It is gone: what was open can still be read.
+      // The path is gone, but what is open can still be read.
     }
   }
 

@@ -95,7 +95,7 @@ const platformIn = ({ os, architecture, variant }: Record<string, unknown>): Pla
   variant: textIn(variant, 'variant').slice(0, 32),
 });
 
-/** By the document alone: one digest must not be an index here and a manifest elsewhere. */
+/** The type depends on the document alone: one digest must not be an index here and a manifest elsewhere. */
 export function mediaTypeOf(text: Uint8Array): string {
   const { mediaType, manifests, layers, schemaVersion } = objectIn(text, 'manifest');
   if (schemaVersion === 1) invalid('Docker image manifests of schema 1 are not supported');
@@ -167,7 +167,7 @@ export function choose({ manifests }: Index, { os, architecture }: Platform): Li
   );
 }
 
-/** Node.js' word for this machine's CPU in images' words. */
+/** Translates Node.js' name for this machine's CPU architecture to the name that images use. */
 export function ownPlatform(arch: string = process.arch): Platform {
   return { os: 'linux', architecture: arch === 'x64' ? 'amd64' : arch };
 }

@@ -5,7 +5,7 @@ import { failureCode } from './commands.js';
 import { hasEnded, isRunning, type TrackedContainer } from './containers.js';
 import type { RunRecord } from './records.js';
 
-/** Signals by name; others are real-time ones, told by number. */
+/** Signal numbers by name; the other signals are real-time ones, which are given by number. */
 const SIGNALS: Readonly<Record<string, number>> = os.constants.signals;
 
 export const signalNumber = (name = 'SIGTERM'): number =>

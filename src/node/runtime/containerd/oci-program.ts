@@ -29,7 +29,9 @@ export class OciProgram {
     await this.found;
   }
 
-  /** How containerd is told. `trial` describes a container that may be made to find out. */
+  /**
+   * Returns the runtime setting for containerd. `trial` describes a test container that may be created to choose it.
+   */
   async runtime(
     { bySystemd: systemdCgroup, crunIsConfined }: Pick<Host, 'bySystemd' | 'crunIsConfined'>,
     trial: (id: string) => object,
@@ -71,7 +73,7 @@ export class OciProgram {
       return undefined;
     } finally {
       await this.removeTrial();
-      // That containerd was away says nothing of crun: the next container asks again.
+      // An unavailable containerd proves nothing about crun, so the next container probes again.
       if (!isAnswer) this.found = undefined;
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Mounts that a container makes reach the machine only below a shared mount. Elsewhere nothing says that they do not: a
- * CSI driver would mount a volume for itself alone, and the pod would write into the empty directory below it.
+ * Mounts that a container makes propagate to the host only below a shared mount. Elsewhere propagation fails silently:
+ * a CSI driver would mount a volume for itself alone, and the pod would write into the empty directory below it.
  */
 import { readFile, realpath } from 'node:fs/promises';
 import { RuntimeError, type Mount } from '../runtime.js';

@@ -14,7 +14,10 @@ export interface Reference {
   readonly version: string;
 }
 
-/** With the registry, and `latest` where there is neither tag nor digest; with both, the digest counts. */
+/**
+ * The result includes the registry, and `latest` if there is neither tag nor digest; if there are both, the digest
+ * wins.
+ */
 export function parseReference(text: string): Reference {
   const [head = '', digest] = text.split('@');
   const colon = head.lastIndexOf(':');

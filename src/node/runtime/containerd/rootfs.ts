@@ -6,13 +6,13 @@ import type { Stats } from 'node:fs';
 import { lstat, readlink } from 'node:fs/promises';
 import type { FileSystemMount } from './api.js';
 
-/** As the kernel's limit. */
+/** The same limit as the kernel's. */
 const MAX_LINKS = 40;
 /** Path components that one lookup may visit: each costs a system call per layer. */
 const MAX_STEPS = 256;
 
 export interface Found {
-  /** On the host, in the topmost layer that has it. No component inside the layer is a symbolic link. */
+  /** The path on the host, in the topmost layer that has it. No component inside the layer is a symbolic link. */
   readonly path: string;
   readonly stats: Stats;
 }

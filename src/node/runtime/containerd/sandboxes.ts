@@ -1,6 +1,6 @@
 /**
- * The pods' sandboxes and their networks. A pod of one container has a record for a sandbox, and its network goes from
- * one run of the container to the next; others have a container that only waits.
+ * The pods' sandboxes and their networks. The sandbox of a single-container pod is only a record, and its network
+ * passes from one run of the container to the next; other pods have a pause container.
  */
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
@@ -63,7 +63,7 @@ export class Sandboxes {
     return { namespace, name, uid, id, attempt, createdAtMs, state, pid, ips, hostNetwork, annotations };
   }
 
-  /** Connects what an earlier life of the agent started. A failure is tried again by the next look. */
+  /** Connects a container that an earlier run of the agent started. A failure is retried at the next check. */
   async settle(known: TrackedContainer): Promise<void> {
     const { sandbox, container } = known.facts;
     const lone = container && this.lone.get(container.sandboxId);
@@ -97,7 +97,7 @@ export class Sandboxes {
     }
   }
 
-  /** It has its pod's network, or needs none. */
+  /** Records that the container has its pod's network, or needs none. */
   isSettled(id: string): void {
     this.settled.add(id);
   }

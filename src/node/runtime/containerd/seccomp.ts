@@ -87,7 +87,9 @@ add_key io_uring_enter io_uring_register io_uring_setup kexec_file_load kexec_lo
 swapoff swapon sysfs uselib userfaultfd ustat vm86 vm86old
 `;
 
-/** Without x32, which kernels of distributions leave off: each costs a container's start 10 ms of CPU time. */
+/**
+ * x32 is omitted, as distribution kernels disable it: each architecture adds 10 ms of CPU time to a container's start.
+ */
 const BY_ARCHITECTURE: Readonly<Record<string, { readonly architectures: readonly string[]; readonly names: string }>> =
   {
     x64: { architectures: ['SCMP_ARCH_X86_64', 'SCMP_ARCH_X86'], names: 'arch_prctl modify_ldt' },

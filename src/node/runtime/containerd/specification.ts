@@ -85,7 +85,7 @@ const DEFAULT_PATH = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sb
 const CAPABILITIES = [
   'CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP NET_BIND_SERVICE SYS_CHROOT KILL AUDIT_WRITE',
 ].flatMap((names) => names.split(' ').map((name) => `CAP_${name}`));
-/** All that Linux has, in its order. */
+/** All Linux capabilities, in the kernel's order. */
 const ALL_CAPABILITIES = [
   'CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE NET_BROADCAST NET_ADMIN',
   'NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME',
@@ -216,7 +216,7 @@ export function hostMounts(config: ContainerConfig, place: Place): Mount[] {
       readOnly: config.readOnlyRootfs,
       propagation: 'private',
     }));
-  // What lies below another mount comes after it.
+  // A nested mount comes after its parent.
   const depth = ({ containerPath }: Mount) => containerPath.split('/').filter(Boolean).length;
   return [...wanted, ...files].toSorted((a, b) => depth(a) - depth(b));
 }
@@ -303,8 +303,8 @@ export function containerSpecification(
       args,
       env: environment(config, image, place.hostname),
       cwd: config.workingDir ?? (image.config?.WorkingDir || '/'),
-      // For every user: the kernel clears them at exec for all but root, but under no_new_privs a file's capabilities
-      // need them.
+      // These are set for every user: the kernel clears them at exec for all but root, but under no_new_privs a file's
+      // capabilities need them.
       capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
       ...(rlimits.length > 0 ? { rlimits } : {}),
       noNewPrivileges: config.noNewPrivileges,

@@ -9,15 +9,15 @@ export const KILL_MS = 30_000;
 /** Ends a process, also one that waits for its start, and lets go of it; does nothing where there is none. */
 export async function discardTask(client: Pick<ContainerdClient, 'call'>, containerId: string): Promise<void> {
   const end = client.call(METHODS.wait, { containerId }, { timeoutMs: KILL_MS }).catch(unlessGone);
-  // It may have ended, which some versions call not found, and others a failure.
+  // The process may have exited, which some versions report as not found and others as a failure.
   await client.call(METHODS.kill, { containerId, signal: SIGKILL }).catch(() => undefined);
   await end;
   await releaseTask(client, containerId);
 }
 
 /**
- * Lets go of a process that has ended, and of what watched over it. Of two who do so at once, one gets a broken
- * connection for an answer: asked again, containerd says that there is none.
+ * Releases an exited process and its shim. If two callers do so at once, one gets a broken connection; on a retry,
+ * containerd reports that there is no such task.
  */
 export async function releaseTask(client: Pick<ContainerdClient, 'call'>, containerId: string): Promise<void> {
   const release = () => client.call(METHODS.deleteTask, { containerId }).catch(unlessGone);

@@ -11,8 +11,9 @@ const FIRST_ID = 0x7000_0000;
 const MAX_RANGES = 1024;
 
 /**
- * Whether root of a user namespace can reach its bundle. containerd does not tell its state directory, which is at or
- * below that of its socket. A containerd that `dockerd` started has it in a directory for the host's root alone.
+ * Whether root of a user namespace can reach its bundle. containerd does not report its state directory, which is at or
+ * below that of its socket. A containerd that `dockerd` started has it in a directory that only the host's root can
+ * access.
  */
 export async function isStateSearchable(socket: string): Promise<boolean> {
   for (let path = await realpath(dirname(socket)).catch(() => '/'); path !== '/'; path = dirname(path)) {

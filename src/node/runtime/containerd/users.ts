@@ -1,4 +1,7 @@
-/** Who a container's program runs as: names are looked up in the image's own files, without mounting it. */
+/**
+ * Resolves the user that a container's program runs as. Names are looked up in the image's own files, without mounting
+ * it.
+ */
 import { readFile } from 'node:fs/promises';
 import { resolveUser } from '../container-user.js';
 import { RuntimeError, type ProcessUser } from '../runtime.js';

@@ -208,7 +208,7 @@ export interface ListedContainer {
   readonly labels: Texts;
 }
 
-/** Times are nanoseconds since the epoch. `info` is the runtime's own, and only there when asked for with `verbose`. */
+/** Times are nanoseconds since the epoch. `info` is runtime-specific, and present only if requested with `verbose`. */
 export interface SandboxStatus {
   readonly status: {
     readonly id: string;

@@ -94,7 +94,7 @@ export class CriClient {
     return this.connection;
   }
 
-  /** Without `cause`, whose message would repeat the runtime's in every Event. */
+  /** The error has no `cause`, whose message would repeat the runtime's in every Event. */
   private errorOf(cause: Grpc.ServiceError, code: RuntimeErrorCode): Error {
     const { details } = cause;
     const status: number = cause.code;

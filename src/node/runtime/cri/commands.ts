@@ -29,7 +29,7 @@ async function execStreaming(client: CriClient, id: string, options: ExecOptions
 }
 
 /**
- * The only way to have a command killed. What the command has started is not killed, and the output comes at the end.
+ * This is the only way to have a command killed. Its child processes are not killed, and the output arrives at the end.
  */
 async function execSync(client: CriClient, id: string, options: ExecOptions): Promise<number> {
   const { command, signal, abortsAfterMs } = options;

@@ -34,13 +34,15 @@ import { Sandboxes } from './sandboxes.js';
 
 export interface CriRuntimeOptions {
   readonly endpoint: string;
-  /** For what must outlive the agent; absolute, and the runtime sees it under the same path. */
+  /**
+   * The directory for state that must outlive the agent. It is absolute, and the runtime sees it under the same path.
+   */
   readonly stateDirectory: string;
   /** Sets this agent's sandboxes and containers apart from others'. */
   readonly scope: string;
   /** The port of the loopback registry for imported images; 0 for any. */
   readonly imagePort: number;
-  /** Absent or empty: as containerd tells, else the usual ones. */
+  /** If absent or empty, the directories that containerd reports, or else the usual ones. */
   readonly cniBinDir?: string;
   readonly cniConfDir?: string;
   readonly log?: LogLimits;
@@ -60,7 +62,7 @@ const UPKEEP_RELISTS = 5;
 const STATUS_TIMEOUT_MS = 30_000;
 /** The runtime notices a new CNI configuration by itself, a moment later. */
 const NETWORK_READY_MS = 5_000;
-/** For how long a followed log's container is taken to be in the state that it was seen in. */
+/** How long the state of a followed log's container is cached. */
 const FOLLOW_STATE_MS = 200;
 const LOG: LogLimits = { maxBytes: 10 << 20, maxFiles: 5 };
 
@@ -88,7 +90,10 @@ export class CriRuntime implements R.Runtime {
     this.sandboxes = new Sandboxes({ log: deps.log, client, inventory, network, podCgroups }, this.logPath());
   }
 
-  /** Once started, the runtime's own, as in Kubernetes: collectors find a container by the prefix of its id. */
+  /**
+   * Once started, this is the runtime's own name, as in Kubernetes: collectors find a container by the prefix of its
+   * id.
+   */
   get name(): string {
     return this.started?.machine.profile.name ?? 'cri';
   }
@@ -135,7 +140,7 @@ export class CriRuntime implements R.Runtime {
   }
 
   async vacate(): Promise<void> {
-    // Also those that are not listed, and while the plugin is there: the runtime calls it for each.
+    // This includes unlisted sandboxes, and runs while the plugin is still installed: the runtime calls it for each.
     for (const { id } of (await this.inventory.listing()).sandboxes) await this.sandboxes.destroy(id);
     await this.need().cni.uninstall();
   }
@@ -246,7 +251,7 @@ export class CriRuntime implements R.Runtime {
     await attachTo(this.client, id, await this.inventory.needContainer(id), options);
   }
 
-  /** From the host, as on the other runtimes. A runtime's own forwarding does no more than that. */
+  /** Connects from the host, as on the other runtimes. A runtime's own forwarding does no more than that. */
   async portForward(sandboxId: string, port: number): Promise<Duplex> {
     const { config } = await this.inventory.needSandbox(sandboxId);
     const sandbox = (await this.listPod(config.uid)).sandboxes.find(({ id }) => id === sandboxId);
@@ -254,7 +259,7 @@ export class CriRuntime implements R.Runtime {
     return connectToPod(this.deps.clock, sandbox, port);
   }
 
-  /** From the runtime and not from the cgroup: only the runtime sees into a virtual machine. */
+  /** The stats come from the runtime, not the cgroup: only the runtime can see into a virtual machine. */
   async stats(id: string): ReturnType<R.Runtime['stats']> {
     const { cpu, memory } = (await this.statsOf(id)) ?? {};
     if (!cpu?.nanoseconds) return undefined;
@@ -359,7 +364,7 @@ export class CriRuntime implements R.Runtime {
       const facts = await this.inventory.containerFacts(id);
       const reopen = () => this.client.call(CRI.reopenLog, { id }, { timeoutMs: STATUS_TIMEOUT_MS, signal });
       if (!facts || signal.aborted) continue;
-      // It may have ended since it was listed. Otherwise the next round tries again.
+      // The container may have exited since it was listed. Otherwise the next round retries.
       await rotateLog(this.logPath(facts.folder), this.options.log ?? LOG, reopen).catch((error: unknown) =>
         this.deps.log.debug('a log was not rotated', { container: id, error: errorText(error) }),
       );

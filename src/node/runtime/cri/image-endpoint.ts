@@ -1,7 +1,7 @@
 /**
  * A read-only registry on loopback, from which the runtime pulls imported images and skein's sandbox image. Pods on the
- * host's network reach the port too, so imported images need a password that only the runtime is told. The runtime
- * pulls its sandbox image without any.
+ * host's network reach the port too, so imported images need a password that only the runtime is given. The runtime
+ * pulls its sandbox image without one.
  */
 import { randomUUID, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -34,8 +34,8 @@ export class ImageEndpoint {
   }
 
   /**
-   * No other port is tried: the runtime's configuration names this one, and whoever holds it could supply the sandbox
-   * image.
+   * No other port is tried: the runtime's configuration names this one, and any process that holds it could supply the
+   * sandbox image.
    */
   async listen(port: number): Promise<void> {
     if (this.server) return;
@@ -87,7 +87,7 @@ export class ImageEndpoint {
   }
 }
 
-/** Its manifest, configuration and layer by their digests, and the manifest by its tag. */
+/** Returns the image's manifest, configuration and layer by digest, and the manifest by tag too. */
 async function pauseImage(): Promise<ReadonlyMap<string, Buffer>> {
   const layer = await buffer(pauseArchive(nativeProgram('pause', process.arch) ?? Buffer.of()));
   const rootfs = { type: 'layers', diff_ids: [digestOf(layer)] };

@@ -71,7 +71,7 @@ export class ImageStore {
     return writeArchive(this, { names, manifest });
   }
 
-  /** Without an id, the name is forgotten. */
+  /** Without an id, the name is removed. */
   async name(name: string, id: string | undefined): Promise<void> {
     const { names } = await this.index();
     if (names.get(name) === id) return;
@@ -99,7 +99,7 @@ export class ImageStore {
       }
     }
     await pipeline(counted, createWriteStream(draft, { flush: true })).catch(async (error: unknown) => {
-      // On a full disk nothing else could be written, not even the index.
+      // The draft is removed because on a full disk nothing else could be written, not even the index.
       await rm(draft, { force: true });
       throw error;
     });

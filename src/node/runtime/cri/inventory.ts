@@ -106,7 +106,7 @@ function containerOf({ status, info }: ContainerStatus): KnownContainer | undefi
   return { state: status.state, facts, value };
 }
 
-/** Those that are stopped, and whose pod has a newer one. */
+/** Returns the stopped sandboxes whose pod has a newer one. */
 export function replacedIn({ sandboxes }: Listing): ListedSandbox[] {
   const newest = new Map<string, number>();
   for (const { metadata } of sandboxes)

@@ -1,4 +1,4 @@
-/** The runtime writes a container's log to the file that it is told, and leaves its rotation to the agent. */
+/** The runtime writes a container's log to the given file, and leaves its rotation to the agent. */
 import { readdir, rename, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { LogLimits } from '../containerd/launcher.js';
@@ -14,7 +14,7 @@ const sizeOf = (path: string): Promise<number | undefined> =>
 export async function rotateLog(folder: string, limits: LogLimits, reopen: () => Promise<unknown>): Promise<void> {
   const path = join(folder, LOG_FILE);
   const size = await sizeOf(path);
-  // Without the file, an agent ended between the two steps.
+  // If the file is missing, an agent exited between renaming and reopening it.
   if (size === undefined) return void (await reopen());
   if (size < limits.maxBytes) return;
   let free = 1;

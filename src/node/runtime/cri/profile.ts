@@ -44,7 +44,7 @@ export function infoReader(document: string | undefined): (...path: string[]) =>
   return (...path) => path.reduce((value, key) => (isRecord(value) ? value[key] : undefined), root);
 }
 
-/** Without what a distribution adds. */
+/** Strips what a distribution adds to the version. */
 export const plainVersion = (version: string): string => version.replace(/^v/, '').split(/[~+]/)[0] ?? version;
 
 const textOr = (value: unknown, otherwise: string): string =>

@@ -21,7 +21,7 @@ const CONNECT_TIMEOUT_MS = 30_000;
 const MAX_STATUS_BYTES = 64 * 1024;
 const FRAME_BYTES = 32 * 1024;
 
-/** The streams that the runtime must be told to expect. */
+/** The streams to declare in the request to the runtime. */
 export const wantedStreams = ({ stdin, tty }: Streams) => ({
   stdin: stdin !== undefined,
   stdout: true,
@@ -29,7 +29,7 @@ export const wantedStreams = ({ stdin, tty }: Streams) => ({
   tty,
 });
 
-/** Resolves with the exit code. Rejects with the signal's reason, or with what the runtime says went wrong. */
+/** Resolves with the exit code. Rejects with the signal's reason, or with the error that the runtime reports. */
 export async function remoteCommand(url: string, streams: Streams): Promise<number> {
   const { signal } = streams;
   let status: string;
@@ -68,7 +68,7 @@ async function upgrade(url: string, signal: AbortSignal): Promise<Socket> {
   }
 }
 
-/** Resolves with what was said on the error stream. */
+/** Resolves with the content of the error stream. */
 async function converse(socket: Socket, streams: Streams): Promise<string> {
   const { signal, stdin } = streams;
   const wanted = { error: true, ...wantedStreams(streams), resize: streams.tty };

@@ -35,7 +35,7 @@ export interface Machine {
 export const LOG_FILE = 'log';
 export const SECCOMP_FILE = 'seccomp.json';
 
-/** With the labels that `crictl` and CRI-O read. */
+/** Includes the labels that `crictl` and CRI-O read. */
 const labelsOf = ({ namespace, name, uid }: PodIdentity, scope: string) => ({
   [LABEL.scope]: scope,
   [LABEL.podUid]: uid,
@@ -127,14 +127,14 @@ function securityOf(config: ContainerConfig, sandbox: SandboxConfig, folder: str
     capabilities: { add: bare(config.addCapabilities), drop: bare(config.dropCapabilities) },
     ...(privileged ? {} : { maskedPaths: MASKED, readOnlyPaths: READ_ONLY }),
     seccomp: profileNamed(config.seccomp, join(folder, SECCOMP_FILE)),
-    // Without a wish, the runtime applies its profile only where the kernel has AppArmor.
+    // If no profile is requested, the runtime applies its own only where the kernel has AppArmor.
     appArmor: appArmor !== undefined || config.requiresAppArmor ? profileNamed(appArmor, appArmor ?? '') : undefined,
   };
 }
 
 /**
- * CDI devices go as plain nodes and mounts where that says all of them, and otherwise by name to a runtime that reads
- * CDI files.
+ * CDI devices are passed as plain nodes and mounts if those describe them fully, and otherwise by name to a runtime
+ * that reads CDI files.
  */
 function mountsAndDevices({ mounts, devices: grants }: ContainerConfig, { profile }: Machine): object {
   const beyond = grants && beyondTheApi(grants.cdi);

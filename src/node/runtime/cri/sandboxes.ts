@@ -24,7 +24,7 @@ export interface SandboxesDependencies {
 }
 
 export class Sandboxes {
-  /** Those from before this agent that the pod network has not been told of yet. */
+  /** Sandboxes from before this agent started that are not yet registered with the pod network. */
   private readonly inherited = new Set<string>();
 
   constructor(
@@ -103,7 +103,7 @@ export class Sandboxes {
     await this.deps.client.call(CRI.stopSandbox, { id }).catch(unlessGone);
   }
 
-  /** One that still has containers is only stopped: see inventory.ts. */
+  /** A sandbox that still has containers is only stopped: see inventory.ts. */
   async remove(id: string, uid: string | undefined): Promise<void> {
     const containers = uid === undefined ? [] : (await this.deps.inventory.listing(uid)).containers;
     await (containers.some(({ sandboxId }) => sandboxId === id) ? this.stop(id) : this.destroy(id));
@@ -117,7 +117,7 @@ export class Sandboxes {
       if (!listing.containers.some(({ sandboxId }) => sandboxId === id)) await this.destroy(id);
   }
 
-  /** With its containers. */
+  /** Removes the sandbox and its containers. */
   async destroy(id: string): Promise<void> {
     const { client, inventory, podCgroups } = this.deps;
     await this.stop(id);

@@ -7,7 +7,7 @@ import { LABEL, podOf } from './labels.js';
 
 /** What the engine's `stop` may take beyond the grace period, in milliseconds: SIGKILL, unmounting. */
 const STOP_SLACK_MS = 30_000;
-/** It is already running, or already stopped. */
+/** The status for a container that is already running, or already stopped. */
 const NOT_MODIFIED = 304;
 
 export class EngineContainers {
@@ -24,7 +24,8 @@ export class EngineContainers {
   async create(name: string, body: object, podUid: string, code: RuntimeErrorCode, warn?: Warn): Promise<string> {
     const request = { method: 'POST', path: '/containers/create', query: { name }, body, answer: 'json' } as const;
     const attempt = async () => {
-      // Not `createContainer`: it drops the warnings, and repeats the whole body, with the pod's secrets, in the URL.
+      // This avoids `createContainer`, which drops the warnings and repeats the whole body, with the pod's secrets, in
+      // the URL.
       const { Id, Warnings } = await this.engine.dial<{ Id: string; Warnings?: readonly string[] | null }>(request, {
         code,
       });
@@ -104,7 +105,7 @@ export class EngineContainers {
           docker.getContainer(id).remove({ force: true, v: true, ...cancellable }),
         ),
       );
-      // One that others are removing is there until the engine says otherwise.
+      // A container that another caller is removing stays in the inventory until the engine reports it gone.
       if (status !== 409) this.inventory.gone(id);
     } finally {
       this.inspections.forget(id);

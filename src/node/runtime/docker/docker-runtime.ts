@@ -186,7 +186,7 @@ export class DockerRuntime implements Runtime {
     this.events ??= new EngineEvents(this.engine, this.deps.clock, this.deps.log, this.scope, {
       changed: (change) => this.changed(change),
       connected: () => {
-        // One elsewhere may fall silent without anybody noticing.
+        // A remote engine's event stream may stall unnoticed.
         if (this.isHere) this.inventory.connected();
         void this.reconnected();
       },
@@ -325,7 +325,8 @@ export class DockerRuntime implements Runtime {
   }
 
   /**
-   * From the kernel where it is the same machine's: engines say nothing of containers that have another one's network.
+   * Reads from the kernel if the engine is local: engines report nothing for containers that share another one's
+   * network.
    */
   async stats(id: string): Promise<{ readonly cpuNanoseconds: number; readonly memoryBytes: number } | undefined> {
     const { Pid, Status } = this.inspections.get(id)?.State ?? {};
@@ -481,7 +482,7 @@ export class DockerRuntime implements Runtime {
   }
 
   private changed({ action, id, podUid }: ContainerChange): void {
-    // Only containers that run or have run are anybody's concern.
+    // Only containers that are running or have run matter to listeners.
     if (action === 'create') return this.inventory.made(id, podUid);
     if (action === 'destroy') {
       this.inventory.gone(id);

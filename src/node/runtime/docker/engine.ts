@@ -16,7 +16,7 @@ import { RuntimeError, type RuntimeErrorCode } from '../runtime.js';
 export interface EngineOptions {
   /** `unix:///var/run/docker.sock` or `tcp://host:port`. */
   readonly host: string;
-  /** In milliseconds, for a stream until its headers arrive; 30 000 by default. */
+  /** The call timeout in milliseconds (for a stream, until its headers arrive); 30,000 by default. */
   readonly callTimeoutMs?: number;
 }
 
@@ -96,7 +96,7 @@ export class DockerEngine {
     }
   }
 
-  /** For the few requests whose dockerode method loses something; each caller says what. */
+  /** Sends a raw request, for the few cases where dockerode's method loses something; each caller explains what. */
   dial<T>({ method, path, query, body = {}, answer }: RawRequest, options: CallOptions = {}): Promise<T> {
     const request = {
       method,
@@ -190,7 +190,7 @@ export class DockerEngine {
       return new RuntimeError('ERR_RUNTIME_UNREACHABLE', text, { cause: error });
     }
     const text = textOf(error);
-    // Not the modem's error: it has the same text once more, in its own decoration.
+    // The modem's error is not used as the cause: it repeats the same text in its own format.
     const cause = new EngineRefusal(text, error.statusCode);
     if (error.statusCode !== 404) return new RuntimeError(code, text, { cause });
     return new RuntimeError(/^no such image/i.test(text) ? 'ERR_IMAGE_MISSING' : 'ERR_NOT_FOUND', text, { cause });
@@ -217,7 +217,7 @@ function textOf(error: EngineError): string {
   return error.message.replace(/^\(HTTP code \d+\) [^-]*- /, '').trim();
 }
 
-/** The HTTP status of the answer that an error stands for; undefined when there was no answer. */
+/** Returns the HTTP status of the response behind an error; undefined if there was no response. */
 export function statusOf(error: unknown): number | undefined {
   const cause = error instanceof RuntimeError ? error.cause : error;
   return cause instanceof Error && 'statusCode' in cause ? Number(cause.statusCode) : undefined;

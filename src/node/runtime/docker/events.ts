@@ -1,4 +1,4 @@
-/** The engine's event stream as "look at this pod again". Reconnects for as long as it runs. */
+/** Turns the engine's event stream into notifications to re-read a pod. It reconnects for as long as it runs. */
 import type { Readable } from 'node:stream';
 import { backoffMs } from '../../../base/backoff.js';
 import type { Clock } from '../../../base/clock.js';
@@ -6,12 +6,11 @@ import { errorText, type Logger } from '../../../base/log.js';
 import { jsonLines, type DockerEngine } from './engine.js';
 import { LABEL } from './labels.js';
 
-/** Changes that alter what `list` says; without the noise of every exec that a probe makes. */
+/** The events that change the result of `list`. This excludes the noise of every exec that a probe makes. */
 const EVENTS = ['create', 'start', 'die', 'oom', 'destroy'] as const;
 const RECONNECT = { baseMs: 100, maxMs: 5_000 };
 /**
- * The engine begins to listen for us a moment after it has answered: it is asked for what happened since this long
- * before, too.
+ * The engine starts the subscription a moment after it responds, so events from this much earlier are requested too.
  */
 const OVERLAP_MS = 1_000;
 

@@ -1,4 +1,4 @@
-/** What an engine can and how it is set up, as far as it changes what is asked of it. */
+/** An engine's capabilities and configuration, as far as they affect the requests sent to it. */
 import { dns1123Label } from '../../../api/names.js';
 import type { DockerEngine } from './engine.js';
 
@@ -23,7 +23,7 @@ export interface EngineFeatures {
   readonly cdi?: boolean;
   /** Where it keeps images and containers. */
   readonly directory?: string | undefined;
-  /** Present when containerd keeps the images. Engines before 27 do not tell its address. */
+  /** Present when containerd stores the images. Engines before 27 do not report its address. */
   readonly imageStore?: { readonly snapshotter: string; readonly address: string | undefined };
 }
 

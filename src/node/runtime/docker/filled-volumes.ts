@@ -21,7 +21,7 @@ export async function fillVolumes(engine: DockerEngine, config: ContainerConfig)
     if (!fromImage) continue;
     const mountPoints = mountPointsIn(containerPath, config.mounts);
     if (!(await needsFilling(hostPath, mountPoints))) continue;
-    // One that a killed agent left.
+    // A killed agent may have left such a container behind.
     await remove();
     const body = {
       Image: config.imageId || config.image,

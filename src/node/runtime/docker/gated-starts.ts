@@ -115,7 +115,7 @@ async function orAfter(code: string, remove: () => Promise<void>, act: () => Pro
   }
 }
 
-/** One container on its way from its first process to its program. */
+/** Tracks one container from the start of its first process until its program runs. */
 export class GatedStart {
   private server: Server | undefined;
   private waiting: Socket | undefined;
@@ -195,7 +195,7 @@ const ENOENT = 2;
 const EACCES = 13;
 const ENOEXEC = 8;
 
-/** As the engine says it of containers that it starts itself. */
+/** Formats the error as the engine does for containers that it starts itself. */
 export function startFailure(program: string, problem: number): string {
   const texts: Readonly<Record<number, string>> = {
     [ENOENT]: program.includes('/')

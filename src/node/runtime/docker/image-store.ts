@@ -7,8 +7,8 @@ import type { EngineFeatures } from './features.js';
 const CONTAINERD_ROOT = '/var/lib/containerd';
 
 /**
- * With the containerd image store, the default since Docker 29, that is containerd's directory and not Docker's
- * `data-root`.
+ * With the containerd image store, the default since Docker 29, images are in containerd's directory and not in
+ * Docker's `data-root`.
  */
 export async function findImageDirectory(
   command: Command,
@@ -16,7 +16,7 @@ export async function findImageDirectory(
 ): Promise<string | undefined> {
   if (!imageStore) return directory;
   if (imageStore.address !== undefined) {
-    // By `ctr`, which comes with containerd: a gRPC client of our own would stay in the agent's memory.
+    // This uses `ctr`, which ships with containerd: a gRPC client of our own would stay in the agent's memory.
     const filter = `type==io.containerd.snapshotter.v1,id==${imageStore.snapshotter}`;
     const args = ['--address', imageStore.address, 'plugins', 'list', '--detailed', filter];
     const { stdout = '' } = (await command.run('ctr', args).catch(() => undefined)) ?? {};

@@ -61,7 +61,7 @@ export class ImageVolumes {
         'ERR_CREATE_CONTAINER',
         `the image of the volume at "${mount.containerPath}" has no layers`,
       );
-    // By the driver's short names, so that all of them fit into the mount's options.
+    // The driver's short names are used, so that all layers fit into the mount options.
     const shortName = async (layer: string) =>
       join(directory, 'l', await readFile(join(dirname(layer), 'link'), 'utf8'));
     const layers = await Promise.all([UpperDir, ...(LowerDir?.split(':') ?? [])].map(shortName));

@@ -1,6 +1,6 @@
 /**
- * Images as the engine keeps them. An archive cannot carry a reference by digest, so an image that came in one gets a
- * tag of ours that stands for it.
+ * The engine's images. An archive cannot carry a reference by digest, so an image loaded from one gets a tag of ours
+ * that represents the reference.
  */
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
@@ -52,7 +52,10 @@ export class DockerImages {
     private readonly clock: Clock,
   ) {}
 
-  /** As it was up to a second ago if changed by others; what is missing is looked for again each time. */
+  /**
+   * The result may be up to a second old if other clients changed the image; a missing image is looked up again each
+   * time.
+   */
   async status(reference: string): Promise<Image | undefined> {
     const nowMs = this.clock.monotonicMs();
     for (const [key, { atMs }] of this.statuses) if (nowMs - atMs >= STATUS_MS) this.statuses.delete(key);
@@ -87,8 +90,8 @@ export class DockerImages {
   }
 
   /**
-   * All images but the runtime's own, as they were up to five minutes ago if changed by others: some engines take a
-   * second for it. The engine's list has no users: they are empty here.
+   * Lists all images but the runtime's own. Changes by other clients may take five minutes to show, because some
+   * engines need a second for the list. The engine's list has no users, so they are empty here.
    */
   async list(): Promise<readonly Image[]> {
     const known = this.listed;
@@ -126,7 +129,7 @@ export class DockerImages {
     const seen = await this.inspect(id);
     if (!seen) throw new RuntimeError('ERR_IMAGE_MISSING', `No such image: ${id}`);
     const program = { entrypoint: seen.Config?.Entrypoint ?? [], arguments: seen.Config?.Cmd ?? [] };
-    // Only ids stand for one image for ever.
+    // Only an id always refers to the same image.
     if (seen.Id === id) this.programs.set(id, program);
     const [oldest] = this.programs.keys();
     if (this.programs.size > MAX_PROGRAMS && oldest !== undefined) this.programs.delete(oldest);
@@ -157,7 +160,7 @@ export class DockerImages {
     const login = auth ? { authconfig: { ...auth, serveraddress: registryOf(repository) } } : {};
     const stream = await this.engine.call(
       (docker, cancellable) => docker.createImage({ fromImage: repository, tag, ...login, ...cancellable }),
-      // The response starts after the registry was asked.
+      // The response starts only after the engine has contacted the registry.
       { code: 'ERR_IMAGE_PULL', extraTimeMs: 60_000 },
     );
     await finish(stream, 'ERR_IMAGE_PULL');
@@ -186,7 +189,7 @@ export class DockerImages {
     const stream = await this.engine.call(
       (docker, cancellable) => docker.loadImage(archive, { quiet: true, ...cancellable }),
       {
-        // Reading the archive is bounded by whoever sends it; the limit is for an engine that hangs.
+        // The sender bounds how long reading the archive takes; this limit is for an engine that hangs.
         extraTimeMs: 30 * 60_000,
       },
     );
@@ -247,7 +250,7 @@ async function finish(stream: NodeJS.ReadableStream, code: 'ERR_IMAGE_PULL' | 'E
   return messages;
 }
 
-/** `error` is the older word, which later engines leave out. */
+/** `error` is the older field, which later engines omit. */
 function failureOf(line: object): string | undefined {
   const detail: unknown = 'errorDetail' in line ? line.errorDetail : undefined;
   if (typeof detail === 'object' && detail !== null && 'message' in detail) return String(detail.message);
@@ -279,7 +282,8 @@ function splitReference(reference: string): { repository: string; tag: string } 
 }
 
 /**
- * The registry's name in a reference, as the engine looks up credentials (Docker Hub's is a URL for history's sake).
+ * The registry's name in a reference, as the engine looks up credentials (Docker Hub's is a URL for historical
+ * reasons).
  */
 function registryOf(repository: string): string {
   const first = repository.split('/')[0] ?? '';

@@ -1,19 +1,19 @@
 /**
- * Inspections by container id, each valid while the state that the engine lists stays the same and no event tells of
- * another. The engine says that a container died before its list does (an inspection waits for that), hence the events.
+ * Caches inspections by container id. Each is valid while the listed state stays the same and no event reports another.
+ * The engine reports that a container died before its list shows it (an inspection waits for that), hence the events.
  */
 import type { DockerEngine } from './engine.js';
 import { STATES, type InspectedContainer, type ListedContainer } from './observation.js';
 import { RuntimeError } from '../runtime.js';
 
-/** What containers are told to be. */
+/** The container states that can be reported to the cache. */
 export type ToldState = 'running' | 'exited';
 
 /** An inspection on its way. */
 interface Asked {
   readonly id: string;
   readonly answer: Promise<InspectedContainer>;
-  /** What was told of the container meanwhile. */
+  /** The state reported for the container while the request was in flight. */
   told: ToldState | undefined;
 }
 
@@ -35,7 +35,7 @@ export class InspectionCache {
     return this.entries.get(id);
   }
 
-  /** Everything that is known, for a level-triggered "look at all of them". */
+  /** Returns all cached inspections, for a level-triggered check of all containers. */
   values(): Iterable<InspectedContainer> {
     return this.entries.values();
   }
@@ -46,8 +46,8 @@ export class InspectionCache {
   }
 
   /**
-   * The container is in this state now. Where another one is known, or is on its way here, it is inspected again when
-   * it is next looked at.
+   * Records the container's current state. If a cached or in-flight inspection shows another state, the container is
+   * inspected again on the next read.
    */
   tell(id: string, state: ToldState): void {
     const known = this.entries.get(id);
@@ -71,9 +71,9 @@ export class InspectionCache {
     }
   }
 
-  /** What is known as long as nothing else was told of the container ({@link tell}). */
+  /** Returns the cached inspection, unless another state was reported for the container ({@link tell}). */
   async present(id: string): Promise<InspectedContainer> {
-    // Somebody else may have asked already.
+    // Another caller's request may already be in flight.
     for (const asked of this.asking) if (asked.id === id) await asked.answer.catch(() => undefined);
     const known = this.entries.get(id);
     return known && !this.expired.has(id) ? known : this.refresh(id);
@@ -84,9 +84,9 @@ export class InspectionCache {
   }
 
   /**
-   * Inspections of all that is listed, asked for only where the state changed. What vanished meanwhile is left out.
-   * With `complete`, the list is all there is, and others are forgotten: so the cache is no larger than the engine's
-   * list.
+   * Returns inspections of all listed containers, requesting only those whose state changed. Containers that vanished
+   * meanwhile are omitted. With `complete`, the list is exhaustive and other entries are discarded, so the cache is no
+   * larger than the engine's list.
    */
   async of(listed: readonly ListedContainer[], complete: boolean): Promise<InspectedContainer[]> {
     const seen = await this.all(listed.map(({ Id, State }) => ({ id: Id, status: State })));
@@ -97,7 +97,7 @@ export class InspectionCache {
     return seen;
   }
 
-  /** The same of containers whose changes are told ({@link tell}). */
+  /** Does the same for containers whose changes are reported ({@link tell}). */
   named(ids: readonly string[]): Promise<InspectedContainer[]> {
     return this.all(ids.map((id) => ({ id })));
   }

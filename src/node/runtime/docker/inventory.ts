@@ -1,21 +1,21 @@
 /**
- * Which containers there are of each pod, known without asking the engine: from one whole list after its event stream
- * was connected, and from what the stream and this process' own calls have said since. Each further list corrects it.
+ * Tracks each pod's containers without querying the engine. It starts from one full list taken after the event stream
+ * connected, and is updated by the stream and by this process' own calls. Each further list corrects it.
  */
 import { podOf } from './labels.js';
 import type { ListedContainer } from './observation.js';
 
-/** By container: its pod's uid, or nothing when it is gone. */
+/** The pod uid of each container, or undefined if the container is gone. */
 type Told = Map<string, string | undefined>;
 
 export class Inventory {
   private known: Map<string, string> | undefined;
   /** Stands for the present event stream. */
   private connection: object | undefined;
-  /** What was told while lists were on their way: it may be newer than they are. */
+  /** Changes reported while list requests were in flight; they may be newer than the lists. */
   private readonly lists = new Set<Told>();
 
-  /** The event stream tells from now on. */
+  /** The event stream reports changes from now on. */
   connected(): void {
     this.known = undefined;
     this.connection = {};
@@ -26,7 +26,7 @@ export class Inventory {
     this.connection = undefined;
   }
 
-  /** The ids of a pod's containers; undefined while the engine has to be asked. */
+  /** Returns the ids of a pod's containers; undefined while the engine has to be queried. */
   of(podUid: string): string[] | undefined {
     if (!this.known) return undefined;
     return [...this.known].flatMap(([id, uid]) => (uid === podUid ? id : []));
@@ -40,7 +40,7 @@ export class Inventory {
     this.tell(id, undefined);
   }
 
-  /** Passes a whole list on, and goes by it from now on. */
+  /** Returns a full list, and bases the inventory on it from now on. */
   async learn(list: () => Promise<ListedContainer[]>): Promise<ListedContainer[]> {
     const { connection } = this;
     const told: Told = new Map();

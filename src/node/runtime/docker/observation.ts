@@ -1,7 +1,7 @@
 /**
- * What the engine says about our containers, in our words. The engine's list lacks times, exit codes and process ids;
- * those come from an inspection, which is kept for as long as the container's state stays the same: nothing here is
- * ever started twice, so id and state name one observation.
+ * Converts what the engine reports about our containers to our types. The engine's list lacks times, exit codes and
+ * process ids; those come from an inspection, which is cached while the container's state stays the same: no container
+ * is ever started twice, so id and state identify one observation.
  */
 import type { Container, ContainerState, Sandbox } from '../runtime.js';
 import { annotationsOf, attemptOf, LABEL, type LabelMap, podOf } from './labels.js';
@@ -83,7 +83,7 @@ function engineAddresses(seen: InspectedContainer): string[] {
     .filter((address): address is string => address !== undefined && address !== '');
 }
 
-/** `failure` says why the container never had a program, where the engine cannot know. */
+/** `failure` is the reason why the container's program never started, in cases that the engine cannot know. */
 export function containerOf(seen: InspectedContainer, failure?: string): Container {
   const labels = seen.Config.Labels;
   const { State: state } = seen;

@@ -51,7 +51,7 @@ export class SingleContainerPods {
     this.starts = new GatedStarts(join(directory, 'starts'), deps.clock);
   }
 
-  /** With `possible` false, no more pods are begun so. */
+  /** If `possible` is false, no more pods are started this way. */
   async start(architecture: string, possible: boolean): Promise<void> {
     await this.sandboxes.load();
     this.usable = (await this.starts.prepare(architecture)) && possible;
@@ -114,7 +114,7 @@ export class SingleContainerPods {
     return path;
   }
 
-  /** All sandboxes, or those of one pod, after what runs in them was seen to. */
+  /** Lists all sandboxes, or those of one pod, after reconciling the containers in them. */
   async list(seen: readonly InspectedContainer[], uid?: string): Promise<Sandbox[]> {
     if (uid === undefined) {
       const there = new Set(seen.map(({ Id }) => Id));
@@ -159,7 +159,7 @@ export class SingleContainerPods {
       await containers.start(id, 'ERR_RUN_CONTAINER');
       const seen = await inspections.present(id);
       await this.connect(seen).catch(async (error: unknown) => {
-        // It never began: it is recreated.
+        // The container never started, so it is recreated.
         await containers.remove(id);
         throw error;
       });
@@ -191,7 +191,7 @@ export class SingleContainerPods {
     return { ...own, start: { directory: await this.starts.make(name), command: startCommand(program) } };
   }
 
-  /** What the engine would run: it must be told all of it. */
+  /** Returns the command that the engine would run, which must be passed in full. */
   private async programOf({ image, imageId, command, args }: ContainerConfig): Promise<readonly string[]> {
     const own = await this.deps.images.program(imageId || image);
     const program = [...(command ?? own.entrypoint), ...(args ?? (command ? [] : own.arguments))];

@@ -266,7 +266,7 @@ function mountsOf(all: readonly Mount[], features: EngineFeatures): object {
   const labelled = features.seLinux ? all.filter(({ relabel }) => relabel) : [];
   return {
     Mounts: all.filter((mount) => !labelled.includes(mount)).map((mount) => mountOf(mount, features)),
-    // Only this older form has a word for it: the files get the label that the pod's containers share.
+    // Only this older form supports relabeling: the files get the label that the pod's containers share.
     ...(labelled.length > 0 ? { Binds: labelled.map(bindOf) } : {}),
   };
 }
@@ -276,8 +276,8 @@ function mountOf(
   features: EngineFeatures,
 ): object {
   if (image) {
-    // By its short id: some engines name a directory after the source and the target, and a file name has 255 bytes at
-    // most.
+    // The short id is used because some engines name a directory after the source and the target, and a file name has
+    // 255 bytes at most.
     const source = image.id.replace('sha256:', '').slice(0, 12);
     return {
       Type: 'image',
@@ -288,7 +288,7 @@ function mountOf(
     };
   }
   const options = {
-    // Private is Docker's own choice, except for what its data lie in (such as `/`), where it refuses the word.
+    // Private is Docker's default, except for paths that contain its data (such as `/`), where it rejects that value.
     ...(propagation === 'private' ? {} : { Propagation: propagation }),
     // Newer engines make read-only what is mounted below, too, which Kubernetes leaves to `recursiveReadOnly`.
     ...(readOnly && !recursive && features.recursiveReadOnly ? { ReadOnlyNonRecursive: true } : {}),

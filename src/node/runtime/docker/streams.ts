@@ -53,7 +53,7 @@ export async function* readLogs(
   if (options.sinceMs !== undefined) query['since'] = (options.sinceMs / 1000).toFixed(3);
   let stream: Readable | undefined;
   try {
-    // Not `logs`: without `follow` it reads the whole log into memory.
+    // This avoids `logs`, which without `follow` reads the whole log into memory.
     const request = { method: 'GET', path: `/containers/${id}/logs`, query, answer: 'stream' } as const;
     stream = await engine.dial<Readable>(request, { signal: options.signal });
     yield* tty ? plain(stream) : demultiplex(stream);
@@ -64,10 +64,10 @@ export async function* readLogs(
   }
 }
 
-/** Times that the engine is asked for an exit code that is not there yet, and the pause between, in milliseconds. */
+/** How many times the engine is polled for a pending exit code, and the interval in milliseconds. */
 const EXIT_CODE_TRIES = 50;
 const EXIT_CODE_PAUSE_MS = 20;
-/** How long a command that nobody waits for is expected to begin, so that it can be ended, in milliseconds. */
+/** How long to wait for an abandoned command to start, so that it can be killed, in milliseconds. */
 const LATE_START_MS = 5 * 60_000;
 
 /**
@@ -113,7 +113,7 @@ export async function runExec(engine: DockerEngine, clock: Clock, id: string, op
 interface ExecState {
   readonly Running: boolean;
   readonly ExitCode: number | null;
-  /** On this host. */
+  /** The process id on this host. */
   readonly Pid: number;
 }
 
@@ -124,8 +124,8 @@ const stateOf = (engine: DockerEngine, execId: string) =>
   engine.call<ExecState>((docker, cancellable) => docker.getExec(execId).inspect(cancellable));
 
 /**
- * The engine has no call that ends a command, but it tells its process, which leads a session of its own. On a busy
- * machine the process may begin long after nobody waits for it any more.
+ * The engine has no call that kills a command, but it reports the command's process, which leads its own session. On a
+ * busy machine the process may start long after the caller has stopped waiting.
  */
 async function killExec(engine: DockerEngine, clock: Clock, execId: string): Promise<void> {
   const untilMs = clock.monotonicMs() + LATE_START_MS;
@@ -154,7 +154,7 @@ export async function runAttach(
   options: Omit<ExecOptions, 'command'>,
 ): Promise<void> {
   const query = { stream: true, stdout: true, stderr: true, stdin: options.stdin !== undefined };
-  // Not `attach`: it also sends its options as a body, which the engine passes to the container as input.
+  // This avoids `attach`, which also sends its options as a body that the engine passes to the container as input.
   const request = { method: 'POST', path: `/containers/${id}/attach`, query, answer: 'connection' } as const;
   const connection = await engine.dial<Duplex>(request, { code: 'ERR_EXEC' });
   const done = new AbortController();
@@ -214,7 +214,7 @@ async function relay(
   }
 }
 
-/** Node's ways to say that a stream was closed before its end: the exit code tells the rest. */
+/** Matches Node's errors for a stream that was closed prematurely; the exit code shows the outcome. */
 function isClosed(error: unknown): boolean {
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   return code === 'ERR_STREAM_PREMATURE_CLOSE' || code === 'ECONNRESET' || code === 'EPIPE';
@@ -246,7 +246,7 @@ async function applySizes(
 ): Promise<void> {
   for await (const size of sizes) {
     if (ended.aborted) return;
-    // A terminal that is gone already cannot be resized, which nobody misses.
+    // Resizing fails if the terminal is already gone, which is harmless.
     await engine
       .call((docker, cancellable) => terminal(docker).resize({ h: size.rows, w: size.columns, ...cancellable }))
       .catch(() => undefined);

@@ -1,6 +1,6 @@
 /**
- * Who a container runs as on Docker, whose API neither tells that nor has a switch for the groups of the image's
- * `/etc/group`.
+ * Resolves the user that a container runs as on Docker, whose API neither reports it nor has a switch for the groups of
+ * the image's `/etc/group`.
  */
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
@@ -47,7 +47,7 @@ export class StrictUsers {
     return found;
   }
 
-  /** In a container that never starts. */
+  /** Does the lookup in a container that is never started. */
   private async lookUp(imageId: string, wanted: string): Promise<string> {
     const body = {
       Image: imageId,

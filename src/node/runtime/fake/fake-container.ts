@@ -14,7 +14,7 @@ interface LogLine {
 const MAX_LOG_LINES = 1000;
 const SIGKILLED = 137;
 
-/** Its images have no `/etc/passwd`. */
+/** The fake runtime's images have no `/etc/passwd`. */
 function userOf({ user = '', groups }: ContainerConfig): ProcessUser {
   const [uid = 0, gid = 0] = user.split(':').map((id) => Number(id) || 0);
   return { uid, gid, additionalGids: [...new Set([gid, ...groups])] };

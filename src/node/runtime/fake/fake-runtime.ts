@@ -37,7 +37,7 @@ export interface FakeRuntimeOptions {
   readonly images?: readonly string[];
   /** Images that a pull finds; every reference by default. */
   readonly registry?: readonly string[];
-  /** It has every feature by default. */
+  /** The runtime has every feature by default. */
   readonly features?: Partial<RuntimeFeatures>;
 }
 
@@ -374,7 +374,7 @@ export class FakeRuntime implements Runtime {
     return Promise.resolve(Readable.from([`${image.tags.join('\n')}\n`]));
   }
 
-  /** The latency of an operation, then the failure it was told to have. */
+  /** Simulates an operation's latency, and then its configured failure. */
   private async begin(operation: FakeOperation): Promise<void> {
     const [from, to] = this.options.latencyMs?.[operation] ?? [0, 0];
     if (to > 0) await this.deps.clock.sleep(from + this.deps.random.next() * (to - from));
@@ -388,7 +388,7 @@ export class FakeRuntime implements Runtime {
     return [`10.88.${(number >> 8) & 0xff}.${number & 0xff}`];
   }
 
-  /** With and without Docker Hub's domain and the default tag: references are compared as short names. */
+  /** Matches with or without Docker Hub's domain and the default tag: references are compared as short names. */
   private imageFor(reference: string): Image | undefined {
     for (const [name, image] of this.images) {
       if (image.id === reference || shortName(name) === shortName(reference)) return image;

@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream';
 import type { ContainerConfig } from '../runtime.js';
 
 export interface FakeProgram {
-  /** Ends by itself this long after its start, in milliseconds; runs until stopped by default. */
+  /** The time from start until the program exits by itself, in milliseconds; by default it runs until stopped. */
   readonly exitAfterMs?: number;
   /** Exit code when it ends by itself; 0 by default. */
   readonly exitCode?: number;

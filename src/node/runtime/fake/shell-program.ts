@@ -51,7 +51,7 @@ class Run {
 
   script(text: string): number {
     const commands = text.split(/(;|\n|&&|\|\|)/);
-    // All of it must be understood before any of it is done.
+    // The whole script is validated before any of it runs.
     for (let i = 0; i < commands.length; i += 2) this.check((commands[i] ?? '').trim());
     let status = 0;
     try {

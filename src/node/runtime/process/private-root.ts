@@ -1,7 +1,7 @@
 /**
- * A file system of its own for a process container, when the agent is root: in a private mount namespace, an overlay
- * over the image's directory (or the machine's own root) takes what the program writes, and the pod's volumes are bound
- * at their paths. Everything goes away with the namespace.
+ * Gives a process container its own file system when the agent is root: in a private mount namespace, an overlay over
+ * the image's directory (or the machine's own root) receives the program's writes, and the pod's volumes are
+ * bind-mounted at their paths. All of it disappears with the namespace.
  */
 import type { Mount } from '../runtime.js';
 import { nativeScript } from '../../../host/native.js';

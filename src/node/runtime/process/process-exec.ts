@@ -44,6 +44,6 @@ async function deliver(output: Readable, take: TakeOutput): Promise<void> {
   try {
     for await (const data of output) await take(data as Buffer);
   } catch {
-    // The program was killed: its exit code tells the rest.
+    // The program was killed; its exit code shows the outcome.
   }
 }

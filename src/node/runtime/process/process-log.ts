@@ -3,7 +3,7 @@ import { open, stat } from 'node:fs/promises';
 import type { Clock } from '../../../base/clock.js';
 import type { LogChunk, LogOptions } from '../runtime.js';
 
-/** How often a followed file is looked at, in milliseconds. */
+/** The poll interval of a followed file, in milliseconds. */
 const FOLLOW_MS = 100;
 const BLOCK_BYTES = 64 * 1024;
 const LINE = /^(\S+) (stdout|stderr) F (.*)$/s;

@@ -72,9 +72,9 @@ export interface ProcessRuntimeDependencies {
 
 type Observed = { readonly sandboxes: readonly Sandbox[]; readonly containers: readonly Container[] };
 
-/** How often a process that was asked to stop is looked at, in milliseconds; its supervisor's note comes sooner. */
+/** The poll interval for a stopping process, in milliseconds; its supervisor's state file reports the exit sooner. */
 const STOP_POLL_MS = 20;
-/** How often supervisors that died without a note are looked for, in milliseconds. */
+/** The interval between checks for supervisors that died without recording an exit, in milliseconds. */
 const CHECK_MS = 2_000;
 
 export class ProcessRuntime implements Runtime {

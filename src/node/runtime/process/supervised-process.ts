@@ -92,7 +92,8 @@ export async function bootId(): Promise<string> {
 export function isSupervised(state: SupervisedState): boolean {
   try {
     if (state.supervisorPid <= 0) return false;
-    // One that an earlier agent thread of this process started is never reaped, and a signal would still reach it.
+    // A supervisor that an earlier agent thread of this process started is never reaped, and a signal would still reach
+    // it.
     const stat = readFileSync(`/proc/${state.supervisorPid}/stat`, 'latin1');
     return stat[stat.lastIndexOf(')') + 2] !== 'Z';
   } catch {

@@ -8,7 +8,7 @@
  * It is source text because it must run under plain `node -e`, whatever way the agent itself was loaded.
  */
 
-/** What the supervisor is told, as JSON in its first argument. */
+/** The supervisor's instructions, passed as JSON in its first argument. */
 export interface SupervisorOrder {
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string>>;
@@ -26,7 +26,9 @@ export interface SupervisorOrder {
 export interface SupervisedState {
   readonly supervisorPid: number;
   readonly pid: number;
-  /** Start time of `pid` in clock ticks since boot: tells it from a later process of the same number. */
+  /**
+   * The start time of `pid` in clock ticks since boot, which distinguishes it from a later process with the same pid.
+   */
   readonly pidStart: string;
   readonly startedAtMs: number;
   /** 0 while it runs. */

@@ -10,7 +10,7 @@ export class ByteReader {
     this.chunks = content[Symbol.asyncIterator]();
   }
 
-  /** At least one byte, and at most `limit`. */
+  /** Reads at least one byte, and at most `limit`. */
   async some(limit: number): Promise<Buffer> {
     while (this.rest.length === 0) {
       const next = await this.chunks.next();

@@ -14,7 +14,10 @@ export function copyToSave(
   return here.snapshots.find(isFinal) ?? (orOutdated ? newestOf(here.snapshots) : undefined);
 }
 
-/** Not if the volume was released because its pool failed, nor if the number belongs to other data on this disk. */
+/**
+ * Returns false if the volume was released because its pool failed, or if the number belongs to other data on this
+ * disk.
+ */
 function hasAllData(lease: Lease, number: SnapshotNumber, onDisk: Lineage): boolean {
   const final = lease.spec?.holderIdentity || isIncomplete(lease) ? undefined : finalSnapshotOf(lease);
   if (!final || compareNumbers(number, final) !== 0) return false;

@@ -14,7 +14,7 @@ export interface Attributes {
   readonly mode: bigint;
   readonly mtimeNs: bigint;
   readonly xattrs: ReadonlyMap<string, string>;
-  /** In the text form of acl(5), by the name of the extended attribute that holds them. */
+  /** The ACLs in the text form of acl(5), by the name of the extended attribute that holds them. */
   readonly acls: ReadonlyMap<string, string>;
 }
 

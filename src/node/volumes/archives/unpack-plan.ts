@@ -65,7 +65,10 @@ export class UnpackPlan {
   devices = 0;
   /** The steps that give the current directory the attributes of the archive's root; the caller adds them. */
   root: readonly Step[] = [];
-  /** From the root to the current directory. Adding entries changes a directory's time, so its attributes come last. */
+  /**
+   * The open directories, from the root to the current one. Adding entries changes a directory's time, so its
+   * attributes are set last.
+   */
   private readonly open: { readonly name: string; last: readonly Step[] }[] = [];
   private heldBytes = 0;
   private file: { readonly name: string; readonly size: bigint; readonly last: Step[]; end: bigint } | undefined;
@@ -136,7 +139,7 @@ export class UnpackPlan {
     while (shared < this.open.length && this.open[shared]?.name === names[shared]) shared++;
     for (const { name, last } of this.open.splice(shared).reverse()) {
       this.heldBytes -= weightOf(last);
-      // From outside, because the mode may not let the agent's user leave the directory.
+      // Attributes are set from outside, because the mode may not let the agent's user leave the directory.
       yield { type: 'leave' };
       for (const step of last) yield { ...step, name };
     }

@@ -64,7 +64,7 @@ export class Unpacker {
     const child = spawn(this.program, [directory], { env: {} });
     const ended = Promise.all([once(child, 'close'), buffer(child.stdout), buffer(child.stderr)]);
     ended.catch(() => undefined);
-    // If it stops reading, its exit code says why.
+    // If the program stops reading, its exit code gives the reason.
     child.stdin.on('error', () => undefined);
     try {
       for await (const batch of batchesOf(steps)) {

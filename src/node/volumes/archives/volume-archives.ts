@@ -30,13 +30,13 @@ export interface VolumeArchivesDeps extends ExpectedVolumeDeps {
   readonly pool: MachinePool;
   readonly trash: Pick<Trash, 'put' | 'eraseScratch'>;
   /**
-   * The volume as it is now, under a path that nobody writes to, for as long as `use` takes; the volume itself where
-   * there are no snapshots.
+   * Provides the volume's current content under a path that nothing writes to, for the duration of `use`; without
+   * snapshots, it provides the volume itself.
    */
   readonly frozen: <T>(volume: string, path: string, use: (path: string) => Promise<T>) => Promise<T>;
   /**
-   * The same for the final copy of a volume that nobody holds, or else, if asked, the newest copy. False if there is
-   * none here.
+   * Does the same for the final copy of a volume that no node holds, or else, if requested, the newest copy. Returns
+   * false if there is none here.
    */
   readonly frozenCopy: (volume: string, orOutdated: boolean, use: (path: string) => Promise<void>) => Promise<boolean>;
   /** Whether this machine has the volume itself, not what it kept from before another took it. */

@@ -18,7 +18,7 @@ import { STAGING, UnpackPlan, type Step } from './unpack-plan.js';
 import { Unpacker } from './unpacker.js';
 
 export interface Filling {
-  /** In the pool. */
+  /** The name in the pool. */
   readonly name: string;
   /** The size of the volume. */
   readonly bytes: number;
@@ -35,7 +35,7 @@ export interface Filling {
 
 const MIB = 2 ** 20;
 const BLOCK_BYTES = 4096;
-/** The free space is measured again after this much was written: others write too. */
+/** The free space is measured again after this many bytes, because there are other writers. */
 const MEASURE_BYTES = 256 * MIB;
 const REMOVE_MS = 3_600_000;
 const quotaWhileFilling = (bytes: number) => 2 * bytes + 32 * MIB;

@@ -178,7 +178,10 @@ export class ClaimVolumes implements ClaimMounter {
     throw new VolumeError(`no volume plugin matched: the volume type ${named} is not supported on this node`);
   }
 
-  /** From this peer's memory, which is enough for a pod that it was given, and also there when it is alone. */
+  /**
+   * Reads from this peer's memory, which is sufficient for a pod assigned to it and also works when the peer is
+   * isolated.
+   */
   private async find<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string) {
     const { items } = await this.deps.client.list<T>(resource, {
       ...(namespace ? { namespace } : {}),

@@ -1,6 +1,6 @@
 /**
- * Enforces ReadWriteOncePod on the node, for pods that bypass the scheduler with `nodeName`. Who has a volume is a file
- * in the pod's directory, so it outlives the agent and goes with the pod's volumes.
+ * Enforces ReadWriteOncePod on the node, for pods that bypass the scheduler with `nodeName`. A volume's user is
+ * recorded in a file in the pod's directory, so the record outlives the agent and is removed with the pod's volumes.
  */
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { VolumeBusyError } from '../payloads.js';

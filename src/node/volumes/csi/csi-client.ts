@@ -18,7 +18,7 @@ export class CsiError extends Error {
   }
 }
 
-/** What is asked for: path of the method, and what goes there and comes back. */
+/** A method's path, and its request and response types. */
 interface Method {
   readonly path: string;
   readonly request: MessageName;
@@ -46,11 +46,11 @@ export const METHODS = {
 
 let grpc: typeof Grpc | undefined;
 
-/** As upstream's kubelet waits for a driver. */
+/** The same driver timeout as in the upstream kubelet. */
 const TIMEOUT_MS = 120_000;
 
 /**
- * One call, on a connection of its own: there are few, and a driver that was replaced is found at once. Throws
+ * Makes one call on its own connection: calls are rare, and a replaced driver is found immediately. Throws
  * {@link CsiError}.
  */
 export function callDriver<T>(

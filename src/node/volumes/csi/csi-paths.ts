@@ -1,6 +1,6 @@
 /**
- * Where drivers and upstream's tools expect a node's volumes, below the kubelet's directory, and the notes that are
- * kept there: what was done for which pod, so that it is undone by whoever comes after a killed agent.
+ * The paths below the kubelet's directory where drivers and upstream tools expect a node's volumes, and the records
+ * kept there of what was done for which pod, so that the successor of a killed agent can undo it.
  */
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
@@ -69,8 +69,8 @@ export class CsiPaths {
   }
 
   /**
-   * Tells whether a mount point is one of the volume's places here. The notes decide, not the name: any pod can give an
-   * inline volume the name of somebody else's PersistentVolume.
+   * Returns whether a mount point belongs to the volume on this node. The records decide, not the name: any pod can
+   * give an inline volume the name of another user's PersistentVolume.
    */
   async isPlaceOf({
     driver,

@@ -1,4 +1,4 @@
-/** What a driver is told of a volume and of the pod that gets it. Pure. */
+/** Builds what a driver is sent about a volume and the pod that uses it. Pure. */
 import { createHash } from 'node:crypto';
 import { isForOneNode } from '../../../api/storage/attachments.js';
 import type {
@@ -127,5 +127,5 @@ export function ownsFiles(
   return fsType !== '' && accessModes.some((mode) => mode === 'ReadWriteOnce' || mode === 'ReadWriteOncePod');
 }
 
-/** One machine at a time may have it, whatever the driver would allow. */
+/** Whether only one machine at a time may use the volume, whatever the driver would allow. */
 export const isExclusive = ({ persistent }: CsiVolume): boolean => persistent !== undefined && isForOneNode(persistent);

@@ -56,7 +56,7 @@ export interface CsiVolumesDeps {
   /** The right to write to a volume that one node at a time may have. */
   readonly leases: {
     acquire(volume: string): Promise<void>;
-    /** The volume is here now: sees to it that nobody writes when the right to is lost. */
+    /** Called once the volume is on this node; ensures that writers are fenced when the lease is lost. */
     guard(volume: string): Promise<void>;
     release(volume: string): Promise<void>;
   };
@@ -147,8 +147,8 @@ export class CsiVolumes {
         volumeLifecycleMode: volume.persistent ? 'Persistent' : 'Ephemeral',
       });
     });
-    // Before the turn: it may take a while until another node has let go, and this pod's other volumes wait for that
-    // too.
+    // The lease is acquired before the lock: another node may take a while to release it, and this pod's other volumes
+    // wait for that too.
     if (isExclusive(volume)) await this.deps.leases.acquire(volume.name);
     return this.turns.take(volume.handle, async () => {
       const attached = volume.persistent && needsAttachment(volume.persistent, declared);
@@ -157,7 +157,7 @@ export class CsiVolumes {
       const published = driver
         ? await this.publishNow(pod, volume, { driver, declared, publishContext, readOnly, directory })
         : { path: target, readOnly: readOnly || volume.readOnly };
-      // Before any container has it: an agent that dies from now on leaves word of its end.
+      // This happens before any container uses the volume, so that the agent's death is noticed from now on.
       if (isExclusive(volume)) await this.deps.leases.guard(volume.name);
       return published;
     });
@@ -262,7 +262,7 @@ export class CsiVolumes {
     );
   }
 
-  /** What the driver says of the volume's way to this node. */
+  /** Returns the driver's metadata for the volume's attachment to this node. */
   private async attachment({ handle, driver, name }: CsiVolume): Promise<Readonly<Record<string, string>>> {
     const { client, clock } = this.deps;
     const wanted = attachmentName(handle, driver, this.node);
@@ -272,7 +272,7 @@ export class CsiVolumes {
         fieldSelector: `metadata.name=${wanted}`,
         resourceVersion: '0',
       });
-      // One that is being deleted says `attached` until the driver has taken the disk away.
+      // An attachment that is being deleted shows `attached` until the driver has detached the disk.
       const status = items.find(({ metadata }) => metadata.name === wanted && !metadata.deletionTimestamp)?.status;
       if (status?.attached) return status.attachmentMetadata ?? {};
       const why = status?.attachError?.message;
@@ -285,7 +285,7 @@ export class CsiVolumes {
     }
   }
 
-  /** After the controller side made the volume larger, its file system follows here. */
+  /** Expands the file system on this node after the controller has expanded the volume. */
   private async expand(volume: CsiVolume, driver: CsiDriver, volumePath: string, staging: string): Promise<void> {
     const { client, clock } = this.deps;
     const present = volume.persistent as PersistentVolume;

@@ -28,16 +28,16 @@ export interface CsiDriver {
 export interface DriverRegistryDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  /** Tells the cluster what drivers there are. Throws what is wrong, and is asked again. */
+  /** Publishes the list of drivers to the cluster. It throws on failure, and is then retried. */
   readonly publish: (drivers: readonly CsiDriver[]) => Promise<void>;
-  /** How often a driver wants to be asked again how many volumes the node can have; undefined for never. */
+  /** The interval at which a driver wants to be polled for the node's volume limit; undefined for never. */
   readonly updatePeriodMs?: (driver: string) => Promise<number | undefined>;
 }
 
 const LOOK_MS = 1_000;
-/** Where no driver is known, and the system tells of none. */
+/** The scan interval while no driver is known and the watcher reports no change. */
 const UNTOLD_MS = 10_000;
-/** A driver that did not answer is asked again after this long. */
+/** The retry delay for a driver that did not respond. */
 const RETRY_MS = 5_000;
 /** The shortest period that a CSIDriver can ask for. */
 const PERIODS_MS = 10_000;
@@ -61,7 +61,7 @@ export class DriverRegistry implements Service {
   private looking: Promise<void> | undefined;
   private turn: Promise<void> = Promise.resolve();
   private watcher: FSWatcher | undefined;
-  /** Something happened in the directory since the last look. */
+  /** Whether the directory has changed since the last scan. */
   private isNews = true;
   private lookedMs = 0;
   private periodsReadMs = -Infinity;
@@ -88,7 +88,7 @@ export class DriverRegistry implements Service {
       this.deps.log.debug('cannot watch for CSI drivers, polling instead', { error: errorText(error) });
     }
     this.cancel = this.deps.clock.interval(LOOK_MS, () => {
-      // Most machines have none, and are told of the first.
+      // Most machines have no driver, and the watcher reports the first one.
       const now = this.deps.clock.monotonicMs();
       if (this.watcher && !this.isNews && this.sockets.size === 0 && now - this.lookedMs < UNTOLD_MS) return;
       this.isNews = false;
@@ -113,7 +113,7 @@ export class DriverRegistry implements Service {
     return [...this.sockets.values()].flatMap(({ driver }) => driver ?? []);
   }
 
-  /** Looks once, after whoever does already: a driver is told one time that it is registered. */
+  /** Scans once, after any scan in progress, so that a driver is notified of its registration only once. */
   look(): Promise<void> {
     const mine = this.turn.then(() => this.lookNow());
     this.turn = mine.catch(() => undefined);

@@ -1,7 +1,7 @@
 /**
- * The messages of the Container Storage Interface (version 1) that a node says and hears, and those by which drivers
- * register with it. Numbers and names are those of the specification. As everywhere in protocol buffers, what is not
- * listed is ignored.
+ * The messages of the Container Storage Interface (version 1) that a node sends and receives, and those by which
+ * drivers register with it. Numbers and names are those of the specification. As always in protocol buffers, unlisted
+ * fields are ignored.
  */
 import { MessageTable, type MessageFields } from '../../../api/protobuf/message-table.js';
 

@@ -25,13 +25,13 @@ export async function publishDrivers(client: Client, nodeName: string, drivers: 
       };
     })
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
-  // Labels first: whoever reads the keys looks for their values.
+  // The labels are written first, because a client that reads the keys looks up their values.
   await labelNode(client, node, drivers);
   const present = await find(client, nodeName);
   if (present) {
     const listed = (present.spec.drivers ?? []).map((one) => ({ ...one, topologyKeys: one.topologyKeys ?? [] }));
     if (sameJson(listed, wanted)) return;
-    // The API lets only the limit of an entry change: that of a driver which says something else now goes first.
+    // The API allows only an entry's limit to change, so an entry that differs in other fields is removed first.
     const fixed = (one: object) =>
       servesFeature(client, 'MutableCSINodeAllocatableCount') ? { ...one, allocatable: {} } : one;
     const kept = listed.filter((one) =>
@@ -66,7 +66,7 @@ export async function updatePeriodMsOf(client: Client, driver: string): Promise<
   return seconds === undefined ? undefined : Number(seconds) * 1000;
 }
 
-/** An attached volume is not detached from a node that says so. Calls must not overlap. */
+/** An attached volume is not detached from a node that reports it in use. Calls must not overlap. */
 export async function reportInUse(client: Client, nodeName: string, volume: string, isInUse: boolean): Promise<void> {
   const before = (await client.get<Node>(NODES, '', nodeName)).status?.volumesInUse ?? [];
   if (before.includes(volume) === isInUse) return;

@@ -80,7 +80,7 @@ const FORMER = 'former ';
 const VOLUME = 'volume ';
 const SWEEP = 'sweep';
 const SWEEP_MS = 10 * 60_000;
-/** A claim that is to grow is looked at again after this long, in milliseconds, while its volume is elsewhere. */
+/** The requeue delay for a claim that is to be expanded while its volume is on another node, in milliseconds. */
 const LOOK_MS = 5_000;
 const RESTORE_LOOK_MS = 1_000;
 
@@ -108,7 +108,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
     reconcile,
   });
 
-  /** By handle: deleted volumes of which this machine may still have something, until that is in the trash. */
+  /** Deleted volumes that may still have data on this machine, by handle, until that data is in the trash. */
   const former = new Map<string, Disposal>();
 
   claims.addHandler({
@@ -156,7 +156,7 @@ export function localProvisioner(deps: ProvisionerDeps, nodeName: string): Contr
   return controller;
 }
 
-/** Only a deletion that a majority recorded starts the clock of the trash. */
+/** Only a deletion that a majority recorded starts the trash's retention period. */
 function disposalOf(volume: PersistentVolume): Disposal {
   const claim = originOf(volume);
   if (isDeletionRecorded(volume))
@@ -187,7 +187,7 @@ interface Parameters {
 const MAX_COPIES = 4;
 const MAX_SYNC_SECONDS = 3_600;
 
-/** What a class says of its volumes. Throws {@link PoolError} for what nobody understands. */
+/** Parses a class's volume parameters. Throws {@link PoolError} for unknown or invalid ones. */
 export function readParameters({ parameters = {} }: StorageClass): Parameters {
   const { copies = '0', syncSeconds = '5', directory = 'false', nfs = 'false', ...others } = parameters;
   const [unknown] = Object.keys(others);
@@ -292,7 +292,7 @@ async function provision(context: Context, claim: PersistentVolumeClaim): Promis
   if (volumes.get('', name)) return;
   const storageClass = await classOf(client, claim);
   if (storageClass?.provisioner !== SKEIN_DRIVER) return;
-  // Its data is sent here, and gets this name when all of it has arrived.
+  // A restored claim's data is sent here, and gets this name once all of it has arrived.
   const isRestored = isRestoredClaim(claim) || trashIdOf(claim) !== undefined;
   if (isRestored && !(await pool.find(name))) return { requeueAfterMs: RESTORE_LOOK_MS };
   say(claim, 'Normal', 'Provisioning', `External provisioner is provisioning volume for claim "${keyOf(claim)}"`);

@@ -71,7 +71,7 @@ export class NfsExports {
     }
   }
 
-  /** Stops the servers that nobody uses or that may not run here, also those of an earlier agent. */
+  /** Stops the servers that are unused or may not run here, including those of an earlier agent. */
   async sweep(): Promise<void> {
     const nowMs = this.deps.clock.monotonicMs();
     for (const volume of await exportedVolumes(this.dataDir)) {

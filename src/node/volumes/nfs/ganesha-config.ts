@@ -37,7 +37,8 @@ export function ganeshaConfig({ volume, term, directory, isRestart, major = 0 }:
       Enable_NLM: false,
       Enable_RQUOTA: false,
       RPC_Ioq_ThrdMax: 16,
-      // Without CAP_SYS_RESOURCE, as in a container, it would not start. Older versions do not know the setting.
+      // Without this setting, the server would not start where it lacks CAP_SYS_RESOURCE, as in a container. Older
+      // versions do not know the setting.
       ...(major >= 6 && { Allow_Set_Io_Flusher_Fail: true }),
     },
     NFSv4: {

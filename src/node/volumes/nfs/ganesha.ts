@@ -66,7 +66,7 @@ export class Ganesha {
     await writeFile(this.file('term'), String(term));
   }
 
-  /** It keeps no data in memory, so it needs no orderly end. */
+  /** The server keeps no data in memory, so it needs no graceful shutdown. */
   async stop(): Promise<void> {
     const pid = await this.pid();
     if (pid === undefined) return;
@@ -75,7 +75,7 @@ export class Ganesha {
       throw new VolumeError(`the NFS server of volume ${this.volume} does not end`);
   }
 
-  /** From a privileged port: the server refuses other users of this machine. */
+  /** Connects from a privileged port: the server refuses other users of this machine. */
   async connect(): Promise<Socket> {
     const host = loopbackAddressOf(this.volume);
     for (let left = CLIENT_PORTS.last - CLIENT_PORTS.first; ; left--) {
@@ -122,7 +122,7 @@ export class Ganesha {
    * volume.
    */
   private async majorVersion(): Promise<number> {
-    // That there is none at all, its start says.
+    // If the server is not installed, starting it reports that.
     const answer = await this.deps.command.run('ganesha.nfsd', ['-v']).catch(() => undefined);
     const output = `${answer?.stdout ?? ''}${answer?.stderr ?? ''}`;
     const problem = versionProblem('ganesha.nfsd', output);

@@ -30,7 +30,7 @@ export function lazyNfsSharing(
   const load = () =>
     (loading ??= (async () => {
       const module = await import('./sharing.js');
-      // Until then every volume seems to be gone, and its server would be stopped.
+      // Until the caches have synced, every volume seems to be gone, and its server would be stopped.
       await Promise.all([deps.volumes.synced, deps.nodes.synced, deps.leasesSynced]);
       sharing = new module.NfsSharing(deps, nodeName, dataDir);
       if (isStopped) sharing.stop();

@@ -29,7 +29,10 @@ export interface Placement {
   readonly self: string;
 }
 
-/** All nodes choose alike, so that they ask the same one to take over. Undefined if no node with the data is alive. */
+/**
+ * All nodes make the same choice, so that they ask the same node to take over. Returns undefined if no node with the
+ * data is alive.
+ */
 export function serverOf({ volume, lease, nodeNamed, self }: Placement): string | undefined {
   if (annotationOf(volume, COPIES) === undefined) return nodesOfVolume(volume)[0];
   const isAlive = (name: string) => name === self || isReady(nodeNamed(name));

@@ -1,7 +1,7 @@
 /**
- * The NFS mounts of pods whose volume is on another node. A mount is good for one term of the volume: after a move, the
- * containers that use it are killed and it is unmounted, so that they start again with a new one. A file beside each
- * mount tells a later agent of it.
+ * The NFS mounts of pods whose volume is on another node. A mount is valid for one term of the volume: after a move,
+ * the containers that use it are killed and it is unmounted, so that they restart with a new one. A file beside each
+ * mount records it for a later agent.
  */
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';

@@ -1,6 +1,5 @@
 /**
- * This node's part in volumes of a class with `nfs: 'true'`: it serves those that it has, and mounts those that others
- * have.
+ * Handles volumes of a class with `nfs: 'true'` on this node: it serves the local ones and mounts those of other nodes.
  */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';

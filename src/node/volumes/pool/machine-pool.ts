@@ -48,7 +48,7 @@ export interface PoolUsers {
 const BTRFS_MAGIC = 0x9123683e;
 const MIN_FILE_BYTES = 256 * 2 ** 20;
 const MOUNT_TIMEOUT_MS = 120_000;
-/** This much more than the volumes have may the file occupy: a share of its size, and no more than this many bytes. */
+/** The unused space that the file may occupy before it is trimmed: a share of its size, capped at this many bytes. */
 const MAX_UNUSED = 1 / 8;
 const MAX_UNUSED_BYTES = 2 ** 30;
 /** Smaller gaps stay with the file: what is written there again costs the disk below no new extents. */
@@ -242,7 +242,7 @@ export class MachinePool implements VolumePool {
     const made = await this.isMade();
     const problem = await this.problem();
     if (problem !== undefined) {
-      // Never a new directory beside data that is only not in reach now.
+      // A new directory must never be created beside data that is only temporarily unreachable.
       if (made) throw new PoolError('ERR_POOL', `the volumes of this machine cannot be opened: ${problem}`);
       this.why = problem;
       await mkdir(this.plain, { recursive: true, mode: 0o711 });
@@ -253,7 +253,7 @@ export class MachinePool implements VolumePool {
     else if (!(await isBtrfs(this.mount))) await mountFile(this.disk, this.file, () => this.fileSize());
     const pool = new BtrfsPool(this.deps.command, this.subvolumes, this.deps.log);
     await pool.prepare();
-    // Not on a file system that others use too.
+    // This is skipped on a file system that others use too.
     if (await isMountPoint(this.mount)) await keepQuotasConsistent(this.deps.command, this.mount);
     this.limited = pool;
     return pool;

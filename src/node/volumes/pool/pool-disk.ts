@@ -27,7 +27,7 @@ const runner =
 const btrfsArguments = (options: string, device: string, target: string) =>
   mountArguments('btrfs', parseMountOptions([options]), deviceSource(device), target);
 
-/** Made when it is missing, with the size that `bytes` says. */
+/** Mounts the file. If it is missing, it is first created with the size given by `bytes`. */
 export async function mountFile({ command, log, mount }: PoolDisk, file: string, bytes: () => Promise<number>) {
   const run = runner(command);
   try {
@@ -50,7 +50,7 @@ export async function mountFile({ command, log, mount }: PoolDisk, file: string,
     await run('mount', ...btrfsArguments('noatime,nodiscard', device, mount));
     // What btrfs keeps in memory need not be there a second time. Not every disk below can do that.
     await command.run('losetup', ['--direct-io=on', device]);
-    // While it is mounted it stays; afterwards nobody has to think of it.
+    // The loop device stays while it is mounted, and is released automatically afterwards.
     await command.run('losetup', ['--detach', device]);
   } catch (error) {
     if (error instanceof PoolError) throw error;

@@ -1,5 +1,5 @@
 /**
- * Who has the pool's file system mounted. A btrfs that failed can be mounted again only after every mount of it is
+ * Finds the mounts of the pool's file system. A btrfs that failed can be mounted again only after every mount of it is
  * gone.
  */
 import { lstat, mkdir, readdir, readFile, readlink, realpath, rmdir, unlink, writeFile } from 'node:fs/promises';

@@ -24,7 +24,7 @@ export interface PoolRecoveryDeps {
 }
 
 const CHECK_MS = 5_000;
-/** With less, the replay of btrfs's log or the first writes would fail again. */
+/** With less free space, the replay of btrfs's log or the first writes would fail again. */
 export const ROOM_BYTES = 128 * 2 ** 20;
 /** The pause between attempts doubles up to this, so that a broken disk does not restart pods all the time. */
 const MAX_PAUSE_MS = 300_000;
@@ -34,7 +34,7 @@ export class PoolRecovery implements Service {
   private readonly gauge: Gauge;
   private cancel: Cancel | undefined;
   private running: Promise<void> | undefined;
-  /** Also while the pool is not mounted because the last attempt failed halfway. */
+  /** Also true while the pool is not mounted because the last attempt failed halfway. */
   private isFailed = false;
   private triedAtMs = -Infinity;
   /** Attempts since the pool last stayed writable for a long time. */
@@ -90,7 +90,7 @@ export class PoolRecovery implements Service {
     this.deps.onChange();
   }
 
-  /** In the log too: a peer with a full disk may be unable to store an Event. */
+  /** The message is logged too: a peer with a full disk may be unable to store an Event. */
   private say(type: EventType, reason: string, message: string): void {
     const { node } = this;
     this.deps.log[type === 'Normal' ? 'info' : 'warn']('volume pool recovery', { reason, message });

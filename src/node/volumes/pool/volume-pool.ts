@@ -17,13 +17,13 @@ export interface VolumeUse {
   readonly isReadOnly?: boolean;
 }
 
-/** What a file system says of inodes, as statfs(2) does. */
+/** Returns a file system's inode usage from its statfs(2) counts. */
 export function inodesOf({ files, ffree }: { readonly files: number; readonly ffree: number }) {
   return { total: files, free: ffree };
 }
 
 export interface VolumePool {
-  /** Undefined where sizes are enforced, else why not; asked after {@link create}. */
+  /** The reason why sizes are not enforced, or undefined if they are; read after {@link create}. */
   readonly unlimited: string | undefined;
   /**
    * Makes an empty volume; nothing happens to one that is there. Throws {@link PoolError}.
@@ -37,7 +37,7 @@ export interface VolumePool {
   /** Erases a volume that has no files; nothing happens when there is none. Data goes to the trash instead. */
   remove(name: string): Promise<void>;
   use(name: string): Promise<VolumeUse>;
-  /** Names of volumes that nobody has written to: all that may go without being asked for. */
+  /** Lists the volumes that have not been written to, the only ones that may be removed without a request. */
   listEmpty(): Promise<string[]>;
   /** Gives room that deleted files had back to the disk below, where there is one. */
   trim?(): Promise<void>;

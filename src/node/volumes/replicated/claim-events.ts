@@ -1,4 +1,4 @@
-/** Events about a volume go to its claim, where its users look. */
+/** Events about a volume are recorded on its claim, where its users look for them. */
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 

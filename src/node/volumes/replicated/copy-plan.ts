@@ -9,22 +9,22 @@ export interface CopyPlan {
   readonly targets: readonly string[];
   /** Machines that have a copy and keep it, whether the next one arrives or not. */
   readonly kept: readonly string[];
-  /** Those whose copies are to be made elsewhere. */
+  /** Machines whose copies are to be recreated elsewhere. */
   readonly givenUp: readonly string[];
   readonly copies: number;
 }
 
 /** Machines at which the last copy did not arrive. */
 export interface Refusals {
-  /** Who failed last comes last. */
+  /** The machines in order of failure, the most recent last. */
   readonly all: readonly string[];
   /** None has for {@link REPLACE_MS}. */
   readonly lasting: readonly string[];
 }
 
 /**
- * A machine that is not ready, or takes no copy, for this long is not waited for any more when another can take its
- * place, in milliseconds.
+ * How long a machine may be not ready, or accept no copy, before it is replaced if another can take its place, in
+ * milliseconds.
  */
 export const REPLACE_MS = 60_000;
 
@@ -79,7 +79,9 @@ export function planCopies(
   return { targets: [...living, ...chosen], kept, givenUp, copies };
 }
 
-/** Who has a copy afterwards. One that was given up is better than nothing until another has arrived. */
+/**
+ * Returns the machines that have a copy afterwards. An abandoned copy is better than none until another has arrived.
+ */
 export function copiesAfter({ kept, givenUp, copies }: CopyPlan, reached: Iterable<string>): string[] {
   const holders = new Set([...kept, ...reached]);
   for (const home of givenUp) if (holders.size < copies) holders.add(home);

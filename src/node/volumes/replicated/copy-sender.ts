@@ -1,6 +1,6 @@
 /**
- * Brings snapshots to other machines, each as its difference from the newest one that both have. One of a volume at a
- * time goes to a machine.
+ * Sends snapshots to other machines, each as a delta from the newest one that both have. A machine is sent one snapshot
+ * of a volume at a time.
  */
 import { withTimeout, type Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
@@ -27,9 +27,9 @@ export interface CopySenderDeps {
 interface Shipment {
   readonly volume: string;
   readonly number: SnapshotNumber;
-  /** It was taken just now: what another machine has under its number is something else. */
+  /** The snapshot was just taken, so anything that another machine has under its number is different data. */
   readonly isNew: boolean;
-  /** This machine has no more than a copy itself: what another has under a higher number is newer. */
+  /** This machine has only a copy itself, so another machine's snapshot with a higher number is newer. */
   readonly isCopy?: boolean;
   /** Whether a machine is ready for another snapshot: it does not wait for this one to arrive anywhere. */
   readonly isAnyWaiting: () => boolean;
@@ -45,13 +45,16 @@ interface Sending {
 }
 
 /**
- * Nothing is sent any more to a machine that is not ready for this long: a connection that was cut may take minutes to
- * end.
+ * Transfers are aborted once their target has been not ready for this long: a broken connection may take minutes to
+ * close.
  */
 const GIVE_UP_MS = 15_000;
-/** Once one machine has a snapshot, the others are waited for this long; then theirs go on beside the next ones. */
+/**
+ * How long to wait for the other machines once one has a snapshot; their transfers then continue alongside the next
+ * ones.
+ */
 const OTHERS_MS = 2_000;
-/** A machine without room is left alone for this long. */
+/** The retry delay for a machine that is out of space. */
 const NO_ROOM_MS = 30_000;
 
 export class CopySender {
@@ -62,7 +65,7 @@ export class CopySender {
     private readonly stopped: AbortSignal,
   ) {}
 
-  /** To be called again and again. */
+  /** Must be called periodically. */
   giveUpWhoIsAway(): void {
     const { nodes, clock } = this.deps;
     for (const { target, abort } of this.sending) {
@@ -71,7 +74,7 @@ export class CopySender {
     }
   }
 
-  /** Those of the machines that can take a snapshot of the volume now. */
+  /** Returns the targets that can receive a snapshot of the volume now. */
   free(volume: string, targets: readonly string[], tracker: CopyTracker): string[] {
     const busy = this.of(volume).map(({ target }) => target);
     return targets.filter((target) => !busy.includes(target) && !tracker.rests(target, this.deps.clock.monotonicMs()));

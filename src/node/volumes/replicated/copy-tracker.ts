@@ -4,17 +4,17 @@
 import { REPLACE_MS, type Refusals } from './copy-plan.js';
 import { oldestOf, type SnapshotNumber } from './snapshot-number.js';
 
-/** A copy that is overdue by this long does not take the volume's place unasked, in milliseconds. */
+/** A copy that is overdue by this many milliseconds does not replace the volume automatically. */
 export const OUTDATED_MS = 60_000;
 
 export class CopyTracker {
   private readonly copies = new Map<string, { readonly number: SnapshotNumber; readonly atMs: number }>();
-  /** Since when nothing arrives; who failed last comes last. */
+  /** The machines that copies fail to reach, and since when; the most recent failure is last. */
   private readonly failing = new Map<string, { readonly sinceMs: number; readonly nextMs: number }>();
 
   constructor(private readonly sinceMs: number) {}
 
-  /** Also when it arrived earlier, and is found to be up to date still. */
+  /** Also called when the snapshot arrived earlier and is found to be still up to date. */
   arrived(node: string, number: SnapshotNumber, nowMs: number): void {
     this.copies.set(node, { number, atMs: nowMs });
     this.failing.delete(node);
@@ -45,8 +45,8 @@ export class CopyTracker {
   }
 
   /**
-   * The oldest snapshot from which another machine may go on; one that nobody has when all copies are outdated.
-   * Undefined: too early to say.
+   * Returns the oldest snapshot from which another machine may take over, or one that no machine has if all copies are
+   * outdated. Returns undefined if it is too early to know.
    */
   least(term: number, syncMs: number, nowMs: number): SnapshotNumber | undefined {
     const isRecent = (atMs: number) => nowMs - atMs < syncMs + OUTDATED_MS;

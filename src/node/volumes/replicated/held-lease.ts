@@ -1,6 +1,6 @@
 /**
- * One Lease while this agent holds it: renews it, records snapshots in it, and stops the volume's writers when it runs
- * out.
+ * Manages one Lease while this agent holds it: renews it, records snapshots in it, and stops the volume's writers when
+ * it expires.
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -53,15 +53,15 @@ interface Deps extends HeldLeaseDeps {
 export class HeldLease {
   /** What `WriteLeases.grants` was when a pod last got the volume. */
   grant = 0;
-  /** For the next renewal to say. */
+  /** The value to write with the next renewal. */
   least: SnapshotNumber | undefined;
   private lineage: Lineage;
   private wantedTerm = 0;
   /** The term whose lineage is on the disk. */
   private savedTerm: number | undefined;
   /**
-   * When the newest successful renewal was asked for; undefined after a restart: until there is one, the guard knows
-   * how long writers may go on.
+   * When the latest successful renewal was requested; undefined after a restart. Until there is one, the guard knows
+   * how long writers may continue.
    */
   private renewedMs: number | undefined;
   /** Undefined until the disk was compared with the Lease. Renewals do not wait for that. */
@@ -70,13 +70,13 @@ export class HeldLease {
   private isRenewing = false;
   private isStopping = false;
   private isReported = false;
-  /** It may have been given back: nobody knows before the next renewal. */
+  /** The Lease may have been released; that is unknown until the next renewal. */
   private isReleasing = false;
   private isOver = false;
   private lastFailure = 'no answer';
   private readonly writes = new KeyedMutex();
 
-  /** @param isUnfenced the Lease says so, and no write that says otherwise has been sent. */
+  /** @param isUnfenced the Lease is marked unfenced, and no write that removes the mark has been sent. */
   constructor(
     private readonly deps: Deps,
     private readonly volume: string,
@@ -91,7 +91,7 @@ export class HeldLease {
     return termOf(this.lease);
   }
 
-  /** For how long writers may go on. */
+  /** How long writers may continue. */
   get leftMs(): number {
     return this.isUnfenced
       ? Infinity
@@ -129,7 +129,7 @@ export class HeldLease {
     await this.inTurn(() => this.renew());
   }
 
-  /** To be called twice a second. */
+  /** Must be called twice a second. */
   check(): void {
     const { clock, log } = this.deps;
     const { volume, renewedMs } = this;
@@ -140,7 +140,7 @@ export class HeldLease {
         log.debug('failed to read a volume', { volume, error: errorText(error) }),
       );
     }
-    // Not in the next renewal, which may be waiting for an answer that never comes.
+    // This is not left to the next renewal, which may be waiting for a response that never comes.
     if (this.isUnfenced) void this.fenceIfReplaceable();
     if (this.isRenewing || (renewedMs !== undefined && clock.monotonicMs() - renewedMs < VOLUME_RENEW_MS)) return;
     this.isRenewing = true;
@@ -163,7 +163,7 @@ export class HeldLease {
     if (this.lineage.at(-1)?.term !== term) return false;
     this.lineage = withHead(this.lineage, count);
     const isRecorded = () => lineageOf(this.lease).some((one) => one.term === term && one.count >= count);
-    // The first write fails if somebody has annotated the Lease.
+    // The first write fails if another client has annotated the Lease.
     for (let tries = 0; tries < 2 && !isRecorded(); tries++) if (!(await this.tryToRenew())) return false;
     return isRecorded() && !this.isOver;
   }
@@ -226,7 +226,7 @@ export class HeldLease {
       });
     }
     const newest = newestOf(local.snapshots);
-    // If the Lease is out of a backup, the replicator asks for a later term, which comes with a lineage.
+    // If the Lease was restored from a backup, the replicator requests a later term, which comes with a lineage.
     if (this.lineage.length === 0 && !local.isShared && (newest?.term ?? 0) <= this.term)
       this.lineage = continued(local.lineage ?? [], newest, this.term, this.deps.termId());
     // A machine without the data must not get the lineage, or a backup that it loads would pass for the same data.
@@ -276,7 +276,7 @@ export class HeldLease {
     else await this.lose(lease);
   }
 
-  /** Before any write that removes the mark "unfenced": from then on, others may count the time. */
+  /** Must run before any write that removes the "unfenced" mark: from then on, other nodes may time out the Lease. */
   private async armGuard(): Promise<void> {
     const { clock, ensureDeadline, isSelfRemoved, onRenewed } = this.deps;
     if (!this.isUnfenced) {
@@ -297,7 +297,7 @@ export class HeldLease {
     const { clock, log, onRenewed, saveLineage } = this.deps;
     const { volume, term } = this;
     const leftMs = this.isUnfenced ? Infinity : VOLUME_FENCE_MS - (clock.monotonicMs() - askedMs);
-    // Told first: whoever writes from now on is known to be stopped.
+    // The callback runs first, so that any writer from now on is certain to be fenced.
     if (leftMs > 0) await onRenewed(volume, leftMs);
     this.renewedMs = askedMs;
     this.isReleasing = this.isReported = false;

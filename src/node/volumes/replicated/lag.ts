@@ -1,6 +1,6 @@
 /**
- * How far behind a volume its newest copy may be: what is missing when its machine is lost. A claim tells it in steps,
- * so that it is not written with each copy. Pure.
+ * How far a volume's newest copy may lag behind it, which is what is lost with its machine. A claim reports the lag in
+ * steps, so that it is not updated with each copy. Pure.
  */
 export interface LastCopy {
   /** When what it has was taken. */
@@ -15,7 +15,7 @@ const STEPS_S = [10, 20, 30, 60, 120, 300, 600, 1_800, 3_600, 21_600, 86_400];
 export const mostBehindMs = ({ takenMs, tookMs }: LastCopy, syncMs: number, nowMs: number): number =>
   Math.max(nowMs - takenMs, syncMs + tookMs);
 
-/** @param shown what the claim says now: a little less is not worth a write. */
+/** @param shown the value that the claim shows now: a slightly lower one is not worth a write. */
 export function shownSeconds(behindMs: number, shown?: number): number {
   const seconds = behindMs / 1000;
   if (shown !== undefined && seconds <= shown && seconds > shown / 3) return shown;

@@ -31,7 +31,7 @@ export const VOLUME_TAKEOVER_MS = 12_000;
 /** The snapshot that has all of a volume that was given back. */
 export const FINAL_SNAPSHOT = 'volumes.skein.dev/final-snapshot';
 /**
- * While it is held: the oldest snapshot from which another machine may go on. Whatever is newer than that goes to the
+ * While the Lease is held, the oldest snapshot from which another machine may take over. Anything newer goes to the
  * trash when one does.
  */
 export const LEAST_SNAPSHOT = 'volumes.skein.dev/least-snapshot';
@@ -40,8 +40,9 @@ export const LINEAGE = 'volumes.skein.dev/lineage';
 /** `<instance> <renewTime>`. Older releases keep annotations as they are, so it counts only beside that `renewTime`. */
 export const INSTANCE = 'volumes.skein.dev/instance';
 /**
- * The holder does not stop when it cannot renew, so nobody may take the volume. The value stands in for
- * {@link LEAST_SNAPSHOT}, which then names a snapshot that nobody has: that keeps older releases away too.
+ * The holder does not stop when it cannot renew, so no other node may take the volume. The value replaces
+ * {@link LEAST_SNAPSHOT}, which then names a snapshot that no machine has, so that older releases do not take over
+ * either.
  */
 export const UNFENCED = 'volumes.skein.dev/unfenced';
 /**
@@ -99,7 +100,7 @@ export interface Local {
   /** Whether there is a volume that was written to here, once. */
   readonly hasVolume: boolean;
   readonly snapshots: readonly SnapshotNumber[];
-  /** As this machine's disk has it. */
+  /** The lineage stored on this machine's disk. */
   readonly lineage?: Lineage;
   /** The pool refuses writes. */
   readonly isReadOnly?: boolean;
@@ -110,8 +111,8 @@ export interface Local {
   /** The holder is not among the registered peers. */
   readonly isLastRemoved?: boolean;
   /**
-   * Containers have it as a device: nobody can tell who writes, so nobody is stopped, and it is taken only from a
-   * machine that is no node any more.
+   * Containers use the volume as a device. Its writers cannot be identified, so none is stopped, and it is taken over
+   * only from a machine that is no longer a node.
    */
   readonly isDevice?: boolean;
   /** The Lease names this node, but an earlier boot or a clone of this machine renewed it. */
@@ -171,7 +172,7 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
   );
 }
 
-/** For the node that the Lease names. */
+/** Plans the acquisition for the node that the Lease names. */
 function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
   if (isMissing(local)) return wait('its data is missing on this machine: the Events of its claim say what to do');
   const isHeld = Boolean(lease.spec?.holderIdentity);
@@ -179,7 +180,7 @@ function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
     return wait(`an earlier boot or a clone of node ${local.node} holds it`, VOLUME_TAKEOVER_MS - idleMs);
   const newest = newestOf(local.snapshots);
   const isOld = isRolledBack(lease, local);
-  // Once the copies were asked, an old disk may go on wherever a copy of that age could.
+  // Once the copies have been queried, an old disk may be used wherever a copy of that age could be.
   if (isOld && !(local.hasAskedCopies && isAtLeast(newest, leastOf(lease)))) {
     const why = 'the data on this machine is older than what it had before: the Events of its claim say more';
     return { ...wait(why), isRolledBack: true };
@@ -200,7 +201,7 @@ export function leastAfterTaking(lease: Lease | undefined, local: Local, term: n
   return isHandedOver ? newest : { term, count: 0 };
 }
 
-/** What a holder says in its Lease. */
+/** What a holder records in its Lease. */
 export interface Tenure {
   readonly node: string;
   readonly instance: string;

@@ -25,13 +25,13 @@ export interface LeaseWriterDeps {
   readonly log: Logger;
   readonly instance: MachineInstance;
   readonly receipts: ReceiptStore;
-  /** The PersistentVolume, with which the Lease goes. */
+  /** Returns the Lease's owner, the PersistentVolume with which it is deleted. */
   readonly ownerOf: (volume: string) => OwnerReference | undefined;
 }
 
 /**
- * Who wrote a Lease that names this node: this boot (or an older release), whoever last used this disk before it, or
- * somebody else.
+ * The writer of a Lease that names this node: this boot (or an older release), the last user of this disk before it, or
+ * another writer.
  */
 export type Author = 'self' | 'earlier-boot' | 'other';
 
@@ -74,7 +74,7 @@ export class LeaseWriter {
     return isUnfenced(lease) && (await this.receipts.of(volume))?.isUnfenced === true;
   }
 
-  /** Takes or renews. Undefined when somebody was faster. */
+  /** Acquires or renews the Lease. Returns undefined if another writer was first. */
   async hold(
     volume: string,
     lease: Lease | undefined,

@@ -66,8 +66,8 @@ export function descendsFrom(lineage: Lineage, snapshot: Term): boolean {
 }
 
 /**
- * The lineage of a writer that goes on in `term` from the newest snapshot of its disk, which must not be of a later
- * term.
+ * Returns the lineage of a writer that continues in `term` from the newest snapshot on its disk, which must not be of a
+ * later term.
  */
 export function continued(onDisk: Lineage, newest: SnapshotNumber | undefined, term: number, id: string): Lineage {
   if (!newest) return [{ term, count: 0, id }];

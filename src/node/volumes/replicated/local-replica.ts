@@ -1,6 +1,6 @@
 /**
- * Every way in which other data takes the place of what this machine has of a volume. Whatever the new data does not
- * descend from goes to the trash first, so the volume and its snapshots on one disk always form a single line.
+ * Implements every way in which other data replaces this machine's data of a volume. Whatever the new data does not
+ * descend from goes to the trash first, so the volume and its snapshots on one disk always form a linear history.
  */
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
@@ -34,7 +34,7 @@ export interface LocalReplicaDeps {
   readonly stopWriters: (volume: string) => Promise<void>;
 }
 
-/** For a machine to say which snapshots it has. */
+/** The timeout for a machine to list its snapshots. */
 const ASK_MS = 10_000;
 
 const staleWriter = (note: string): Disposal => ({ cause: 'set-aside', reason: 'StaleWriter', note });
@@ -54,7 +54,7 @@ export class LocalReplica {
   ): Promise<void> {
     const { informer, disk, volumes } = this.deps;
     const leases = this.deps.leases();
-    // Until then no volume seems to be this machine's.
+    // Until the informer has synced, no volume seems to be this machine's.
     await informer.synced;
     const lease = informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
     if (leases.isMine(volume)) throw new Refused(`node ${this.node} has the volume itself`);
@@ -78,8 +78,8 @@ export class LocalReplica {
   }
 
   /**
-   * For the last holder, whose disk was rolled back: fetches the newest snapshot that a ready machine has, if that is
-   * newer, and makes the volume from it. Resolves with that machine. Throws when one does not answer.
+   * Recovers the last holder after its disk was rolled back: fetches the newest snapshot that a ready machine has, if
+   * that is newer, and creates the volume from it. Resolves with that machine. Throws if a machine does not respond.
    */
   async catchUp(volume: PersistentVolume, lease: Lease): Promise<string | undefined> {
     const { clock, disk, nodes, transport, stopWriters } = this.deps;
@@ -125,7 +125,8 @@ export class LocalReplica {
   }
 
   /**
-   * For a former writer to which no copy comes any more: its last writes belong where an administrator can find them.
+   * Retires the volume of a former writer that no longer receives copies: its last writes belong where an administrator
+   * can find them.
    */
   async retire(volume: string, lease: Lease): Promise<void> {
     await this.deps.leases().unlessMine(volume, async () => {
@@ -170,7 +171,10 @@ export class LocalReplica {
     await disk.saveLineage(volume, lineage);
   }
 
-  /** Oldest first. Without a lineage in the Lease nobody can tell, and copies are replaced by number. */
+  /**
+   * Returns the diverged snapshots, oldest first. Without a lineage in the Lease they cannot be identified, and copies
+   * are replaced by number.
+   */
   private async diverged(volume: string, lineage: Lineage): Promise<SnapshotNumber[]> {
     const { disk } = this.deps;
     const own = await disk.lineageOf(volume);
@@ -180,7 +184,7 @@ export class LocalReplica {
     const unique = snapshots.filter(
       (one, at) => snapshots.findIndex((other) => compareNumbers(one, other) === 0) === at,
     );
-    // Those before an ancestor are ancestors too, even if the lineage has forgotten their terms.
+    // Snapshots before an ancestor are ancestors too, even if the lineage no longer lists their terms.
     return unique.slice(unique.findLastIndex(isAncestor) + 1);
   }
 

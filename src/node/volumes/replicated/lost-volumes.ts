@@ -46,13 +46,16 @@ export interface LostVolumesDeps extends ControllerDeps {
   readonly local: (volume: string) => Promise<OnDisk>;
 }
 
-/** Set by the user: the node whose data nobody waits for any more. */
+/** Set by the user to name the node whose data is no longer waited for. */
 export const GIVE_UP = 'volumes.skein.dev/give-up';
-/** Volumes are looked for, and the Event is repeated, this often, in milliseconds. */
+/** The interval at which volumes are checked and the Event is repeated, in milliseconds. */
 const LOOK_MS = 5 * 60_000;
-/** While something is about to change. */
+/** The requeue delay while a change is imminent. */
 const SOON_MS = 2_000;
-/** Machines with a copy are asked again, and a former writer looks whether it still gets copies. */
+/**
+ * The interval at which machines with a copy are queried again, and a former writer checks whether it still gets
+ * copies.
+ */
 const RETRY_MS = 15_000;
 
 export function lostVolumes(deps: LostVolumesDeps, node: string): Controller {
@@ -88,7 +91,7 @@ async function reconcile(deps: LostVolumesDeps, node: string, name: string): Pro
   if (!lease || !volume) return;
   const isNamed = lastHolderOf(lease) === node;
   const resume = async () => ({ requeueAfterMs: (await deps.leases.resume(name, false)) ? SOON_MS : LOOK_MS });
-  // After a reboot, only its holder can give back the Lease of a driver's volume.
+  // After a reboot, only its holder can release the Lease of a driver's volume.
   if (volume.spec?.csi?.driver !== SKEIN_DRIVER) return isNamed ? resume() : undefined;
   if (volume.metadata.deletionTimestamp) return;
   const local = await deps.local(name);
@@ -96,7 +99,7 @@ async function reconcile(deps: LostVolumesDeps, node: string, name: string): Pro
   if (isAwaited && isMissing(local)) return handleMissing(deps, node, volume, lease);
   if (isAwaited && isRolledBack(lease, local)) return handleRolledBack(deps, node, volume, lease);
   if (isGivenUp(lease, node)) {
-    // It must not count for a later loss.
+    // The annotation must not apply to a later loss.
     const metadata = { annotations: { [GIVE_UP]: null } };
     await deps.client.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(name), 'merge', { metadata });
   }
@@ -142,7 +145,7 @@ async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: Per
   return { requeueAfterMs: RETRY_MS };
 }
 
-/** The user's annotation goes with this write. */
+/** This write also removes the user's annotation. */
 async function giveUp({ client, log }: LostVolumesDeps, volume: string, lease: Lease): Promise<void> {
   await client.update<Lease>(LEASES, releasedLease(lease, undefined));
   log.warn('gave up a volume whose data is missing', { volume });

@@ -23,15 +23,15 @@ export class OutgoingClones {
     this.directory = join(root, OUTGOING);
   }
 
-  /** Also removes what was being sent when the agent ended. */
+  /** Also removes what was being sent when the agent exited. */
   async prepare(): Promise<void> {
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
     for (const name of await readdir(this.directory)) await this.remove(join(this.directory, name));
   }
 
   /**
-   * The volume as it is now, as that snapshot of `as`. The snapshot is deleted afterwards; `onLeft` is told if that
-   * fails.
+   * Streams the volume's current content as the given snapshot of `as`. The snapshot is deleted afterwards; `onLeft` is
+   * called if that fails.
    */
   async send(volume: string, as: string, number: SnapshotNumber, onLeft: (error: unknown) => void): Promise<Readable> {
     checkVolumeName(volume);

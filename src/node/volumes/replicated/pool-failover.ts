@@ -95,7 +95,7 @@ export class PoolFailover implements Service {
     return true;
   }
 
-  /** Only pods that a controller creates again. */
+  /** Evicts only pods that a controller recreates. */
   private async evictPods({ spec }: PersistentVolume): Promise<void> {
     const { client } = this.deps;
     const { namespace, name: claim = '' } = spec?.claimRef ?? {};

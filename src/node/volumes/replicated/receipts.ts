@@ -14,8 +14,8 @@ import { checkVolumeName } from '../pool/volume-pool.js';
 
 export interface Receipt {
   /**
-   * In milliseconds: of the last two writes that succeeded (a read may overlap a renewal), then of those whose outcome
-   * is unknown.
+   * The times in milliseconds of the last two successful writes (a read may overlap a renewal), then of writes whose
+   * outcome is unknown.
    */
   readonly times: readonly number[];
   /** The Lease is marked as unfenced, and no write that removes the mark has been sent. */
@@ -51,7 +51,7 @@ export class Receipts {
     return this.known.get(volume);
   }
 
-  /** Before a write. `atMs` is undefined for one that keeps the `renewTime`. */
+  /** Called before a write. `atMs` is undefined for a write that keeps the `renewTime`. */
   async asking(volume: string, atMs: number | undefined, staysUnfenced: boolean): Promise<void> {
     const before = await this.of(volume);
     const times = [...(before?.times ?? []), ...(atMs === undefined ? [] : [atMs])];

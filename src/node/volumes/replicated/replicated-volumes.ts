@@ -1,6 +1,6 @@
 /**
- * Volumes with copies on other machines, as this node sees them: the parts put together. What each does is said in its
- * own file.
+ * Assembles this node's components for volumes with copies on other machines. Each component is described in its own
+ * file.
  */
 import type { Readable } from 'node:stream';
 import { rfc3339, type Clock } from '../../../base/clock.js';
@@ -74,7 +74,7 @@ export interface VolumeSource {
 }
 
 export class ReplicatedVolumes implements Receiver {
-  /** In the order to start them. */
+  /** The services, in start order. */
   readonly services: readonly Service[];
   readonly leases: WriteLeases;
   private readonly informer: Informer<Lease>;
@@ -212,8 +212,8 @@ export class ReplicatedVolumes implements Receiver {
   }
 
   /**
-   * See `VolumeArchivesDeps`. The Lease speaks of snapshots that nobody has any more: whoever takes the volume makes
-   * and sends a new one.
+   * See `VolumeArchivesDeps`. The Lease refers to snapshots that no longer exist, so the node that acquires the volume
+   * takes and sends a new one.
    */
   async loaded(volume: string): Promise<void> {
     if (!this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume))) return;
@@ -306,7 +306,7 @@ export class ReplicatedVolumes implements Receiver {
     for (const home of homes) {
       if (home === this.node) continue;
       try {
-        // Before the request: a worker can delete its own Node before it answers.
+        // The Node is read before the request: a worker can delete its own Node before it responds.
         const sender = this.deps.nodes.get('', home);
         const isTrusted = sender !== undefined && workerIdOf(sender) === undefined;
         const content = await (snapshot === undefined
@@ -349,7 +349,10 @@ export class ReplicatedVolumes implements Receiver {
     return snapshots;
   }
 
-  /** The claim says whether there is a copy, and how far behind. Written when that changes, not with each copy. */
+  /**
+   * Reports on the claim whether there is a copy, and its lag. The claim is updated when that changes, not with each
+   * copy.
+   */
   private async tell(volume: PersistentVolume, behindMs: number | undefined): Promise<void> {
     const { syncMs, copies } = settingsOf(volume);
     if (copies === 0) return;

@@ -37,7 +37,7 @@ export interface ReplicationDeps extends Omit<ReplicatorDeps, 'leases' | 'snapsh
 }
 
 export interface Replication {
-  /** In the order to start them. */
+  /** The services, in start order. */
   readonly services: readonly Service[];
   /** The informer of all Leases in kube-system. */
   readonly informer: Informer<Lease>;
@@ -55,7 +55,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   const stopWriters = (volume: string) => guard.end(volume);
   const replica = new LocalReplica({ ...deps, informer, leases: () => leases, stopWriters }, node);
 
-  // This node is there as soon as any are known.
+  // This node is in the cache as soon as any node is.
   const isGone = (name: string) => nodes.get('', node) !== undefined && nodes.get('', name) === undefined;
 
   async function local(name: string): Promise<OnDisk> {

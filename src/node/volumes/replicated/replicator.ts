@@ -54,8 +54,8 @@ interface Progress {
   /** The newest that some other machine has. */
   copied: LastCopy | undefined;
   /**
-   * Set while nothing is written: what the copies have, where they are, and since when nobody looked whether they are
-   * still there.
+   * Set while nothing is written: the snapshot that the copies have, where they are, and when their presence was last
+   * checked.
    */
   quiet: { readonly number: SnapshotNumber; readonly targets: readonly string[]; readonly sinceMs: number } | undefined;
 }
@@ -66,7 +66,7 @@ interface Delivery {
   readonly tracker: CopyTracker;
   /** The number of machines that have the volume, according to the PersistentVolume. */
   noted: number;
-  /** When those that have it were last asked whether they still do. */
+  /** When the machines that have the snapshot were last asked whether they still do. */
   askedMs: number;
   busy: boolean;
   nextMs: number;
@@ -84,9 +84,9 @@ const QUIET_BYTES = 256;
 const QUIET_MS = 60_000;
 
 const TICK_MS = 500;
-/** After a copy that reached nobody. */
+/** The retry delay after a copy that reached no machine. */
 const RETRY_MS = 1_000;
-/** After a last copy that did not arrive, whatever `syncSeconds` is: a pod may wait for it. */
+/** The retry delay after a final copy that did not arrive, regardless of `syncSeconds`: a pod may be waiting for it. */
 const REDELIVER_MS = 5_000;
 
 export class Replicator implements Service {
@@ -181,7 +181,10 @@ export class Replicator implements Service {
     }
   }
 
-  /** The pod may be placed wherever a copy is, also where nobody was when the volume was given back. */
+  /**
+   * The pod may be placed wherever there is a copy, including on machines that were absent when the volume was
+   * released.
+   */
   private async deliver(volume: PersistentVolume, delivery: Delivery): Promise<void> {
     const { clock, log } = this.deps;
     const { name = '' } = volume.metadata;
@@ -261,7 +264,8 @@ export class Replicator implements Service {
     try {
       if (deletionTimestamp && leaving) return await this.deps.leases.release(name, undefined, leaving.grants);
       const plan = this.plan(volume, tracker);
-      // One of these must have the last copy. Who is slower, away, or has no copy yet, gets it later.
+      // One of these machines must have the final copy. Those that are slower, unavailable or without a copy so far get
+      // it later.
       const awaited = plan.targets.filter((target) => plan.kept.includes(target));
       const targets = this.sender.free(name, leaving ? awaited : plan.targets, tracker);
       if (targets.length === 0 && (!leaving || awaited.length > 0)) {
@@ -269,7 +273,7 @@ export class Replicator implements Service {
         if (copies > 0) state.nextMs = began;
         return await this.dropWorkers(volume);
       }
-      // Without a majority nothing could be sent or given back, so no snapshot is taken in vain.
+      // Without a majority nothing could be sent or released, so no snapshot is taken in vain.
       if (!this.deps.leases.isRenewed(name)) return;
       const snapshots = await this.deps.snapshots();
       const { quiet } = state;
@@ -298,7 +302,7 @@ export class Replicator implements Service {
       const { reached, bytes } = await this.sender.send(shipment, isRecorded ? targets : [], tracker);
       const following = plan.targets.filter((target) => tracker.follows(target));
       const others = (leaving ? lastCopiesAfter : copiesAfter)(plan, following);
-      // Without what a machine has, it would need all of the volume again.
+      // If the snapshot that a machine has were pruned here, that machine would need a full copy again.
       const bases = [
         ...others.map((other) => tracker.newestAt(other) ?? oldestOf(present)),
         ...plan.targets.filter((target) => !others.includes(target)).map((target) => tracker.newestAt(target)),
@@ -318,7 +322,8 @@ export class Replicator implements Service {
   }
 
   /**
-   * A worker may fetch the volume for as long as it is listed, so it goes even if no other machine can take its place.
+   * A worker may fetch the volume for as long as it is listed, so it is removed even if no other machine can take its
+   * place.
    */
   private async dropWorkers(volume: PersistentVolume): Promise<void> {
     const others = nodesOfVolume(volume).filter((home) => home !== this.node);

@@ -48,7 +48,7 @@ export class Snapshots {
     this.clones = new OutgoingClones(this.subvolumes, root);
   }
 
-  /** Also removes what was on its way when the agent ended. */
+  /** Also removes what was in transit when the agent exited. */
   async prepare(): Promise<void> {
     for (const directory of [this.own, this.received]) await mkdir(directory, { recursive: true, mode: 0o700 });
     for (const name of await readdir(this.received)) {
@@ -65,7 +65,7 @@ export class Snapshots {
     }
   }
 
-  /** All complete ones of a volume. */
+  /** Lists all complete snapshots of a volume. */
   async list(volume: string): Promise<SnapshotNumber[]> {
     return (await this.find(volume)).map(({ number }) => number);
   }
@@ -98,7 +98,7 @@ export class Snapshots {
     throw new Error(`there is no snapshot ${numberText(number)} of ${volume} on this machine`);
   }
 
-  /** The stream of a snapshot, of its difference from an earlier one if told. Ends with an error when btrfs does. */
+  /** Streams a snapshot, or its delta from an earlier one if given. The stream fails if btrfs does. */
   async send(
     volume: string,
     number: SnapshotNumber,
@@ -109,15 +109,17 @@ export class Snapshots {
     const pathOf = (wanted: SnapshotNumber) => found.find((one) => compareNumbers(one.number, wanted) === 0)?.path;
     const kept = pathOf(number);
     if (!kept) throw new Error(`there is no snapshot ${numberText(number)} of ${volume} on this machine`);
-    // Its name goes along: with the ending of a copy it would count as complete there from the first byte on.
+    // The name is sent with the stream: with a copy's suffix, the receiver would treat it as complete from the first
+    // byte on.
     const path = join(this.own, basename(kept, DONE));
     if (path !== kept) await this.subvolumes.take(kept, path);
     return this.subvolumes.send(path, base && pathOf(base), signal);
   }
 
   /**
-   * Takes in what {@link send} made elsewhere. Complete and on the disk when this resolves. `isWanted` is asked when
-   * all is there. Workers share one quota for a volume: a new copy ends the one before, whose connection may be dead.
+   * Receives what {@link send} produced elsewhere. The snapshot is complete and on disk when this resolves. `isWanted`
+   * is called once all data has arrived. Workers share one quota for a volume: a new copy aborts the previous one,
+   * whose connection may be dead.
    */
   async receive(
     volume: string,

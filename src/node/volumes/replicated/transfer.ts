@@ -50,7 +50,7 @@ export function transferHandlers(receiver: Receiver, clock: Clock): NodeHandlers
     const fetch = { worker };
     fetches.add(fetch);
     try {
-      // A failure reaches whoever reads the content.
+      // A failure propagates to the reader of the content.
       const content = pipeline(await open(), paced(clock), () => undefined);
       return { content: content.once('close', () => fetches.delete(fetch)) };
     } catch (error) {

@@ -1,13 +1,13 @@
 /**
- * Which pods of this machine write to which replicated volume: told by a file in the pod's directory, which outlives
- * the agent and goes with the pod.
+ * Tracks which pods of this machine write to which replicated volume, in a file in the pod's directory that outlives
+ * the agent and is removed with the pod.
  */
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 
 const FILE = 'volume';
 
-/** To be called before the pod gets the volume. */
+/** Must be called before the pod gets the volume. */
 export const recordUse = (directory: string, volume: string, file = FILE): Promise<void> =>
   writeFile(join(directory, file), volume);
 
@@ -37,7 +37,7 @@ export const exportsDirectory = (dataDir: string): string => join(dataDir, 'volu
 
 export const exportedVolumes = (dataDir: string): Promise<string[]> => entries(exportsDirectory(dataDir));
 
-/** By pods of this machine, or over NFS by those of others. */
+/** Returns the volumes used by pods of this machine, or over NFS by pods of other machines. */
 export const volumesInUse = async (dataDir: string): Promise<ReadonlySet<string>> =>
   new Set([...(await volumeUsers(dataDir)).keys(), ...(await exportedVolumes(dataDir))]);
 

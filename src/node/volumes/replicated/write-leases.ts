@@ -1,6 +1,6 @@
 /**
- * This node's part in who may write to replicated volumes: takes, renews and gives back their Leases as
- * {@link planAcquisition} says, and stops writers in time.
+ * Manages this node's right to write to replicated volumes: acquires, renews and releases their Leases according to
+ * {@link planAcquisition}, and stops writers in time.
  */
 import type { Cancel } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
@@ -47,7 +47,7 @@ export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps {
 /** A pod waits here for a volume that is about to be free, rather than to come back later each time. */
 const WAIT_MS = 8_000;
 const CHECK_MS = 500;
-/** Nobody tells when a copy has arrived. */
+/** The poll interval: there is no notification when a copy has arrived. */
 const LOOK_MS = 1_000;
 const TERM_ID_LENGTH = 8;
 
@@ -77,7 +77,7 @@ export class WriteLeases implements Service {
         const volume = volumeOfLease(lease.metadata.name ?? '');
         if (volume === undefined) return;
         this.see(volume, lease);
-        // After a restart: what was held goes on being held.
+        // After a restart, the Leases that were held stay held.
         if (!this.held.has(volume)) {
           const isNamed = lease.spec?.holderIdentity === this.node;
           const work = () => (isNamed ? this.adopt(volume, lease) : this.fenceLeftovers(volume));
@@ -112,7 +112,10 @@ export class WriteLeases implements Service {
     return new Map(valid.map(([volume, { term }]) => [volume, term]));
   }
 
-  /** Volumes that this node gave back, and nobody has taken since; with the snapshot that has all of each. */
+  /**
+   * Returns the volumes that this node released and no node has acquired since, each with the snapshot that has all its
+   * data.
+   */
   returned(): ReadonlyMap<string, SnapshotNumber> {
     const returned = new Map<string, SnapshotNumber>();
     for (const lease of this.deps.leases.list()) {
@@ -166,7 +169,7 @@ export class WriteLeases implements Service {
     return true;
   }
 
-  /** Takes one step towards the right to write, and says which. */
+  /** Takes one step towards acquiring the right to write, and returns that step. */
   private async approach(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Claimed> {
     const { clock, instance, isGone, isRemoved } = this.deps;
     const author = await this.writer.authorOf(volume, lease);
@@ -191,13 +194,17 @@ export class WriteLeases implements Service {
     return step;
   }
 
-  /** Begins a new term, later than `after` and than that of any snapshot here. False when somebody was faster. */
+  /**
+   * Begins a new term, later than `after` and than that of any snapshot here. Returns false if another writer was
+   * first.
+   */
   private async take(volume: string, lease: Lease | undefined, local: Local, after = 0): Promise<boolean> {
     const newest = newestOf(local.snapshots);
     const term = Math.max(termOf(lease), newest?.term ?? 0, after) + 1;
     const lineage = local.isShared ? [] : continued(local.lineage ?? [], newest, term, this.termId());
     const least = leastAfterTaking(lease, local, term);
-    // Its writers were stopped if the Lease was another's meanwhile. Otherwise it must not renew beside this write.
+    // If another node held the Lease meanwhile, the writers were stopped. Otherwise the old lease must not renew
+    // concurrently with this write.
     await this.held.get(volume)?.end(lease);
     const askedMs = this.deps.clock.monotonicMs();
     const written = await this.writer.hold(volume, lease, { term, lineage, least, isUnfenced: false });
@@ -245,7 +252,7 @@ export class WriteLeases implements Service {
     return this.granted;
   }
 
-  /** From the next renewal on, no machine with an older copy takes the volume unasked. */
+  /** From the next renewal on, no machine with an older copy takes over the volume automatically. */
   demand(volume: string, least: SnapshotNumber): void {
     const held = this.held.get(volume);
     if (held) held.least = least;
@@ -267,7 +274,7 @@ export class WriteLeases implements Service {
   }
 
   /**
-   * From the next renewal on, the term is a later one than this: a Lease out of a backup is older than the snapshots
+   * From the next renewal on, the term is later than `term`: a Lease restored from a backup is older than the snapshots
    * that machines have.
    */
   surpass(volume: string, term: number): void {
@@ -280,7 +287,10 @@ export class WriteLeases implements Service {
       );
   }
 
-  /** Only a holder can give what a volume has a higher number. Does nothing when another has taken it meanwhile. */
+  /**
+   * Only a holder can give a volume's data a higher number. Does nothing if another node has acquired the volume
+   * meanwhile.
+   */
   private async takeBack(volume: string, term: number): Promise<void> {
     const lease = this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
     if (!lease || !this.returned().has(volume)) return;
@@ -311,8 +321,8 @@ export class WriteLeases implements Service {
   }
 
   /**
-   * For a volume whose writers can be told only since a driver brought it here. Throws {@link VolumeError} when the
-   * right to write was lost.
+   * Guards a volume whose writers can be identified only after a driver has brought it here. Throws {@link VolumeError}
+   * if the right to write was lost.
    */
   async guard(volume: string): Promise<void> {
     const held = this.held.get(volume);
@@ -328,7 +338,7 @@ export class WriteLeases implements Service {
     return this.turns.take(volume, async () => {
       const held = this.held.get(volume);
       if (held && held.grant <= grants) await held.release(final, true);
-      // After a reboot `resume` is about to take it back, and the caller must give it back then.
+      // After a reboot `resume` is about to reacquire the Lease, and the caller must release it then.
       if (
         !held &&
         !final &&

@@ -56,7 +56,7 @@ const MISSING_AFTER_MS = 30_000;
 export const nodesOfSnapshot = ({ metadata }: VolumeSnapshotContent): string[] =>
   (metadata.annotations?.[COPIES] ?? '').split(',').filter((name) => name !== '');
 
-/** Only a deletion that a majority recorded starts the clock of the trash. */
+/** Only a deletion that a majority recorded starts the trash's retention period. */
 function disposalOf(content: VolumeSnapshotContent): Disposal {
   const { namespace, name } = content.spec.volumeSnapshotRef ?? {};
   const size = content.status?.restoreSize;
@@ -103,7 +103,7 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
   return controller;
 }
 
-/** A retained snapshot that is given a new content: each machine that has it says so. */
+/** Adopts a retained snapshot that is given a new content: each machine that has the snapshot reports it. */
 async function adopt(
   deps: SnapshotterDeps,
   node: string,
@@ -144,7 +144,7 @@ async function take(
   const { name = '' } = content.metadata;
   const { volumeHandle = '' } = content.spec.source;
   if (!volumeHandle) return;
-  // It may come here before anybody has taken one.
+  // The volume may move to this node before any node has taken the snapshot.
   if (!(await data.has(volumeHandle))) return { requeueAfterMs: RETRY_MS };
   try {
     await data.take(volumeHandle, name);
@@ -159,7 +159,7 @@ async function take(
     }
     throw error;
   }
-  // Where it is first: a deletion that comes in between finds the data.
+  // The location is recorded first, so that a deletion in between finds the data.
   const annotations = { ...content.metadata.annotations, [COPIES]: node };
   const placed = await client.update<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, {
     ...content,
@@ -177,7 +177,9 @@ async function take(
   log.info('took a snapshot', { volume: volumeHandle, snapshot: name });
 }
 
-/** To the machines that have copies of the volume, by the first that has the snapshot and lives. */
+/**
+ * Copies the snapshot to the machines that have copies of the volume. The first live machine that has it is the sender.
+ */
 async function spread(
   deps: SnapshotterDeps,
   node: string,

@@ -126,8 +126,8 @@ export class Receiver {
 }
 
 /**
- * Feeds the program what comes out of the last stage, and kills it when a stage fails or a signal aborts. Destroys the
- * stages.
+ * Pipes the output of the last stage to the program, and kills the program when a stage fails or a signal aborts.
+ * Destroys the stages.
  */
 async function runReceive(
   content: Readable,

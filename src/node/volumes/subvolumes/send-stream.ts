@@ -35,9 +35,9 @@ function* attributesOf(body: Buffer): Generator<readonly [type: number, value: B
 
 /** Each returns what btrfs gets in place of a UUID that the stream names. Undefined refuses the stream. */
 export interface Pins {
-  /** For the new snapshot. The sender's choice could shadow another subvolume. */
+  /** The UUID for the new snapshot. The sender's choice could shadow another subvolume. */
   own(named: Buffer): Uint8Array | undefined;
-  /** For another subvolume that the stream reads. */
+  /** The UUID for another subvolume that the stream reads. */
   source(named: Buffer): Uint8Array | undefined;
 }
 

@@ -13,7 +13,7 @@ export const GOING = '.going-';
 const OPTIONS = { timeoutMs: 60_000 };
 /** The inode number of the root of every btrfs subvolume. */
 const SUBVOLUME_INODE = '256';
-/** By path: the periodic sweep may come across an erasure that is still running. */
+/** Locks by path: the periodic sweep may encounter an erasure that is still running. */
 const turns = new KeyedMutex();
 
 /** Deletes a subvolume, with those that a pod created in it. Nothing happens if there is none. */
@@ -34,14 +34,14 @@ export function eraseSubvolume(command: Command, path: string): Promise<void> {
   });
 }
 
-/** The deepest first. What is mounted in the subvolume belongs to somebody else. */
+/** Lists the deepest first. Anything mounted inside the subvolume is not ours. */
 async function subvolumesIn(command: Command, path: string): Promise<string[]> {
   if ((await mountsBelow(path)).length > 0) return [];
   const args = [path, '-depth', '-mindepth', '1', '-type', 'd', '-inum', SUBVOLUME_INODE, '-print0'];
   return (await runOrThrow(command, 'find', args, OPTIONS)).split('\0').filter((one) => one !== '');
 }
 
-/** With its quota group, which would stay for ever. */
+/** Also deletes the subvolume's quota group, which would otherwise remain forever. */
 async function deleteSubvolume(command: Command, path: string): Promise<void> {
   const id = (await runOrThrow(command, 'btrfs', ['inspect-internal', 'rootid', path], OPTIONS)).trim();
   await runOrThrow(command, 'btrfs', ['subvolume', 'delete', path], OPTIONS);

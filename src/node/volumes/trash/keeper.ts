@@ -24,7 +24,7 @@ export interface TrashKeeperDeps extends UnreferencedDeps {
 const MAINTAIN_MS = 5_000;
 /** An unreferenced volume gets an Event when two searches in a row find it. */
 const SEARCH_MS = 60_000;
-/** After a failure, such as a pool that cannot be mounted. */
+/** The retry delay after a failure, such as a pool that cannot be mounted. */
 const RETRY_MS = 60_000;
 /** A list waits this long for the sizes of new entries. */
 const MEASURE_WAIT_MS = 3_000;
@@ -34,7 +34,7 @@ const isInPlace = ({ id, volume, reason }: Entry) => reason === UNREFERENCED && 
 export class TrashKeeper implements Service {
   readonly name = 'volumes/trash';
   readonly trash: Trash;
-  /** By id; undefined for an entry that could not be measured. */
+  /** Entry sizes by id; undefined for an entry that could not be measured. */
   private readonly sizes = new Map<string, number | undefined>();
   private readonly gauges: { readonly entries: Gauge; readonly bytes: Gauge };
   private readonly purged: Counter;
@@ -43,7 +43,7 @@ export class TrashKeeper implements Service {
   private isBusy = false;
   private retryAtMs = -Infinity;
   private searchAtMs = -Infinity;
-  /** By id: what the last search found, and how many searches in a row did. */
+  /** The entries that the last search found, by id, and how many consecutive searches found each. */
   private unreferenced = new Map<string, { readonly entry: Entry; readonly searches: number }>();
 
   constructor(
@@ -84,12 +84,12 @@ export class TrashKeeper implements Service {
     return [...(await this.trash.list()), ...(await findUnreferenced(this.deps, this.node))];
   }
 
-  /** As {@link Trash.restore}. */
+  /** See {@link Trash.restore}. */
   async restore(id: string, volume: string, bytes: number): Promise<boolean> {
     return this.trash.restore(await this.inTrash(id), volume, bytes);
   }
 
-  /** As {@link Trash.purge}. */
+  /** See {@link Trash.purge}. */
   async purge(id: string): Promise<boolean> {
     return this.trash.purge(await this.inTrash(id));
   }
@@ -172,10 +172,13 @@ export class TrashKeeper implements Service {
     return (this.measuring ??= measureAll().finally(() => (this.measuring = undefined)));
   }
 
-  /** On the Node, because the claim is usually gone. The owner of a claim that lives on is told too. */
+  /**
+   * Records the Event on the Node, because the claim is usually gone. The owner of a claim that still exists is
+   * notified too.
+   */
   private report(change: TrashChange): void {
     const { node } = this;
-    // It is on its way to being restored or purged.
+    // Such an entry is about to be restored or purged.
     if (change.type === 'put' && change.entry.reason === UNREFERENCED) return;
     const { type, reason, message } = eventOf(change, node, this.trash.retentionMs);
     if (change.type === 'purged') this.purged.inc({ reason: change.reason });

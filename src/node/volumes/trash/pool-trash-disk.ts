@@ -154,7 +154,7 @@ export class PoolTrashDisk implements TrashDisk {
     return Number.parseInt(await runOrThrow(this.command, 'du', ['-sx', '--block-size=1', path], OPTIONS), 10);
   }
 
-  /** The data loses its name first, so that nobody restores half of it after a crash. */
+  /** The data is renamed first, so that half of it cannot be restored after a crash. */
   private async eraseAt(area: Area, path: string, name: string): Promise<void> {
     const going = join(await this.pool.directoryOf(area), GOING + name.slice(0, 200));
     const erase = () => (area === 'btrfs' ? eraseSubvolume(this.command, going) : eraseDirectory(going));

@@ -8,7 +8,7 @@ export interface Entry extends TrashRecord {
 
 export interface AreaState {
   readonly room: Room;
-  /** For how long {@link isFull} has been true without a break. */
+  /** How long {@link isFull} has been continuously true. */
   readonly fullForMs: number;
 }
 
@@ -37,7 +37,7 @@ export const isUnderPressure = (room: Room): boolean =>
 export const isFull = ({ freeBytes, totalBytes }: Room): boolean =>
   freeBytes < Math.min(totalBytes * FULL_SHARE, FULL_BYTES);
 
-/** One entry at a time, because the free space must be measured again after each. */
+/** Picks one entry at a time, because the free space must be measured again after each. */
 export function nextPurge(
   entries: readonly Entry[],
   areas: ReadonlyMap<Area, AreaState>,

@@ -16,13 +16,13 @@ import type { Area, TrashDisk } from './trash-disk.js';
 
 /** Why data goes to the trash. */
 export interface Disposal {
-  /** Only the reclaim path, and a standby that drops its copy of another cluster's volume, may say `deleted`. */
+  /** Only the reclaim path, and a standby that drops its copy of another cluster's volume, may use `deleted`. */
   readonly cause: TrashCause;
   /** One word, such as `StaleWriter`, `ReplacedCopy` or `Overwritten`. */
   readonly reason: string;
   /** A sentence for the administrator who must decide whether the data is still needed. */
   readonly note?: string;
-  /** By default, what {@link TrashDeps.originOf} says. */
+  /** Defaults to the result of {@link TrashDeps.originOf}. */
   readonly claim?: TrashOrigin | undefined;
 }
 
@@ -49,7 +49,7 @@ const MAX_NOTE_LENGTH = 1_000;
 export const isScratch = (volume: string): boolean => SCRATCH_PREFIXES.some((prefix) => volume.startsWith(prefix));
 
 interface Held {
-  /** With the age that it had at `sinceMs`. */
+  /** The entry, with the age that it had at `sinceMs`. */
   readonly entry: Entry;
   readonly sinceMs: number;
   /** False while the disk had no room for the record. */
@@ -240,7 +240,7 @@ export class Trash {
     return areas;
   }
 
-  /** After a failure nobody knows how far the change got, so the disk is read again. */
+  /** After a failure it is unknown how far the change got, so the disk is read again. */
   private async changing(change: () => Promise<void>): Promise<void> {
     try {
       await change();

@@ -31,7 +31,7 @@ const MAX_RESUMES = 5;
 const RETRY = { baseMs: 250, maxMs: 4_000 };
 /** The greatest size of a token or an error. */
 const MAX_REPLY_BYTES = 64 << 10;
-/** What a registry says ends up in Events. */
+/** A registry's error messages end up in Events. */
 const MAX_REASON_LENGTH = 500;
 
 const isTransient = (error: unknown): boolean => error instanceof PullError && error.kind.transient === true;
@@ -71,7 +71,7 @@ export class RegistryClient {
   }
 
   /**
-   * Exactly `size` bytes. Nothing is requested until the first is read. A download that is cut goes on where it
+   * Yields exactly `size` bytes. Nothing is requested until the first read. An interrupted download resumes where it
    * stopped.
    */
   async *blob({ digest, size }: Descriptor): AsyncGenerator<Uint8Array> {

@@ -17,7 +17,7 @@ export interface RegistrySettings extends Network {
 }
 
 export interface Downloaded {
-  /** What the reference stands for: an index or a manifest. */
+  /** What the reference resolves to: an index or a manifest. */
   readonly target: Descriptor;
   readonly manifest: Manifest;
   /** The manifest as the registry has it. It is not stored yet. */
@@ -28,7 +28,7 @@ export interface Downloaded {
 const PARALLEL = 3;
 
 export class Downloader {
-  /** By registry and digest, so that a slow registry holds up no other's pulls. They never reject. */
+  /** Downloads by registry and digest, so that a slow registry does not block pulls from others. They never reject. */
   private readonly inFlight = new Map<string, Promise<unknown>>();
 
   private readonly tls: TlsContexts;

@@ -20,9 +20,9 @@ export interface TlsFiles {
 export interface Endpoint {
   /** Up to the repository's name, without a trailing slash: `https://registry.example/v2`. */
   readonly base: string;
-  /** It is told which registry an image is from. */
+  /** Requests to a mirror name the registry that the image is from. */
   readonly isMirror: boolean;
-  /** `resolve`: trusted to say which digest a tag stands for. `pull`: serves content by digest. */
+  /** `resolve`: trusted to resolve a tag to a digest. `pull`: serves content by digest. */
   readonly capabilities: readonly string[];
   readonly tls: TlsFiles;
   readonly headers: Readonly<Record<string, string | string[]>>;

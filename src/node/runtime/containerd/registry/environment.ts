@@ -51,7 +51,7 @@ export function proxyFor(url: URL, environment: Environment): URL | undefined {
   }
   const address = given.includes('://') ? given : `http://${given}`;
   if (/^https?:/i.test(address) && URL.canParse(address)) return new URL(address);
-  // Without the value, which may hold a password: this text ends up in a pod's Events.
+  // The value is omitted because it may hold a password, and this text ends up in a pod's Events.
   throw new RuntimeError('ERR_IMAGE_PULL', `the agent's ${name} is not an http:// or https:// URL`);
 }
 

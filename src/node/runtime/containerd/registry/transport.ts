@@ -33,7 +33,7 @@ export interface Request {
 export interface Response {
   readonly status: number;
   readonly message: IncomingMessage;
-  /** It came from another origin than the one that was asked. */
+  /** Whether the response came from an origin other than the requested one. */
   readonly isForeign: boolean;
 }
 
