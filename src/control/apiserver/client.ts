@@ -49,7 +49,7 @@ const METHODS: Readonly<Record<WriteVerb, string>> = {
 };
 
 export interface InProcessClientOptions {
-  /** Who the writes are made by; skein itself by default. */
+  /** The user who makes the writes; skein itself by default. */
   readonly user?: UserInfo;
   /** Events that may wait for the reader of a watch before it ends with a 410; 10,000 by default. */
   readonly watchBuffer?: number;
@@ -170,7 +170,8 @@ export class InProcessClient implements Client {
   }
 
   /**
-   * From this peer's memory, so that pods start when nobody else is in reach; it catches up when that is not enough.
+   * Issues the token from this peer's memory, so that pods start when no other peer is reachable. The peer catches up
+   * if its state is not enough.
    */
   private async token(namespace: string, name: string, request: TokenRequest): Promise<TokenRequest> {
     const { serviceAccounts } = this.deps;
@@ -206,7 +207,7 @@ export class InProcessClient implements Client {
     try {
       reply = await this.deps.reads.write(request, (ready) => this.deps.store.write(ready.id, ready));
     } catch (error) {
-      // As client-go counts what got no answer.
+      // This is how client-go counts requests that got no response.
       count('<error>');
       throw storeFailure(error, true);
     }

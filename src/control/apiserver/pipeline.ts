@@ -49,12 +49,12 @@ const NOBODY: Authorizer = { authorize: () => NO_OPINION };
 export interface WritePipeline {
   /** What the store runs for every `WriteRequest`. */
   readonly executor: WriteExecutor;
-  /** To be called when the sequencer changes: another one may have given out what is not applied here yet. */
+  /** Must be called when the sequencer changes: another one may have made allocations that are not applied here yet. */
   reset(): void;
-  /** For rehearsals of writes, which must not touch what the sequencer's plugins remember. */
+  /** The chain for rehearsals of writes, which must not change the state of the sequencer's plugins. */
   readonly rehearsal: AdmissionChain;
   readonly followed: readonly ObservedResource[];
-  /** Who decides what the expressions of admission policies ask; nothing is allowed before. */
+  /** Sets the authorizer for checks in admission policy expressions; until then, nothing is allowed. */
   useAuthorizer(authorizer: Authorizer): void;
   readonly workers: WorkerGuards;
 }
@@ -123,7 +123,7 @@ export interface ApiPipeline {
   readonly authorizer: Authorizer;
   readonly workerAuthorizer: WorkerAuthorization;
   readonly aggregation: Aggregation;
-  /** By whom aggregated servers know this one. */
+  /** The identity by which aggregated servers recognize this server. */
   readonly frontProxy: FrontProxy;
   /** What an `ApiServer` cannot do without, and what keeps it from being overrun. */
   readonly server: Omit<ApiServerDeps, 'health' | 'metricsText' | 'nodes' | 'resourceMetrics' | 'audit' | 'extension'>;

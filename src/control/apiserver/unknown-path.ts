@@ -1,4 +1,6 @@
-/** How upstream says that nothing is served at a path: it depends on which of its handlers the path comes to. */
+/**
+ * Upstream's error for a path at which nothing is served. It depends on which of upstream's handlers the path reaches.
+ */
 import { type ApiError, notFoundPath, PageNotFound } from '../../api/errors.js';
 import type { KindRegistry } from '../../api/schema/registry.js';
 

@@ -1,6 +1,6 @@
 /**
- * All controllers of the `controllers` role as one service. Each start makes new informers and controllers, so the
- * service can be started again after it was stopped, as the role comes and goes.
+ * All controllers of the `controllers` role as one service. Each start creates new informers and controllers, so the
+ * service can be restarted after a stop, as the peer gains and loses the role.
  */
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import type { KindLookup } from '../../api/cel/policy-type-check.js';
@@ -89,26 +89,23 @@ export interface ControllersOptions
   deletableResources(): readonly ResourceRef[];
   /** Groups and versions that are served without definitions, to be shown as APIServices. */
   readonly groupVersions?: () => readonly GroupVersion[];
-  /** Those of them that are custom resources, which come and go. None by default. */
+  /** The custom resources, which can be added and removed at run time. None by default. */
   readonly customResources?: () => readonly ResourceRef[];
   readonly customResourceCleanup?: CustomResourceCleanupOptions;
-  /** What resources' objects look like, to check the types in admission policies; without it none are checked. */
+  /** The schemas of resources, for type-checking admission policies; without it none are checked. */
   readonly kinds?: KindLookup;
-  /**
-   * How other API servers are asked whether they are there; without it the condition of their APIServices is left
-   * alone.
-   */
+  /** Checks the availability of aggregated API servers; without it the condition of their APIServices is left alone. */
   readonly aggregatedServers?: AggregatedServers;
   /** Deletes what they keep in a namespace; without it nothing is. */
   readonly emptyRemote?: NamespaceOptions['emptyRemote'];
-  /** By whom they know this cluster's peers; without it nothing is published. */
+  /** The authority by which aggregated servers recognize this cluster's peers; without it nothing is published. */
   readonly frontProxy?: FrontProxyAuthority;
   /** The cluster's own ranges; without them no ServiceCIDR or IPAddress is kept. */
   readonly networks?: ServiceCidrOptions;
   readonly loadBalancer?: LoadBalancerOptions;
   /** The controllers of optional features. */
   readonly more?: (deps: SharedDeps) => readonly Service[];
-  /** What upstream kubelets are told; without it none can join. */
+  /** The settings for upstream kubelets; without it none can join. */
   readonly kubeletNodes?: KubeletNodesOptions;
   /** Where metrics come from; without it nothing is scaled. */
   readonly podAutoscaler?: PodAutoscalerOptions;
@@ -116,7 +113,7 @@ export interface ControllersOptions
   readonly ingress?: boolean;
   /** Gateway API is served by the nodes too; without it its definitions are left to others. */
   readonly gateways?: GatewayOptions;
-  /** How certificates for them are got; without it nobody asks for any. */
+  /** The settings for obtaining their certificates; without it none are requested. */
   readonly acme?: AcmeOptions;
   readonly replicaSet?: ReplicaSetOptions;
   readonly deployment?: DeploymentOptions;

@@ -57,7 +57,7 @@ export async function claim<T extends KubeObject>(options: ClaimOptions<T>): Pro
   return claimed;
 }
 
-/** A cache may still show an owner that was deleted, or replaced under the same name: look at the real one. */
+/** A cache may still show an owner that was deleted, or replaced under the same name, so this reads the live object. */
 async function isStillThere<T extends KubeObject>({ client, ownerResource, owner }: ClaimOptions<T>): Promise<boolean> {
   try {
     const live = await client.get(ownerResource, owner.metadata.namespace ?? '', owner.metadata.name ?? '');

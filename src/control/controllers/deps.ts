@@ -11,7 +11,7 @@ import { createEventRecorder, type EventRecorder } from '../../client/event-reco
 import type { InformerSet } from './informer-set.js';
 import type { Majority } from './majority.js';
 
-/** What comes from outside the controllers. */
+/** The external dependencies of the controllers. */
 export interface ControllerEnvironment {
   readonly client: Client;
   readonly clock: Clock;
@@ -30,7 +30,7 @@ export interface SharedDeps extends ControllerEnvironment {
 
 const TELL_OF_EACH_POD = new Set(['replicaset-controller', 'replication-controller']);
 
-/** One recorder a component, made when first asked for. */
+/** Each component has one recorder, created on first use. */
 export function eventRecorders(
   environment: Omit<ControllerEnvironment, 'majority'>,
 ): (component: string) => EventRecorder {

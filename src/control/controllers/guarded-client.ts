@@ -39,7 +39,10 @@ export const holdsData = (resource: ResourceRef): boolean => DATA.has(groupResou
 export const pruningClient = (client: Client, majority: Majority): Client =>
   guarded(client, majority, (resource) => !REPLACEABLE.has(groupResourceOf(resource)));
 
-/** For controllers that carry out what a user asked for, such as the deletion of an owner: only volume data waits. */
+/**
+ * A client for controllers that carry out a user's request, such as the deletion of an owner: only volume data waits
+ * for a majority.
+ */
 export const cascadingClient = (client: Client, majority: Majority): Client => guarded(client, majority, holdsData);
 
 export async function requireMajority(majority: Majority, what: string): Promise<void> {

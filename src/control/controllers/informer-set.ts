@@ -1,6 +1,6 @@
 /**
- * One informer per resource, shared by all controllers of a process: each resource is listed and watched once however
- * many controllers look at it. Ask for informers before `start`; a set is used for one start only.
+ * One informer per resource, shared by all controllers of a process: each resource is listed and watched once, however
+ * many controllers use it. Request informers before `start`; a set is used for one start only.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -23,8 +23,8 @@ export const ORPHANS = 'orphans';
 export const BY_NODE = 'node';
 
 /**
- * What may belong to an owner: what it controls, and what nobody does. Not all of its namespace: that would make the
- * work of a namespace grow with the square of what is in it.
+ * Returns the objects that may belong to an owner: those that it controls, and those without a controller. Using its
+ * whole namespace would make the work quadratic in the namespace's size.
  */
 export function candidatesOf<T extends KubeObject>(informer: Informer<T>, { metadata }: KubeObject): T[] {
   return [

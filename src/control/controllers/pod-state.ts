@@ -11,7 +11,7 @@ export function isPodActive({ metadata, status }: ReadonlyPod): boolean {
   return !metadata.deletionTimestamp && !isPodTerminated({ status });
 }
 
-/** Its phase is Succeeded or Failed. */
+/** Whether the pod's phase is Succeeded or Failed. */
 export function isPodTerminated({ status }: { readonly status?: ReadonlyPod['status'] | undefined }): boolean {
   return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }

@@ -24,12 +24,14 @@ const isRejected = ({ status }: Pod) =>
 const versionOf = ({ metadata }: KubeObject) => `${metadata.uid} ${metadata.generation}`;
 
 export class RejectedPods {
-  /** By owner and member. A member is a pod's name where its replacement has the same name, and else empty. */
+  /**
+   * Rejections by owner and member. A member is a pod's name if its replacement has the same name, and otherwise empty.
+   */
   private readonly byOwner = new Map<string, Map<string, Rejections>>();
 
   constructor(private readonly clock: Clock) {}
 
-  /** For every change of a pod that `owner`, a key, controls. */
+  /** Called for every change of a pod that `owner`, a key, controls. */
   observe(owner: string, pod: Pod, previous: Pod | undefined, member = ''): void {
     if (!isRejected(pod) || !previous || isRejected(previous)) return;
     const nowMs = this.clock.monotonicMs();

@@ -11,7 +11,7 @@ export function deletable(registry: KindRegistry): ResourceRef[] {
   return [...builtIn, ...customResources(registry)];
 }
 
-/** Whatever versions of it are served, a custom resource is looked at as it is stored. */
+/** A custom resource is read in its storage version, whichever versions are served. */
 export function customResources(registry: KindRegistry): ResourceRef[] {
   const stored = new Map<string, ResourceRef>();
   for (const { custom, view } of registry.all()) {

@@ -9,7 +9,7 @@ import { builtInCompiler } from '../../api/schema/built-in.js';
 import { completed } from '../../api/schema/zero-values.js';
 import type { PodTemplateSpec } from '../../api/types/core-v1.js';
 
-/** Without nulls, empty lists and key order: what Kubernetes takes as equal. */
+/** Normalizes away nulls, empty lists and key order, which Kubernetes ignores when it compares. */
 export function normal(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(normal);
   if (typeof value !== 'object' || value === null) return value;

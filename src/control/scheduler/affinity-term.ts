@@ -1,9 +1,9 @@
-/** One inter-pod affinity term, compiled: which pods it means and in which topology. */
+/** One inter-pod affinity term, compiled: which pods it selects and in which topology. */
 import type { PodAffinityTerm } from '../../api/types/core-v1.js';
 import { termSize } from './cost.js';
 import { compileLabelSelector, narrowSelector, type LabelMap } from './selectors.js';
 
-/** What a term looks at in the other pod. */
+/** The fields of the other pod that a term examines. */
 export interface SelectablePod {
   readonly namespace: string;
   readonly labels: LabelMap;
@@ -17,12 +17,12 @@ export interface AffinityTerm {
   readonly topologyKey: string;
   /** The only namespace that can match, when there is only one. */
   readonly namespace: string | undefined;
-  /** In units of the namespace's budget; equal for equal keys. */
+  /** The cost in units of the namespace's budget; equal for equal keys. */
   readonly cost: number;
   matches(pod: SelectablePod, namespaceLabels: NamespaceLabels): boolean;
 }
 
-/** A term that may mean pods of other namespaces counts for this many: their decisions have to look at it. */
+/** The weight of a term that may select pods of other namespaces, whose scheduling decisions have to evaluate it. */
 const REACHING_WEIGHT = 2;
 
 /** `owner` is the pod that carries the term: its namespace is the default, its labels feed `matchLabelKeys`. */

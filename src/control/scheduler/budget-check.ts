@@ -9,7 +9,7 @@ import { compileLabelSelector, type LabelPredicate } from './selectors.js';
 interface Budget {
   readonly matches: LabelPredicate;
   readonly allowed: number;
-  /** By pod name: those that the API has let go already are counted off. */
+  /** The pods, by name, whose eviction the API has already allowed and deducted. */
   readonly disrupted: Readonly<Record<string, unknown>>;
 }
 

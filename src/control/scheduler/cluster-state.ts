@@ -53,7 +53,7 @@ export class ClusterState {
   private readonly owners = new Map<string, PodCounter>();
   private readonly selectors: SelectorCounters;
   private readonly namespaces = new Map<string, LabelMap>();
-  /** Terms of placed pods that look at the incoming ones. */
+  /** The terms of placed pods that apply to incoming pods. */
   readonly terms: CarriedTerms;
 
   constructor(options: ClusterStateOptions = {}) {
@@ -113,8 +113,8 @@ export class ClusterState {
   }
 
   /**
-   * The API says the pod is on that node. True when that is what we know (or assumed) and `unchanged` finds nothing new
-   * in the pod: then there is nothing to count again.
+   * Handles the API's report that the pod is on that node. Returns true if that was known (or assumed) and `unchanged`
+   * finds nothing new in the pod, so that nothing needs recounting.
    */
   confirm(key: string, nodeName: string, unchanged: (known: Pod) => boolean): boolean {
     const placed = this.placed.get(key);
@@ -126,7 +126,7 @@ export class ClusterState {
     return true;
   }
 
-  /** The API says the pod is on that node. Replaces what was known or assumed of it. */
+  /** Records the API's report that the pod is on that node, replacing what was known or assumed of it. */
   setPod(pod: PodInfo, nodeName: string): void {
     this.removePod(pod.key);
     const node = this.info(nodeName);
@@ -157,7 +157,7 @@ export class ClusterState {
     const before = this.namespaces.get(name);
     if (labels) this.namespaces.set(name, labels);
     else this.namespaces.delete(name);
-    // Counters may depend on namespace labels; they are rebuilt when asked for again.
+    // Counters may depend on namespace labels; they are rebuilt on their next use.
     const changed = !sameJson(before, labels);
     if (changed) this.selectors.clear();
     return changed;

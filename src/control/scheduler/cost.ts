@@ -4,8 +4,8 @@ import { listSize, selectorSize } from '../../api/selectors/size.js';
 import type { NodeSelectorTerm, Pod, PodAffinityTerm } from '../../api/types/core-v1.js';
 
 /**
- * For the distinct inter-pod affinity terms of a namespace's placed pods, which decisions about other pods have to look
- * at.
+ * The budget for the distinct inter-pod affinity terms of a namespace's placed pods, which decisions about other pods
+ * have to evaluate.
  */
 export const AFFINITY_BUDGET: Budget = { name: 'inter-pod affinity terms', limit: 50_000 };
 

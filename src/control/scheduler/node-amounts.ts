@@ -16,7 +16,7 @@ const [CPU, MEMORY, TAKEN_CPU, TAKEN_MEMORY, SCORED_CPU, SCORED_MEMORY, FREE_STO
   0, 1, 2, 3, 4, 5, 6, 7,
 ];
 const ROW = 8;
-/** A table goes when all of its nodes are gone. */
+/** The rows per table. A table is freed when all of its nodes are gone. */
 const ROWS = 64;
 let newest = new Float64Array(0);
 let used = 0;
@@ -56,7 +56,7 @@ export class NodeAmounts {
     return this.at(SCORED_MEMORY);
   }
 
-  /** False also where these amounts do not tell. */
+  /** Also returns false if these amounts are not enough to decide. */
   surelyHolds(requests: Resources): boolean {
     return (
       requests.scalars === undefined &&
@@ -67,7 +67,7 @@ export class NodeAmounts {
     );
   }
 
-  /** After every change. */
+  /** Called after every change. */
   protected note({ allocatable, requested, podCount, maxPods }: Room): void {
     const { table, row } = this;
     table[row + CPU] = allocatable.cpu;

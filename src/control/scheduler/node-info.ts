@@ -30,7 +30,7 @@ export class NodeInfo extends NodeAmounts implements Room {
   readonly pods = new Map<string, PodInfo>();
   /** Pods that {@link shift} pretends there are beside `pods`. */
   private shifted = 0;
-  /** By priority. */
+  /** Loads by priority. */
   private readonly loads = new Map<number, Load>();
   /** `protocol/port` to the addresses that hold it, with how many pods each. */
   private readonly ports = new Map<string, Map<string, number>>();
@@ -72,7 +72,8 @@ export class NodeInfo extends NodeAmounts implements Room {
   }
 
   /**
-   * What {@link Room} and ports would be with the pod (1) or without it (-1). To be undone before anyone else looks.
+   * Adjusts {@link Room} and ports as if the pod were added (1) or removed (-1). This must be undone before any other
+   * code reads them.
    */
   shift(pod: PodInfo, by: 1 | -1): void {
     this.shifted += by;

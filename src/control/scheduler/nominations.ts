@@ -28,7 +28,9 @@ export class Nominations {
     return this.byNode.get(node)?.values() ?? NONE;
   }
 
-  /** Those whose room on the node the pod must leave alone: of its priority or a higher one, without itself. */
+  /**
+   * Returns the nominated pods whose room on the node the pod must not take: other pods of the same or higher priority.
+   */
   rivals(node: string, { key, priority }: PodInfo): readonly PodInfo[] {
     const nominated = this.byPod.size === 0 ? undefined : this.byNode.get(node);
     if (!nominated) return NONE;

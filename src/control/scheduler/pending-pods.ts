@@ -53,7 +53,7 @@ export class PendingPods {
     this.queue.remove(key);
     this.withdraw(key);
     if (this.state.confirm(key, nodeName, (known) => sameForUs(pod, known))) return;
-    // One that was known may need less now (resized in place) or be no more in the way (other labels).
+    // A known pod may need less now (resized in place) or no longer block others (changed labels).
     if (this.state.removePod(key)) this.queue.note('pod-removed');
     this.state.setPod(podInfoOf(pod), nodeName);
     this.queue.note('pod-placed');
@@ -82,7 +82,7 @@ export class PendingPods {
     if (!same) this.queue.upsert(info);
   }
 
-  /** Ours counts from the decision on: only what the API says again goes before it. */
+  /** Our own nomination applies from the decision on; only a changed value from the API overrides it. */
   private nominate(info: PodInfo, { status }: Pod, previous: Pod | undefined): void {
     const { nominations } = this.state;
     const said = status?.nominatedNodeName;

@@ -1,6 +1,6 @@
 /**
- * One decision: the best node for a pod, or why there is none. Looks at nodes from a rotating start and stops when it
- * has enough that fit, as upstream does (`percentageOfNodesToScore`), so the work does not grow with the cluster.
+ * One decision: the best node for a pod, or why there is none. It checks nodes from a rotating start and stops when
+ * enough of them fit, as upstream does (`percentageOfNodesToScore`), so the work does not grow with the cluster.
  */
 import type { Random } from '../../base/random.js';
 import type { Filter } from './filters/filter.js';
@@ -20,7 +20,7 @@ export interface PlacementOptions {
 export type Placement =
   { readonly ok: true; readonly node: NodeInfo } | { readonly ok: false; readonly search: Search };
 
-/** Below this many nodes all are looked at. */
+/** With fewer nodes than this, all are checked. */
 const MIN_FEASIBLE = 100;
 
 /** How many fitting nodes are enough. */
@@ -40,8 +40,8 @@ export class Placer {
   ) {}
 
   /**
-   * Synchronous; changes nothing but where the next search starts. A pod that was nominated for a node goes there as
-   * soon as it fits, without a look at the others.
+   * Synchronous; changes nothing but where the next search starts. A pod that was nominated for a node is placed there
+   * as soon as it fits, without checking the others.
    */
   place(pod: PodInfo): Placement {
     const { state } = this.context;

@@ -48,7 +48,9 @@ export interface PodInfo {
   /** Uid of the controlling owner, or the empty string. */
   readonly ownerUid: string;
   readonly terminating: boolean;
-  /** Its scheduling rules are too large to be compiled, and are absent here. Such a pod must not be placed. */
+  /**
+   * Whether the pod's scheduling rules are too large to compile, and so are absent here. Such a pod must not be placed.
+   */
   readonly oversized: boolean;
   readonly requests: Resources;
   readonly hostPorts: readonly HostPort[];
@@ -143,7 +145,7 @@ export function normalImage(image: string): string {
   return image.lastIndexOf(':') <= image.lastIndexOf('/') ? `${image}:latest` : image;
 }
 
-/** With the resources that the pod holds while it is resized. */
+/** Returns the spec with the resources that the pod holds while it is resized. */
 export const countedSpec = (pod: Pod) => heldSpec(pod, isResizeInfeasible(pod));
 
 /** Reads a pod. Never throws for a pod that the API accepted. */

@@ -21,7 +21,9 @@ export interface PreemptionLookups {
   readonly budgets: (namespace: string) => readonly PodDisruptionBudget[];
   /** When the pod began to run, in RFC 3339 with whole seconds in UTC as the API has it; absent if it did not yet. */
   readonly started: (pod: PodInfo) => string | undefined;
-  /** Whether the API lately refused to let the pod go: such a one comes last, as one whose budget protects it. */
+  /**
+   * Whether the API recently refused to delete the pod. Such a pod is chosen last, like one that its budget protects.
+   */
   readonly isHeld: (pod: PodInfo) => boolean;
   /** Whether the pod must not be a victim at all. */
   readonly isExempt?: (pod: PodInfo) => boolean;
@@ -29,7 +31,7 @@ export interface PreemptionLookups {
   readonly isPreempted: (pod: PodInfo) => boolean;
 }
 
-/** What goes on one node so that the pod fits. */
+/** The pods to preempt on one node so that the pod fits. */
 export interface Candidate {
   readonly node: NodeInfo;
   /** The more important first. */
@@ -56,7 +58,7 @@ const NOT_HELPFUL = 'Preemption is not helpful for scheduling';
  */
 const ENOUGH = 100;
 
-/** For a pod whose search has just failed. */
+/** Plans preemption for a pod whose search has just failed. */
 export function planPreemption(search: Search, lookups: PreemptionLookups, random: Random): Preemption {
   const waits = whyNotEligible(search, lookups);
   if (waits) return { found: false, why: waits, void: false };
@@ -84,7 +86,7 @@ function whyNotEligible({ pod, state, resolvable }: Search, { isPreempted }: Pre
   return undefined;
 }
 
-/** Notes for every other node that was looked at why it is none. */
+/** Also records why each other node that was checked is not a candidate. */
 function candidatesOf(
   search: Search,
   lookups: PreemptionLookups,
@@ -117,8 +119,8 @@ function candidatesOf(
 }
 
 /**
- * All pods of lower priority go; then as many as possible come back, first those whose budgets say so, the important
- * before others.
+ * Removes all pods of lower priority, then adds back as many as possible: first those that their budgets protect, and
+ * important pods before others.
  */
 function candidateOn(
   node: NodeInfo,
@@ -156,17 +158,17 @@ function candidateOn(
   }
 }
 
-/** So that many pods of negative priority do not weigh less than few. */
+/** This offset keeps many pods of negative priority from weighing less than a few. */
 const PRIORITY_OFFSET = 2 ** 31;
 
-/** Upstream's order: what is said first decides, the lower the better. */
+/** Compares in upstream's order: earlier criteria take precedence, and lower is better. */
 function isBetter(a: Candidate, b: Candidate, { started }: PreemptionLookups): boolean {
   const difference =
     a.violations - b.violations ||
     highest(a) - highest(b) ||
     weight(a) - weight(b) ||
     a.victims.length - b.victims.length ||
-    // Who ran for the shortest time loses the least.
+    // The pods that ran for the shortest time lose the least.
     -compare(earliest(a, started), earliest(b, started));
   return difference < 0;
 }

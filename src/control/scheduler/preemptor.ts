@@ -44,7 +44,7 @@ export interface PreemptorDeps {
   readonly queue: SchedulingQueue;
   readonly reporter: Reporter;
   readonly pods: Pick<Lister<Pod>, 'get'>;
-  /** With the index `namespace`. */
+  /** The lister must have the index `namespace`. */
   readonly budgets: Pick<Lister<PodDisruptionBudget>, 'byIndex'>;
   readonly hasMajority?: () => boolean;
 }
@@ -57,7 +57,7 @@ function isIrreplaceable(pod: Pod): boolean {
   return owner === undefined || owner.kind === JOBS.kind;
 }
 
-/** Whether the pod's status says that it goes for one of higher priority. */
+/** Whether the pod's status shows that it is being preempted by one of higher priority. */
 export function isPreemptionVictim({ status }: Pod): boolean {
   return Boolean(
     status?.conditions?.some(
@@ -70,7 +70,7 @@ export function isPreemptionVictim({ status }: Pod): boolean {
 export class Preemptor {
   /** Uids of victims whose deletion is decided, until they are gone. */
   private readonly doomed = new Set<string>();
-  /** Until when pods are spared where there is a choice, by uid: monotonic, in milliseconds. */
+  /** Until when each pod is spared if there is a choice, by uid, in monotonic milliseconds. */
   private readonly held = new Map<string, number>();
   private readonly underWay = new Set<Promise<void>>();
   private readonly lookups: PreemptionLookups;
@@ -98,7 +98,10 @@ export class Preemptor {
     return this.underWay.size;
   }
 
-  /** For a pod whose search has just failed. Returns why no room is made for it, and the empty text when it is. */
+  /**
+   * Attempts preemption for a pod whose search has just failed. Returns why no room is made for it, or an empty string
+   * if room is made.
+   */
   attempt(entry: Entry, search: Search, onDone: () => void): string {
     const plan = planPreemption(search, this.lookups, this.deps.random);
     if (!plan.found) {
@@ -128,7 +131,7 @@ export class Preemptor {
     await Promise.all(this.underWay);
   }
 
-  /** Those of lower priority that waited for room on this node look for another. */
+  /** Lower-priority pods that were waiting for room on this node must find another. */
   private nominate(info: PodInfo, nodeName: string): void {
     const { state, queue } = this.deps;
     for (const other of state.nominations.on(nodeName)) {

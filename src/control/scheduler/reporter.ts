@@ -78,7 +78,7 @@ export class Reporter {
     const { uid = '' } = pod.metadata;
     this.conditions.set(uid, message);
     const accepted = this.enqueue(async () => {
-      // Only the newest, and none at all once a node was found.
+      // Only the newest condition is written, and none once a node was found.
       if (this.conditions.get(uid) !== message) return;
       this.conditions.delete(uid);
       await this.setCondition(pod, message);
@@ -100,12 +100,14 @@ export class Reporter {
     this.enqueue(() => this.create({ ...event, related: referenceTo(preemptor) }));
   }
 
-  /** Room is made for the pod on a node, or no longer: on which, is asked when it is written. */
+  /**
+   * Queues an update of the pod's nomination, which was set or cleared. The node name is read at the time of the write.
+   */
   nominated(pod: Pod, nodeName: () => string | undefined): void {
     this.enqueue(() => this.writeNomination(pod, nodeName()));
   }
 
-  /** At once, past the reports that wait. Rejects when the API does not take it. */
+  /** Writes at once, bypassing the queued reports. Rejects if the API does not accept the write. */
   async writeNomination(pod: Pod, nodeName: string | undefined): Promise<void> {
     const { namespace = '', name = '', uid } = pod.metadata;
     const patch = { ...(uid ? { metadata: { uid } } : {}), status: { nominatedNodeName: nodeName ?? null } };
@@ -181,8 +183,8 @@ export class Reporter {
   private event(pod: Pod, type: string, reason: string, message: string, action: string): Event {
     const { namespace = '', name = '' } = pod.metadata;
     const nowMs = this.deps.clock.nowMs();
-    // As client-go names events, by time; raised by one where the clock gives the same twice. Chance stands for the
-    // microseconds: during a takeover two schedulers tell of the same pods.
+    // Events are named by time, as in client-go, plus one if the clock returns the same value twice. The microseconds
+    // are random, because during a takeover two schedulers report on the same pods.
     this.lastStamp = Math.max(this.lastStamp + 1, Math.floor(nowMs) * 1000 + this.deps.random.int(1000));
     // What upstream's scheduler records through events.k8s.io has a precise time and no first and last one: clients
     // that sort by the latter list it before what the kubelet does next.
@@ -234,7 +236,7 @@ export class Reporter {
     this.running.add(done);
   }
 
-  /** One writer: does this report, then others for as long as some wait. */
+  /** Runs one writer: it writes this report, then others for as long as any are queued. */
   private async runAll(first: () => Promise<void>): Promise<void> {
     for (let write: (() => Promise<void>) | undefined = first; write; write = this.waiting.shift()) {
       try {

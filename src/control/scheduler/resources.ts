@@ -33,7 +33,7 @@ export class Resources {
   ephemeralStorage = 0;
   /** Extended resources, huge pages and attachable volumes by name. */
   scalars: Map<string, number> | undefined;
-  /** Of a pod that is being placed: the scalars that a ResourceClaim provides on nodes that have none of their own. */
+  /** For a pod that is being placed: the scalars that a ResourceClaim provides on nodes that have none of their own. */
   claimable: { has(name: string): boolean } | undefined;
   /** CPU and memory with assumed values for containers that request none: for scoring only. */
   scoredCpu = 0;

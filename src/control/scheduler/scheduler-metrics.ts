@@ -1,4 +1,4 @@
-/** What the scheduler tells of its work, by upstream's names and by the older ones of this project. */
+/** The scheduler's metrics, under upstream's names and this project's older ones. */
 import type { Metrics } from '../../base/metrics.js';
 
 export type AttemptResult = 'scheduled' | 'unschedulable' | 'error';

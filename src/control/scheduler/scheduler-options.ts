@@ -16,7 +16,7 @@ export interface SchedulerOptions {
   readonly initialBackoffMs?: number;
   /** Longest such back-off, in milliseconds; 10,000. */
   readonly maxBackoffMs?: number;
-  /** Pods that fit nowhere are tried again after this long without any event, in milliseconds; 300,000. */
+  /** The retry interval for unschedulable pods when no event occurs, in milliseconds; 300,000 by default. */
   readonly flushMs?: number;
   /** Most Event and condition writes under way; 32. */
   readonly maxReportWrites?: number;

@@ -53,7 +53,7 @@ export interface SchedulerDeps {
   readonly supervisor?: Supervisor;
   /** Breaks ties between equally good nodes. */
   readonly random: Random;
-  /** Names of the nodes known to be dead right now; absent: only taints tell. */
+  /** Returns the names of the nodes known to be dead right now. If absent, only taints are used. */
   readonly unreachable?: () => ReadonlySet<string>;
   /** Whether this partition has a majority of the registered peers; true by default. */
   readonly hasMajority?: () => boolean;
@@ -269,7 +269,7 @@ class Scheduler implements Service {
     if (refusal !== undefined) {
       this.metrics.decided('unschedulable', 0);
       this.reporter.failed(info.pod, `0/${this.state.nodes.length} nodes are available: ${refusal}.`, true);
-      // Only a pod that goes can make room in the budget, and nothing helps a pod that is too large by itself.
+      // Only removing a pod can free room in the budget, and nothing helps a pod that is too large by itself.
       this.queue.refuse(entry, new Set([info.oversized ? 'PodSize' : podAffinity.name]));
       return;
     }
@@ -340,7 +340,8 @@ class Scheduler implements Service {
       metadata: { namespace, name, ...(uid ? { uid } : {}) },
       target: { apiVersion: 'v1', kind: 'Node', name: nodeName },
     };
-    // After the turn's decisions: between two of them, a write would push the nodes out of the CPU's caches.
+    // The write waits until after this turn's decisions: between two of them, it would push the nodes out of the CPU's
+    // caches.
     await Promise.resolve();
     try {
       await this.deps.client.createSubresource(PODS, namespace, name, 'binding', binding);

@@ -29,7 +29,7 @@ export interface Entry {
   attempts: number;
   /** Place among equals; a heap item with another number is stale. */
   turn: number;
-  /** Not before this monotonic time. */
+  /** The earliest monotonic time for the next attempt. */
   dueMs: number;
   refusedBy: ReadonlySet<string>;
   refusedAtMs: number;
@@ -107,7 +107,7 @@ export class SchedulingQueue {
     entry.turn = -1;
   }
 
-  /** Something happened; refused pods that it may help are looked at in the next {@link settle}. */
+  /** Records a cluster event. Refused pods that it may help are checked in the next {@link settle}. */
   note(event: ClusterEvent): void {
     if (this.refusedEntries.size > 0) this.pendingEvents.add(event);
   }
@@ -128,7 +128,7 @@ export class SchedulingQueue {
       }
     }
     for (const entry of this.refusedEntries) {
-      // In the order of refusal, so the first that is too young ends the look.
+      // Entries are in the order of refusal, so the first that is too recent ends the scan.
       if (now - entry.refusedAtMs < this.options.flushMs) break;
       this.activate(entry);
     }
@@ -149,7 +149,7 @@ export class SchedulingQueue {
     return undefined;
   }
 
-  /** It fits nowhere, for what these filters say. */
+  /** Marks a pod as unschedulable because of these filters. */
   refuse(entry: Entry, refusedBy: ReadonlySet<string>): void {
     if (this.entries.get(entry.info.key) !== entry) return;
     this.delay(entry);
@@ -159,7 +159,7 @@ export class SchedulingQueue {
     this.refusedEntries.add(entry);
   }
 
-  /** Its binding failed: again after the back-off. */
+  /** Retries a pod whose binding failed, after the back-off. */
   retry(entry: Entry): void {
     if (this.entries.get(entry.info.key) !== entry) return;
     this.delay(entry);

@@ -1,6 +1,6 @@
 /**
- * One pod's look at the nodes: its filters, prepared once, and the tally of what they refuse. Valid for as long as the
- * state does not change: within one decision.
+ * One pod's search of the nodes: its filters, prepared once, and the tally of their rejections. It is valid as long as
+ * the state does not change, that is, within one decision.
  */
 import type { ClusterState } from './cluster-state.js';
 import type { Filter, PreparedFilter, Verdict } from './filters/filter.js';
@@ -15,7 +15,7 @@ interface Named {
 export class Search {
   private readonly prepared: Named[] = [];
   private readonly reasons = new Map<string, number>();
-  /** The only nodes that can fit, if a filter says so. */
+  /** The only nodes that can fit, if a filter restricts them. */
   readonly narrow: ReadonlySet<string> | undefined;
   /** Names of the filters that refused some node. */
   readonly refusing = new Set<string>();
@@ -70,7 +70,10 @@ export class Search {
     return new Trial(this.pod, node, this.prepared, this.state.nominations.rivals(node.name, this.pod));
   }
 
-  /** Upstream's text for a pod that fits nowhere; `preemption` says why no room is made for it, if so. */
+  /**
+   * Returns upstream's message for an unschedulable pod; `preemption` explains why no room is made for it, if that
+   * applies.
+   */
   text(preemption: string): string {
     const { length } = this.state.nodes;
     if (length === 0) return 'no nodes available to schedule pods';
@@ -100,8 +103,8 @@ function firstRefusal(prepared: readonly Named[], node: NodeInfo): Refusal | und
 }
 
 /**
- * What if pods were gone from a node, and those there that are nominated for it? So it is, for the filters of one pod
- * alone, until {@link end} puts everything back: nobody else may look in between.
+ * Simulates a node with some pods removed and its nominated pods added. This holds for the filters of one pod only,
+ * until {@link end} restores everything; no other code may read the node in between.
  */
 export class Trial {
   private readonly gone = new Set<PodInfo>();
@@ -130,7 +133,7 @@ export class Trial {
   /** Why the pod does not fit now; it must with the nominated pods there, and without: they may never come. */
   refusal(): Refusal | undefined {
     const refusal = firstRefusal(this.prepared, this.node);
-    // Of all rules, only affinity can be met by one pod more.
+    // Affinity is the only rule that an additional pod can satisfy.
     if (refusal || this.rivals.length === 0 || this.pod.affinity.length === 0) return refusal;
     for (const rival of this.rivals) this.shift(rival, -1);
     const without = firstRefusal(this.prepared, this.node);

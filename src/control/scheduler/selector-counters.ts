@@ -1,7 +1,7 @@
 /**
- * Counts of the pods that selectors match, kept for the next decision that asks the same. Every pod that comes or goes
- * is compared with the selectors that may mean it, so their total size is bounded. The namespace that holds the most
- * gives up its least recently used.
+ * Counts of the pods that selectors match, cached for the next decision with the same selector. Every added or removed
+ * pod is compared with the selectors that may match it, so their total size is bounded. The namespace that holds the
+ * most evicts its least recently used counter.
  */
 import type { PodCounter } from './pod-counter.js';
 import type { PodInfo } from './pod-info.js';
@@ -12,12 +12,12 @@ export interface SelectorCounter {
   readonly counter: PodCounter;
 }
 
-/** The scope of a selector that looks at the pods of all namespaces. */
+/** The scope of a selector that applies to the pods of all namespaces. */
 export const ALL_NAMESPACES = '*';
 
 /** This many characters of a selector count as one more selector. */
 const CHARACTERS_PER_UNIT = 512;
-/** A selector that looks at other namespaces' pods counts for this many. */
+/** The weight of a selector that applies to other namespaces' pods. */
 const FOREIGN_WEIGHT = 8;
 
 interface Entry extends SelectorCounter {
@@ -60,7 +60,7 @@ export class SelectorCounters {
     while (this.weight > this.limit) this.evict();
   }
 
-  /** Those that may mean a pod of the namespace. */
+  /** Yields the counters that may match a pod of the namespace. */
   *concerning(namespace: string): Iterable<SelectorCounter> {
     yield* this.scopes.get(namespace)?.values() ?? [];
     yield* this.scopes.get(ALL_NAMESPACES)?.values() ?? [];

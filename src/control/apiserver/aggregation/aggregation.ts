@@ -1,7 +1,7 @@
 /**
- * Aggregated API servers, as kube-aggregator serves them: requests for a version whose APIService names a Service go
- * there, in the name of who asks. Authentication, authorization, audit and fairness come before, here; admission is the
- * other server's. Each peer forwards what it is asked itself, by what its own store knows.
+ * Aggregated API servers, as kube-aggregator serves them: requests for a version whose APIService names a Service are
+ * proxied there on behalf of the caller. Authentication, authorization, audit and fairness run here first; admission is
+ * left to the other server. Each peer proxies the requests that it receives, based on its own store.
  */
 import type { Duplex } from 'node:stream';
 import type { Logger } from '../../../base/log.js';
@@ -44,7 +44,7 @@ export interface AggregatedRequest {
   readonly body?: Buffer | undefined;
 }
 
-/** Upstream's text, for every server that cannot be asked. */
+/** Upstream's message for any server that cannot be reached. */
 const UNAVAILABLE = 'service unavailable';
 /** How many ways to the server are tried in one check, and how long it may take, as kube-aggregator does. */
 const CHECK_ATTEMPTS = 5;
@@ -52,7 +52,7 @@ const CHECK_TIMEOUT_MS = 6_000;
 /** How long a server may take to answer skein itself, in milliseconds. */
 const ANSWER_TIMEOUT_MS = 10_000;
 
-/** Why a request cannot be passed on: told as text, as upstream's aggregator does. */
+/** The reason why a request cannot be proxied. It is returned as text, as upstream's aggregator does. */
 class Unreachable extends Error {
   readonly code = 'ERR_REMOTE_UNREACHABLE';
 }
@@ -78,7 +78,7 @@ export class Aggregation implements Service {
     this.namespaces = new RemoteNamespaces(this.apis, this.discovery, this.servers);
   }
 
-  /** To be followed in the store before requests are served. */
+  /** The resource that must be observed in the store before requests are served. */
   get followed(): ObservedResource {
     return this.apis;
   }
@@ -138,7 +138,7 @@ export class Aggregation implements Service {
     return this.apis.versions().get(group) ?? [];
   }
 
-  /** What another server answers when skein itself asks it. Rejects with what it says against that. */
+  /** Returns another server's response to a request of skein's own. Rejects with that server's error. */
   async get(path: string): Promise<unknown> {
     const api = this.apis.at(path.split('?')[0] ?? '');
     if (!api) throw notFoundPath();
@@ -169,8 +169,8 @@ export class Aggregation implements Service {
   }
 
   /**
-   * What this peer knows may be older than what the client has seen at another one: looked at once more before it is
-   * refused.
+   * This peer's state may be older than what the client saw at another peer, so it is checked once more before the
+   * request is refused.
    */
   private async open(api: RemoteApi) {
     const opener = async (candidate: RemoteApi | undefined) => {

@@ -1,16 +1,23 @@
-/** How an aggregated server is told who asks (Kubernetes' "Authenticating Proxy"; names as kubeadm configures them). */
+/**
+ * The headers that identify the caller to an aggregated server (Kubernetes' "Authenticating Proxy"; names as kubeadm
+ * configures them).
+ */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http';
 import type { UserInfo } from '../../../security/authn/user.js';
 
 /**
- * What says so at kube-apiserver, and what an aggregated server reads of it in `extension-apiserver-authentication`.
+ * The header names that kube-apiserver uses, and that an aggregated server reads from
+ * `extension-apiserver-authentication`.
  */
 export const USERNAME_HEADER = 'X-Remote-User';
 export const UID_HEADER = 'X-Remote-Uid';
 export const GROUP_HEADER = 'X-Remote-Group';
 export const EXTRA_PREFIX = 'X-Remote-Extra-';
 
-/** What a client may have said of itself, or was believed here already: nobody but this server says who asks. */
+/**
+ * Identity headers that a client may have set, or that were already applied here: only this server may identify the
+ * caller.
+ */
 const DROPPED = /^(?:x-remote-(?:user|uid|group$|extra-)|impersonate-)/i;
 /** Bytes that may be in a header's name (RFC 9110, 5.6.2). `%` begins an escape. */
 const NAME_BYTE = /[!#$&'*+\-.^_`|~0-9A-Za-z]/;

@@ -20,14 +20,14 @@ export interface RemoteApi {
   /** PEM of who vouches for the server; absent: whom this machine trusts. */
   readonly ca?: string;
   readonly insecureSkipTlsVerify: boolean;
-  /** What its `Available` condition says. */
+  /** The status of its `Available` condition. */
   readonly isAvailable: boolean;
   /** Changes with every change of the object. */
   readonly revision: string;
 }
 
 const DEFAULT_PORT = 443;
-/** Of groups and versions that no APIService tells of: where those of CustomResourceDefinitions are. */
+/** The priorities of groups and versions that have no APIService: the same as those of CustomResourceDefinitions. */
 const OTHER_GROUP = 1_000;
 const OTHER_VERSION = 100;
 
@@ -76,7 +76,7 @@ export class RemoteApis implements ObservedResource {
     return this.remote.get(`${group}/${version}`);
   }
 
-  /** Who serves a path. */
+  /** Returns the remote API that serves a path. */
   at(pathname: string): RemoteApi | undefined {
     if (this.remote.size === 0) return undefined;
     const [, api, document] = VERSION_PATH.exec(pathname) ?? [];

@@ -1,6 +1,6 @@
 /**
- * What aggregated servers say that they serve. Asked when an APIService changes and every minute, by each peer for
- * itself. What a server said last is kept while it does not answer, marked as stale, as kube-aggregator does.
+ * The discovery data of aggregated servers. Each peer fetches it when an APIService changes, and every minute. While a
+ * server does not respond, its last response is kept and marked as stale, as kube-aggregator does.
  */
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
@@ -15,7 +15,7 @@ import { isRecord } from '../../../base/is-record.js';
 /** The version of a server that never answered. */
 const UNKNOWN: RemoteVersion = Object.freeze({ resources: [], freshness: 'Stale' });
 const REFRESH_MS = 60_000;
-/** After a failure. */
+/** The retry delay after a failure. */
 const RETRY_MS = 5_000;
 const TIMEOUT_MS = 5_000;
 const WORKERS = 4;
@@ -29,7 +29,7 @@ interface Deps {
 }
 
 export class RemoteDiscovery {
-  /** To be started; its queue takes the names of APIServices that changed. */
+  /** The caller must start this controller. Its queue takes the names of APIServices that changed. */
   readonly refresher: Controller;
   private readonly known = new Map<string, RemoteVersion>();
 
@@ -53,7 +53,7 @@ export class RemoteDiscovery {
       return undefined;
     }
     const found = await this.ask(api);
-    // Gone meanwhile: what has told of that runs this again.
+    // The APIService was removed meanwhile; the notification of that triggers another run.
     if (!this.deps.apis.named(name)) return undefined;
     this.known.set(name, found ?? { ...this.of(api), freshness: 'Stale' });
     return { requeueAfterMs: found ? REFRESH_MS : RETRY_MS };
@@ -81,7 +81,7 @@ export class RemoteDiscovery {
       const paths = isRecord(index) ? index['paths'] : undefined;
       const entry = isRecord(paths) ? paths[path] : undefined;
       const url = isRecord(entry) ? entry['serverRelativeURL'] : undefined;
-      // Only there would it come to the server again.
+      // Only a request for that path would be routed to the server again.
       return typeof url === 'string' && url.split('?')[0] === `/openapi/v3/${path}` ? url : undefined;
     } catch {
       return undefined;

@@ -11,7 +11,7 @@ import type { OwnRequest, RemoteServers } from './remote-servers.js';
 import { isRecord } from '../../../base/is-record.js';
 
 export interface Emptied {
-  /** Groups and versions of which nobody knows what they have, with why. */
+  /** Groups and versions whose discovery failed, with the reason. */
   readonly undiscovered: string[];
   readonly failures: string[];
   /** How many objects are left, by resource. */
@@ -19,7 +19,7 @@ export interface Emptied {
 }
 
 const TIMEOUT_MS = 10_000;
-/** Objects that are looked at in one go; the rest is when these are gone. */
+/** The number of objects handled in one batch; the rest follow when these are gone. */
 const PAGE = 500;
 const UNABLE = 'the server is currently unable to handle the request';
 
@@ -33,7 +33,7 @@ export class RemoteNamespaces {
     private readonly servers: Pick<RemoteServers, 'ask'>,
   ) {}
 
-  /** Deletes what is there and says what is left. */
+  /** Deletes the namespace's objects and reports what is left. */
   async empty(namespace: string): Promise<Emptied> {
     const emptied: Emptied = { undiscovered: [], failures: [], remaining: new Map() };
     const seen = new Set<string>();

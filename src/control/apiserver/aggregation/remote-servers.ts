@@ -11,7 +11,7 @@ import { resolveService, type ResolverDeps } from '../proxy/service-resolver.js'
 import { frontProxyHeaders } from './front-proxy-headers.js';
 import type { RemoteApi } from './remote-apis.js';
 
-/** Who skein is where it asks for itself, as kube-aggregator. */
+/** The user for skein's own requests, the same as kube-aggregator's. */
 export const AGGREGATOR: UserInfo = { name: 'system:kube-aggregator', groups: ['system:masters'] };
 
 export interface RemoteServersDeps extends ResolverDeps {
@@ -22,7 +22,7 @@ export interface RemoteServersDeps extends ResolverDeps {
 export interface RemoteServersOptions {
   /** Connections to one server at most; each open watch takes one. More requests wait for one. */
   readonly socketsPerServer: number;
-  /** After how many milliseconds an unused connection is closed. */
+  /** The idle timeout of a connection, in milliseconds. */
   readonly idleMs: number;
   /** Bytes of an answer that is read here at most. */
   readonly answerBytes: number;

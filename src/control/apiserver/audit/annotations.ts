@@ -2,7 +2,7 @@
 
 type Annotations = Readonly<Record<string, string>>;
 
-/** By the response, which handlers and the audit log both know. */
+/** Keyed by the response, which both handlers and the audit log have. */
 const added = new WeakMap<object, Annotations>();
 
 export function addAuditAnnotations(response: object, annotations: Annotations): void {

@@ -1,6 +1,6 @@
 /**
- * The audit log of one peer: who asked for what, when, and how it was answered, as the policy asks for it. Each request
- * is recorded by the peer that served it; a write that this peer forwards is not recorded again by the sequencer.
+ * The audit log of one peer: who requested what, when, and with what response, as the policy requires. Each request is
+ * recorded by the peer that served it; a write that this peer forwards is not recorded again by the sequencer.
  */
 import type { Clock } from '../../../base/clock.js';
 import { parseBody } from '../../../api/body.js';
@@ -20,12 +20,12 @@ export interface AuditSink {
 
 export interface AuditedRequest {
   readonly request: ApiRequest;
-  /** Closes when the answer has been sent, or nobody is there to take it. */
+  /** The response closes when it has been sent or the client has disconnected. */
   readonly response: { readonly statusCode: number; once(event: 'close', listener: () => void): unknown };
   readonly auditId: string;
   readonly receivedMs: number;
   readonly attributes: AuthorizationAttributes;
-  /** Who asked, when they ask in another's name. */
+  /** The original user, if the request impersonates another. */
   readonly impersonator?: UserInfo;
   /** The verb that allowed a constrained impersonation. */
   readonly constraint?: string | undefined;
@@ -160,7 +160,7 @@ class AuditTrail {
   }
 }
 
-/** Undefined for what cannot be read: the answer tells the client why. */
+/** Returns undefined for a body that cannot be parsed; the response tells the client why. */
 function parsed(bytes: Buffer, contentType: string): unknown {
   try {
     return parseBody(bytes, contentType).value;

@@ -1,4 +1,4 @@
-/** What the audit log says of a request (`audit.k8s.io/v1 Event`). */
+/** The audit log's record of a request (`audit.k8s.io/v1 Event`). */
 import { rfc3339Micro } from '../../../base/clock.js';
 import type { UserInfo } from '../../../security/authn/user.js';
 import type { AuthorizationAttributes } from '../../../security/authz/authorizer.js';

@@ -46,6 +46,6 @@ class RegisteredKinds {
   }
 }
 
-/** To be started before the API is served. */
+/** The observer must be started before the API is served. */
 export const createKindObserver = (store: ObjectReader, registry: KindRegistry, log: Logger): ResourceObserver =>
   new ResourceObserver('custom-resource-kinds', store, [new RegisteredKinds(registry)], log);

@@ -59,7 +59,10 @@ export class RemoteTransaction implements WriteTransaction {
   }
 }
 
-/** By the answers that came with the request. Throws what is missing among them. */
+/**
+ * Converts an object using the webhook responses that came with the request. Throws the conversion that is missing from
+ * them.
+ */
 export function answeredConversion(
   remote: RemoteConversion,
   object: KubeObject,

@@ -28,7 +28,8 @@ export function resolveKind(
 }
 
 /**
- * What a definition says about every write: a deprecated version warns, a definition that goes takes no new objects.
+ * Applies a definition's rules for every write: a deprecated version adds a warning, and a terminating definition
+ * accepts no new objects.
  */
 export function announceCustom(
   { deprecation, terminating }: CustomResourceRules,

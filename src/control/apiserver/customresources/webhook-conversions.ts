@@ -224,7 +224,7 @@ interface Outcome {
   answer(): WriteReply;
 }
 
-/** A reply or a refusal, whichever way it comes. */
+/** Returns the outcome of a write: a reply, or a refusal for missing conversions, whether returned or thrown. */
 async function settled(reply: Promise<WriteReply>): Promise<Outcome> {
   try {
     const done = await reply;

@@ -30,13 +30,13 @@ export function aggregatedVersion(accept: string | undefined): 'v2' | 'v2beta1' 
  */
 export interface ShownGroups {
   groups(): readonly GroupInfo[];
-  /** What another server says of its version; undefined: the version is this server's own. */
+  /** Returns what an aggregated server reports for its version; undefined if this server serves the version itself. */
   remote?(group: string, version: string): RemoteVersion | undefined;
 }
 
 export interface RemoteVersion {
   readonly resources: readonly AggregatedResource[];
-  /** Stale: the server did not answer when it was asked last. */
+  /** `Stale` means that the server did not respond to the last request. */
   readonly freshness: 'Current' | 'Stale';
   /** Where the server has its OpenAPI v3 document; absent: it has none. */
   readonly openApi?: string;
@@ -78,8 +78,8 @@ const sortedByName = (infos: readonly ResourceInfo[]) => infos.toSorted((a, b) =
 const shownVerbs = (verbs: readonly string[]) => (verbs.includes('connect') ? ['create', 'get'] : verbs);
 
 /**
- * Tells clients that migrate stored objects whether the version changed as which they are kept. Kinds that are only
- * asked about are not kept at all.
+ * Tells clients that migrate stored objects whether the storage version changed. Request-only kinds are not stored at
+ * all.
  */
 function storageVersionHash({ view, group, version, kind, verbs }: ResourceInfo) {
   if (!verbs.includes('get')) return {};

@@ -86,9 +86,9 @@ export class Fairness {
   }
 
   /**
-   * Resolves when the request may run; its seats are taken until `release`. Rejects with {@link TooManyRequests} when
-   * it finds no seat in time or no room to wait in, and at once when the signal, which is asked for when it has to
-   * wait, aborts.
+   * Resolves when the request may run; it holds its seats until `release`. Rejects with {@link TooManyRequests} if it
+   * gets no seat in time or cannot be queued, and at once if the signal aborts. The signal is obtained only if the
+   * request has to wait.
    */
   async admit(asked: AuthorizationAttributes, wanted: number, gone: () => AbortSignal): Promise<Admitted> {
     const flow = this.flows.find((candidate) => flowMatches(candidate, asked));
@@ -155,7 +155,7 @@ export class Fairness {
     };
   }
 
-  /** A store without configuration gets the defaults; the mandatory ones are there whatever it says. */
+  /** A store without configuration gets the defaults; the mandatory objects always apply, whatever is stored. */
   private reconfigure(): void {
     this.flows = withDefaults(this.flowObjects, DEFAULT_FLOW_SCHEMAS).toSorted(compareFlows);
     const configs = withDefaults(this.levelObjects, DEFAULT_PRIORITY_LEVELS);
@@ -170,7 +170,7 @@ export class Fairness {
       this.nominal.set(level.limits.nominal, { priority_level: name });
     }
     const names = new Set(configs.map(nameOf));
-    // A level that was removed stays until nobody is in it.
+    // A removed level is kept until it has no requests.
     for (const [name, level] of this.levels) {
       if (!names.has(name)) this.nominal.remove({ priority_level: name });
       if (!names.has(name) && level.taken === 0 && level.waiting === 0) this.levels.delete(name);

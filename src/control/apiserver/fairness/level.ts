@@ -1,4 +1,4 @@
-/** One priority level at run time: its seats, and the queues of those that wait for one. */
+/** One priority level at run time: its seats, and the queues of requests that wait for one. */
 import type { Clock } from '../../../base/clock.js';
 import type { PriorityLevelConfiguration } from '../../../api/types/flowcontrol-v1.js';
 import { QueueSet, type QueueSetOptions, type Waiting } from './queue-set.js';
@@ -63,7 +63,7 @@ export class PriorityLevel implements SeatUse {
   enqueue(flow: string, width: number, started: (release: Release) => void): (() => void) | undefined {
     const request: Waiting = { flow, width, start: started };
     if (this.queues?.push(request) !== true) return undefined;
-    // From the queues of that moment: they may have been replaced meanwhile.
+    // Withdrawal uses the queues that are current then, because they may have been replaced meanwhile.
     return () => this.queues?.withdraw(request);
   }
 

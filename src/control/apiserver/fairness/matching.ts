@@ -34,12 +34,12 @@ export function flowMatches({ spec }: FlowSchema, asked: AuthorizationAttributes
   });
 }
 
-/** By precedence, then by name: the order in which schemas are tried. */
+/** Compares by precedence, then by name: the order in which schemas are tried. */
 export const compareFlows = (a: FlowSchema, b: FlowSchema): number =>
   (a.spec?.matchingPrecedence ?? DEFAULT_PRECEDENCE) - (b.spec?.matchingPrecedence ?? DEFAULT_PRECEDENCE) ||
   ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1);
 
-/** What tells the flows of one schema apart. */
+/** Returns the value that distinguishes the flows of one schema. */
 export function distinguisherOf({ spec }: FlowSchema, { user, namespace }: AuthorizationAttributes): string {
   const method = spec?.distinguisherMethod?.type;
   return method === 'ByUser' ? user.name : method === 'ByNamespace' ? namespace : '';

@@ -7,7 +7,7 @@ export interface QueueSetOptions {
   readonly queues: number;
   /** Queues among which a flow chooses the shortest. */
   readonly handSize: number;
-  /** Requests in one queue at most; what comes then is rejected. */
+  /** The maximum number of requests in one queue; further ones are rejected. */
   readonly queueLengthLimit: number;
 }
 
@@ -22,7 +22,7 @@ export interface Waiting {
 interface Queue {
   readonly index: number;
   readonly waiting: Waiting[];
-  /** Seat-milliseconds used, as virtual time: the least goes first. */
+  /** The seat-milliseconds used, as virtual time; the lowest is served first. */
   used: number;
   executing: number;
 }

@@ -8,7 +8,7 @@ import type { PriorityLevelConfiguration } from '../../../api/types/flowcontrol-
 
 export interface SeatLimits {
   readonly nominal: number;
-  /** Seats that nobody else may take. */
+  /** Seats that no other level may take. */
   readonly guaranteed: number;
   /** Seats of its own and borrowed ones together. */
   readonly maximum: number;
@@ -44,7 +44,7 @@ const MAX_WIDTH = 10;
 /** The part of a level's nominal seats that one request may take. */
 const MAX_PART = 0.15;
 
-/** Seats of a list that goes through this many objects, as upstream's work estimator has it. */
+/** Returns the seats for a list that scans this many objects, as upstream's work estimator does. */
 export const listWidth = (objects: number): number =>
   Math.min(MAX_WIDTH, Math.max(1, Math.ceil(objects / OBJECTS_PER_SEAT)));
 

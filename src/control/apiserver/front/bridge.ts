@@ -28,7 +28,7 @@ import {
 } from './protocol.js';
 import type { ApiRequest, ApiResponse } from '../http/messages.js';
 
-/** A body, or what comes over an upgraded connection: read no further ahead than its window. */
+/** The incoming bytes of a body or an upgraded connection. Read-ahead is limited to the window. */
 class IncomingBytes {
   private underWay = 0;
   private ended = false;
@@ -55,7 +55,7 @@ class IncomingBytes {
     if (this.underWay < BODY_WINDOW && !this.dropped) this.source.resume();
   }
 
-  /** Nobody reads what still comes. */
+  /** Discards any further incoming data. */
   drop(): void {
     this.dropped = true;
     this.source.off('data', this.onData);
@@ -86,9 +86,9 @@ class IncomingBytes {
 }
 
 /**
- * How long the client of an upgraded connection may take to read its end, in milliseconds. Were the connection closed
- * before, what the client still says (pings, for one) would be answered by a reset, and what it has not read would be
- * lost.
+ * How long the client of an upgraded connection may take to read the remaining data, in milliseconds. If the connection
+ * were closed earlier, anything the client still sends (such as pings) would cause a reset, and its unread data would
+ * be lost.
  */
 const LINGER_MS = 600_000;
 
@@ -204,7 +204,7 @@ export class Bridge {
     const exchange = this.exchanges.get(message[1]);
     if (!exchange) return;
     const [what] = message;
-    // An upgraded connection is not over when the server has said all.
+    // An upgraded connection is not over when the server has finished sending.
     if (exchange.http && (what === 'answer' || what === 'end' || what === 'destroy')) exchange.answered = true;
     try {
       this.answer(exchange, message);
@@ -258,7 +258,7 @@ export class Bridge {
     }
   }
 
-  /** Everything has been said: the client closes when it has read that. */
+  /** All data has been sent; the client closes the connection when it has read it. */
   private linger(socket: Duplex): void {
     const leave = () => socket.destroy();
     const cancel = this.clock.timer(LINGER_MS, leave);

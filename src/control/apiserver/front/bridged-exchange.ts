@@ -1,6 +1,6 @@
 /**
- * Requests, answers and upgraded connections whose sockets another thread holds. They are used as those of Node's own
- * servers are; what they say and hear goes through the mailbox of the front.
+ * Requests, responses and upgraded connections whose sockets another thread holds. They are used like those of Node's
+ * own servers; their data passes through the front's mailbox.
  */
 import { EventEmitter } from 'node:events';
 import { validateHeaderName, validateHeaderValue, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http';
@@ -8,13 +8,13 @@ import { Duplex, Readable, Writable } from 'node:stream';
 import { BODY_STEP, bufferOf, type Mailbox, type RequestHead, type ToFront } from './protocol.js';
 import type { ApiRequest, ApiResponse, Connection } from '../http/messages.js';
 
-/** Bytes of one answer that may wait for their reader before whoever makes them is asked to wait. */
+/** The bytes of one response that may be buffered for its reader before the producer is asked to wait. */
 const ANSWER_WINDOW = 1024 * 1024;
 
 /** How a relayed exchange reaches the front. */
 export interface FrontChannel {
   readonly mailbox: Mailbox<ToFront>;
-  /** Nothing more is to be told to the exchange. */
+  /** Stops delivering messages to the exchange. */
   forget(exchange: number): void;
 }
 
@@ -27,7 +27,7 @@ class BodyCredit {
     private readonly exchange: number,
   ) {}
 
-  /** This many bytes have come in. */
+  /** Counts received bytes. */
   add(bytes: number): void {
     this.used += bytes;
   }
@@ -112,7 +112,7 @@ class ResponseFlow {
     mailbox.post(['write', this.exchange, mailbox.bytes(bytes)]);
   }
 
-  /** As {@link write}; calls back when there is room for more. */
+  /** Like {@link write}, but calls back when there is room for more. */
   writeInTurn(bytes: Uint8Array, callback: () => void): void {
     this.write(bytes);
     if (this.waiting < ANSWER_WINDOW) callback();
@@ -137,7 +137,7 @@ class ResponseFlow {
     this.tellOfEmptiness();
   }
 
-  /** Whoever is told may write at once, and wait again. */
+  /** The notified callback may write at once, and wait again. */
   private tellOfRoom(): void {
     const { onRoom } = this;
     this.onRoom = undefined;

@@ -35,7 +35,7 @@ export const spawnFront: SpawnFront = (options) => new Worker(new URL('./front-w
 export interface FrontThreadDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  /** As the built program does it, by default. */
+  /** Starts the thread; by default, as the built program does. */
   readonly spawn?: SpawnFront;
 }
 

@@ -11,7 +11,7 @@ import type { Clock } from '../../../base/clock.js';
 import type { TlsMaterial } from '../../../base/tls.js';
 import type { Connection } from '../http/messages.js';
 
-/** A request without what of its body comes later. */
+/** A request, without the part of its body that arrives later. */
 export interface RequestHead {
   /** The number of its connection. */
   readonly connection: number;
@@ -23,7 +23,7 @@ export interface RequestHead {
   readonly unsized: boolean;
   /** What has arrived of the body. */
   body?: Uint8Array;
-  /** That was all of it. */
+  /** Whether the whole body has arrived. */
   complete: boolean;
 }
 
@@ -45,19 +45,19 @@ export type Arrival =
   | readonly ['disconnected', connection: number]
   | readonly ['request', exchange: number, RequestHead]
   | readonly ['upgrade', exchange: number, RequestHead, first: Uint8Array]
-  /** This many bytes of frames are with their readers, or wait for each within his limit. */
+  /** This many bytes of frames were delivered to their readers, or are buffered within each reader's limit. */
   | readonly ['fed', bytes: number];
 
-/** How an exchange goes on. */
+/** Messages about the progress of an exchange. */
 export type Progress =
   | readonly ['body', exchange: number, Uint8Array]
   | readonly ['bodyEnd', exchange: number]
   | readonly ['bodyBroken', exchange: number]
-  /** This many bytes of the answer have left. */
+  /** This many bytes of the response have been sent. */
   | readonly ['taken', exchange: number, bytes: number]
   | readonly ['closed', exchange: number];
 
-/** From the thread that holds the connections. */
+/** Messages from the thread that holds the connections. */
 export type FromFront = ThreadState | Arrival | Progress;
 
 /** What is to be done with an exchange. */
@@ -69,19 +69,19 @@ export type Answer =
   | readonly ['write', exchange: number, Uint8Array]
   | readonly ['end', exchange: number]
   | readonly ['destroy', exchange: number]
-  /** This many bytes of the body have been used: as many more may come. */
+  /** This many bytes of the body were consumed, so as many more may be sent. */
   | readonly ['used', exchange: number, bytes: number]
   | readonly ['dropBody', exchange: number]
   | readonly ['closeAfterResponse', exchange: number]
   | readonly ['sendGoAway', exchange: number];
 
-/** Who reads a feed. */
+/** Messages about the readers of a feed. */
 export type Reading =
   | readonly ['join', feed: number, exchange: number]
   | readonly ['catchUp', feed: number, exchange: number]
   | readonly ['leave', feed: number, exchange: number];
 
-/** To the thread that holds the connections. */
+/** Messages to the thread that holds the connections. */
 export type ToFront =
   Answer | Reading | readonly ['frame', feed: number, Uint8Array] | readonly ['renew', TlsMaterial] | readonly ['stop'];
 
@@ -99,10 +99,10 @@ export interface FrontOptions {
 
 /** Bytes of a body that may be under way between the threads. */
 export const BODY_WINDOW = 256 * 1024;
-/** How many of them are used before the other side is told. */
+/** The bytes of a body that are consumed before the other thread is notified. */
 export const BODY_STEP = BODY_WINDOW / 2;
 
-/** Bytes of frames that are used before the other side is told. */
+/** The bytes of frames that are consumed before the other thread is notified. */
 export const FED_STEP = 1024 * 1024;
 
 /** Larger ones change their owner instead of being copied once more. */

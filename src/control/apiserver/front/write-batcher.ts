@@ -1,7 +1,7 @@
 /**
- * Where many write at once, their requests go to the deciding thread in company: they would wait for each other's frame
- * there anyway, and each that comes alone wakes that thread, finds the CPU's caches cold, and is a message of its own
- * to the sequencer.
+ * When many clients write at once, their requests go to the deciding thread in batches. They would wait for each
+ * other's frame there anyway, and each one sent alone wakes that thread, finds the CPU's caches cold, and is a separate
+ * message to the sequencer.
  */
 import type { Clock } from '../../../base/clock.js';
 import { GroupCommitDelay } from '../../../store/group-commit-delay.js';

@@ -73,7 +73,7 @@ export function refusal(attributes: AuthorizationAttributes, reason: string): Ap
   return forbidden(attributes, attributes.name, text);
 }
 
-/** How the audit log tells of a decision, by upstream's names. */
+/** Returns the audit annotations for a decision, with upstream's names. */
 export const decisionAnnotations = ({ decision, reason }: AuthorizationDecision): Record<string, string> => ({
   'authorization.k8s.io/decision': decision === 'allow' ? 'allow' : 'forbid',
   'authorization.k8s.io/reason': reason,

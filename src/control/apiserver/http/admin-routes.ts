@@ -5,7 +5,7 @@ import type { Route, RouteCall } from './routes.js';
 
 export const ADMIN_ROOT = '/skein/v1/';
 
-/** Whoever may ask who they are may have a token that says it. */
+/** Any user who may ask who they are may also get a token for that identity. */
 export const WHO_AM_I: Target = {
   verb: 'create',
   path: {

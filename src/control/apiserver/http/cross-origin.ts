@@ -32,7 +32,8 @@ export class CrossOrigin {
   }
 
   /**
-   * Tells the browser that the page may see the answer. True: the browser only asked for that, and has been answered.
+   * Tells the browser that the page may read the response. Returns true for a preflight request, which has then been
+   * answered.
    */
   answer(request: ApiRequest, response: ApiResponse): boolean {
     const { origin } = request.headers;

@@ -6,7 +6,7 @@ export interface ExchangeObserver {
   body?(bytes: Buffer, contentType: string): void;
   /** An answer that is sent in one piece, uncompressed. */
   answer?(code: number, bytes: Buffer, contentType: string): void;
-  /** The first bytes of an answer that goes on (watches, logs, exec). */
+  /** Called at the first bytes of a streaming response (watches, logs, exec). */
   started?(): void;
 }
 

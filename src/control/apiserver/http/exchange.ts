@@ -42,7 +42,7 @@ export function sendWhole(response: ApiResponse, code: number, headers: Outgoing
 
 /** Where an answer's body can be piped to once its head has been written. */
 export function bodyOf(response: ApiResponse): Writable {
-  // The answer itself tells of a client that goes away as if all had been sent.
+  // The response object itself reports a client's disconnect as if everything had been sent.
   if (response instanceof Http2ServerResponse) return response.stream;
   if (response instanceof BridgedResponse || response instanceof WebSocketResponse) return response.stream();
   return response as ApiResponse & Writable;
@@ -55,13 +55,13 @@ export function connectionKeyOf(request: ApiRequest): object & { once(event: 'cl
   return socketOf(request);
 }
 
-/** Over HTTP/2 only to be asked, and only until the answer has ended. */
+/** Over HTTP/2 the socket may only be queried, and only until the response has ended. */
 const socketOf = (request: ApiRequest) => (request as ApiRequest & { readonly socket: Socket }).socket;
 
-/** It does not change, and reading a certificate costs more than a small request. */
+/** Cached, because the data does not change and reading a certificate costs more than a small request. */
 const connections = new WeakMap<object, Connection>();
 
-/** The same object for all requests of one connection. To be asked before the answer has ended. */
+/** Returns the same object for all requests of one connection. It must be called before the response has ended. */
 export function connectionOf(request: ApiRequest): Connection {
   if (request instanceof BridgedRequest) return request.connection;
   const key = connectionKeyOf(request);
@@ -94,7 +94,7 @@ export function hasNoBody(request: ApiRequest): boolean {
   return headers['transfer-encoding'] === undefined && Number(headers['content-length'] ?? 0) === 0;
 }
 
-/** Lets go of a body that nobody reads, when the answer does not wait for it. */
+/** Discards an unread body when the response does not wait for it. */
 export function dropBody(request: ApiRequest): void {
   if (request.complete) return;
   if (request instanceof BridgedRequest) {
@@ -107,7 +107,7 @@ export function dropBody(request: ApiRequest): void {
   }
   const { stream } = request;
   if (stream.endAfterHeaders) return;
-  // Once the answer is out, the client is told to stop sending (RFC 9113, 8.1).
+  // Once the response is sent, the client is told to stop sending (RFC 9113, 8.1).
   const stop = () => stream.close(constants.NGHTTP2_NO_ERROR);
   if (stream.writableFinished) stop();
   else stream.once('finish', stop);
@@ -122,8 +122,9 @@ export function closeAfterResponse(response: ApiResponse): void {
 }
 
 /**
- * An HTTP/2 connection takes no more requests and ends with those it has. For clients who have not said who they are:
- * streams cost a server more than their senders (CVE-2023-44487), as upstream's `UnauthenticatedHTTP2DOSMitigation`.
+ * Makes an HTTP/2 connection accept no more requests and close after the current ones. This is for unauthenticated
+ * clients, because streams cost a server more than their senders (CVE-2023-44487), like upstream's
+ * `UnauthenticatedHTTP2DOSMitigation`.
  */
 export function sendGoAway(request: ApiRequest): void {
   if (request instanceof Http2ServerRequest) request.stream.session?.close();

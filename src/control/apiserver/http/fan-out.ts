@@ -6,14 +6,14 @@ import { isGone, sendPieces } from './exchange.js';
 import type { Flushable, FlushSchedule } from './flush-schedule.js';
 import type { ApiResponse } from './messages.js';
 
-/** One sequence of frames and those who read it. What a reader is sent keeps the order of the calls. */
+/** One sequence of frames and its readers. Each reader receives data in the order of the calls. */
 export interface FanOut<Reader> {
   push(frame: Buffer): void;
   /** Gives the reader every frame from now on. */
   join(reader: Reader): void;
   /** Brings one reader up to date out of turn. */
   catchUp(reader: Reader): void;
-  /** Nothing more goes to the reader; what has been pushed and not been sent to it is not sent. */
+  /** Stops sending to the reader, and discards what was pushed but not yet sent to it. */
   leave(reader: Reader): void;
 }
 

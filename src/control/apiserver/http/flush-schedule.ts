@@ -26,12 +26,12 @@ export interface FlushOptions {
  */
 export const DEFAULT_FLUSH: FlushOptions = Object.freeze({ sliceMs: 0.25, briefMs: 1, restMs: 1 });
 
-/** Readers served between two looks at the clock. */
+/** The number of readers served between two checks of the clock. */
 const STRIDE = 32;
 
 export class FlushSchedule {
   private waiting = new Set<Flushable>();
-  /** Those of the present pass that still have readers to serve. */
+  /** The entries of the current pass that still have readers to serve. */
   private turn = new Set<Flushable>();
   private scheduled = false;
   private workedMs = 0;
@@ -49,7 +49,7 @@ export class FlushSchedule {
     queueMicrotask(() => this.run());
   }
 
-  /** They have flushed themselves, or are gone. */
+  /** Removes readers that have flushed themselves or are gone. */
   remove(readers: Flushable): void {
     this.waiting.delete(readers);
     this.turn.delete(readers);

@@ -1,4 +1,4 @@
-/** `/metrics/slis`: the health checks as figures (KEP-3466). They are made when they are asked for. */
+/** `/metrics/slis`: the health checks as metrics (KEP-3466). They are computed on request. */
 
 interface Results {
   ok: boolean;

@@ -1,7 +1,7 @@
 /**
- * Acting as somebody else: the `Impersonate-User`, `-Group`, `-Uid` and `-Extra-*` headers (`kubectl --as`). Whoever
- * sends them must be allowed to impersonate each of the named users, groups, uids and extras, for all requests or for
- * this one; the request then counts as theirs.
+ * Impersonation: the `Impersonate-User`, `-Group`, `-Uid` and `-Extra-*` headers (`kubectl --as`). The caller must be
+ * allowed to impersonate each of the named users, groups, uids and extras, for all requests or for this one; the
+ * request then runs as that identity.
  */
 import { ApiError, isForbidden } from '../../../api/errors.js';
 import {
@@ -91,7 +91,7 @@ function requirePermitted(user: UserInfo, { name, groups, uid, extra }: Wanted, 
   if (uid !== '') requireAllowed(authorizer, { ...authentication, resource: 'uids', name: uid });
 }
 
-/** The groups that come with being somebody, besides those asked for. */
+/** Returns the groups that the impersonated user implies, besides those requested. */
 function groupsOf({ name, groups }: Wanted): readonly string[] {
   const [, namespace] = SERVICE_ACCOUNT.exec(name) ?? [];
   const isAccount = namespace !== undefined && groups.length === 0;
@@ -123,9 +123,9 @@ export interface Acting {
 }
 
 /**
- * Who the request counts as: the user who `asked` unless it impersonates. The headers are taken out, so that nothing
- * behind acts on them again. Throws a 403 for what the user may not, and a 500 for headers that name nobody, as
- * upstream.
+ * Returns the request's effective user: the user in `asked`, unless it impersonates another. The headers are removed,
+ * so that no later handler applies them again. Throws a 403 if the user is not allowed, and a 500 for headers that name
+ * no user, as upstream does.
  */
 export function actingUser(request: ApiRequest, asked: AuthorizationAttributes, authorizer: Authorizer): Acting {
   if (!isImpersonating(request)) return { user: asked.user };

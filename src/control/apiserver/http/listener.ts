@@ -27,7 +27,7 @@ export interface ListenerOptions {
   readonly renewals?: TlsRenewals;
   /** Bytes that may wait for one reader of shared frames before it is cut off. */
   readonly feedBytes: number;
-  /** After how many milliseconds without a stream an HTTP/2 connection is closed; 90,000 by default. */
+  /** How long an HTTP/2 connection may have no stream before it is closed, in milliseconds; 90,000 by default. */
   readonly idleMs?: number;
 }
 
@@ -49,10 +49,13 @@ const KIB = 1024;
 /** The header limit of one request. `kubectl exec` puts the whole command into the path. */
 export const MAX_HEADER_BYTES = 1024 * KIB;
 
-/** What upstream's server tells its clients (`http2-max-streams-per-connection` is 100 by default there). */
+/**
+ * The settings that upstream's server sends to its clients (`http2-max-streams-per-connection` is 100 by default
+ * there).
+ */
 const SETTINGS = {
   maxConcurrentStreams: 100,
-  // Most bodies fit into one frame and need no word back.
+  // Most bodies fit into one frame and need no window update.
   initialWindowSize: 256 * KIB,
   maxFrameSize: 256 * KIB,
   maxHeaderListSize: MAX_HEADER_BYTES,
@@ -62,8 +65,9 @@ const CONNECTION_WINDOW = SETTINGS.maxConcurrentStreams * SETTINGS.initialWindow
 /** Upstream's time, too. */
 const IDLE_MS = 90_000;
 /**
- * Megabytes of a connection's answers under way from which its new streams are refused. Large, as a list may be: each
- * answer is bounded where it is made, and over HTTP/1.1 nobody is refused for the answers he has not read.
+ * The megabytes of a connection's in-flight responses at which its new streams are refused. The limit is large because
+ * a list may be: each response is bounded where it is produced, and over HTTP/1.1 no client is refused for its unread
+ * responses.
  */
 const SESSION_MEMORY_MB = 4_096;
 
@@ -138,7 +142,10 @@ export class Listener implements Front {
     return new LocalFanOut(this.flushes, (response, frames) => sendWithin(response, frames, this.options.feedBytes));
   }
 
-  /** Nothing new is accepted; HTTP/2 clients are told so (GOAWAY). What is still open after a moment is cut. */
+  /**
+   * Stops accepting requests and notifies HTTP/2 clients (GOAWAY). Connections that are still open after a moment are
+   * closed.
+   */
   async stop(): Promise<void> {
     const { server } = this;
     if (!server) return;

@@ -40,6 +40,6 @@ export interface Connection {
   readonly remoteAddress?: string;
   readonly localAddress?: string;
   readonly localPort?: number;
-  /** Whom its client certificate names, when the TLS layer has verified it. */
+  /** The identity in its client certificate, if the TLS layer has verified it. */
   readonly certificate?: Credentials['certificate'];
 }

@@ -9,7 +9,7 @@ export interface Representation {
   readonly as: 'object' | 'table' | 'partial';
   /** The version of `meta.k8s.io` for tables and partial metadata. */
   readonly metaVersion: 'v1' | 'v1beta1';
-  /** Of partial metadata: whether the client named the list kind. */
+  /** For partial metadata: whether the client named the list kind. */
   readonly isList?: boolean;
 }
 
@@ -30,7 +30,7 @@ interface MediaType {
 
 const PLAIN: Representation = { format: 'json', as: 'object', metaVersion: 'v1' };
 
-/** In the order in which wildcards are served. */
+/** The media types, in the order in which they are chosen for a wildcard. */
 const MEDIA_TYPES: ReadonlyMap<string, Format> = new Map([
   ['application/json', 'json'],
   ['application/yaml', 'yaml'],

@@ -34,9 +34,7 @@ function tableOf(
   return tableFor(info, items, { metaVersion, includeObject: query.get('includeObject') ?? 'Metadata', nowMs });
 }
 
-/**
- * One object: of the kind itself, or what else is answered about it (`Scale`, `Status`), which is always shown whole.
- */
+/** Sends one object: of the kind itself, or a related response (`Scale`, `Status`), which is always shown in full. */
 export function sendOne(
   call: ObjectCall,
   code: number,

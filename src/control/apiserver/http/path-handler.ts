@@ -22,15 +22,15 @@ export { VERSION };
 export interface PathHandlerDeps {
   readonly registry: KindRegistry;
   /**
-   * Waits until this peer knows every kind that was established before, at whichever peer; fails when that cannot be
-   * told.
+   * Waits until this peer knows every kind that was established earlier on any peer; fails if that cannot be
+   * determined.
    */
   readonly fresh?: () => Promise<void>;
   readonly health?: readonly HealthCheck[];
   readonly metricsText?: () => Promise<string>;
   /** What is served, other servers' part included; without it what `registry` has. */
   readonly groups?: discovery.ShownGroups;
-  /** Who issues service account tokens, and with what keys. */
+  /** The issuer of service account tokens, and its keys. */
   readonly openId?: OpenIdDocuments;
 }
 
@@ -155,7 +155,7 @@ export class PathHandler {
     await this.upToDate();
     if (version === 'v2' && rest.length === 0) {
       const accept = request.headers.accept ?? '';
-      // These clients compare the answer's type with this text, not with what they asked for.
+      // These clients compare the response's content type with this string, not with the type that they requested.
       const binary = accept.includes('com.github.proto-openapi.spec.v2');
       const bytes = binary ? this.openApiV2.protobuf() : this.openApiV2.json();
       const contentType = binary ? OPENAPI_V2_PROTOBUF : 'application/json';
@@ -169,7 +169,7 @@ export class PathHandler {
 
   private openIdDocument(request: ApiRequest, response: ApiResponse, path: string): Promise<void> {
     const { openId } = this.deps;
-    // As long as upstream lets them be kept: a new key verifies before it signs.
+    // The cache lifetime is upstream's: a new key verifies before it signs.
     const headers = { 'Cache-Control': 'public, max-age=3600' };
     if (openId && path === OPENID_CONFIGURATION_PATH) {
       return sendJson(request, response, 200, openId.configuration(), { headers });

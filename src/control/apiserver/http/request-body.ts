@@ -1,6 +1,6 @@
 /**
- * Request bodies, limited in size and time. A body is received before its request takes a seat, so a slow sender keeps
- * nobody else waiting; what bounds memory instead is a budget for each client.
+ * Request bodies, limited in size and time. A body is received before its request takes a seat, so a slow sender does
+ * not block others; a budget for each client bounds memory instead.
  */
 import { Transform, type Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
@@ -40,7 +40,7 @@ export class BodyBudget {
 
   constructor(private readonly limitBytes = CLIENT_BODY_BYTES) {}
 
-  /** The service accounts of a namespace are one client, because whoever has one can usually create more. */
+  /** The service accounts of a namespace count as one client, because a user who has one can usually create more. */
   forUser({ name, groups }: UserInfo): BodyReservation {
     if (groups.includes(MASTERS_GROUP)) return UNLIMITED;
     return this.reserve(`user ${/^system:serviceaccount:[^:]+:/.exec(name)?.[0] ?? name}`);

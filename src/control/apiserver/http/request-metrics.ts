@@ -20,11 +20,11 @@ export interface MeasuredRequest {
 }
 
 export interface RequestMeasurement {
-  /** It stood in line for this long. */
+  /** Records how long the request was queued. */
   waited(ms: number): void;
-  /** It has been answered. */
+  /** Records that the request was answered. */
   end(code: number): void;
-  /** It was turned away before anybody looked at it. */
+  /** Records that the request was rejected before it was processed. */
   terminated(code: number): void;
 }
 
@@ -96,7 +96,7 @@ export class RequestMetrics {
     );
   }
 
-  /** A client has shown a certificate that lives for this long. */
+  /** Records the remaining lifetime of a certificate that a client presented. */
   certificate(leftMs: number): void {
     this.certificates.observe(leftMs / 1000);
   }

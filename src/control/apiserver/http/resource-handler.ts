@@ -69,9 +69,9 @@ const PATCH_KINDS: Readonly<Record<string, PatchKind>> = {
   'application/apply-patch+yaml': 'apply',
 };
 
-/** What upstream says of built-in kinds whose time is over. */
+/** Upstream's warnings for deprecated built-in kinds. */
 const DEPRECATED: Readonly<Record<string, string>> = { ComponentStatus: 'v1 ComponentStatus is deprecated in v1.19+' };
-/** Not said while the cluster serves an earlier release. */
+/** Warnings that are omitted while the cluster serves an earlier release. */
 const DEPRECATED_SINCE_33: Readonly<Record<string, string>> = {
   Endpoints: 'v1 Endpoints is deprecated in v1.33+; use discovery.k8s.io/v1 EndpointSlice',
 };
@@ -89,8 +89,8 @@ function fieldValidationOf(query: URLSearchParams): FieldValidation {
 }
 
 /**
- * Whether nothing may be stored: as the query says, or the `DeleteOptions` that are the body of a deletion or part of
- * an eviction's (kubectl says it only there). Throws the 400 for a value that means nothing.
+ * Returns whether the request is a dry run, according to the query or to the `DeleteOptions` that are the body of a
+ * deletion or part of an eviction's (kubectl sets it only there). Throws a 400 for an invalid value.
  */
 function dryRunOf(verb: WriteVerb, subresource: string, query: URLSearchParams, sent: () => unknown): boolean {
   const values: unknown[] = query.getAll('dryRun').filter((value) => value !== '');
@@ -212,7 +212,7 @@ export class ResourceHandler {
         },
       ]);
     }
-    // Only a watch has a use for it, but it must be a number.
+    // Only a watch uses this parameter, but it must be a number.
     numberOf(query, 'timeoutSeconds');
     const shape = [info.group, info.resource, path.namespace, query.get('labelSelector'), query.get('fieldSelector')];
     const result = await this.deps.reads.list(info, {
@@ -329,7 +329,7 @@ export class ResourceHandler {
     if (verb === 'create' ? name !== '' : verb !== 'deletecollection' && name === '') throw methodNotAllowed();
   }
 
-  /** Deletions are carried out on the stored version; it is shown in the one that was asked for. */
+  /** Deletions operate on the stored version; the result is converted to the requested version. */
   private async inVersion(info: ResourceInfo, object: KubeObject): Promise<KubeObject> {
     const remote = info.view?.remote;
     if (remote === undefined || object.kind !== info.kind || object.apiVersion === remote.shown) return object;

@@ -48,7 +48,7 @@ export interface SendOptions {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** What every answer says of its body. */
+/** Returns the headers that describe the body of every response. */
 export function answerHeaders({ contentType = 'application/json', headers, warnings = [] }: SendOptions) {
   const all: Record<string, string | number | string[]> = {
     'Content-Type': contentType,

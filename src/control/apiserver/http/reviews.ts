@@ -79,7 +79,7 @@ function accessStatus(authorizer: Authorizer, attributes: AuthorizationAttribute
   };
 }
 
-/** A selector only narrows a request, so one that cannot be parsed is ignored. The answer says so. */
+/** A selector only narrows a request, so one that cannot be parsed is ignored. The response reports that. */
 function selectorError({ resourceAttributes }: ReviewSpec) {
   const { fieldSelector, labelSelector } = resourceAttributes ?? {};
   const errors = Object.entries({
@@ -135,7 +135,7 @@ async function tokenStatus(authenticator: Authenticator, { token = '', audiences
   return { authenticated: true, user: userDocument(verdict.user), audiences: verdict.audiences };
 }
 
-/** Who a SubjectAccessReview asks about: exactly what it says, no group is added. */
+/** Returns the subject of a SubjectAccessReview exactly as specified; no group is added. */
 const subjectOf = ({ user = '', groups = [], uid, extra }: ReviewSpec): UserInfo => ({
   name: user,
   groups,

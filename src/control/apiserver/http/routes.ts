@@ -15,15 +15,15 @@ export type RouteAccess =
   /** The HTTP method as a verb on the path, as RBAC's `nonResourceURLs` grant it. */
   | 'path'
   /**
-   * As a request for these objects; the handler must serve no others. Selectors in the query grant nothing. Undefined
-   * falls back to `path`.
+   * Authorized as a request for these objects; the handler must serve no others. Selectors in the query grant nothing.
+   * Undefined falls back to `path`.
    */
   | ((url: URL) => Target | undefined);
 
 export type RouteBody =
   /** Whatever is sent is discarded. */
   | 'none'
-  /** In memory before the handler runs. */
+  /** The body is read into memory before the handler runs. */
   | { readonly maxBytes: number }
   /** Read by the handler as it arrives. */
   | { readonly maxBytes: number; readonly streamed: true };
@@ -48,12 +48,14 @@ export interface Route {
   readonly path: string;
   readonly access: RouteAccess;
   /**
-   * For clients that know only passwords: a bearer token is also taken as one, and a request without credentials is
-   * asked for them.
+   * For clients that support only passwords: a bearer token is also accepted as a password, and a request without
+   * credentials is challenged for them.
    */
   readonly basicAuth?: true;
   readonly body: RouteBody;
-  /** For the body and the response together; `none` for a response that goes on until the client ends it. */
+  /**
+   * The deadline for the body and the response together; `none` for a response that continues until the client ends it.
+   */
   readonly deadlineMs: number | 'none';
   /**
    * The response is sent at the client's pace, so the request gives up its seat when it begins. Streamed bodies do so

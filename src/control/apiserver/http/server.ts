@@ -101,7 +101,7 @@ export interface ApiServerOptions extends Omit<ListenerOptions, 'feedBytes'> {
   readonly watch?: WatchStreamLimits;
   /** Patterns of the sites whose pages may use the API in a browser; none by default. */
   readonly corsAllowedOrigins?: readonly string[];
-  /** Who a plain-HTTP request is made by, instead of authenticating (tests only). */
+  /** The user of plain-HTTP requests, in place of authentication (tests only). */
   readonly insecureUser?: UserInfo;
 }
 
@@ -135,17 +135,17 @@ const codeOf = (error: unknown): number =>
 interface Routed {
   /** When the request came, on the monotonic clock. */
   readonly beganMs: number;
-  /** Who sent the request; `user` is who it counts as. */
+  /** The user who sent the request; `user` is the effective user. */
   readonly requester: UserInfo;
   readonly user: UserInfo;
-  /** What is asked of the Kubernetes API, or else `route`, or neither. */
+  /** The request's target in the Kubernetes API. A request has this, or `route`, or neither. */
   readonly target: Target | undefined;
   readonly route: Route | undefined;
   readonly attributes: AuthorizationAttributes;
   readonly auditId: string;
 }
 
-/** Seconds after which a client that was turned away may come again, as upstream says it. */
+/** The seconds after which a rejected client may retry, as upstream sends it. */
 const RETRY_AFTER_SECONDS = 1;
 
 const MAX_LOGGED_PATH = 1024;
@@ -232,7 +232,7 @@ export class ApiServer implements Service {
       if (response.headersSent) response.destroy();
       else if (error instanceof TooManyRequests) await this.sendTooManyRequests(request, response, error);
       else await sendError(request, response, error);
-      // A body that nobody reads would keep the connection busy.
+      // An unread body would keep the connection busy.
       dropBody(request);
     }
   }
@@ -402,7 +402,7 @@ export class ApiServer implements Service {
     }
     const info = await this.kindOf(path);
     if (!info) {
-      // Another peer may just have been told who serves it.
+      // Another peer may just have learned which server serves the path.
       if (await passedOn()) return;
       throw unknownPath(this.deps.registry, path.group);
     }
@@ -453,7 +453,7 @@ export class ApiServer implements Service {
     return this.deps.nodes;
   }
 
-  /** A kind that another peer has just been given is looked for again once this one is up to date. */
+  /** Another peer may just have received a new kind, so the lookup is retried once this peer is up to date. */
   private async kindOf({ group, version, resource, subresource }: ResourcePath) {
     const { registry } = this.deps;
     const served = () => {
@@ -518,7 +518,7 @@ export class ApiServer implements Service {
     return this.deps.aggregation?.serves(url.pathname) !== true;
   }
 
-  /** Who asks for what, and whether they may. Throws 401, 403 and 404. */
+  /** Authenticates, resolves and authorizes a request. Throws 401, 403 and 404. */
   private async route(request: ApiRequest, response: Answered, url: URL): Promise<Routed> {
     const [receivedMs, beganMs] = [this.deps.clock.nowMs(), this.deps.clock.monotonicMs()];
     const auditId = auditIdOf(request) ?? uuid(this.deps.random);

@@ -13,8 +13,8 @@ import type { ApiRequest, ApiResponse } from './messages.js';
 const FAST = { level: constants.Z_BEST_SPEED };
 
 /**
- * Sends the pieces of an answer; what is short goes as a whole, with its length. Resolves when it has begun: a fault
- * after that breaks it off.
+ * Sends a response in pieces; a short one is sent whole, with its length. Resolves when the response has begun; a later
+ * error aborts it.
  */
 export async function sendLong(
   request: ApiRequest,
@@ -46,8 +46,8 @@ export async function sendLong(
     yield begun;
     yield* { [Symbol.iterator]: () => rest };
   }
-  // One piece ahead: the reader sets the pace. The request is done with: whoever reads slowly keeps nobody else
-  // waiting.
+  // One piece is read ahead, so the reader sets the pace. The request counts as finished, so a slow reader does not
+  // block others.
   const stages = [Readable.from(all(), { highWaterMark: 1 }), ...(gzip ? [createGzip(FAST)] : []), bodyOf(response)];
   pipeline(stages).catch(() => response.destroy());
 }

@@ -1,6 +1,6 @@
 /**
- * Watches that are shown the same share one channel: however many there are, an event is looked at and encoded once,
- * and handed to their fan-out.
+ * Watches with the same output share one channel: however many there are, an event is examined and encoded once, and
+ * passed to their fan-out.
  */
 import type { ApiError } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -77,7 +77,7 @@ class WatchChannel implements WatchSink {
   }
 }
 
-/** The channels of one API server, each for as long as somebody reads it. */
+/** The channels of one API server. Each exists for as long as it has a reader. */
 export class WatchChannels {
   private readonly channels = new Map<ResourceInfo, Map<string, WatchChannel>>();
 

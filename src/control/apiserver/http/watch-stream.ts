@@ -28,7 +28,7 @@ export interface WatchStreamLimits {
   readonly bufferBytes: number;
   /** Time between bookmarks, in milliseconds (upstream: about a minute). */
   readonly bookmarkMs: number;
-  /** How long a watch lasts unless it says so, in milliseconds (upstream: 30 to 60 minutes). */
+  /** The default duration of a watch, in milliseconds (upstream: 30 to 60 minutes). */
   readonly timeoutMs: number;
 }
 
@@ -77,7 +77,7 @@ function checkInitialEvents({ sendInitialEvents, resourceVersionMatch }: WatchSt
   }
 }
 
-/** One reader's stream: what it has in common with others comes by a channel, the rest from a watch of its own. */
+/** One reader's stream. Events that it shares with others come from a channel, the rest from its own watch. */
 class WatchStream implements ChannelReader, Flushable, WatchSink {
   /** What waits for the next flush, of a stream without a channel. */
   private pending: Buffer[] = [];
@@ -137,7 +137,7 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
     const { store, reads, channels } = this.deps;
     const convert = (remote: RemoteConversion, stored: readonly KubeObject[]) => reads.converted(remote, stored);
     this.stop = watchObjects(store, info, selection, { from, convert }, this);
-    // Tables carry ages and describe their columns once; what a webhook converts comes later.
+    // Tables carry ages and describe their columns once; objects that a webhook converts arrive later.
     if (this.ended || shown.as === 'table' || info.view?.remote !== undefined || keepsPieces(this.response)) return;
     this.stop();
     const encode: Encode = (type, object) => frameOf(type, object, shown);
@@ -184,7 +184,7 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
 
   private contentType(): string {
     const { as, metaVersion } = this.call.shown;
-    // What upstream answers; kubectl only looks at the media type.
+    // This is upstream's content type; kubectl checks only the media type.
     const { contentType } = watchOf(this.call.shown);
     return as === 'table' ? `${contentType};as=Table;v=${metaVersion};g=meta.k8s.io` : contentType;
   }
@@ -196,7 +196,7 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
       apiVersion: apiVersionOf(info),
       metadata: { resourceVersion: String(revision), ...(annotations ? { annotations } : {}) },
     };
-    // It says that everything before it has been sent.
+    // A bookmark means that everything before it has been sent.
     this.catchUp();
     if (shown.as === 'table') {
       const options = { metaVersion: shown.metaVersion, includeObject, nowMs: this.deps.clock.nowMs() };

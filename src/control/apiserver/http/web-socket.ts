@@ -15,7 +15,7 @@ const BASE64 = 'base64.binary.k8s.io';
 const BEARER = 'base64url.bearer.authorization.k8s.io.';
 /** Bytes of a message of the client, who has nothing to say. */
 const MAX_MESSAGE = 64 * 1024;
-/** Bytes that may wait for the client before whoever pipes an answer has to. */
+/** The bytes that may be buffered for the client before the producer of a piped response has to wait. */
 const BUFFER = 256 * 1024;
 
 export const isWebSocket = ({ headers }: ApiRequest): boolean => headers.upgrade?.toLowerCase() === 'websocket';
@@ -37,7 +37,7 @@ export function takeProtocolToken(request: ApiRequest): string | undefined {
   if (given === undefined) return undefined;
   const rest = protocols.filter((one) => !one.startsWith(BEARER));
   const encoded = given.slice(BEARER.length);
-  // One has to stay, for the server to choose it.
+  // One subprotocol must remain for the server to choose.
   if (more.length > 0 || rest.length === 0 || !/^[\w-]+$/.test(encoded)) throw unauthorized();
   request.headers[PROTOCOLS] = rest.join(', ');
   return Buffer.from(encoded, 'base64url').toString('utf8');
@@ -84,7 +84,7 @@ export class WebSocketResponse extends EventEmitter implements ApiResponse {
     return this;
   }
 
-  /** What comes from now on are messages. */
+  /** Everything written after this call is sent as messages. */
   flushHeaders(): void {
     if (this.headersSent || this.closed || this.statusCode !== 200) return;
     this.headersSent = true;

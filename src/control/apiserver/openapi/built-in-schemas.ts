@@ -6,7 +6,7 @@ import type { OpenApiSchema } from '../../../api/schema/schema.js';
 
 type Schemas = Readonly<Record<string, OpenApiSchema>>;
 
-/** OpenAPI ignores what stands beside a `$ref`, so such a reference is written as `allOf`. */
+/** OpenAPI ignores the siblings of a `$ref`, so such a reference is written as `allOf`. */
 function withBareReferences(schema: OpenApiSchema): OpenApiSchema {
   const { $ref, items, additionalProperties: values, properties, ...rest } = schema;
   if ($ref !== undefined) return Object.keys(rest).length === 0 ? schema : { ...rest, allOf: [{ $ref }] };
@@ -19,7 +19,7 @@ function withBareReferences(schema: OpenApiSchema): OpenApiSchema {
   };
 }
 
-/** Made when first asked for (some 60 ms) and kept (1 MB), for OpenAPI v2 and v3 alike. */
+/** The schemas are built on first use (about 60 ms) and cached (1 MB), for both OpenAPI v2 and v3. */
 export class BuiltInSchemas {
   private kept: { readonly minor: number; readonly schemas: Schemas } | undefined;
 

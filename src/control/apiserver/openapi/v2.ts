@@ -162,8 +162,8 @@ const entriesText = (record: object) => stringifyJson(record).slice(1, -1);
 const joinTexts = (parts: readonly string[]) => parts.filter((part) => part !== '').join(',');
 
 /**
- * Both forms are built when first asked for (about 100 ms) and kept. The part of the built-in kinds changes only with
- * the release; that of custom resources is recreated when their kinds have changed.
+ * Both forms are built on first use (about 100 ms) and cached. The part for built-in kinds changes only with the
+ * release; the part for custom resources is rebuilt when their kinds have changed.
  */
 export class OpenApiV2 {
   private builtIn: { readonly minor: number; readonly document: Document } | undefined;

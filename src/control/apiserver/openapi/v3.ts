@@ -99,7 +99,7 @@ export class OpenApiV3 {
         paths[path] = { serverRelativeURL: `/openapi/v3/${path}?hash=${hash}` };
       }
     }
-    // Those of groups that are gone.
+    // Discard the documents of groups that no longer exist.
     for (const path of this.documents.keys()) if (!(path in paths)) this.documents.delete(path);
     return { paths };
   }

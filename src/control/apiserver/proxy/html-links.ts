@@ -6,7 +6,7 @@
 import { Transform, type TransformCallback } from 'node:stream';
 
 export interface PageSource {
-  /** The path that stands for the server's root, without a slash at its end. */
+  /** The path that maps to the server's root, without a trailing slash. */
   readonly prefix: string;
   /** How the server is called: in the request that it got, and by the client. */
   readonly hosts: readonly string[];
@@ -52,7 +52,7 @@ const LINKS: Readonly<Record<string, readonly string[]>> = {
   video: ['poster', 'src'],
 };
 
-/** Elements whose content is text to its end, whatever it looks like. */
+/** Elements whose whole content is text, even if it looks like markup. */
 const RAW_TEXT = new Set(['iframe', 'noembed', 'noframes', 'script', 'style', 'textarea', 'title', 'xmp']);
 const COMMENT_END = '-->';
 /** Bytes of one tag; a longer one is passed on as it is. */
@@ -165,7 +165,7 @@ export class HtmlLinks extends Transform {
       this.until = COMMENT_END;
       return { output: '<!--', end: at + 4 };
     }
-    // Too short to tell yet.
+    // The input is still too short to decide.
     if ('<!--'.startsWith(text.slice(at))) return undefined;
     if (!/[a-z]/i.test(text[at + 1] ?? '')) return { output: '<', end: at + 1 };
     const found = tagAt(text, at, this.source);

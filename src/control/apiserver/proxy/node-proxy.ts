@@ -37,8 +37,8 @@ import { internalIps } from '../../../api/cloud-nodes.js';
 /** Opens HTTPS requests to kubelets with this peer's client certificate. The caller sends and ends them. */
 export interface NodeDialer {
   /**
-   * Only a `pooled` request may use a kept connection. If the node has gone silent, a request on such a connection
-   * would wait until the kernel gives up, so it needs a deadline of its own.
+   * Only a `pooled` request may reuse a connection. If the node has stopped responding, a request on such a connection
+   * would wait until the kernel times out, so it needs its own deadline.
    */
   request(options: DialOptions & { readonly node: string; readonly pooled: boolean }): ClientRequest;
 }
@@ -65,7 +65,7 @@ interface Destination {
 }
 
 const KUBELET_PORT = 10250;
-/** For the connection to a kubelet, TLS included. */
+/** The timeout for connecting to a kubelet, TLS included. */
 const KUBELET_DIAL_MS = 15_000;
 
 export class NodeProxy {
@@ -80,7 +80,7 @@ export class NodeProxy {
     const isLog = path.resource === 'pods' && path.subresource === 'log';
     if (isLog) checkLogOptions(path.name, url.searchParams);
     if (isLog && !(await this.hasHost(path, url))) {
-      // Nothing has been said yet, which is no failure.
+      // There is no log output yet, which is not an error.
       response.writeHead(204).end('');
       return;
     }
@@ -151,7 +151,7 @@ export class NodeProxy {
   }
 
   /**
-   * What a kubelet answers to a GET, as it comes. Rejects for anything but a 200, and when the signal aborts before.
+   * Returns a kubelet's response to a GET as a stream. Rejects for any status but 200, and if the signal aborts first.
    */
   open(nodeName: string, path: string, signal: AbortSignal): Promise<IncomingMessage> {
     const { open, node, ...target } = this.kubelet(nodeName, path);

@@ -32,7 +32,8 @@ export function proxiedName(id: string, kind: 'node' | 'pod' | 'service'): Proxi
 }
 
 /**
- * Whoever may use the proxy says by the scheme that he wants TLS, not whom he trusts: upstream does not verify either.
+ * With the scheme, a proxy user requests TLS but does not say whom to trust: upstream does not verify the server
+ * either.
  */
 export const openWeb =
   (scheme: ProxiedName['scheme']) =>
@@ -47,7 +48,8 @@ export const openWeb =
 const FORBIDDEN = new Set(['loopback', 'linkLocal', 'multicast', 'unspecified', 'broadcast']);
 
 /**
- * Where a pod is asked. Without a port in the request it is the first that the pod declares, else that of the scheme.
+ * Returns the host and port at which to reach a pod. The port defaults to the first that the pod declares, or else to
+ * the scheme's.
  */
 export function podTarget(pod: Pod, { scheme, port }: ProxiedName): { host: string; port: number } {
   const host = pod.status?.podIP ?? '';
@@ -85,7 +87,7 @@ export function serviceTarget(deps: ResolverDeps, service: Service, { port }: Pr
   }
 }
 
-/** Where to go instead, for a page asked for without the slash that its relative links need. */
+/** Returns the redirect target for a page that was requested without the slash that its relative links need. */
 export function missingSlash(request: ApiRequest, rest: string, url: URL): string | undefined {
   const reads = request.method === 'GET' || request.method === 'HEAD';
   return reads && rest === '' ? `${url.pathname}/${url.search}` : undefined;
@@ -109,7 +111,10 @@ const DECODERS: Readonly<Record<string, () => Duplex>> = {
   br: createBrotliDecompress,
 };
 
-/** Moves the links of redirects and pages. What a server allows other sites is not to be said for this one. */
+/**
+ * Rewrites the links in redirects and pages. The backend's CORS headers are removed, since they must not apply to this
+ * server.
+ */
 export function showBelow(source: PageSource, method: string | undefined) {
   return (answer: IncomingMessage, headers: OutgoingHttpHeaders): readonly Duplex[] => {
     for (const name of Object.keys(headers)) if (name.startsWith('access-control-')) delete headers[name];

@@ -1,7 +1,7 @@
 /** How many objects lists went through when they were last made: what the next one of the same is likely to cost. */
 import type { ResourceRef } from '../../../api/resource.js';
 
-/** Resources and namespaces that are remembered; the one noted longest ago goes first. */
+/** The maximum number of cached resources and namespaces; the least recently recorded is evicted first. */
 const MAX_REMEMBERED = 1000;
 
 export class ListSizes {

@@ -1,7 +1,7 @@
 /**
- * Leases of nodes, shown with the time at which the node was last heard. Heartbeats travel between peers and are never
- * written: a cluster of many nodes would write little else. So the time moves without a new `resourceVersion`, and a
- * watch does not tell of it.
+ * Node Leases, shown with the time of the node's last heartbeat. Heartbeats travel between peers and are never written,
+ * because a cluster of many nodes would write little else. So the time advances without a new `resourceVersion`, and a
+ * watch does not report it.
  */
 import { rfc3339Micro } from '../../../base/clock.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -11,8 +11,7 @@ import type { Lease } from '../../../api/types/coordination-v1.js';
 /** What the mesh knows of nodes. */
 export interface NodeHeartbeats {
   /**
-   * When the node was last known to live, in milliseconds of wall-clock time; undefined for one that nobody has heard
-   * of.
+   * When the node was last known to be alive, in milliseconds of wall-clock time; undefined if it was never heard from.
    */
   heardMs(node: string): number | undefined;
 }
@@ -22,7 +21,7 @@ const NAMESPACE = 'kube-node-lease';
 export const isLease = ({ group, resource }: Pick<ResourceRef, 'group' | 'resource'>): boolean =>
   resource === 'leases' && group === 'coordination.k8s.io';
 
-/** Never changes its argument; what is no node's Lease stays as it is. */
+/** Never modifies its argument; an object that is not a node's Lease is returned unchanged. */
 export function renewed(object: KubeObject, heartbeats: NodeHeartbeats): KubeObject {
   const { metadata, spec } = object as Lease;
   if (metadata.namespace !== NAMESPACE) return object;

@@ -171,7 +171,7 @@ export class ObjectReads {
     return view === undefined ? found : view.fromStorage(found);
   }
 
-  /** As kept. Throws a 404. */
+  /** Returns the object as stored. Throws a 404. */
   private stored(resource: ResourceRef, namespace: string, name: string): KubeObject {
     const { namespaced } = resource;
     const { group, resource: plural } = viewOf(resource)?.storage ?? resource;
@@ -205,7 +205,7 @@ export class ObjectReads {
     return this.page(items, revision, 0, request, clock.nowMs());
   }
 
-  /** As `select`, also for versions that only a webhook can show. */
+  /** Like `select`, but also handles versions that need a conversion webhook. */
   async selectAll(resource: ResourceRef, selection: Selection): Promise<readonly KubeObject[]> {
     const view = viewOf(resource);
     const remote = view?.remote;
@@ -222,7 +222,7 @@ export class ObjectReads {
     return this.deps.conversions?.write(request, submit) ?? submit(request);
   }
 
-  /** Rejects with a 500 when the webhook fails, or cannot be asked from here. */
+  /** Rejects with a 500 if the webhook fails or cannot be called from here. */
   async converted(remote: RemoteConversion, stored: readonly KubeObject[]): Promise<readonly KubeObject[]> {
     const { conversions } = this.deps;
     if (conversions === undefined) throw internalError(new Error('this server asks no conversion webhooks'));
@@ -358,7 +358,7 @@ export class ObjectReads {
       items: chunk,
       revision,
       continueToken: last && encodeToken({ rv: revision, start: positionOf(last), at }),
-      // Upstream does not count what a selector would still have to be asked about.
+      // Upstream does not count remaining items that a selector would still have to filter.
       remaining: request.selection.everything ? rest - chunk.length : undefined,
     };
   }

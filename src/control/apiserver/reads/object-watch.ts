@@ -14,7 +14,7 @@ import { viewOf } from './view.js';
 
 export interface WatchSink {
   event(type: WatchEventType, object: KubeObject): void;
-  /** The initial state is complete; only asked for with `initialEventsEnd`. */
+  /** Called when the initial state is complete, and only if `initialEventsEnd` is set. */
   initialEnd?(revision: Revision): void;
   /** The watch is over with this error. Nothing follows. */
   failed(error: ApiError): void;
@@ -23,7 +23,7 @@ export interface WatchSink {
 export interface WatchStart {
   /** Events after this revision; undefined: present objects first, as ADDED. */
   readonly from: Revision | undefined;
-  /** For resources that only a webhook can show. */
+  /** The converter for resources that need a conversion webhook. */
   readonly convert?: Convert;
 }
 
@@ -72,7 +72,7 @@ export function watchObjects(
   }
   try {
     const stop = store.watch(group, resource, selection.namespace, start, {
-      // What is stored in another form is looked at in the one that is shown.
+      // Objects that are stored in another version are matched in the served version.
       only: view === undefined ? selection.only : undefined,
       onEvents(events) {
         try {
@@ -116,7 +116,10 @@ function remoteWatch(
   });
 }
 
-/** One conversion an event and view, however many watch: departures and encodings are remembered by identity. */
+/**
+ * Each event is converted once per view, however many watches there are: departures and encodings are cached by
+ * identity.
+ */
 const viewed = new WeakMap<StoreEvent, Map<StorageView, StoreEvent>>();
 
 function viewedEvent(event: StoreEvent, view: StorageView): StoreEvent {

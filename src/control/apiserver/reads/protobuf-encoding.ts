@@ -34,8 +34,8 @@ export function encodeObject(object: object): Buffer {
 const PIECE_BYTES = 64 * 1024;
 
 /**
- * A list from its head (without `items`) and the messages of its items, piece by piece: every list is its metadata,
- * then its items. Its beginning says how long it is, so all messages are made first; they are not remembered.
+ * Encodes a list piece by piece from its head (without `items`) and its items' messages: every list is its metadata,
+ * then its items. It begins with its length, so all messages are encoded first; they are not cached.
  */
 export function* encodeList(head: Typed, items: Iterable<object>): Generator<Buffer> {
   const parts = [newMessageOf(head)];

@@ -1,13 +1,13 @@
 /**
- * The bytes of frozen objects that were sent a moment ago: an event goes to many watches, and the same objects are
- * asked for over and over. Kept for as long as the objects, they would double the memory of all that was ever written
- * or watched through this peer. A pure cache.
+ * The encodings of recently sent frozen objects: an event goes to many watches, and the same objects are requested
+ * repeatedly. If they were kept as long as the objects, they would double the memory of everything ever written or
+ * watched through this peer. A pure cache.
  */
 
 /** Bytes kept of what is newest, and as many of what came before. */
 export const RECENT_BYTES = 4 * 1024 * 1024;
 
-/** By form. Entries vanish with the objects: a new version is a new object. */
+/** Encodings by format. Entries are collected with their objects: a new version is a new object. */
 type Generation = Map<string, WeakMap<object, Buffer>>;
 
 export class RecentEncodings {

@@ -5,7 +5,7 @@
 import type { KubeObject } from '../../../api/object.js';
 import { keyString, type ObjectReader, type Revision, type StoreEvent } from '../../../store/object-store.js';
 
-/** Where an object stands in a list: by namespace, then by name. */
+/** Returns an object's position in a list: by namespace, then by name. */
 export const positionOf = ({ metadata }: KubeObject) => `${metadata.namespace ?? ''}\u0000${metadata.name ?? ''}`;
 
 /** Throws `RevisionGone` when the history does not reach back so far. */

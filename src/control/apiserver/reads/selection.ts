@@ -19,7 +19,7 @@ export interface Selection {
   /** The only name that can match, if the selector demands one. */
   readonly name: string | undefined;
   readonly only: FieldMatcher['only'];
-  /** The same for selections of one resource that were asked for in the same words. */
+  /** A key that is equal for identically written selections of one resource. */
   readonly text: string;
   matches(object: KubeObject): boolean;
 }

@@ -33,7 +33,7 @@ function register(registry: KindRegistry, resource: string, kind: string, namesp
   registry.registerInfo(Object.freeze({ ...info, verbs: ['get', 'list'] }));
 }
 
-/** Makes the kinds known, so that discovery and authorization tell of them. Doing it again changes nothing. */
+/** Registers the kinds, so that discovery and authorization know them. It is idempotent. */
 export function registerMetricsKinds(registry: KindRegistry): void {
   if (registry.find(METRICS_GROUP, VERSION, 'nodes') !== undefined) return;
   register(registry, 'nodes', 'NodeMetrics', false);

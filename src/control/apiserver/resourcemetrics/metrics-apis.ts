@@ -23,7 +23,7 @@ export class MetricsApis {
     return this.deps.aggregation.versions(group);
   }
 
-  /** What a GET of this path and query answers. Rejects with what the server says against it. */
+  /** Returns the response to a GET of this path and query. Rejects with the server's error. */
   async get(path: string): Promise<unknown> {
     const { aggregation, registry, resourceMetrics } = this.deps;
     const { pathname, searchParams } = new URL(path, 'https://localhost');

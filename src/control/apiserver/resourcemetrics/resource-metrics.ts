@@ -57,9 +57,7 @@ export class ResourceMetrics {
     private readonly deps: { readonly reads: ObjectReads; readonly sampler: UsageSampler; readonly clock: Clock },
   ) {}
 
-  /**
-   * Answers a get or list of NodeMetrics or PodMetrics. Throws 404 for what nobody can tell anything about, and 405.
-   */
+  /** Answers a get or list of NodeMetrics or PodMetrics. Throws 404 if no metrics are available, and 405. */
   async handle(call: MetricsCall): Promise<void> {
     const { request, response, query, path, verb, info } = call;
     if (verb !== 'get' && verb !== 'list') throw methodNotAllowed();
@@ -92,7 +90,7 @@ export class ResourceMetrics {
   private async metricsOf(info: ResourceInfo): Promise<KubeObject[]> {
     await this.deps.reads.fresh(undefined).catch(() => undefined);
     const nodes = this.deps.reads.select(NODES, parseSelection(NODES, {}));
-    // Who is not ready would only be waited for in vain.
+    // A request to a node that is not ready would only time out.
     const ready = nodes.filter((node) => isReady(node as Node)).map(({ metadata }) => metadata.name ?? '');
     const usages = await this.deps.sampler.usages(ready);
     if (info.resource === 'nodes') {

@@ -1,6 +1,6 @@
 /**
- * Asks kubelets what their containers use, when somebody wants to know: nothing runs while nobody asks. Answers are
- * kept for a while, so that many who ask cost no more than one; all who ask at the same time wait for the same round.
+ * Queries kubelets for their containers' usage on demand; nothing runs without a request. Results are cached for a
+ * while, so that many callers cost no more than one; concurrent callers wait for the same round.
  */
 import type { Clock } from '../../../base/clock.js';
 import { sampleOf, usageBetween, type NodeSample, type NodeUsage, type StatsSummary } from './usage.js';
@@ -19,7 +19,7 @@ export interface SamplerOptions {
   readonly forgetMs: number;
   /** Milliseconds for which the figures of a node that does not answer are shown as they were. */
   readonly keepMs: number;
-  /** Kubelets that are asked at the same time. */
+  /** The number of kubelets that are queried concurrently. */
   readonly concurrency: number;
   /** Milliseconds that a kubelet may take. */
   readonly timeoutMs: number;
@@ -39,7 +39,7 @@ export const DEFAULT_SAMPLER: SamplerOptions = Object.freeze({
 
 interface Round {
   readonly takenAtMs: number;
-  /** By node. */
+  /** Usage by node. */
   readonly usages: ReadonlyMap<string, NodeUsage>;
 }
 
@@ -53,7 +53,9 @@ export class UsageSampler {
     private readonly options: SamplerOptions = DEFAULT_SAMPLER,
   ) {}
 
-  /** The use of each of the nodes that can tell, by name. Never rejects: who cannot be asked is left out. */
+  /**
+   * Returns the usage of each node that reports it, by name. Never rejects: nodes that cannot be queried are omitted.
+   */
   async usages(nodes: readonly string[]): Promise<ReadonlyMap<string, NodeUsage>> {
     const { latest, options } = this;
     if (latest && this.deps.clock.monotonicMs() - latest.takenAtMs < options.maxAgeMs) return latest.usages;

@@ -1,4 +1,4 @@
-/** From what kubelets count (`/stats/summary`) to what containers use: pure. */
+/** Computes container usage from the kubelets' counters (`/stats/summary`). Pure. */
 
 /** The parts of `stats/v1alpha1 Summary` that are used. */
 export interface StatsSummary {
@@ -27,9 +27,9 @@ export interface NodeSample {
   readonly node: string;
   /** Monotonic milliseconds of the clock that took the sample. */
   readonly takenAtMs: number;
-  /** The whole machine; absent where the node does not tell. */
+  /** The whole machine; absent if the node does not report it. */
   readonly machine?: Counted;
-  /** By `namespace/pod`. */
+  /** Container samples by `namespace/pod`. */
   readonly pods: ReadonlyMap<string, readonly ContainerSample[]>;
 }
 
@@ -77,8 +77,8 @@ export function sampleOf(node: string, takenAtMs: number, summary: StatsSummary)
 }
 
 /**
- * What containers used between two samples of a node. A container that only the later one knows is left out until the
- * next sample, and so is the pod it belongs to: half a pod would look like an idle one.
+ * Returns the containers' usage between two samples of a node. A container that appears only in the later sample is
+ * omitted until the next one, and so is its pod: a partial pod would look idle.
  */
 export function usageBetween(before: NodeSample, after: NodeSample): NodeUsage {
   const windowMs = after.takenAtMs - before.takenAtMs;

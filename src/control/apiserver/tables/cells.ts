@@ -20,7 +20,7 @@ export interface Column {
   value(context: CellContext): Cell;
 }
 
-/** A column of one kind. The table that it is part of says which kind the object is. */
+/** A column of one kind. The table that contains it determines the object's kind. */
 export function col<T>(name: string, value: (object: T, nowMs: number) => Cell, more: Partial<Column> = {}): Column {
   return { name, ...more, value: ({ object, nowMs }) => value(object as T, nowMs) };
 }

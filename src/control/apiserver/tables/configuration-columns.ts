@@ -103,7 +103,7 @@ const DEFAULT_CLASS = [
   'storageclass.beta.kubernetes.io/is-default-class',
 ];
 
-/** A default class says so beside its name. */
+/** A default class is marked as such beside its name. */
 export function storageClassName({ metadata }: KubeObject): string {
   const isDefault = DEFAULT_CLASS.some((key) => metadata.annotations?.[key] === 'true');
   return `${metadata.name ?? ''}${isDefault ? ' (default)' : ''}`;

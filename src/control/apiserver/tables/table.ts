@@ -50,7 +50,7 @@ function columnsFor(info: ResourceInfo): readonly Column[] {
   }));
 }
 
-/** Events are told apart by what they are about; their names come last, and only when asked for more. */
+/** Events are identified by their subject; their names come last, and only in wide output. */
 const hasNameColumn = ({ kind, group }: ResourceInfo) =>
   kind !== 'Event' || (group !== '' && group !== 'events.k8s.io');
 

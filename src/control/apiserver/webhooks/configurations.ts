@@ -91,7 +91,7 @@ class Configurations implements ObservedResource {
 export class WebhookConfigurations {
   private readonly ofMutating = new Configurations('mutatingwebhookconfigurations');
   private readonly ofValidating = new Configurations('validatingwebhookconfigurations');
-  /** To be followed in the store. */
+  /** The resources that must be observed in the store. */
   readonly followed: readonly ObservedResource[] = [this.ofMutating, this.ofValidating];
 
   get mutating(): readonly CompiledWebhook[] {
@@ -106,7 +106,7 @@ export class WebhookConfigurations {
     return this.mutating.length === 0 && this.validating.length === 0;
   }
 
-  /** Whether any rule could speak of the request; the object is not looked at. */
+  /** Whether any rule could match the request; the object is not examined. */
   concern(request: MatchedRequest, equivalents: () => readonly ResourceVersion[]): boolean {
     if (this.empty || isExempt(request)) return false;
     const named = ({ rules, exact }: CompiledWebhook) =>

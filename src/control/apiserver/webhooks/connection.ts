@@ -14,7 +14,7 @@ const KINDS: Readonly<Record<string, string>> = {
 
 const FLAGS = ['stdin', 'stdout', 'stderr', 'tty'];
 
-/** The options that the query stands for. */
+/** Returns the options that the query encodes. */
 function optionsOf(kind: string, query: URLSearchParams, path: string): Record<string, unknown> {
   if (kind === 'PodPortForwardOptions') return { ports: query.getAll('ports').map(Number) };
   if (kind.endsWith('ProxyOptions')) return { path };

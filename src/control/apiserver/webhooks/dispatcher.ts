@@ -51,7 +51,7 @@ export interface DispatcherDeps {
   ) => { readonly allowed: boolean; readonly reason: string };
 }
 
-/** What a patched object goes through: decoding by its schema, and defaults. */
+/** The processing of a patched object: decoding by its schema, and defaulting. */
 export type Settle = (patched: unknown) => KubeObject;
 
 interface Asked {
@@ -60,7 +60,7 @@ interface Asked {
   seen: number;
 }
 
-/** One request's way through the mutating webhooks. */
+/** One request's pass through the mutating webhooks. */
 export class Mutation {
   private readonly asked: Asked[] = [];
   private changes = 0;

@@ -42,9 +42,9 @@ export interface WebhookDeps extends Pick<ResolverDeps, 'endpointHost'> {
 
 export interface Webhooks {
   readonly stage: WebhookStage;
-  /** Also for conversion webhooks of custom resources. To be stopped. */
+  /** The client, which is also used for conversion webhooks of custom resources. The caller must stop it. */
   readonly client: WebhookClient;
-  /** To be followed in the store before requests are served. */
+  /** The resources that must be observed in the store before requests are served. */
   readonly followed: readonly ObservedResource[];
 }
 

@@ -1,6 +1,6 @@
 /**
- * Runs a write against this peer's own state without any effect, to find out what webhooks are to be asked about. It
- * needs an admission chain of its own: plugins remember what they have given out, and a rehearsal gives out nothing.
+ * Runs a write against this peer's own state without any effect, to find out what to send to webhooks. It needs its own
+ * admission chain: plugins remember what they have allocated, and a rehearsal allocates nothing.
  */
 import type { Clock } from '../../../base/clock.js';
 import type { Random } from '../../../base/random.js';

@@ -62,7 +62,7 @@ export function withObject(request: WriteRequest, object: unknown): WriteRequest
   return { ...rest, contentType: '', object };
 }
 
-/** Without what the registry gives to a new object. */
+/** Returns the object without the fields that the registry sets on a new object. */
 export function unstored(object: KubeObject, unnamed: boolean): KubeObject {
   const { uid: _uid, creationTimestamp: _created, generation: _generation, ...metadata } = object.metadata;
   if (unnamed) delete metadata.name;

@@ -1,4 +1,4 @@
-/** AdmissionReview: the request sent to a webhook, and what its answer says. */
+/** AdmissionReview: the request sent to a webhook, and the meaning of its response. */
 import { parseJson } from '../../../base/json.js';
 import { ApiError, badRequest, internalError, type Status, type StatusReason } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -18,7 +18,7 @@ export interface AdmissionSubject extends MatchedRequest {
   readonly oldObject: KubeObject | undefined;
 }
 
-/** Where a request goes. */
+/** The target of a request. */
 export type SubjectPlace = Pick<
   AdmissionSubject,
   'group' | 'version' | 'resource' | 'subresource' | 'namespace' | 'name'
@@ -160,7 +160,7 @@ function patchOf({ patch, patchType }: AnswerFields, version: string, mutating: 
   }
 }
 
-/** What the client is told when a webhook says no. */
+/** Returns the error for the client when a webhook denies a request. */
 export function denial(webhook: string, status: Partial<Status> | undefined): ApiError {
   const by = `admission webhook "${webhook}" denied the request`;
   const { message, reason, code = 0, details } = status ?? {};
@@ -168,7 +168,7 @@ export function denial(webhook: string, status: Partial<Status> | undefined): Ap
   return new ApiError(code < 400 ? 400 : code, (reason ?? '') as StatusReason, text, details);
 }
 
-/** A webhook that could not be asked, and whose failure counts. */
+/** Returns the error for a webhook that could not be called, and whose failure is not ignored. */
 export const callFailure = (webhook: string, why: string): ApiError =>
   internalError(`failed calling webhook "${webhook}": ${why}`);
 

@@ -15,7 +15,7 @@ import { resolveService, type ResolverDeps } from '../proxy/service-resolver.js'
 export interface WebhookCall {
   readonly config: WebhookClientConfig;
   readonly body: unknown;
-  /** From the connection's beginning to the answer's end. */
+  /** The timeout from the start of the connection to the end of the response. */
   readonly timeoutMs: number;
 }
 
@@ -104,7 +104,7 @@ export class WebhookClient implements Service {
     return { host, port, path, serverName: host, shown: `${parsed.origin}${path}` };
   }
 
-  /** One agent for each authority and name, so that a connection is never used for another trust. */
+  /** Each CA and server name has its own agent, so that a connection is never reused with different trust settings. */
   private agentFor({ host, port, serverName }: Target, caBundle: string | undefined): Agent {
     const key = `${host}:${port}/${serverName}/${caBundle ?? ''}`;
     let agent = this.agents.get(key);
@@ -179,7 +179,7 @@ export class WebhookClient implements Service {
 
 const isAddress = (host: string): boolean => /^[\d.]+$/.test(host) || host.includes(':');
 
-/** As client-go words an answer that is not a success. */
+/** Formats an unsuccessful response as client-go does. */
 function statusText(status: number, text: string): string {
   if (status === 404) return 'the server could not find the requested resource';
   if (status === 401) return 'the server has asked for the client to provide credentials';

@@ -74,7 +74,10 @@ export class WebhookStage {
     this.dispatcher = new Dispatcher(deps);
   }
 
-  /** The store with this stage in front of its writes. A write that no webhook could be for goes straight through. */
+  /**
+   * Returns the store with this stage in front of its writes. A write that no webhook could match passes straight
+   * through.
+   */
   wrap(store: ObjectStore): ObjectStore {
     return withWrite(store, (id, request) => {
       if (this.deps.configurations.empty || !this.concerns(request as WriteRequest)) return store.write(id, request);
@@ -83,8 +86,8 @@ export class WebhookStage {
   }
 
   /**
-   * For requests that write nothing: connections (exec, attach, port-forward, proxy) and what is answered at once. Asks
-   * webhooks and policies by this peer's state. Rejects with an {@link ApiError}.
+   * Admits requests that write nothing: connections (exec, attach, port-forward, proxy) and requests that are answered
+   * at once. Calls webhooks and policies based on this peer's state. Rejects with an {@link ApiError}.
    */
   async admit(subject: AdmissionSubject, settle: Settle): Promise<AdmittedSubject> {
     const { configurations, policies } = this.deps;
@@ -141,7 +144,8 @@ export class WebhookStage {
       return this.attemptBody(store, id, request, remarks);
     }
     const { subjects, reply } = this.deps.rehearse(request, 'admitted');
-    // Only the sequencer refuses. Should it not, the webhooks have not been asked, and the write comes back as stale.
+    // Only the sequencer rejects a write. If it would accept this one, the write is returned as stale, because the
+    // webhooks were not called.
     const refused = async () => ({
       reply: await store.write(id, { ...request, admitted: { bases: {}, judged: false } }),
     });
@@ -189,7 +193,7 @@ export class WebhookStage {
       const admitted = { bases, object: structuredClone(object), judged: false };
       const checked = this.deps.rehearse({ ...named, admitted }, 'validated');
       const [last] = checked.subjects;
-      // What it came to is refused: the sequencer says why.
+      // If the resulting object is rejected, the sequencer reports the reason.
       const refused = checked.reply === undefined || (checked.reply.code >= 400 && !isTaken(checked.reply));
       if (refused || last?.object === undefined) {
         return { reply: await submit({ object, judged: false }) };
@@ -237,7 +241,7 @@ export class WebhookStage {
     return { object: complete(info, request, second, reinvoked.object), changed: true };
   }
 
-  /** Bindings, evictions and the like: the body itself is what webhooks are asked about. */
+  /** For bindings, evictions and the like, the body itself is sent to the webhooks. */
   private async attemptBody(
     store: ObjectStore,
     id: string,

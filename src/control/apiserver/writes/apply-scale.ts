@@ -36,7 +36,7 @@ const owns = (entry: ManagedFieldsEntry, replicas: FieldSet): boolean => {
 const isSame = (a: ManagedFieldsEntry, b: ManagedFieldsEntry) =>
   a.manager === b.manager && a.operation === b.operation && (a.subresource ?? '') === (b.subresource ?? '');
 
-/** The Scale after the apply, with the entries of the object it stands for. */
+/** Returns the Scale after the apply, with the entries of the object that it represents. */
 export function applyToScale(
   context: WriteContext,
   kind: KindInfo,

@@ -15,7 +15,7 @@ import { managerOf, managersOf, versionsOf } from './ownership.js';
 import { isRecord } from '../../../base/is-record.js';
 
 export interface AppliedObject {
-  /** Not decoded yet: may hold nulls. */
+  /** The object before decoding; it may contain nulls. */
   readonly object: KubeObject;
   readonly managers: Managers;
 }

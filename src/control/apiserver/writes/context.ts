@@ -21,7 +21,7 @@ export interface ExecutorDeps {
   readonly random: Random;
   readonly admission: AdmissionChain;
   readonly bodyLimits?: BodyLimits;
-  /** For rehearsals of writes. */
+  /** A hook for rehearsals of writes. */
   readonly onAdmitted?: OnAdmitted;
 }
 
@@ -50,7 +50,8 @@ export const keyOf = (info: ResourceInfo, namespace: string, name: string): Obje
 });
 
 /**
- * The answer to a dry run: a built-in kind that is stored in another version comes back with that version's defaults.
+ * The response to a dry run: a built-in kind that is stored in another version is returned with that version's
+ * defaults.
  */
 export const asIfStored = ({ view, custom }: ResourceInfo, object: KubeObject): KubeObject =>
   view && !custom ? view.fromStorage(view.toStorage(object)) : object;
@@ -145,7 +146,7 @@ export function decodeBody(context: WriteContext, info: KindInfo = context.info)
   return object;
 }
 
-/** The object must live where the URL says. */
+/** The object's location must match the URL. */
 export function checkPlace({ request, info }: WriteContext, object: KubeObject): void {
   const { metadata } = object;
   if (info.namespaced) {

@@ -39,8 +39,8 @@ export function createObject(context: WriteContext): Outcome {
 }
 
 /**
- * A refusal speaks of a generated name by what it begins with: nobody knows the rest, and controllers that try again
- * and again would report something else each time.
+ * An error refers to a generated name by its prefix: the client does not know the rest, and controllers that keep
+ * retrying would report a different error each time.
  */
 function withoutName(error: unknown, name: string, prefix: string): unknown {
   if (!(error instanceof ApiError) || name === '') return error;
@@ -55,7 +55,7 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
   if (request.creationRefused !== undefined) throw forbidden(info, request.name, request.creationRefused);
   const hasVersion = Boolean(sent.metadata.resourceVersion) && sent.metadata.resourceVersion !== '0';
   delete sent.metadata.resourceVersion;
-  // Before the fields get their owners.
+  // These fields are removed before field ownership is assigned.
   delete sent.metadata.deletionTimestamp;
   delete sent.metadata.deletionGracePeriodSeconds;
   context.warnings.push(...heldBackWarnings(info, sent));

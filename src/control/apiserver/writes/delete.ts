@@ -155,7 +155,7 @@ function finalizersAfter(
   return kept;
 }
 
-/** The object as it is once its deletion has been asked for. */
+/** Returns the object as it is once its deletion has been requested. */
 function markedForDeletion(
   { transaction, info }: WriteContext,
   present: KubeObject,
@@ -183,7 +183,7 @@ function markedForDeletion(
   return marked;
 }
 
-/** Deletes a present object by all the rules. `removed` tells whether it is gone now. */
+/** Deletes an existing object, applying all deletion rules. `removed` reports whether it is gone now. */
 export function deletePresent(
   context: WriteContext,
   key: ObjectKey,
@@ -248,12 +248,13 @@ const deletedStatus = (info: ResourceInfo, object: KubeObject) => ({
 });
 
 /**
- * Objects of a collection that one write deletes at most: nothing else is ordered meanwhile, and peers would take a
- * sequencer that is busy for seconds for dead. The answer's `continue` tells where the next piece begins.
+ * The maximum number of objects of a collection that one write deletes. No other write is ordered meanwhile, and peers
+ * would consider a sequencer dead if it were busy for seconds. The response's `continue` marks where the next batch
+ * begins.
  */
 export const MAX_COLLECTION_PIECE = 500;
 
-/** One piece of a collection. */
+/** Deletes one batch of a collection. */
 export function deleteCollection(context: WriteContext): Outcome {
   const { info, request, transaction } = context;
   if (!info.verbs.includes('deletecollection')) throw methodNotAllowed();

@@ -51,7 +51,7 @@ function run(context: WriteContext): Outcome {
 const isHeldBack = (registry: KindRegistry, info: ResourceInfo, { verb, subresource }: WriteRequest) =>
   registry.isServed(info) ? !registry.isServed(info, subresource) : verb === 'create';
 
-/** Nothing for writes that no webhook was asked about. */
+/** Adds nothing for writes that were not sent to a webhook. */
 function staged(deps: ExecutorDeps, { admitted }: WriteRequest): ExecutorDeps {
   if (admitted === undefined && deps.onAdmitted === undefined) return deps;
   return { ...deps, admission: new StagedAdmission(deps.admission, admitted, deps.onAdmitted) };

@@ -1,4 +1,4 @@
-/** Who owns which fields, on the way through a write: `metadata.managedFields` of creates and updates by any client. */
+/** Field ownership during a write: `metadata.managedFields` of creates and updates by any client. */
 import { rfc3339 } from '../../../base/clock.js';
 import { sameJson } from '../../../base/same-json.js';
 import { isReset, NO_MANAGERS, parseManagers, type Manager, type Managers } from '../../../api/apply/managers.js';
@@ -85,9 +85,8 @@ export function managersOfNew(context: WriteContext, object: KubeObject): Manage
 }
 
 /**
- * The entries after an update, by comparing the decoded and defaulted object with the present one: before the strategy
- * and admission have their say. Objects that nobody's ownership is known of (made before there was any, or reset) are
- * left so.
+ * Returns the entries after an update, by comparing the decoded and defaulted object with the current one, before the
+ * strategy and admission run. Objects without known ownership (created before it was tracked, or reset) stay untracked.
  */
 export function managersAfter(context: WriteContext, next: KubeObject, present: KubeObject): Managers {
   const { request, transaction } = context;

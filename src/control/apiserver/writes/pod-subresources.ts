@@ -139,7 +139,7 @@ function budgetRefusal({ metadata, status }: PodDisruptionBudget): ApiError | un
   );
 }
 
-/** Deletes a pod if its disruption budget allows. The pod is told why it goes, by a condition. */
+/** Deletes a pod if its disruption budget allows. A condition on the pod records the reason. */
 export function evictPod(outer: WriteContext): Outcome {
   const pods = podsInfo(outer);
   const eviction = decoded(outer, 'policy', 'v1', 'Eviction') as unknown as Eviction;
@@ -148,7 +148,7 @@ export function evictPod(outer: WriteContext): Outcome {
   if (metadata?.name && metadata.name !== name) throw badRequest('name in URL does not match name in Eviction object');
   checkPlace(outer, eviction as unknown as KubeObject);
   admitBody(outer, name, eviction as unknown as KubeObject);
-  // `kubectl drain --dry-run=server` says so in the options of the deletion, not in the query.
+  // `kubectl drain --dry-run=server` sets this in the delete options, not in the query.
   const dryRun = outer.request.dryRun || deleteOptions?.dryRun?.includes('All') === true;
   const context: WriteContext = { ...outer, info: pods, request: { ...outer.request, dryRun } };
   const key = keyOf(pods, namespace, name);
@@ -164,7 +164,7 @@ export function evictPod(outer: WriteContext): Outcome {
   return { code: 201, body: CREATED };
 }
 
-/** The pod with the condition by which its controllers tell an eviction from a failure. */
+/** Returns the pod with the condition by which its controllers distinguish an eviction from a failure. */
 function disruptionTarget({ transaction }: WriteContext, key: ObjectKey, pod: Pod): KubeObject {
   const present = pod.status?.conditions?.find(({ type }) => type === 'DisruptionTarget');
   const fields = { status: 'True', reason: 'EvictionByEvictionAPI', message: 'Eviction API: evicting' };

@@ -1,6 +1,6 @@
 /**
- * The seam between a write and the webhooks that were asked about it before it was submitted: the object that they
- * agreed on takes the place of the one that the request gives, as long as what it was based on is still there.
+ * Connects a write with the webhooks that were called before it was submitted: the object that they admitted replaces
+ * the one in the request, as long as the state that it was based on is still current.
  */
 import { ApiError } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -20,7 +20,7 @@ const STALE = 'AdmissionStale';
 /** How {@link Admitted.bases} names an object. */
 export const baseKey = (namespace: string, name: string): string => `${namespace}/${name}`;
 
-/** Whether the sequencer has seen a newer state than the webhooks: they must be asked again. */
+/** Whether the sequencer has seen a newer state than the webhooks, which must then be called again. */
 export function isStale({ code, body }: WriteReply): boolean {
   if (code !== 409) return false;
   const { details } = body as { details?: { causes?: { reason?: string }[] } };
@@ -38,7 +38,7 @@ function checkBase({ bases }: Admitted, { operation, namespace, name, oldObject 
   if (base !== present) throw stale();
 }
 
-/** The object that mutating webhooks have made of `sent`; undefined when they were not asked or changed nothing. */
+/** Returns `sent` as the mutating webhooks changed it; undefined if they were not called or changed nothing. */
 export function agreedObject({ admitted }: WriteRequest, sent: KubeObject): KubeObject | undefined {
   if (admitted?.object === undefined) return undefined;
   const { name, namespace } = sent.metadata;

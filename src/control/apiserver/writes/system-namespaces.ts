@@ -1,6 +1,6 @@
 /**
- * The namespaces that the cluster itself needs are there for whoever writes to them: a new cluster answers before its
- * controllers have made anything, and its first join token is a Secret in `kube-system`.
+ * The cluster's system namespaces are created on the first write to them: a new cluster serves requests before its
+ * controllers have created anything, and its first join token is a Secret in `kube-system`.
  */
 import type { KubeObject } from '../../../api/object.js';
 import { NAMESPACES } from '../../../api/resource.js';
@@ -12,7 +12,7 @@ import { keyOf, type WriteContext } from './context.js';
 
 const NAMES: ReadonlySet<string> = new Set(SYSTEM_NAMESPACES);
 
-/** Makes the namespace of a new object if it is one of them and nobody has made it yet. */
+/** Creates the namespace of a new object if it is a system namespace and does not exist yet. */
 export function ensureSystemNamespace({ request, info, transaction, deps }: WriteContext): void {
   const name = request.namespace;
   if (!info.namespaced || !NAMES.has(name)) return;

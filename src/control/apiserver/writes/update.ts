@@ -171,7 +171,7 @@ function replaceThroughView(
   const scale = decoded as Parameters<typeof fromScale>[2];
   const errors = validateScale(scale);
   if (errors.length > 0) throw invalid({ group: 'autoscaling', kind: 'Scale' }, context.request.name, errors);
-  // The revision in a Scale is that of the object it stands for.
+  // The revision in a Scale is that of the object that it represents.
   const { resourceVersion, uid } = decoded.metadata;
   const scaled = fromScale(context.info, present, scale);
   const metadata = { ...scaled.metadata };

@@ -1,7 +1,6 @@
 /**
- * A transaction in which one resource is seen through its view: what is read of it is converted from the storage
- * version, what is put is converted to it. All other resources, and so everything else that a write looks at, pass
- * through.
+ * A transaction in which one resource is accessed through its view: reads are converted from the storage version, and
+ * writes are converted to it. All other resources, and so everything else that a write reads, pass through.
  */
 import type { StorageView } from '../../../api/conversion/conversion.js';
 import type { KubeObject } from '../../../api/object.js';

@@ -21,17 +21,18 @@ export interface Admitted {
   /** The object to be stored, whole; absent when they only agreed. */
   readonly object?: KubeObject;
   /**
-   * The resourceVersion of each object that they were asked about, by `namespace/name`; for a new object `''` by `''`.
+   * The resourceVersion of each object that was sent to the webhooks, by `namespace/name`; for a new object, key and
+   * value are `''`.
    */
   readonly bases: Readonly<Record<string, string>>;
   /**
-   * Whether validating webhooks have agreed. They are not asked about a write that this peer's own state refuses: such
-   * a write is submitted for the sequencer to refuse, and is stale should it be acceptable there.
+   * Whether validating webhooks have admitted the write. They are not called for a write that this peer's own state
+   * rejects: such a write is submitted for the sequencer to reject, and is stale if it is acceptable there.
    */
   readonly judged: boolean;
 }
 
-/** An answer of a conversion webhook; `key` tells for which object and version. */
+/** A response of a conversion webhook; `key` identifies the object and version. */
 export interface ConvertedObject {
   readonly key: string;
   readonly object: unknown;
@@ -55,8 +56,8 @@ export interface WriteRequest {
   readonly fieldManager: string;
   readonly fieldValidation: FieldValidation;
   /**
-   * Made by a component of this cluster: what it creates has no owners of fields until somebody else says whose they
-   * are. The pods of controllers would double in size for entries that nobody reads.
+   * Set for writes by a component of this cluster: the objects that it creates have no field managers until another
+   * client claims fields. Otherwise controllers' pods would double in size for entries that are never read.
    */
   readonly unowned?: boolean;
   /** Server-side apply takes over conflicting fields. */

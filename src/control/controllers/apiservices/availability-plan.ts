@@ -33,14 +33,17 @@ export const failedCheck = (message: string): Availability => unavailable(FAILED
 export const isAvailable = ({ status }: APIService): boolean =>
   status?.conditions?.some((one) => one.type === AVAILABLE && one.status === 'True') === true;
 
-/** Undefined: nothing speaks against it, and the server is to be asked. `isOwn`: the group cannot be handed over. */
+/**
+ * Returns undefined if no problem is found and the server must be probed. `isOwn` means that the group cannot be
+ * delegated.
+ */
 export function judge({ spec }: APIService, isOwn: boolean, { service, slices }: Backend): Availability | undefined {
   if (!spec?.service) return LOCAL;
   if (isOwn) return OWN;
   const { namespace = '', name = '', port = DEFAULT_PORT } = spec.service;
   const place = `service/${name} in ${JSON.stringify(namespace)}`;
   if (!service) return unavailable('ServiceNotFound', `${place} is not present`);
-  // Only these have ports and endpoints that can be looked at.
+  // Only ClusterIP Services have ports and endpoints that can be checked.
   if ((service.spec?.type ?? 'ClusterIP') !== 'ClusterIP') return undefined;
   const wanted = service.spec?.ports?.find((candidate) => candidate.port === port);
   if (!wanted) return unavailable('ServicePortError', `${place} is not listening on port ${port}`);
@@ -58,7 +61,7 @@ export function judge({ spec }: APIService, isOwn: boolean, { service, slices }:
   );
 }
 
-/** The conditions with this one among them; undefined when it says so already. */
+/** Returns the conditions with this one set; undefined if it is already set. */
 export function withAvailability(
   { status }: APIService,
   found: Availability,

@@ -1,7 +1,7 @@
 /**
- * Keeps the `Available` condition of APIServices: looked at when the APIService, its Service or that one's endpoints
- * change, and every 30 s for those that name a Service, whose server is then asked whether it answers. In a split each
- * part says what it sees itself.
+ * Maintains the `Available` condition of APIServices. It is checked when the APIService, its Service or that Service's
+ * endpoints change, and every 30 s for those that name a Service, whose server is then probed. During a network
+ * partition each side reports what it sees itself.
  */
 import { rfc3339 } from '../../../base/clock.js';
 import { APISERVICES, ENDPOINTSLICES, SERVICES } from '../../../api/resource.js';
@@ -15,7 +15,7 @@ import { BY_NAMESPACE } from '../informer-set.js';
 import { FAILED_CHECK, failedCheck, isAvailable, judge, PASSED, withAvailability } from './availability-plan.js';
 
 export interface AggregatedServers {
-  /** Whether a group is served by the cluster itself, whatever an APIService says. */
+  /** Whether a group is served by the cluster itself, regardless of any APIService. */
   isOwn(group: string): boolean;
   /** Asks the server of an APIService; resolves with what is wrong, undefined when nothing is. */
   check(service: APIService): Promise<string | undefined>;

@@ -29,7 +29,7 @@ export function apiServicesController(deps: SharedDeps, builtIn: () => readonly 
   const services = deps.informers.of<APIService>(APISERVICES);
   const definitions = deps.informers.of<KubeObject>(DEFINITIONS);
   const controller = new Controller(deps, { name: 'apiservices', waitFor: [services, definitions], reconcile });
-  // A cluster with none of them wakes nobody.
+  // In a cluster without these objects, no event would trigger the first reconcile.
   controller.queue.add(KEY);
   const wake = () => controller.queue.add(KEY);
   services.addHandler({ onDelete: wake });
@@ -42,13 +42,13 @@ export function apiServicesController(deps: SharedDeps, builtIn: () => readonly 
       await unless(isAlreadyExists, client.create<APIService>(APISERVICES, service));
     }
     for (const name of remove) await unless(isNotFound, client.delete(APISERVICES, '', name));
-    // Nothing tells when the last peer is upgraded and more groups are served.
+    // No event signals that the last peer was upgraded and more groups are served.
     return (client.features?.minor ?? NEWEST_MINOR) < NEWEST_MINOR ? { requeueAfterMs: UPGRADE_POLL_MS } : {};
   }
   return controller;
 }
 
-/** Lets one outcome pass that says that it is done already. */
+/** Ignores the error that means that the write is already done. */
 async function unless(isDone: (error: unknown) => boolean, write: Promise<unknown>): Promise<void> {
   try {
     await write;

@@ -7,7 +7,7 @@ export interface GroupVersion {
   readonly version: string;
 }
 
-/** Who keeps an APIService: "onstart" for built-in groups, "true" for those of CustomResourceDefinitions. */
+/** Marks a managed APIService: "onstart" for built-in groups, "true" for those of CustomResourceDefinitions. */
 export const AUTO_MANAGED = 'kube-aggregator.kubernetes.io/automanaged';
 
 /** Upstream's order of groups in discovery (`groupPriorityMinimum`). */

@@ -40,9 +40,9 @@ export function attachDetachController(deps: SharedDeps): Controller {
     waitFor: [volumes, claims, pods, drivers, attachments, machines],
     reconcile,
   });
-  /** What was last said of nodes that wait, by volume. */
+  /** The last report about waiting nodes, by volume. */
   const said = new Map<string, string>();
-  /** Since when a volume that is not settled has looked as it does, by the monotonic clock. */
+  /** The state of each unsettled volume and when it began, by the monotonic clock. */
   const looks = new Map<string, { readonly look: string; readonly sinceMs: number }>();
   const isOurs = (volume: PersistentVolume | undefined) =>
     volume !== undefined && needsAttachment(volume, drivers.get('', volume.spec?.csi?.driver ?? ''));
@@ -95,7 +95,7 @@ export function attachDetachController(deps: SharedDeps): Controller {
       !nodes.has(holder) &&
       isLeaseAbandoned(lease, volume, runningNode(deps, holder), idleMs)
     ) {
-      // By way of the Lease: without a majority, or beside a renewal, this is refused.
+      // The change goes through the Lease, so it is rejected without a majority or if it races with a renewal.
       await client.update<Lease>(LEASES, { ...lease, spec: { ...lease.spec, holderIdentity: '' } });
     }
     const isMounted = (node: string) => isUnmounting(volume, runningNode(deps, node), idleMs);

@@ -22,15 +22,12 @@ export interface AttachPlan {
   readonly blocked: readonly { readonly node: string; readonly by: string }[];
 }
 
-/**
- * For how long a lost machine is waited for that has a volume which nobody else asks for, in milliseconds; upstream's
- * time.
- */
+/** How long to wait for a lost machine with a volume that no other node requests, in milliseconds; upstream's value. */
 export const UNMOUNT_WAIT_MS = 360_000;
 
 /**
- * Whether the right to write is to be taken from a holder without pods, whose Lease has not changed for `idleMs`. Who
- * writes to a device is stopped by nobody: only the deletion of its Node says that the machine is off.
+ * Whether to revoke write access from a holder without pods, whose Lease has not changed for `idleMs`. Nothing fences a
+ * writer to a device: only the deletion of its Node shows that the machine is off.
  */
 export function isLeaseAbandoned(
   lease: Lease,
@@ -43,8 +40,8 @@ export function isLeaseAbandoned(
 }
 
 /**
- * Whether a node that was waited for since `waitedMs` is still to unmount a volume for several nodes; of others the
- * Lease says so.
+ * Whether a node still has to unmount a multi-node volume after a wait of `waitedMs`. For other volumes the Lease shows
+ * this.
  */
 export function isUnmounting(volume: PersistentVolume | undefined, node: Node | undefined, waitedMs: number): boolean {
   const csi = volume?.spec?.csi;
@@ -75,7 +72,7 @@ export function planAttachments(
   if (!isForOneNode(volume)) return { attach: missing, detach, blocked: [] };
   const [other] = present;
   if (other) return { attach: [], detach, blocked: missing.map((node) => ({ node, by: other.spec.nodeName })) };
-  // When several want it, the one that may write goes first.
+  // When several nodes want the volume, the one that may write comes first.
   const first = missing.includes(holder) ? holder : missing[0];
   return { attach: first === undefined ? [] : [first], detach, blocked: [] };
 }

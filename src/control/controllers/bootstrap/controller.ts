@@ -41,7 +41,7 @@ export interface BootstrapOptions {
   readonly kubernetesIp: string;
   /** The ClusterIP of `kube-system/kube-dns`. */
   readonly dnsIp: string;
-  /** Looks again after this long even if nothing changed, in milliseconds; 60,000 by default. */
+  /** The resync interval, even if nothing changed, in milliseconds; 60,000 by default. */
   readonly resyncMs?: number;
 }
 
@@ -59,7 +59,7 @@ export function bootstrapController(deps: SharedDeps, options: BootstrapOptions)
     waitFor: [namespaces, services, endpoints, slices, classes],
     reconcile,
   });
-  // A cluster with nothing in it wakes nobody.
+  // In an empty cluster, no event would trigger the first reconcile.
   controller.queue.add(KEY);
   const wake = ({ metadata }: KubeObject) => {
     const { namespace, name = '' } = metadata;
@@ -81,7 +81,7 @@ export function bootstrapController(deps: SharedDeps, options: BootstrapOptions)
     await ensureService(kubernetesService(options.kubernetesIp));
     await ensureService(dnsService(options.dnsIp));
     const addresses = [...options.apiEndpoints.current()].sort((a, b) => compareText(a.ip, b.ip) || a.port - b.port);
-    // Nobody known: this peer has only just begun to look. Better old addresses than none.
+    // If no address is known, this peer has only just begun to discover them. Old addresses are better than none.
     if (addresses.length > 0) {
       await put(ENDPOINTS, kubernetesEndpoints(addresses), endpoints.get('default', 'kubernetes'));
       await putSlices(kubernetesSlices(addresses));

@@ -103,7 +103,7 @@ const BUILT_IN_VIEW: Rules = [
 const BUILT_IN_EDIT: Rules = [
   rule(WRITE, GATEWAY, `gateways ${ROUTES}`),
   rule(WRITE, SNAPSHOT, 'volumesnapshots'),
-  // Not for viewers: an image may contain credentials.
+  // Viewers do not get this rule, because an image may contain credentials.
   rule('get create delete', IMAGES.group, IMAGES.resource),
 ];
 

@@ -1,7 +1,7 @@
 /**
- * Writes the default roles and bindings, and adds to them what is missing: whenever the controllers start, as upstream
- * does whenever its API server does. What was added to them by others stays; an object whose `autoupdate` annotation is
- * "false" is left alone; one that is deleted comes back with the next start.
+ * Writes the default roles and bindings, and adds what is missing from them, whenever the controllers start, as
+ * upstream does whenever its API server starts. Additions by others are kept; an object whose `autoupdate` annotation
+ * is "false" is left alone; a deleted one is recreated at the next start.
  */
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
@@ -21,7 +21,7 @@ import {
 
 /** How many objects are written at once: they share the store's batches. */
 const WORKERS = 16;
-/** Until a namespace that is not there yet is looked for again, in milliseconds. */
+/** The retry delay for a namespace that does not exist yet, in milliseconds. */
 const NAMESPACE_RETRY_MS = 1000;
 
 interface Item {

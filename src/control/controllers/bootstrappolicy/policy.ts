@@ -22,7 +22,7 @@ export const ROLES = ref('roles', 'Role', true);
 export const CLUSTERROLEBINDINGS = ref('clusterrolebindings', 'ClusterRoleBinding', false);
 export const ROLEBINDINGS = ref('rolebindings', 'RoleBinding', true);
 
-/** While the annotation is not "false", what is missing of the object comes back. */
+/** Unless this annotation is "false", missing parts of the object are restored. */
 export const AUTOUPDATE = 'rbac.authorization.kubernetes.io/autoupdate';
 
 const AUTHENTICATED = group('system:authenticated');
@@ -40,7 +40,8 @@ const CLUSTER_BINDINGS: Readonly<Record<string, readonly Subject[]>> = {
   'system:kube-scheduler': [user('system:kube-scheduler')],
   'system:volume-scheduler': [user('system:kube-scheduler')],
   'system:service-account-issuer-discovery': [group('system:serviceaccounts')],
-  // Nodes are the node authorizer's: to nobody, so that tools find the binding they know.
+  // The node authorizer handles nodes. This binding has no subjects, and exists so that tools find the binding they
+  // know.
   'system:node': [],
 };
 

@@ -10,7 +10,7 @@ export const WRITE = 'create update patch delete deletecollection';
 
 const words = (text: string) => text.split(/\s+/).filter((word) => word !== '');
 
-/** As upstream writes them: verbs, groups and resources in alphabetical order. */
+/** Verbs, groups and resources are sorted alphabetically, as upstream writes them. */
 const sorted = (text: string) => words(text).toSorted();
 const groupsOf = (text: string) => sorted(text).map((group) => (group === 'core' ? '' : group));
 

@@ -27,11 +27,11 @@ export interface CertificateApproverOptions {
   readonly reservedAddresses?: () => readonly string[];
 }
 
-/** Rights may be given after the request: looked at again after this many milliseconds. */
+/** Permissions may be granted after the request, so it is checked again after this many milliseconds. */
 const AGAIN_MS = 60_000;
 const NODE_USER = 'system:node:';
 
-/** `problem` is told in an Event, since the requester's rights alone would have been enough. */
+/** `problem` is reported in an Event, since the requester's permissions alone would have been enough. */
 type Decision = { readonly approval: string } | { readonly approval?: undefined; readonly problem?: string };
 
 export function certificateApproverController(deps: SharedDeps, options: CertificateApproverOptions): Controller {

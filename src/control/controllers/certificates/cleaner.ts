@@ -1,4 +1,4 @@
-/** Deletes certificate requests that have been answered, or that nobody answers (upstream's `csrcleaner`). */
+/** Deletes certificate requests that have been answered, or that remain unanswered (upstream's `csrcleaner`). */
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import { expiryOf } from '../../../api/certificates/pkcs10.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -14,7 +14,7 @@ export interface CertificateCleanerOptions {
 }
 
 const HOUR_MS = 3_600_000;
-/** A timer does not reach further than 24 days: looked at again then. */
+/** A timer cannot exceed 24 days, so a request that is due later is checked again after this delay. */
 const FURTHEST_MS = 24 * HOUR_MS;
 
 /** When a request is to go, in milliseconds since the epoch. */

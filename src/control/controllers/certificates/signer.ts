@@ -51,7 +51,7 @@ export function certificateSignerController(deps: SharedDeps, options: Certifica
       const names = grantedNames(spec.signerName, parsed);
       return { pem: await options.signCertificate(requestPem(spec.request), { names, usages, lifeMs }) };
     } catch (error) {
-      // Signing asks nobody: what cannot be signed now never can.
+      // Signing makes no remote call, so a request that cannot be signed now never can be.
       return { problem: errorText(error) };
     }
   }

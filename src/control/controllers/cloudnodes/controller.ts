@@ -1,7 +1,7 @@
 /**
- * In a cluster with a cloud provider, marks what its controllers must leave alone: machines that are not theirs get a
- * provider ID of another scheme and stay out of its load balancers, and machines with the only copy of a volume are
- * kept from being scaled down.
+ * In a cluster with a cloud provider, marks the nodes that its controllers must leave alone: machines that are not the
+ * provider's get a provider ID of another scheme and stay out of its load balancers, and machines with the only copy of
+ * a volume are protected from scale-down.
  */
 import {
   asksForProvider,

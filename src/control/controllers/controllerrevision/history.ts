@@ -21,7 +21,7 @@ import { SeenWrites } from '../seen-writes.js';
 import { normal, sameTemplate } from '../template-meaning.js';
 import { dataOf } from './data.js';
 
-/** On pods: which revision of its owner a pod is of. */
+/** The pod label that names the revision of the pod's owner. */
 export const REVISION_LABEL = 'controller-revision-hash';
 
 /** How often a name that another template took is varied in one go. */
@@ -44,7 +44,7 @@ export function templateOf({ data }: ControllerRevision): PodTemplateSpec {
   return rest;
 }
 
-/** Also of a revision that another release wrote in another form. */
+/** Whether the revision holds this template, even if another release wrote it in another form. */
 const isOf = (revision: ControllerRevision, template: PodTemplateSpec | undefined) =>
   sameTemplate(templateOf(revision), template) ||
   // An invalid template may not read back as it was. It would count as a hash collision, and get a new revision, for
@@ -61,9 +61,9 @@ export function byNumber(a: ControllerRevision, b: ControllerRevision): number {
 }
 
 export interface SettledRevisions {
-  /** All of the owner, oldest first, the newest included. */
+  /** All revisions of the owner, oldest first, including the newest. */
   readonly all: readonly ControllerRevision[];
-  /** That of the present template. */
+  /** The revision of the current template. */
   readonly update: ControllerRevision;
   /** Every revision with the present template; users may make more of them. */
   readonly same: readonly ControllerRevision[];

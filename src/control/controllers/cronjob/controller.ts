@@ -27,9 +27,9 @@ export interface CronJobOptions {
   readonly workers?: number;
 }
 
-/** How often a CronJob is looked at again while its last write does not show in the cache; the event comes sooner. */
+/** The requeue interval while a CronJob's last write is not in the cache yet; the event arrives sooner. */
 const UNSEEN_MS = 1_000;
-/** No timer is longer, in milliseconds: later runs are looked at again in between. */
+/** The longest timer, in milliseconds; later runs are checked again in between. */
 const MAX_WAIT_MS = 3_600_000;
 
 export function cronJobController(deps: SharedDeps, options: CronJobOptions = {}): Controller {
@@ -86,7 +86,7 @@ class CronJobReconciler {
   }
 }
 
-/** One reconcile of one CronJob: what it does to Jobs, and the status that comes of it. */
+/** One reconcile of one CronJob: its actions on Jobs, and the resulting status. */
 class Run {
   private readonly status: CronJobStatus;
   private jobs: readonly Job[];
@@ -218,7 +218,7 @@ class Run {
         throw error;
       }
       job = await this.liveJob(jobName(this.cronJob, scheduledMs));
-      // Not ours, or ours and known: whoever made it has noted it.
+      // The Job is not ours, or is ours and already known: its creator has recorded it.
       if (!job || controllerOf(job)?.uid !== this.cronJob.metadata.uid || this.isActive(job.metadata.uid)) return;
     }
     this.status.lastScheduleTime = rfc3339(scheduledMs);

@@ -7,18 +7,18 @@ import { controllerRef } from '../claim.js';
 import { endOf } from '../job/conditions.js';
 import type { Schedule } from './times.js';
 
-/** With the time of its run, in the CronJob's time zone. */
+/** The annotation with a Job's scheduled time, in the CronJob's time zone. */
 export const SCHEDULED_AT = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
-/** This many missed runs are noted with a warning. */
+/** The number of missed runs that triggers a warning. */
 const MANY_MISSED = 100;
-/** A run is looked at this long after its time, in milliseconds. */
+/** The delay between a run's scheduled time and its check, in milliseconds. */
 const AFTER_MS = 100;
 
 export interface Due {
   /** The newest run whose time has come and which was not begun; undefined when there is none. */
   readonly scheduledMs: number | undefined;
   readonly tooManyMissed: boolean;
-  /** Until the next run; undefined when the schedule has no more. */
+  /** The time until the next run; undefined if the schedule has no more runs. */
   readonly nextInMs: number | undefined;
 }
 
@@ -49,13 +49,13 @@ export function dueRun({ metadata, spec, status }: DeepReadonly<CronJob>, schedu
   };
 }
 
-/** What upstream says of the 31st of February, which its library puts at the beginning of time. */
+/** Upstream's error for the 31st of February, which its library maps to the zero time. */
 const NEVER = 'time difference between two schedules is less than 1 second';
 
 /**
- * By the distance of two runs, so that a year of missed minutes costs no more than a few steps. Where the schedule has
- * gaps, as at night, the search begins further and further back until it meets a run. Throws for a schedule without
- * any.
+ * Finds the newest run from the interval between two runs, so that a year of missed minutes costs only a few steps.
+ * Where the schedule has gaps, as at night, the search starts further and further back until it finds a run. Throws for
+ * a schedule without runs.
  */
 export function newestRun(
   schedule: Schedule,
@@ -78,7 +78,7 @@ export function newestRun(
   return { newest, missed };
 }
 
-/** By the minute, so that two controllers that begin the same run make the same Job. */
+/** The name is derived from the minute, so that two controllers that start the same run create the same Job. */
 export const jobName = ({ metadata }: DeepReadonly<CronJob>, scheduledMs: number) =>
   `${metadata.name}-${Math.floor(scheduledMs / 60_000)}`;
 

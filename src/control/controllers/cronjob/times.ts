@@ -1,13 +1,13 @@
 /**
- * The moments of a schedule. Pure. Fields are read on the clock of a time zone: a time that its clock skips in spring
- * does not come that day, and one that it shows twice in autumn comes twice.
+ * The times of a schedule. Pure. Fields are interpreted in a time zone: a time that its clock skips in spring does not
+ * occur that day, and one that it repeats in autumn occurs twice.
  */
 import { parseCron, type CronSchedule } from '../../../api/cron.js';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 86_400_000;
-/** A schedule that names no day for this long (the 30th of February) names none. */
+/** A schedule that matches no day within this many years (the 30th of February) never matches. */
 const SEARCH_YEARS = 5;
 
 export interface Schedule {

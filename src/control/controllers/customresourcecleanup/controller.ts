@@ -1,6 +1,6 @@
 /**
- * Deletes the objects of a CustomResourceDefinition that is being deleted, and lets the definition go when none is
- * left. What has finalizers goes when its own controllers let it go; the definition is looked at again until then.
+ * Deletes the objects of a CustomResourceDefinition that is being deleted, and releases the definition when none is
+ * left. Objects with finalizers remain until their own controllers release them; the definition is requeued until then.
  */
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import {
@@ -17,7 +17,7 @@ import { Controller, type ReconcileResult } from '../../../client/controller.js'
 import type { SharedDeps } from '../deps.js';
 
 export interface CustomResourceCleanupOptions {
-  /** While instances are left, looks again after this many milliseconds; 500 by default. */
+  /** The requeue interval while instances remain, in milliseconds; 500 by default. */
   readonly retryMs?: number;
   /** Deletions under way at once; 32 by default. */
   readonly batch?: number;

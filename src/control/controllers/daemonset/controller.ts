@@ -29,13 +29,14 @@ export interface DaemonSetOptions {
   /** Pods created or deleted in one reconcile at most; 250 by default. */
   readonly burst?: number;
   /**
-   * After this many milliseconds, what the cache does not show is taken as not having happened; 5 minutes by default.
+   * The timeout for expected changes to appear in the cache, in milliseconds, after which they count as not having
+   * happened; 5 minutes by default.
    */
   readonly expectationTimeoutMs?: number;
 }
 
 const COMPONENT = 'daemonset-controller';
-/** Between two replacements of failed pods on one node. */
+/** The back-off between two replacements of failed pods on one node. */
 const FAILED_BACKOFF = { baseMs: 1_000, maxMs: 900_000 } as const;
 const UNSEEN_RETRY_MS = 1_000;
 
@@ -45,7 +46,7 @@ export function daemonSetController(deps: SharedDeps, options: DaemonSetOptions 
 
 interface Failures {
   count: number;
-  /** On the monotonic clock. */
+  /** The time on the monotonic clock. */
   atMs: number;
 }
 
@@ -56,7 +57,7 @@ class DaemonSetReconciler {
   private readonly nodes: Informer<Node>;
   private readonly history: RevisionHistory;
   private readonly expectations: Expectations;
-  /** By set and node; gone with the set or the node. */
+  /** Failures by set and node; entries are removed with the set or the node. */
   private readonly failures = new Map<string, Map<string, Failures>>();
 
   constructor(

@@ -51,7 +51,7 @@ export function viewOf({ set, nodes, pods }: PlanInput): {
     byNode.delete(name);
     return { node: name, fit: fitOf(node), pods: here };
   });
-  // Those that already run somewhere are the pod collector's once their node is gone.
+  // Pods that are already bound are left to the pod garbage collector once their node is gone.
   const stray = [...byNode.values()].flat().filter(({ spec }) => !spec?.nodeName);
   return { views, stray };
 }
@@ -97,7 +97,7 @@ function isAvailable({ set, nowMs }: PlanInput, pod: Pod): boolean {
   return isReady(pod) && availableInMs(pod, set.spec?.minReadySeconds ?? 0, nowMs) === 0;
 }
 
-/** One pod a node; while surging an old one and a new one, until the new one is available. */
+/** A node keeps one pod; during a surge it keeps an old one and a new one, until the new one is available. */
 function surplusOf(input: PlanInput, running: readonly Pod[], surging: boolean): readonly Pod[] {
   if (running.length <= 1) return [];
   if (!surging) return running.slice(1);
@@ -110,13 +110,15 @@ function surplusOf(input: PlanInput, running: readonly Pod[], surging: boolean):
 
 const desiredOf = (views: readonly View[]) => views.filter(({ fit }) => fit.shouldRun).length;
 
-/** Both limits for this many nodes, rounded up. With surge nothing goes before its successor is there. */
+/**
+ * Returns both limits for this many nodes, rounded up. With surge, no pod is deleted before its replacement is there.
+ */
 export function limitsOf({ spec }: DaemonSet, desired: number): { maxSurge: number; maxUnavailable: number } {
   if (spec?.updateStrategy?.type === 'OnDelete') return { maxSurge: 0, maxUnavailable: 0 };
   const rolling = spec?.updateStrategy?.rollingUpdate;
   const maxSurge = amount(rolling?.maxSurge ?? 0, desired);
   const maxUnavailable = amount(rolling?.maxUnavailable ?? 1, desired);
-  // Both 0 for few nodes: the update must go on.
+  // With few nodes both limits may be 0, but the update must still progress.
   return { maxSurge, maxUnavailable: maxSurge === 0 && maxUnavailable === 0 ? 1 : maxUnavailable };
 }
 
@@ -170,7 +172,7 @@ function planReplace(input: PlanInput, views: readonly View[], maxUnavailable: n
   return { create: [], remove, failed: [] };
 }
 
-/** New pods beside the old ones; an old one goes when its successor is available. */
+/** Creates new pods beside the old ones; an old one is deleted when its replacement is available. */
 function planSurge(input: PlanInput, views: readonly View[], maxSurge: number): DaemonSetPlan {
   const remove: Pod[] = [];
   const urgent: string[] = [];

@@ -146,7 +146,10 @@ class DeploymentReconciler {
     }
   }
 
-  /** The revision goes with the status, as upstream: an annotation written by itself would be a new generation. */
+  /**
+   * The revision is written with the status, as upstream does: writing the annotation separately would start a new
+   * generation.
+   */
   private async writeStatus(deployment: Deployment, status: DeploymentStatus, revision?: string): Promise<void> {
     if (revision === undefined && isDeepStrictEqual(status, deployment.status)) return;
     const { annotations } = deployment.metadata;

@@ -18,7 +18,7 @@ export const availableOf = ({ status }: ReplicaSet): number => status?.available
  */
 export const keptAvailableOf = (replicaSet: ReplicaSet): number => Math.min(availableOf(replicaSet), size(replicaSet));
 
-/** Both limits; never both 0, since then nothing could move. */
+/** Returns both limits. They are never both 0, since the rollout could then not progress. */
 export function limitsOf(deployment: Deployment): { maxSurge: number; maxUnavailable: number } {
   if (!isRolling(deployment)) return { maxSurge: 0, maxUnavailable: 0 };
   const replicas = wished(deployment);

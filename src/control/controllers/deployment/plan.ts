@@ -31,7 +31,7 @@ import {
 
 export interface DeploymentInput {
   readonly deployment: Deployment;
-  /** Those it controls. */
+  /** The ReplicaSets that the Deployment controls. */
   readonly replicaSets: readonly ReplicaSet[];
   /** Whether a ReplicaSet other than this one still has pods that run (Recreate waits for them). */
   hasOldPods(fresh: ReplicaSet | undefined): boolean;

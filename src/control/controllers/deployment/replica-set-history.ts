@@ -60,8 +60,8 @@ export function templateHash(deployment: Deployment): string {
 }
 
 /**
- * Brings the annotations of the new ReplicaSet (a copy, changed in place) to those of the Deployment and this revision.
- * A ReplicaSet that comes back in a rollback remembers its earlier revisions.
+ * Updates the annotations of the new ReplicaSet (a copy, changed in place) to those of the Deployment and this
+ * revision. A ReplicaSet that is reused in a rollback records its earlier revisions.
  */
 export function annotateNew(deployment: Deployment, replicaSet: ReplicaSet, revision: bigint): void {
   const annotations = { ...replicaSet.metadata.annotations };

@@ -39,7 +39,7 @@ export function newSize({ deployment, fresh, old }: ReplicaSetsOf): number {
   return room <= 0 ? present : present + Math.min(room, wished(deployment) - present);
 }
 
-/** One step: first the new one grows; when it may not, the old ones shrink. */
+/** Performs one step: the new ReplicaSet scales up first; if it may not, the old ones scale down. */
 export function rollingStep(sets: ReplicaSetsOf & { readonly fresh: ReplicaSet }): boolean {
   const { deployment, fresh } = sets;
   if (size(fresh) > wished(deployment)) return setSize(deployment, fresh, wished(deployment));

@@ -155,7 +155,7 @@ export function rolloutStatus(
   return { ...status, conditions: next };
 }
 
-/** When to look whether the deadline has passed, in milliseconds; undefined when no rollout is waiting. */
+/** Returns when to check whether the deadline has passed, in milliseconds; undefined if no rollout is waiting. */
 export function deadlineCheckMs(deployment: Deployment, status: DeploymentStatus, nowMs: number): number | undefined {
   const deadline = deadlineSeconds(deployment);
   const current = conditionOf(status.conditions, 'Progressing');

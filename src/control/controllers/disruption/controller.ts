@@ -124,7 +124,7 @@ class BudgetReconciler {
   }
 }
 
-/** What of a pod a budget looks at. */
+/** Whether a pod changed in a way that affects a budget. */
 function matters(pod: Pod, previous: Pod): boolean {
   return (
     isReady(pod) !== isReady(previous) ||
@@ -135,7 +135,7 @@ function matters(pod: Pod, previous: Pod): boolean {
   );
 }
 
-/** As `kubectl` writes selectors. */
+/** Formats a selector as `kubectl` does. */
 function selectorText(selector: LabelSelector | undefined): string {
   const labels = Object.entries(selector?.matchLabels ?? {}).map(([key, value]) => `${key}=${value}`);
   const expressions = (selector?.matchExpressions ?? []).map(({ key, operator, values = [] }) =>
@@ -145,8 +145,8 @@ function selectorText(selector: LabelSelector | undefined): string {
 }
 
 /**
- * Takes back the `DisruptionTarget` condition of pods that are still there two minutes after it was set: what was to
- * end them changed its mind, and whoever looks at the condition (a Job's failure policy) must not be misled.
+ * Clears the `DisruptionTarget` condition of pods that still exist two minutes after it was set: the disruption was
+ * abandoned, and consumers of the condition (a Job's failure policy) must not be misled.
  */
 export function staleDisruptionController(deps: SharedDeps): Controller {
   const pods = deps.informers.of<Pod>(PODS);

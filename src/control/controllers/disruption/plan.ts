@@ -15,9 +15,9 @@ export const DISRUPTION_ALLOWED = 'DisruptionAllowed';
 
 export interface BudgetInput {
   readonly budget: DeepReadonly<PodDisruptionBudget>;
-  /** All pods it selects. */
+  /** All pods that the budget selects. */
   readonly pods: readonly DeepReadonly<Pod>[];
-  /** How many pods the controllers of these pods are to keep; asked only where the budget depends on it. */
+  /** Returns the desired replicas of these pods' controllers; called only if the budget depends on it. */
   readonly scale: () => number;
   readonly nowMs: number;
 }
@@ -108,7 +108,7 @@ function allowedCondition(disruptionsAllowed: number, observedGeneration: number
   };
 }
 
-/** While a budget cannot be worked out nothing may be evicted, and its condition says why. */
+/** While a budget cannot be computed, no pod may be evicted, and its condition gives the reason. */
 export function failSafe(
   { status }: DeepReadonly<PodDisruptionBudget>,
   message: string,
@@ -133,12 +133,13 @@ export function failSafe(
 }
 
 /**
- * Milliseconds until a pod that was to be disrupted and was not is told so; undefined when there is no such condition.
+ * Returns the milliseconds until the condition is cleared on a pod whose disruption did not happen; undefined if there
+ * is no such condition.
  */
 export function staleDisruptionInMs({ metadata, status }: DeepReadonly<Pod>, nowMs: number): number | undefined {
   if (metadata.deletionTimestamp || status?.phase === 'Succeeded' || status?.phase === 'Failed') return undefined;
   const condition = status?.conditions?.find(({ type }) => type === 'DisruptionTarget');
-  // A pod that stays with its lost node is told when the node is back.
+  // A pod that stays with its lost node is updated when the node is back.
   if (condition?.status !== 'True' || condition.reason === KEPT) return undefined;
   return remainingMs(Date.parse(condition.lastTransitionTime ?? '') || 0, DISRUPTION_TIMEOUT_MS, nowMs);
 }

@@ -41,7 +41,7 @@ export function endpointsController(deps: SharedDeps, options: EndpointsOptions 
     const service = services.get(namespace, name);
     const present = endpoints.get(namespace, name);
     if (!service) {
-      // Only what this controller made; Endpoints that people keep without a Service stay.
+      // Only Endpoints that this controller created are deleted; those that users maintain without a Service stay.
       if (present?.metadata.labels?.['endpoints.kubernetes.io/managed-by'] === 'endpoint-controller')
         await remove(present);
       return;

@@ -18,7 +18,7 @@ export function selects({ spec }: Service, labels: Readonly<Record<string, strin
 export const isHeadless = ({ spec }: Service): boolean =>
   spec?.clusterIP === undefined || spec.clusterIP === 'None' || spec.clusterIP === '';
 
-/** It has an address and is not finished; pods being deleted only when asked for. */
+/** Whether the pod has an address and is not finished. Terminating pods count only on request. */
 export function isBehind(pod: Pod, includeTerminating: boolean): boolean {
   if (isPodTerminated(pod) || addressesOf(pod).length === 0) return false;
   return includeTerminating || !pod.metadata.deletionTimestamp;

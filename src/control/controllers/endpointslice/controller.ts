@@ -72,7 +72,7 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
     const service = services.get(namespace, name);
     const existing = slices.byIndex(BY_NAMESPACE, namespace).filter((slice) => serviceOf(slice) === key);
     if (!service || service.metadata.deletionTimestamp || !hasSelector(service)) {
-      // Without its selector a Service's slices are in the hands of people, except those made here.
+      // Without a selector, a Service's slices are managed by users, except those created here.
       seen.forget(key);
       triggers.forget(key);
       const orphaned = !service || service.spec?.type === 'ExternalName' || !hasSelector(service);

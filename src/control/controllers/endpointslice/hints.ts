@@ -16,7 +16,7 @@ export interface Topology {
   readonly hasNodeHints: boolean;
 }
 
-/** By how much of its share an endpoint may be overloaded before hints are given up (KEP-2433). */
+/** The fraction of its share by which an endpoint may be overloaded before hints are dropped (KEP-2433). */
 const OVERLOAD = 0.2;
 
 export function isTopologyAuto({ metadata: { annotations = {} } }: Service): boolean {
@@ -53,7 +53,7 @@ export function withTopology(service: Service, group: EndpointGroup, topology: T
   return { ...group, endpoints: hinted };
 }
 
-/** How many of this many endpoints each zone gets; undefined when that cannot be done without overloading one. */
+/** Returns how many of `count` endpoints each zone gets; undefined if that would overload one. */
 function quotasOf(count: number, nodes: readonly Node[]): Map<string, number> | undefined {
   const weights = new Map<string, number>();
   for (const node of nodes) {

@@ -26,7 +26,7 @@ export interface SliceInput {
   readonly metadata: ObjectMeta;
   /** Endpoints in one slice at most. */
   readonly maxEndpoints: number;
-  /** For each of these, an empty slice says that there are no endpoints. */
+  /** The address types for which an empty slice shows that there are no endpoints. */
   readonly placeholders: readonly AddressType[];
 }
 
@@ -80,7 +80,7 @@ export function planSlices(input: SliceInput): SlicePlan {
   return { create, update, remove: [...remove] };
 }
 
-/** One group for each address type and ports: two of the same would take each other's slices. */
+/** Merges groups with the same address type and ports, because two such groups would take each other's slices. */
 function merged(groups: readonly EndpointGroup[]): EndpointGroup[] {
   const byKey = new Map<string, EndpointGroup>();
   for (const group of groups) {
@@ -91,7 +91,7 @@ function merged(groups: readonly EndpointGroup[]): EndpointGroup[] {
   return [...byKey.values()];
 }
 
-/** Where each endpoint of the group goes: in a slice it is in, one with room, or a new one. */
+/** Assigns each endpoint of the group to a slice: its current one, one with room, or a new one. */
 function pack(
   group: EndpointGroup,
   own: readonly EndpointSlice[],

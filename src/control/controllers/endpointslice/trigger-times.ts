@@ -1,7 +1,6 @@
 /**
- * Since when the endpoints of a Service have been other than their slices say: the annotation that lets a proxy tell
- * how long the network took to follow. As upstream's it is the earliest of what changed since the Service was last
- * looked at.
+ * The time since which a Service's endpoints have differed from its slices: the annotation that lets a proxy measure
+ * how long the network took to follow. As in upstream, it is the earliest change since the Service was last reconciled.
  */
 import type { Pod, Service } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';

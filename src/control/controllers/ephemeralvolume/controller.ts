@@ -1,6 +1,6 @@
 /**
- * Makes the claims of generic ephemeral volumes: `<pod>-<volume>`, owned by the pod, so that it goes with it. A claim
- * of that name that is somebody else's is left alone, and said on the pod.
+ * Creates the claims of generic ephemeral volumes: `<pod>-<volume>`, owned by the pod, so that both are deleted
+ * together. A claim of that name that the pod does not own is left alone, and reported on the pod.
  */
 import { errorText } from '../../../base/log.js';
 import { isAlreadyExists } from '../../../api/errors.js';

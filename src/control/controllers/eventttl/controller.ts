@@ -1,6 +1,7 @@
 /**
- * Events expire an hour after they last happened (upstream's `--event-ttl`), so that they stay bounded however much
- * goes on. One sweep a minute over those that may be old enough; the oldest go first, at most `batch` a sweep.
+ * Events expire an hour after they last occurred (upstream's `--event-ttl`), so that their number stays bounded however
+ * busy the cluster is. A sweep runs every minute over those that may be old enough, and deletes at most `batch`, oldest
+ * first.
  */
 import { isNotFound } from '../../../api/errors.js';
 import { EVENTS } from '../../../api/resource.js';
@@ -12,7 +13,7 @@ import type { SharedDeps } from '../deps.js';
 export interface EventTtlOptions {
   /** How long an Event is kept after it last happened, in milliseconds; an hour by default. */
   readonly ttlMs?: number;
-  /** Between two sweeps, in milliseconds; 60,000 by default. */
+  /** The sweep interval in milliseconds; 60,000 by default. */
   readonly periodMs?: number;
   /** Events deleted in one sweep at most; 1,000 by default. */
   readonly batch?: number;
@@ -35,7 +36,7 @@ const minuteOf = (timeMs: number) => Math.floor(timeMs / MINUTE_MS);
 class Minutes {
   private readonly keys = new Map<number, Set<string>>();
 
-  /** One that has happened again stays under its earlier minutes too, until {@link forget}. */
+  /** An Event that has recurred also stays under its earlier minutes, until {@link forget}. */
   note(key: string, seenMs: number): void {
     const minute = minuteOf(seenMs);
     this.keys.set(minute, (this.keys.get(minute) ?? new Set()).add(key));

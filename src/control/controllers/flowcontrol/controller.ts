@@ -1,7 +1,7 @@
 /**
- * Keeps the FlowSchemas and PriorityLevelConfigurations that every cluster has, and tells in their status which
- * FlowSchemas refer to a level that is not there. What users changed stays theirs once they set
- * `apf.kubernetes.io/autoupdate-spec` to "false"; the mandatory ones are always put right.
+ * Maintains the FlowSchemas and PriorityLevelConfigurations that every cluster has, and reports in their status which
+ * FlowSchemas refer to a missing level. Users' changes are kept once they set `apf.kubernetes.io/autoupdate-spec` to
+ * "false"; the mandatory objects are always restored.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isRecord } from '../../../base/is-record.js';
@@ -48,7 +48,7 @@ function contains(present: unknown, wanted: unknown): boolean {
   return Object.entries(wanted).every(([key, value]) => contains((present as Record<string, unknown>)[key], value));
 }
 
-/** Whether the schema's level exists, as upstream's condition says it. */
+/** Returns upstream's condition for whether the schema's level exists. */
 export function danglingCondition(flow: FlowSchema, levels: { has(name: string): boolean }): FlowSchemaCondition {
   const level = flow.spec?.priorityLevelConfiguration.name ?? '';
   const found = levels.has(level);
@@ -63,7 +63,7 @@ export function flowControlController(deps: SharedDeps): Service {
   const flows = deps.informers.of<FlowSchema>(FLOWSCHEMAS);
   const levels = deps.informers.of<PriorityLevelConfiguration>(PRIORITYLEVELCONFIGURATIONS);
   const controller = new Controller(deps, { name: 'flowcontrol', waitFor: [flows, levels], reconcile });
-  // A cluster with none of them wakes nobody.
+  // In a cluster without these objects, no event would trigger the first reconcile.
   controller.queue.add(KEY);
   const wake = () => controller.queue.add(KEY);
   flows.addHandler({ onUpsert: wake, onDelete: wake });

@@ -43,9 +43,12 @@ export const ORPHAN = 'orphan';
 export interface GarbageCollectorOptions {
   /** What takes part, as owner or dependent: every resource that can be listed, watched and deleted. Events do not. */
   readonly resources: readonly ResourceRef[];
-  /** Resources that come and go with their definitions, asked again whenever a CustomResourceDefinition changes. */
+  /**
+   * Returns the resources that exist only with their definitions. It is called again whenever a
+   * CustomResourceDefinition changes.
+   */
   customResources?(): readonly ResourceRef[];
-  /** Objects looked at at once; 10 by default. */
+  /** The number of objects processed concurrently; 10 by default. */
   readonly workers?: number;
   /** Owners remembered as deleted; 500 by default. */
   readonly absentLimit?: number;
@@ -173,7 +176,10 @@ class GarbageCollector {
     }
   }
 
-  /** Those that are going already are awake: in a ring of owners they would wake each other without end. */
+  /**
+   * Dependents that are already terminating are not requeued: in a cycle of owners they would requeue each other
+   * forever.
+   */
   private wakeDependents({ metadata }: KubeObject): void {
     for (const dependent of this.graph.dependentsOf(metadata.uid ?? '')) {
       if (!dependent.object.metadata.deletionTimestamp) this.controller.queue.add(this.graph.keyOf(dependent));
@@ -203,7 +209,9 @@ class GarbageCollector {
     else if (metadata.ownerReferences?.length) await this.collect(node);
   }
 
-  /** The object comes from this peer's own state, where a namespace is never later than what was created in it. */
+  /**
+   * The object comes from this peer's own state, where a namespace never appears later than the objects created in it.
+   */
   private async collectHomeless(node: GraphNode): Promise<void> {
     const home = await this.read(NAMESPACES, { metadata: { name: node.object.metadata.namespace ?? '' } });
     if (home === undefined) await this.remove(node, 'Background');
@@ -351,7 +359,7 @@ const isSame = (one: ResourceRef, other: ResourceRef) => groupResourceOf(one) ==
 const isRecreatedPod = (resource: ResourceRef, owner: KubeObject, dependent: KubeObject): boolean =>
   isSame(resource, PODS) && (owner.metadata.creationTimestamp ?? '') >= (dependent.metadata.creationTimestamp ?? '');
 
-/** It goes once its dependents have gone. */
+/** Whether the object's deletion waits for its dependents to be deleted. */
 const isWaiting = ({ metadata }: KubeObject): boolean =>
   metadata.deletionTimestamp !== undefined && (metadata.finalizers?.includes(FOREGROUND) ?? false);
 
@@ -362,7 +370,9 @@ const shapeOf = ({ group, version, resource, kind, namespaced }: ResourceRef) =>
 const namespaceOf = ({ metadata }: KubeObject) => (metadata.namespace ? [metadata.namespace] : []);
 const ownersOf = ({ metadata }: KubeObject) => (metadata.ownerReferences ?? []).map(({ uid }) => uid);
 
-/** What its own finalizers ask for comes first; dependents of what goes in the foreground go in the foreground too. */
+/**
+ * The object's own finalizers take precedence; dependents of a foreground deletion are deleted in the foreground too.
+ */
 function policyOf({ metadata }: KubeObject, foreground: boolean): DeleteOptions['propagationPolicy'] {
   if (metadata.finalizers?.includes(ORPHAN)) return 'Orphan';
   return foreground || metadata.finalizers?.includes(FOREGROUND) ? 'Foreground' : 'Background';

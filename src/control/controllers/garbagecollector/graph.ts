@@ -1,6 +1,6 @@
 /**
- * Who owns whom, read from the informers: dependents by the uid of their owner, objects by resource and name. Holds
- * nothing itself but the names of the resources it knows.
+ * The ownership graph, read from the informers: dependents by the uid of their owner, objects by resource and name. It
+ * stores nothing itself but the names of the resources it knows.
  */
 import { keyOf, splitKey, type KubeObject, type OwnerReference } from '../../../api/object.js';
 import { apiVersionOf, groupResourceOf, NAMESPACES, type ResourceRef } from '../../../api/resource.js';
@@ -92,7 +92,7 @@ export class OwnerGraph {
     );
   }
 
-  /** For logs and events. */
+  /** Describes an object for logs and events. */
   describe({ resource, object }: GraphNode): string {
     return `[${apiVersionOf(resource)}/${resource.kind}, namespace: ${object.metadata.namespace ?? ''}, name: ${object.metadata.name}]`;
   }

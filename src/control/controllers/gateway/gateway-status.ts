@@ -35,7 +35,7 @@ import { addressesOf, routeStatus, classStatus, gatewayStatus, type Place } from
 export interface GatewayOptions {
   /** TCP ports that no listener may take from the machines. */
   readonly reservedPorts: ReadonlySet<number>;
-  /** Whether somebody gives out addresses of pools. */
+  /** Whether a controller allocates addresses from pools. */
   readonly pools?: boolean;
 }
 

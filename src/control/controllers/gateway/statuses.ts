@@ -159,7 +159,7 @@ export interface Place {
   readonly reason: string;
 }
 
-/** Those that a Gateway asks for must be nodes' own, or of a pool. */
+/** The addresses that a Gateway requests must belong to nodes or to a pool. */
 export function addressesOf({ spec }: Gateway, ready: readonly string[]): Place {
   const asked = (spec.addresses ?? []).filter(({ value }) => value !== undefined && value !== '');
   const other = (spec.addresses ?? []).find(({ type = 'IPAddress' }) => type !== 'IPAddress');

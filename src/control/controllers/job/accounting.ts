@@ -17,7 +17,7 @@ import { judgeFailure } from './policies.js';
 const MAX_UNCOUNTED = 500;
 
 export interface Account {
-  /** To be written before finalizers are taken off. */
+  /** The status, which must be written before finalizers are removed. */
   readonly status: JobStatus;
   /** Pods whose finalizer is to be taken off. */
   readonly release: readonly Pod[];
@@ -72,7 +72,7 @@ function countIndexes(
   status: JobStatus,
   newIndexes: ReadonlySet<number>,
 ): void {
-  // Those of pods that were let go already: the status that said so was lost in a merge.
+  // These pods were already released, but the status that recorded them was lost in a merge.
   const lost = pods.filter((pod) => isSucceeded(pod) && !tracked.has(pod.metadata.uid ?? ''));
   const completed = previousIndexes.with(newIndexes).with(lost.flatMap((pod) => indexOf(pod, job) ?? []));
   setNumber(status, 'succeeded', completed.size);
@@ -85,7 +85,7 @@ function countIndexes(
 function mayRelease({ job, lastFailed }: Observation, pod: Pod, verdict: Verdict | undefined): boolean {
   if (job.metadata.deletionTimestamp || verdict || isSucceeded(pod)) return true;
   if (!isFailed(pod, job)) return false;
-  // Its replacement has yet to be told how often the index failed.
+  // The pod's replacement has yet to receive the index's failure count.
   return lastFailed.get(indexOf(pod, job) ?? -1) !== pod;
 }
 

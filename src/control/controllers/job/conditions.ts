@@ -4,7 +4,7 @@ import type { DeepReadonly } from '../../../api/object.js';
 import type { Job, JobCondition } from '../../../api/types/batch-v1.js';
 
 /**
- * That a Job has come to its end, and why. It is written first as the condition of this type, then, when all its pods
+ * The fact that a Job has ended, and why. It is first written as the condition of this type, then, when all its pods
  * have ended and are counted, as `Complete` or `Failed`.
  */
 export interface Verdict {

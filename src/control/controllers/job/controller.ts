@@ -45,14 +45,15 @@ export interface JobOptions {
   /** Wait before failed pods are replaced; 10 s doubled up to 10 minutes by default. */
   readonly backoff?: BackoffOptions;
   /**
-   * After this many milliseconds, what the cache does not show is taken as not having happened; 5 minutes by default.
+   * The timeout for expected changes to appear in the cache, in milliseconds, after which they count as not having
+   * happened; 5 minutes by default.
    */
   readonly expectationTimeoutMs?: number;
   /** Jobs reconciled at once; 5 by default. */
   readonly workers?: number;
 }
 
-/** How often a Job is looked at again while its last write does not show in the cache; the event comes sooner. */
+/** The requeue interval while a Job's last write is not in the cache yet; the event arrives sooner. */
 const UNSEEN_MS = 1_000;
 
 export function jobController(deps: SharedDeps, options: JobOptions = {}): Controller {
@@ -158,7 +159,7 @@ class JobReconciler {
       this.backoffs.delete(key);
       return;
     }
-    // On an old status, pods that are counted and let go would be missed, and made again.
+    // With a stale status, pods that were counted and released would be missed, and created again.
     if (!this.writes.allSeen(key)) return { requeueAfterMs: UNSEEN_MS };
     const met = this.expectations.met(key);
     const all = await this.podsOf(job);
@@ -174,7 +175,7 @@ class JobReconciler {
     let { status = {} } = begun;
     if (verdict) {
       managed = await this.removeActive(begun, seen);
-      // Not the end yet: there may be pods that the cache does not show, or that could not be deleted.
+      // The Job has not ended yet: there may be pods that the cache does not show, or that could not be deleted.
       if (managed.active > 0 || !met) verdict = undefined;
     } else {
       const manage = met && !job.metadata.deletionTimestamp;

@@ -91,7 +91,7 @@ export class IndexSet {
     return missing;
   }
 
-  /** As Kubernetes writes it: two neighbours as `1,2`, three as `1-3`. */
+  /** Formats the set as Kubernetes does: two neighbours as `1,2`, three as `1-3`. */
   toString(): string {
     const parts = this.intervals.map(({ first, last }) => {
       if (first === last) return String(first);

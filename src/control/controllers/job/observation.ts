@@ -28,7 +28,7 @@ export interface Observation {
   /** Pods with our finalizer, by uid; without those of which the cache does not show yet that it was taken off. */
   readonly tracked: ReadonlySet<string>;
   /**
-   * What the status counts, without uncounted pods; more than it says when a merge lost counts of pods that are there.
+   * The count in the status, without uncounted pods. It is higher if a merge lost the counts of pods that still exist.
    */
   readonly counted: number;
   /** Including pods that are not in the status yet. */
@@ -38,7 +38,7 @@ export interface Observation {
   readonly previousIndexes: IndexSet;
   readonly succeededIndexes: IndexSet;
   readonly failedIndexes: IndexSet;
-  /** Of each index whose failures count by themselves: the failed pod that its next pod is told about. */
+  /** For each index whose failures are counted separately, the failed pod whose count the next pod inherits. */
   readonly lastFailed: ReadonlyMap<number, Pod>;
   readonly backoff: BackoffRecord;
 }
@@ -124,7 +124,7 @@ function lastFailedPods(
     const other = last.get(index);
     if (!other || failuresOf(other) <= failuresOf(pod)) last.set(index, pod);
   }
-  // Once it is replaced, the new pod carries the count.
+  // Once the failed pod is replaced, the new pod carries the count.
   for (const pod of pods.filter(isPodActive)) last.delete(indexOf(pod, job) ?? -1);
   return last;
 }

@@ -18,7 +18,7 @@ import { releasePod } from './pod-control.js';
 /** When the cache misses a Job that is there. */
 const LOOK_AGAIN_MS = 5_000;
 
-/** Its keys are pods. */
+/** This controller's queue keys are pods. */
 export function orphanedJobPodsController(deps: SharedDeps): Controller {
   const jobs = deps.informers.of<Job>(JOBS);
   const pods = deps.informers.of<Pod>(PODS);
@@ -47,7 +47,7 @@ export function orphanedJobPodsController(deps: SharedDeps): Controller {
   return controller;
 }
 
-/** What the cache says of the Job that is to count the pod. */
+/** Returns the cached state of the Job that should count the pod. */
 function countedBy(jobs: Informer<Job>, pod: Pod): 'live' | 'ended' | 'unknown' | 'none' {
   const owner = controllerOf(pod);
   if (owner?.kind !== JOBS.kind) return 'none';

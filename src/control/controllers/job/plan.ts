@@ -25,9 +25,9 @@ export interface PlanLimits {
 
 export interface PodsPlan {
   readonly remove: readonly Pod[];
-  /** One entry a pod: its completion index, or undefined for a Job without. */
+  /** One entry per pod: its completion index, or undefined for a non-indexed Job. */
   readonly create: readonly (number | undefined)[];
-  /** When to look again, in milliseconds, because pods wait for their back-off. */
+  /** The requeue delay in milliseconds, while pods wait for their back-off. */
   readonly waitMs: number | undefined;
 }
 
@@ -39,7 +39,7 @@ export function judge(seen: Observation, nowMs: number): Verdict | undefined {
   const { job, pods, failed, succeededIndexes, failedIndexes } = seen;
   const before = verdictOf(job);
   if (before) return before;
-  // It was completed on the other side of a partition, whose status the merge dropped.
+  // The Job was completed on the other side of a partition, whose status the merge dropped.
   if (seen.counted > (job.status?.succeeded ?? 0) && isComplete(seen, 0)) return undefined;
   const fail = (reason: string, message: string): Verdict => ({ type: 'FailureTarget', reason, message });
   const policy = failJobMessage(job, pods);
@@ -109,7 +109,7 @@ export function planPods(seen: Observation, limits: PlanLimits, nowMs: number): 
 
 function wantedActive({ job, succeeded, failedIndexes, active }: Observation): number {
   const { completions, parallelism = 1 } = job.spec ?? {};
-  // After the first success, what runs goes on, and nothing new begins.
+  // After the first success, running pods continue and no new ones start.
   if (completions === undefined) return succeeded > 0 ? active.length : parallelism;
   return Math.max(0, Math.min(parallelism, completions - succeeded - failedIndexes.size));
 }

@@ -55,7 +55,7 @@ export async function releasePod(client: Client, pod: Pod): Promise<Error | unde
       await takeFinalizer(client, pod);
     } catch (error) {
       if (!isConflict(error)) throw error;
-      // The kubelet wrote its status meanwhile: look at the pod as it is.
+      // The kubelet wrote the pod's status meanwhile, so read the live pod.
       const live = await client.get<Pod>(PODS, namespace, name);
       if (live.metadata.uid === uid && isTracked(live)) await takeFinalizer(client, live);
     }

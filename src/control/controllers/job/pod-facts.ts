@@ -3,7 +3,7 @@ import type { DeepReadonly } from '../../../api/object.js';
 import type { Job } from '../../../api/types/batch-v1.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 
-/** On a pod until it is counted in the Job's status. */
+/** This finalizer stays on a pod until the pod is counted in the Job's status. */
 export const TRACKING_FINALIZER = 'batch.kubernetes.io/job-tracking';
 export const COMPLETION_INDEX = 'batch.kubernetes.io/job-completion-index';
 /** How often the index failed before this pod, not counting failures that a policy ignores. */

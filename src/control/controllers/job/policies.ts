@@ -50,7 +50,7 @@ function matched(rule: Rule, { metadata, status }: ReadonlyPod): string | undefi
   return undefined;
 }
 
-/** Why the Job fails at once, if one of its failed pods says so. */
+/** Returns why the Job fails at once, if one of its failed pods causes that. */
 export function failJobMessage(job: ReadonlyJob, pods: readonly ReadonlyPod[]): string | undefined {
   if (!job.spec?.podFailurePolicy) return undefined;
   for (const pod of pods) {

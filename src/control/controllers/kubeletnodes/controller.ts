@@ -70,7 +70,7 @@ export function kubeletNodesController(deps: SharedDeps, { apiEndpoints, facts }
         if (!isAlreadyExists(error)) throw error;
       });
     }
-    // Last, because its signature tells `skein token create` that a kubelet can join.
+    // This is written last, because its signature tells `skein token create` that a kubelet can join.
     const kubeconfig = publicKubeconfig(all);
     const info = maps.get(CLUSTER_INFO.namespace, CLUSTER_INFO.name);
     if (!info) await client.create<ConfigMap>(CONFIGMAPS, { metadata: { ...CLUSTER_INFO }, data: { kubeconfig } });

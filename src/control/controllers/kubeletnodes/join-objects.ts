@@ -18,7 +18,7 @@ import { account, group, RBAC_GROUP, rule, user } from '../bootstrappolicy/rule.
 export interface JoinFacts {
   readonly caPem: string;
   readonly apiPort: number;
-  /** Without build metadata: `v1.36.0`. */
+  /** The version without build metadata: `v1.36.0`. */
   readonly kubernetesVersion: string;
   readonly clusterCidr: string;
   readonly serviceCidr: string;

@@ -1,4 +1,4 @@
-/** What nodes with an upstream kubelet are told about the cluster's network. Pure. */
+/** The cluster's network settings for nodes with an upstream kubelet. Pure. */
 import { formatCidr, formatIp, parseCidr, parseIp, sizeOf } from '../../../base/ipv4.js';
 import { internalIps } from '../../../api/cloud-nodes.js';
 import { isReady } from '../../../api/readiness.js';

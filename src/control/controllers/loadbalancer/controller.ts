@@ -1,6 +1,7 @@
 /**
- * Gives Services of type LoadBalancer and Gateways their addresses and says which node answers for each address of a
- * pool. What is given comes from {@link planAddresses}; `node/addresses` brings the addresses to the nodes.
+ * Assigns addresses to Services of type LoadBalancer and to Gateways, and chooses the node that answers for each
+ * address of a pool. {@link planAddresses} computes the assignments; `node/addresses` configures the addresses on the
+ * nodes.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { ADDRESS_HOLDERS, readHolders, writeHolders } from '../../../api/address-holders.js';
@@ -36,7 +37,7 @@ export interface LoadBalancerOptions {
 }
 
 const KEY = 'addresses';
-/** Changes of endpoints come in bursts: gathered for this many milliseconds. */
+/** Endpoint changes come in bursts, so they are batched for this many milliseconds. */
 const GATHER_MS = 20;
 
 export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOptions): Controller {
@@ -120,7 +121,7 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
       httpPorts: httpPorts(objects, options.ingressPorts ?? []),
       holders: readHolders(holderMap),
     });
-    // First who answers, then who may be told of it.
+    // The address holders are written first, and only then are the addresses published.
     await putMap(ADDRESS_HOLDERS.name, holderMap, writeHolders(plan.holders));
     await putMap(GATEWAY_ADDRESSES.name, placeMap, placesOf(gateways, asking, plan, pools));
     for (const service of mine) await putStatus(service, plan.assignments.get(keyOf(service)));
@@ -180,7 +181,7 @@ function assignmentWriter(deps: SharedDeps, retry: () => void) {
     }
   }
 
-  /** Once for each text. */
+  /** Records a warning Event, unless it repeats the last one. */
   function say(object: Service | ConfigMap, reason: string, problem: string): void {
     const key = object.metadata.uid ?? '';
     if (problem === '') lastWarnings.delete(key);

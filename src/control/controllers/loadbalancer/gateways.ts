@@ -19,7 +19,7 @@ export function ownGateways({ gateways, gatewayClasses }: Pick<HttpObjects, 'gat
   );
 }
 
-/** Those that are to have an address of a pool, as Services. */
+/** Returns the Gateways that need an address from a pool, represented as Services. */
 export function standIns(
   gateways: readonly Gateway[],
   places: ConfigMap | undefined,
@@ -46,7 +46,7 @@ export function standIns(
   return found;
 }
 
-/** What becomes of all of them, by uid. Without pools nobody has to be told. */
+/** Returns the outcome for every Gateway, by uid. Without pools there is nothing to publish. */
 export function placesOf(
   gateways: readonly Gateway[],
   asking: ReadonlyMap<Gateway, Service>,

@@ -13,7 +13,7 @@ export function nodesOnLan(ip: string, pool: Pool | undefined, nodes: readonly N
   const address = parseAddress(ip);
   const placed = inZone.filter(({ link }) => link !== undefined);
   const having = placed.filter(({ link }) => address && link?.networks.some((network) => inNetwork(address, network)));
-  // A node that has not said yet where it is may be the one on that link.
+  // A node that has not reported its location yet may be the one on that LAN.
   if (having.length === 0 && placed.length < inZone.length) return inZone;
   const [oldest] = (having.length > 0 ? having : placed).toSorted(
     (a, b) => compareText(a.link?.created, b.link?.created) || compareText(a.name, b.name),

@@ -10,16 +10,16 @@ import { isUpstreamKubelet } from '../../../api/node-kinds.js';
 export interface NodeState {
   readonly name: string;
   readonly address: string;
-  /** That one, and those of other families. */
+  /** The `address`, and the addresses of other IP families. */
   readonly addresses: readonly string[];
   /**
    * Ready, not excluded from load balancers, and run by an agent: only agents announce addresses and serve Ingresses.
    */
   readonly usable: boolean;
-  /** A worker that was not told to serve Ingresses and Gateways. */
+  /** Set for a worker that is not configured to serve Ingresses and Gateways. */
   readonly withoutIngresses?: true;
   readonly zone?: string;
-  /** Only in a cluster that spans several links. `created` is the Node's time of creation. */
+  /** Set only in a cluster that spans several LANs. `created` is the Node's creation time. */
   readonly link?: { readonly name: string; readonly networks: readonly IpNetwork[]; readonly created: string };
 }
 

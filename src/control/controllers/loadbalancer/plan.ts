@@ -25,11 +25,11 @@ import type { NodeState } from './nodes.js';
 /** The class of Services that ask for this controller by name; others with a class are not ours. */
 export const CLASS = 'skein.dev/load-balancer';
 
-/** Ends the name of a Service that stands for a Gateway. */
+/** The name suffix of a Service that represents a Gateway. */
 export const GATEWAY_SUFFIX = ' (Gateway)';
 
 export interface Situation {
-  /** All of type LoadBalancer that are ours. */
+  /** All Services of type LoadBalancer that this controller manages. */
   readonly services: readonly Service[];
   readonly nodes: readonly NodeState[];
   /** Names of nodes with a ready endpoint, by the Service's key; of IPv6 alone where the key has it after a space. */
@@ -63,7 +63,7 @@ export const isOurs = ({ spec, metadata }: Service): boolean =>
 export function planAddresses(situation: Situation): AddressPlan {
   const taken = new Taken(situation);
   const assignments = new Map<string, Assignment>();
-  // Who has something keeps it; among equals the older one.
+  // A Service that has an address keeps it; ties go to the older Service.
   const order = situation.services.toSorted(
     (a, b) => Number(present(b).length > 0) - Number(present(a).length > 0) || compare(ageOf(a), ageOf(b)),
   );
@@ -97,7 +97,7 @@ function assign(service: Service, situation: Situation, taken: Taken): Assignmen
   const required = service.spec?.ipFamilyPolicy === 'RequireDualStack';
   const names = chosen.map(({ name }) => `pool "${name}"`).join(', ');
   const problem = missing && `no ${missing} address is free in ${names}`;
-  // Who has one already keeps it.
+  // A Service that already has an address keeps it.
   if (problem && (ips.length === 0 || (required && before.length === 0))) return { ips: [], problem };
   for (const ip of ips) taken.add(service, ip);
   return problem && required ? { ips, problem } : { ips };
@@ -152,7 +152,7 @@ const familiesOf = ({ spec }: Service): readonly Family[] =>
 
 const portsOf = ({ spec }: Service) => (spec?.ports ?? []).map(({ protocol = 'TCP', port }) => `${port}/${protocol}`);
 
-/** Who has which address and port. */
+/** Tracks which Service has which address and port. */
 class Taken {
   /** Services by address. */
   private readonly byIp = new Map<string, Service[]>();
@@ -233,7 +233,7 @@ function chooseHolders(
   }
   const chosen = new Map<string, string>();
   for (const [ip, keys] of services) {
-    // Of a shared address a node with endpoints of one will do: the policy Cluster brings the rest there.
+    // For a shared address, a node with endpoints of one Service is enough: the Cluster policy forwards the rest.
     const ready = keys.map((key) => endpoints.get(`${key} ${familyOf(ip)}`) ?? endpoints.get(key));
     const serves = ({ usable, name }: NodeState) => usable && ready.some((names) => names?.has(name));
     const onLink = nodesOnLan(ip, poolOf(pools, ip), nodes).filter(

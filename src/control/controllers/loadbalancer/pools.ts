@@ -84,7 +84,7 @@ function numberOf(ip: string): bigint | undefined {
 
 const textOf = (family: Family, value: bigint) => (family === 'IPv6' ? formatIp6(value) : formatIp(Number(value)));
 
-/** As it is written everywhere; what is no address stays as it is. */
+/** Returns the canonical form of an address; other text is returned unchanged. */
 export function canonical(ip: string): string {
   const value = numberOf(ip);
   return value === undefined ? ip : textOf(familyOf(ip), value);
@@ -100,7 +100,7 @@ export function poolOf(pools: readonly Pool[], ip: string): Pool | undefined {
 export const hasFamily = (pools: readonly Pool[], wanted: Family): boolean =>
   pools.some(({ ranges }) => ranges.some(({ family }) => family === wanted));
 
-/** The first address of the pool for which `free` says yes. */
+/** Returns the first address of the pool for which `free` is true. */
 export function firstFree({ ranges }: Pool, wanted: Family, free: (ip: string) => boolean): string | undefined {
   for (const { family, first, last } of ranges) {
     if (family !== wanted) continue;

@@ -1,7 +1,7 @@
 /**
- * Empties a namespace that is being deleted, says in its conditions what still holds it up, and releases it when
- * nothing is left. What has finalizers goes when its own controllers let it go; the namespace is looked at again until
- * then.
+ * Empties a namespace that is being deleted, reports in its conditions what still blocks it, and releases it when
+ * nothing is left. Objects with finalizers remain until their own controllers release them; the namespace is requeued
+ * until then.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/log.js';
@@ -15,7 +15,7 @@ import type { SharedDeps } from '../deps.js';
 
 /** What is left in a namespace of objects that other API servers keep. */
 export interface RemoteContent {
-  /** Groups and versions of which nobody knows what they have, with why. */
+  /** Groups and versions whose discovery failed, with the reason. */
   readonly undiscovered: readonly string[];
   readonly failures: readonly string[];
   /** How many objects are left, by resource. */
@@ -23,11 +23,14 @@ export interface RemoteContent {
 }
 
 export interface NamespaceOptions {
-  /** Every namespaced resource that can be listed and deleted, asked again each time (custom resources come and go). */
+  /**
+   * Returns every namespaced resource that can be listed and deleted. It is called each time, because custom resources
+   * change.
+   */
   resources(): readonly ResourceRef[];
   /** Deletes what other API servers keep in a namespace; without it there are none. */
   readonly emptyRemote?: (namespace: string) => Promise<RemoteContent>;
-  /** While something is left, looks again after this many milliseconds; 1,000 by default. */
+  /** The requeue interval while objects remain, in milliseconds; 1,000 by default. */
   readonly retryMs?: number;
 }
 
@@ -74,8 +77,8 @@ export function namespaceController(deps: SharedDeps, options: NamespaceOptions)
     const failures: string[] = [];
     const remaining = new Map<string, number>();
     const finalizers = new Map<string, number>();
-    // Pods first, and nothing else before they are gone (KEP-5080): what protects others from them, a NetworkPolicy
-    // say, must outlive them. Their owners cannot replace them any more in a namespace that goes.
+    // Pods are deleted first, and nothing else until they are gone (KEP-5080): objects that protect others from them,
+    // such as a NetworkPolicy, must outlive them. Their owners cannot replace them in a terminating namespace.
     const isPods = (resource: ResourceRef) => groupResourceOf(resource) === groupResourceOf(PODS);
     const resources = options.resources().toSorted((a, b) => Number(isPods(b)) - Number(isPods(a)));
     for (const resource of resources) {

@@ -54,7 +54,10 @@ class PodCidrAllocator implements Service {
   readonly name = 'nodeipam';
   /** What was written, or may have been, and is not in the cache yet. */
   private readonly assumed = new Map<string, string>();
-  /** Those of them whose write failed: tried again with the same network, since it may have taken place after all. */
+  /**
+   * The entries of `assumed` whose write failed. They are retried with the same network, since the write may have
+   * succeeded after all.
+   */
   private readonly unsure = new Set<string>();
   /** Nodes by network. */
   private readonly holders = new Map<string, Set<string>>();
@@ -113,13 +116,13 @@ class PodCidrAllocator implements Service {
       try {
         await this.give(node, podCIDR, twice.get(node));
       } catch (error) {
-        // One node's trouble is not the others'.
+        // A failure for one node must not block the others.
         failures.push(error);
       }
     }
     for (const node of this.deps.nodes.list()) {
       const { name = '' } = node.metadata;
-      // One that is to get another first network gets both at once.
+      // A node whose first network is being reassigned gets both networks at once.
       if (twice.has(name) || !this.lacksIpv6(node)) continue;
       try {
         await this.addIpv6(name);
@@ -214,7 +217,7 @@ class PodCidrAllocator implements Service {
     return podCIDR;
   }
 
-  /** Only while the node still has the network that is another's. */
+  /** Reassigns only if the node still has the network that belongs to another node. */
   private async reassign(name: string, podCIDR: string, lost: string, keeper: string): Promise<void> {
     const { client, events, log } = this.deps;
     const node = await client.get<Node>(NODES, '', name);

@@ -27,15 +27,15 @@ export interface NodeLifecycleOptions extends Patience, Pace {
   readonly unknownGraceMs?: number;
   /** Asks pods whose kubelet does not speak for them; without it they stay as they are while their machine answers. */
   readonly podAnswers?: PodAnswers;
-  /** How often a node that is away is looked at, and its pods asked, in milliseconds; 1,000 by default. */
+  /** The interval for checking an absent node and probing its pods, in milliseconds; 1,000 by default. */
   readonly awayCheckMs?: number;
 }
 
-/** A machine that is gone and was given up is looked at this many times less often. */
+/** The factor by which the check interval grows for a machine that is down and was given up on. */
 const SETTLED_CHECKS = 5;
 /**
- * A node must be away for this long before its pods are asked, in milliseconds: by then it is known whether its machine
- * is gone.
+ * How long a node must be absent before its pods are probed, in milliseconds; by then it is known whether its machine
+ * is down.
  */
 const ASK_AFTER_MS = 1_000;
 /** How old a count of ready nodes may be, in milliseconds. */

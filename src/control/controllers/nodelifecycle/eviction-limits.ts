@@ -16,9 +16,9 @@ import type { Node } from '../../../api/types/core-v1.js';
 import type { NodeLife } from './liveness.js';
 
 export interface Patience {
-  /** A machine must have answered nobody for this long, in milliseconds; 1,500 by default. */
+  /** How long a machine must have answered no peer, in milliseconds; 1,500 by default. */
   readonly goneMs?: number;
-  /** An agent must have been silent, or its node not ready, for this long, in milliseconds; 120,000 by default. */
+  /** How long an agent must have been unresponsive, or its node not ready, in milliseconds; 120,000 by default. */
   readonly silentMs?: number;
 }
 

@@ -18,7 +18,7 @@ const NAMESPACE = 'kube-node-lease';
 export const LEASE_GRACE_MS = 50_000;
 
 interface Heartbeat {
-  /** By the monotonic clock; undefined while the Lease is fresh. */
+  /** The expiry time on the monotonic clock; undefined while the Lease is fresh. */
   readonly expiredMs?: number;
   readonly cancel?: Cancel;
 }
@@ -29,7 +29,7 @@ export class LeaseLiveness implements NodeLiveness, Service {
   private readonly listeners = new Set<(nodeName: string) => void>();
   private stopped = false;
 
-  /** To be created before the controllers that ask it, so that it hears of a node first. */
+  /** This must be created before the controllers that query it, so that it is notified of a node first. */
   constructor(
     private readonly deps: SharedDeps,
     private readonly peers: NodeLiveness,

@@ -6,16 +6,16 @@ import type { Clock } from '../../../base/clock.js';
 
 /** What the machine of a node shows whose agent is not heard. */
 export interface NodeTrace {
-  /** Its kernel answers: what it runs may well run on. */
+  /** Whether the machine's kernel responds, in which case its workloads may well still be running. */
   readonly answers: boolean;
-  /** For how long its agent has not been heard if it answers, for how long it has not answered otherwise. */
+  /** If the machine responds, how long its agent has been silent; otherwise, how long the machine has not responded. */
   readonly forMs: number;
 }
 
 export interface NodeLiveness {
   /** Undefined: the membership does not know this node (any more, or not yet). */
   isAlive(nodeName: string): boolean | undefined;
-  /** Undefined: nobody has looked yet, or its agent is heard. */
+  /** Returns undefined if the machine has not been probed yet, or if its agent is responsive. */
   traceOf(nodeName: string): NodeTrace | undefined;
   /** Calls back with the node's name on every change; the result ends that. */
   onChange(listener: (nodeName: string) => void): () => void;

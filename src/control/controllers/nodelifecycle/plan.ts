@@ -5,7 +5,7 @@ import { readyCondition } from '../../../api/readiness.js';
 
 export const UNREACHABLE = 'node.kubernetes.io/unreachable';
 export const NOT_READY = 'node.kubernetes.io/not-ready';
-/** The reason of a pod's condition `DisruptionTarget` that says that it stays with its lost node. */
+/** The reason in a pod's `DisruptionTarget` condition when the pod stays with its lost node. */
 export const KEPT = 'NodeLost';
 const UNSCHEDULABLE = 'node.kubernetes.io/unschedulable';
 
@@ -17,12 +17,12 @@ const PRESSURE: readonly (readonly [condition: string, taint: string])[] = [
   ['NetworkUnavailable', 'node.kubernetes.io/network-unavailable'],
 ];
 
-/** Conditions that nobody reports once the kubelet is gone. */
+/** Conditions that are no longer reported once the kubelet is gone. */
 const REPORTED_BY_KUBELET = ['Ready', 'MemoryPressure', 'DiskPressure', 'PIDPressure'] as const;
 
 export const readyOf = (node: Node) => readyCondition(node)?.status;
 
-/** The status of a node that does not answer; undefined when it says so already. */
+/** Returns the status for a node that does not respond; undefined if it is already set. */
 export function unknownStatus({ status }: Node, nowMs: number): NodeStatus | undefined {
   const now = rfc3339(nowMs);
   const present = status?.conditions ?? [];
@@ -46,14 +46,14 @@ export function unknownStatus({ status }: Node, nowMs: number): NodeStatus | und
 /** A node that is not there for its pods. */
 export interface Absence {
   readonly taint: typeof UNREACHABLE | typeof NOT_READY;
-  /** Its pods have to go, as far as they do not tolerate it. */
+  /** Whether the node's pods are evicted, unless they tolerate the taint. */
   readonly evicts: boolean;
   readonly forMs: number;
 }
 
 /**
- * The taint for a node that is away, by what its agent says or does not say; undefined when it is there, or was never
- * heard.
+ * Returns the taint for an absent node, based on its agent's report or silence; undefined if the node is present or has
+ * never reported.
  */
 export function absenceTaint(node: Node, alive: boolean): Absence['taint'] | undefined {
   const ready = readyOf(node);
@@ -72,7 +72,7 @@ export function plannedTaints(node: Node, absence: Absence | undefined, nowMs: n
     // What pods tolerate counts from when the node left, however long it took to be sure.
     if (absence.evicts) want(absence.taint, 'NoExecute', nowMs - absence.forMs);
   } else if (readyOf(node) === undefined) {
-    // Never reported: whatever it was registered with stays.
+    // The node has never reported, so it keeps the taints that it was registered with.
     for (const { key, effect } of present) if (key === NOT_READY || key === UNREACHABLE) want(key, effect);
   }
   if (node.spec?.unschedulable === true) want(UNSCHEDULABLE, 'NoSchedule');
@@ -99,8 +99,8 @@ function isManaged(key: string): boolean {
 const NOT_ANSWERING = 'PodNotAnswering';
 
 /**
- * The status of a pod whose kubelet does not speak for it, by whether the pod answers; undefined when it says so
- * already. A pod that is not ready by its kubelet's word stays so.
+ * Returns the status of a pod whose kubelet is not reporting, based on whether the pod responds; undefined if it is
+ * already set. A pod that its kubelet reported as not ready stays so.
  */
 export function readinessStatus({ status }: Pod, answers: boolean, nowMs: number): PodStatus | undefined {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready');

@@ -1,6 +1,6 @@
 /**
- * Speaks for the pods of a node that does not: those that answer stay ready, so that Services go on sending to them;
- * the others do not. Their kubelet has the word again when it is back.
+ * Reports readiness for the pods of a node that does not: pods that respond stay ready, so that Services keep sending
+ * to them; the others do not. Their kubelet takes over again when it is back.
  */
 import type { Clock } from '../../../base/clock.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
@@ -10,10 +10,10 @@ import type { Client } from '../../../client/client.js';
 import { isPodTerminated } from '../pod-state.js';
 import { readinessStatus } from './plan.js';
 
-/** Undefined: it cannot be told. */
+/** Resolves with undefined if the result is unknown. */
 export type PodAnswers = (pod: Pod) => Promise<boolean | undefined>;
 
-/** Pods of one node that are asked at the same time. */
+/** The number of pods of one node that are probed concurrently. */
 const AT_ONCE = 16;
 /** Questions in a row without an answer after which a pod is not ready. */
 const MISSES = 2;
@@ -64,7 +64,7 @@ export class PodReadiness {
     try {
       await this.deps.client.updateStatus<Pod>(PODS, { ...pod, status });
     } catch (error) {
-      // Gone, or its kubelet is back and has said something: looked at again when the change arrives.
+      // The pod is gone, or its kubelet is back and has updated it. It is checked again when the change arrives.
       if (!isNotFound(error) && !isConflict(error)) throw error;
     }
   }

@@ -42,7 +42,7 @@ export interface TaintEvictionOptions extends Patience {
   readonly unknownGraceMs?: number;
 }
 
-/** How often it is looked whether there is a place for a pod of a lost node now, in milliseconds. */
+/** The interval for checking whether a pod of a lost node can now run elsewhere, in milliseconds. */
 const REFUGE_CHECK_MS = 5_000;
 /** The node lifecycle controller removes the taint of a node that is back within this time. */
 const STALE_TAINT_MS = 5_000;
@@ -130,7 +130,7 @@ export function taintEvictionController(
       await keep(deps, pod, reason);
       return { requeueAfterMs: REFUGE_CHECK_MS };
     }
-    // Another worker may have taken the turn while the majority was asked.
+    // Another worker may have taken the eviction slot while the majority was being confirmed.
     if (nextEvictionMs > clock.monotonicMs()) return { requeueAfterMs: nextEvictionMs - clock.monotonicMs() };
     nextEvictionMs = clock.monotonicMs() + intervalMs;
     await evict(deps, pod, isGuess);
@@ -195,7 +195,7 @@ async function finishOnLostNode(
   options: Patience,
 ): Promise<ReconcileResult | void> {
   const { client, clock } = deps;
-  // Its own kubelet ends it; asked again when the liveness changes, or the time to decide is over.
+  // The pod's own kubelet terminates it. It is checked again when the liveness changes, or the time to decide is over.
   if (life.state === 'alive') return life.waitMs === undefined ? undefined : { requeueAfterMs: life.waitMs };
   const leftMs = patienceLeftMs(life.state, life.forMs, options);
   if (leftMs > 0) return { requeueAfterMs: leftMs };
@@ -213,7 +213,7 @@ async function finishOnLostNode(
   try {
     await client.delete(PODS, namespace, name, { gracePeriodSeconds: 0, preconditions: { uid, resourceVersion } });
   } catch (error) {
-    // A pod that has changed is looked at again: a merge may have undone its deletion.
+    // A pod that has changed is checked again: a merge may have undone its deletion.
     if (!isNotFound(error) && !isConflict(error)) throw error;
   }
 }
@@ -250,7 +250,8 @@ async function evict(deps: SharedDeps, pod: Pod, isGuess: boolean): Promise<void
     message: 'Taint manager: deleting due to NoExecute taint',
     lastTransitionTime: rfc3339(clock.nowMs()),
   };
-  // Once: a deletion may be refused for long, and a write with each try would wake this at once.
+  // The pod is marked only once: a deletion may be refused for a long time, and a write on each attempt would trigger a
+  // reconcile at once.
   const isMarked =
     conditions.some(({ type, reason }) => type === disrupted.type && reason === disrupted.reason) &&
     conditions.some(({ type }) => type === PRESUMED_LOST) === isGuess;

@@ -30,7 +30,7 @@ export async function bindVolume(
   return client.updateStatus<PersistentVolume>(PERSISTENTVOLUMES, { ...bound, status: { phase: 'Bound' } });
 }
 
-/** The claim's side: it names the volume, and says what that has. */
+/** Binds the claim's side: the claim names the volume and reports its properties. */
 export async function bindClaim(
   client: Client,
   claim: PersistentVolumeClaim,
@@ -55,7 +55,7 @@ export async function bindClaim(
   // Once bound, only a finished expansion changes the capacity.
   const granted = bound.status?.phase === 'Bound' && !grantedOf(bound).isZero;
   const capacity = granted || storage === undefined ? (bound.status?.capacity ?? {}) : { storage };
-  // From then on the driver's resizer says which class the volume has.
+  // Once the claim is bound, the driver's resizer reports which class the volume has.
   const attributes = bound.status?.phase === 'Bound' ? undefined : volume.spec?.volumeAttributesClassName;
   const current = attributes === undefined ? {} : { currentVolumeAttributesClassName: attributes };
   const status = { ...bound.status, phase: 'Bound' as const, accessModes, capacity, ...current };

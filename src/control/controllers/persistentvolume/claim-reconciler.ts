@@ -17,14 +17,14 @@ const DEFAULT_CLASS = [
   'storageclass.kubernetes.io/is-default-class',
   'storageclass.beta.kubernetes.io/is-default-class',
 ];
-/** What still holds is said again after this long: Events expire. */
+/** An Event that still applies is repeated at this interval, because Events expire. */
 const REPEAT_MS = 5 * 60_000;
 
 export function claimReconciler(deps: SharedDeps) {
   const { client, clock } = deps;
   const events = deps.events('persistentvolume-controller');
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-  /** What was last said of a claim, by key; as many as there are claims that wait. */
+  /** The last Event of each waiting claim, by key. */
   const said = new Map<string, { readonly message: string; readonly atMs: number }>();
 
   async function reconcileClaim(key: string): Promise<ReconcileResult | void> {

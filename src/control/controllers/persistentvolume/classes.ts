@@ -1,4 +1,7 @@
-/** The storage classes that every cluster has. What is deleted comes back; who wants another default marks that one. */
+/**
+ * The storage classes that every cluster has. A deleted one is recreated; to use another default, mark that class as
+ * the default.
+ */
 import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 

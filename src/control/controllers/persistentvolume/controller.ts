@@ -43,8 +43,8 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
   });
   const { queue } = controller;
   /**
-   * By uid, the volume that each recently deleted claim named. This covers a claim that went before its volume recorded
-   * the deletion: somebody removed its finalizer, or the volume was still being provisioned.
+   * The volume that each recently deleted claim named, by uid. This covers a claim that disappeared before its volume
+   * recorded the deletion: its finalizer was removed, or the volume was still being provisioned.
    */
   const deletedClaims = new Map<string, string>();
   const addClaim = (key: string) => queue.add(`${CLAIM}${key}`);

@@ -22,7 +22,7 @@ export function volumesOfClaim(volumes: Lister<PersistentVolume>, claim: Persist
 
 export async function setClaimDeleted(client: Client, volume: PersistentVolume, isDeleted: boolean): Promise<void> {
   const annotations = { [CLAIM_DELETED]: isDeleted ? volume.spec?.claimRef?.uid : null };
-  // Only taking the evidence back depends on what else the volume says.
+  // Only removing the annotation depends on the rest of the volume's state.
   const version = isDeleted ? {} : { resourceVersion: volume.metadata.resourceVersion };
   try {
     const patch = { metadata: { annotations, ...version } };
@@ -33,7 +33,7 @@ export async function setClaimDeleted(client: Client, volume: PersistentVolume, 
 }
 
 /**
- * After a majority could not be confirmed: says so on the volume once this peer knows that it has none, and retries.
+ * Handles a failure to confirm a majority: reports it on the volume once this peer knows that it has none, and retries.
  */
 export async function waitForMajority(
   { client, majority }: { readonly client: Client; readonly majority: Majority },

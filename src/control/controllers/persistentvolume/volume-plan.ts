@@ -32,7 +32,7 @@ export type VolumeStep =
   /** The claim decides. */
   | { readonly type: 'ask-claim' }
   | { readonly type: 'unbind' }
-  /** The volume and what it stands for have gone: nobody is left who would delete it. */
+  /** The volume's underlying storage is gone, and nothing is left that would delete the volume. */
   | { readonly type: 'forget' };
 
 export interface VolumeFacts {

@@ -1,4 +1,7 @@
-/** One look at one autoscaler: what its target needs, done and written down. The texts are upstream's. */
+/**
+ * One reconcile of one autoscaler: computes the scale that its target needs, applies it and records it. The messages
+ * are upstream's.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
@@ -26,15 +29,15 @@ export interface AdjustmentDeps extends Pick<SharedDeps, 'client' | 'clock' | 'e
 
 /** What an autoscaler has to know of the cluster and of its own past. */
 export interface Surroundings {
-  /** Begins with this many replicas where there is none. */
+  /** Returns the history, starting one with this many replicas if there is none. */
   historyOf(replicas: number): ScalingHistory;
   /** The pods of a selector, and the autoscalers that scale some of them. */
   select(selector: LabelMatcher): { readonly pods: readonly Pod[]; readonly claimants: readonly string[] };
-  /** Whether nobody can tell what the pod does. */
+  /** Whether the pod's state cannot be observed. */
   isOutOfReach(pod: DeepReadonly<Pod>): boolean;
 }
 
-/** Upstream's default: for this long the highest recommendation holds where the behavior does not say. */
+/** Upstream's default for how long the highest recommendation holds, if the behavior does not specify it. */
 const DOWNSCALE_MS = 300_000;
 const COMPONENT = 'horizontal-pod-autoscaler';
 
@@ -112,7 +115,7 @@ export class Adjustment {
     return this.rescale(target, history, { replicas, reason, metrics });
   }
 
-  /** What is to be scaled; undefined, and noted, when nobody can tell which pods that are. */
+  /** Returns the workload to scale. If its pods cannot be determined, records that and returns undefined. */
   private workloadOf({ scale }: ScaleTarget): Workload | undefined {
     const { selector = '', replicas: present = 0 } = scale.status ?? {};
     if (selector === '') {
@@ -162,7 +165,7 @@ export class Adjustment {
         if (!best || proposal.replicas > best.replicas) best = proposal;
       } catch (error) {
         if (!(error instanceof ProposalError)) throw error;
-        // Each status stands where its metric does.
+        // Each status has the same index as its metric.
         metrics.push({ type: '' });
         failures.push(error);
         this.event('Warning', error.reason, error.message);

@@ -32,8 +32,8 @@ export interface PodAutoscalerOptions {
 const SYNC_MS = 15_000;
 const WORKERS = 5;
 /**
- * Use is the difference of two samples: this long after a node is back, its pods' use may still be unknown, and a guess
- * is no reason to shrink.
+ * Usage is the difference of two samples: for this long after a node is back, its pods' usage may still be unknown, and
+ * a guess is no reason to scale down.
  */
 const SEEN_AGAIN_MS = 60_000;
 const COUNTING: CountingOptions = { tolerance: 0.1, cpuInitializationMs: 300_000, initialReadinessMs: 30_000 };
@@ -49,7 +49,7 @@ export function podAutoscalerController(deps: SharedDeps, options: PodAutoscaler
     resourceOf: (reference) => groupResourceOf(targets.infoOf(reference)),
     options: COUNTING,
   });
-  /** By autoscaler: what was recommended and done, and which pods it scales. */
+  /** For each autoscaler: its past recommendations and changes, and the pods that it scales. */
   const histories = new Map<string, ScalingHistory>();
   const selectors = new Map<string, LabelMatcher>();
   const controller = new Controller(deps, {
@@ -60,7 +60,7 @@ export function podAutoscalerController(deps: SharedDeps, options: PodAutoscaler
   });
   autoscalers.addHandler({
     onUpsert: (autoscaler, previous) => {
-      // Its status is written here.
+      // Status changes are ignored, because this controller writes the status.
       if (!previous || !isDeepStrictEqual(autoscaler.spec, previous.spec)) controller.queue.add(keyOf(autoscaler));
     },
     onDelete: forget,

@@ -1,18 +1,18 @@
 /**
- * What autoscalers go by, read from the three metrics APIs: `metrics.k8s.io`, which skein serves itself unless somebody
- * else does, and `custom.metrics.k8s.io` and `external.metrics.k8s.io`, for which an adapter has to be installed. All
- * values are whole thousandths.
+ * The metrics for autoscalers, read from the three metrics APIs: `metrics.k8s.io`, which skein serves itself unless
+ * another server does, and `custom.metrics.k8s.io` and `external.metrics.k8s.io`, which need an adapter to be
+ * installed. All values are whole thousandths.
  */
 import { durationNanos } from '../../../api/duration.js';
 import type { LabelSelector } from '../../../api/object.js';
 import { parseQuantity, QuantityError } from '../../../api/quantity.js';
 import { formatLabelSelector } from '../../../api/selectors/label.js';
 
-/** Reads APIs, whoever serves them. */
+/** Reads APIs, regardless of which server serves them. */
 export interface MetricsApi {
   /** The versions of a group that are served; none where there is no server for it. */
   versions(group: string): readonly string[];
-  /** What a GET of this path and query answers. Rejects with what the server says against it. */
+  /** Returns the response to a GET of this path and query. Rejects with the server's error. */
   get(path: string): Promise<unknown>;
 }
 
@@ -23,7 +23,7 @@ export interface PodMetric {
   readonly windowMs: number;
 }
 
-/** By the name of the pod. */
+/** Metrics by pod name. */
 export type PodMetrics = ReadonlyMap<string, PodMetric>;
 
 /** Why nothing can be worked out. The texts are upstream's. */
@@ -81,7 +81,8 @@ export class MetricsReader {
   constructor(private readonly api: MetricsApi) {}
 
   /**
-   * What pods use of `cpu` or `memory`, all containers together or one of them. Those that do not tell are left out.
+   * Returns the pods' usage of `cpu` or `memory`, for all containers together or for one. Pods that do not report it
+   * are omitted.
    */
   async usage(resource: string, namespace: string, selector: string, container: string): Promise<PodMetrics> {
     const path = `${RESOURCE_API}/namespaces/${namespace}/pods${query({ labelSelector: selector })}`;

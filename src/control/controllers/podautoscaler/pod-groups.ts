@@ -5,7 +5,7 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import { MetricsError, type PodMetrics } from './metrics-reader.js';
 
 export interface ReadinessOptions {
-  /** Milliseconds after its start in which a pod's CPU time tells of its beginning rather than of its work. */
+  /** The milliseconds after a pod's start during which its CPU time reflects startup rather than load. */
   readonly cpuInitializationMs: number;
   /** Milliseconds after its start in which a pod that becomes unready has not been ready yet. */
   readonly initialReadinessMs: number;
@@ -14,11 +14,11 @@ export interface ReadinessOptions {
 export interface PodGroups {
   /** How many are ready, and their metrics known. */
   readonly ready: number;
-  /** On their way: they count as idle when more are needed, and not at all else. */
+  /** Pods that are starting: they count as idle when scaling up, and are otherwise ignored. */
   readonly unready: ReadonlySet<string>;
   /** Pods without metrics. */
   readonly missing: ReadonlySet<string>;
-  /** On their way out. */
+  /** Pods that are terminating or have failed. */
   readonly ignored: ReadonlySet<string>;
 }
 

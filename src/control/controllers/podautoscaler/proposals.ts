@@ -29,7 +29,9 @@ import {
 } from './replica-count.js';
 
 export interface CountingOptions extends ReadinessOptions {
-  /** By which part the use may differ from its target without any change, unless the autoscaler says otherwise. */
+  /**
+   * The fraction by which usage may differ from its target without scaling, unless the autoscaler specifies otherwise.
+   */
   readonly tolerance: number;
 }
 
@@ -37,7 +39,7 @@ export interface CountingOptions extends ReadinessOptions {
 export interface Workload {
   readonly namespace: string;
   readonly selector: string;
-  /** Those that the selector matches. */
+  /** The pods that the selector matches. */
   readonly pods: readonly DeepReadonly<Pod>[];
   /** How many replicas there are to be. */
   readonly wanted: number;
@@ -101,7 +103,7 @@ function selectorText(selector: DeepReadonly<LabelSelector> | undefined): string
 const identifier = ({ name, selector }: DeepReadonly<MetricIdentifier>) =>
   ({ name, ...(selector === undefined ? {} : { selector }) }) as MetricIdentifier & MetricName;
 
-/** Gives what goes wrong its names. Faults of the program are passed on. */
+/** Gives failures their reason and messages. Programming errors are rethrown. */
 async function named<T>(
   reason: string,
   act: () => Promise<T>,
@@ -119,7 +121,7 @@ async function named<T>(
 export class Proposals {
   constructor(private readonly deps: ProposalDeps) {}
 
-  /** Rejects with a `ProposalError` when the metric cannot be read or tells nothing. */
+  /** Rejects with a `ProposalError` if the metric cannot be read or has no usable value. */
   async of(spec: Spec, workload: Workload): Promise<Proposal> {
     const { type, resource, containerResource, pods, object, external } = spec;
     if (type === 'Resource' && resource) return this.ofResource(type, resource, workload);
@@ -177,7 +179,7 @@ export class Proposals {
     requirePods(pods);
     const groups = groupPods(pods, metrics, resource, nowMs(), options);
     const values = countedValues(metrics, groups);
-    // Memory is shown as it is asked for.
+    // Memory is shown in binary units, as it is requested.
     const shown = (value: number) =>
       Quantity.ofMilli(value, resource === 'memory' ? 'BinarySI' : 'DecimalSI').toString();
     if (target.averageValue !== undefined) {
@@ -242,7 +244,7 @@ export class Proposals {
           const object: DescribedObject = { resource, name, isNamespace };
           return this.deps.reader.ofObject(identifier(metric), workload.namespace, object);
         };
-        // In this order, as upstream tells it.
+        // The order of these words matches upstream's message.
         const value = await read().catch(unread(metric.name, `${kind} on ${workload.namespace} ${name}/`));
         const { replicas, current } = this.byAmount(value, target, isShare, workload);
         return {
@@ -291,7 +293,7 @@ export class Proposals {
     );
   }
 
-  /** By one value for all pods. */
+  /** Computes the replicas from one value for all pods. */
   private byAmount(
     value: number,
     target: DeepReadonly<MetricTarget>,

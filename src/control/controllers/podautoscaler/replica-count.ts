@@ -11,7 +11,7 @@ import type { PodGroups } from './pod-groups.js';
 
 const MAX_REPLICAS = 2 ** 31 - 1;
 
-/** By pod. */
+/** Values by pod. */
 type Values = ReadonlyMap<string, number>;
 
 /** What the pods' use is measured by. */
@@ -24,7 +24,7 @@ export interface Measure {
 
 const sumOf = (values: Iterable<number>) => [...values].reduce((sum, value) => sum + value, 0);
 
-/** The part of what was asked for that is used, in percent. Throws when no pod that was asked about is known. */
+/** Returns usage as a percentage of requests. Throws if none of the pods with metrics is known. */
 export function utilization(values: Values, requests: Values): number {
   const known = [...values].filter(([pod]) => requests.has(pod));
   const requested = sumOf(known.map(([pod]) => requests.get(pod) ?? 0));
@@ -46,7 +46,7 @@ export const byValue = (target: number): Measure => ({
   full: () => target,
 });
 
-/** The values of those pods that tell how much work there is. Throws when there are none. */
+/** Returns the values of the pods that reflect the load. Throws if there are none. */
 export function countedValues(metrics: PodMetrics, { ignored, unready }: PodGroups): Values {
   const counted = [...metrics].filter(([pod]) => !ignored.has(pod) && !unready.has(pod));
   if (counted.length === 0) {
@@ -57,7 +57,7 @@ export function countedValues(metrics: PodMetrics, { ignored, unready }: PodGrou
 
 const enough = (ratio: number, pods: number) => Math.min(MAX_REPLICAS, Math.ceil(ratio * pods));
 
-/** By which part the use may be above and below its target without any change. */
+/** The fractions by which usage may be above and below its target without scaling. */
 export interface Tolerance {
   readonly up: number;
   readonly down: number;
@@ -85,7 +85,10 @@ export function replicasByPods(
   return (corrected < 1 && replicas > current) || (corrected > 1 && replicas < current) ? current : replicas;
 }
 
-/** For a value that all pods together are to keep at its target. Without any pod, as many as it is targets high. */
+/**
+ * Returns the replicas for a value that all pods together should keep at its target. At zero replicas, this is the
+ * ratio of value to target.
+ */
 export function replicasByTotal(
   current: number,
   value: number,
@@ -104,7 +107,7 @@ export function replicasByTotal(
   return enough(ratio, pods.filter((pod) => pod.status?.phase === 'Running' && isReady(pod)).length);
 }
 
-/** For a value of which each pod is to have its share. */
+/** Returns the replicas for a value that is divided among the pods. */
 export function replicasByShare(
   present: number,
   value: number,

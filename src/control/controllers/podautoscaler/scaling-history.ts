@@ -101,7 +101,7 @@ export class ScalingHistory {
     return { replicas, stabilized: steady === desired ? undefined : cause, limited: replicas !== steady, limit };
   }
 
-  /** Notes a change that was made; only policies look at it. */
+  /** Records a change that was made; only policies use it. */
   changed(from: number, to: number, behavior: Wish['behavior'], nowMs: number): void {
     if (!behavior) return;
     const [past, rules] = to > from ? [this.grown, behavior.scaleUp] : [this.shrunk, behavior.scaleDown];
@@ -167,7 +167,7 @@ function after({ type, value }: DeepReadonly<HPAScalingPolicy>, start: number, d
   return direction === 1 ? Math.ceil(exact) : Math.trunc(exact);
 }
 
-/** Without a behavior it may double, or grow to four. */
+/** Without a behavior, the replica count may double, or grow to four. */
 function withinDefaults({ current, desired, min, max }: Wish): Verdict {
   const fastest = Math.max(2 * current, 4);
   const [most, limit] = max > fastest ? [fastest, TOO_FAST_UP] : [max, TOO_MANY];

@@ -1,6 +1,6 @@
 /**
- * Removes pods that nobody else removes: of nodes that no longer exist, being deleted without ever having had a node,
- * and finished ones beyond a number. Without a majority it removes only pods that a controller replaces.
+ * Removes pods that nothing else removes: those of nodes that no longer exist, terminating ones that never had a node,
+ * and finished ones beyond a threshold. Without a majority it removes only pods that a controller replaces.
  */
 import { compareText } from '../../../base/text-order.js';
 import { rfc3339 } from '../../../base/clock.js';
@@ -16,9 +16,9 @@ import { isPresumedLost, PRESUMED_LOST, presumedLostCondition, wouldBeReplaced }
 export interface PodGcOptions {
   /** Finished pods kept; the oldest beyond go. 12,500 by default; 0 keeps all. */
   readonly terminatedThreshold?: number;
-  /** Between two looks, in milliseconds; 20,000 by default. */
+  /** The check interval in milliseconds; 20,000 by default. */
   readonly periodMs?: number;
-  /** A node must be missing for this long, in milliseconds, before its pods go; 40,000 by default. */
+  /** How long a node must be missing before its pods are deleted, in milliseconds; 40,000 by default. */
   readonly quarantineMs?: number;
 }
 
@@ -120,7 +120,8 @@ function unscheduledTerminating(all: readonly Pod[]): Pod[] {
 }
 
 /**
- * One pod that cannot be removed does not keep the others; what is gone or changed meanwhile is looked at next time.
+ * A pod that cannot be removed does not block the others; pods that were deleted or changed meanwhile are checked next
+ * time.
  */
 async function attempt(act: () => Promise<void>, errors: unknown[]): Promise<void> {
   try {

@@ -24,18 +24,19 @@ import { RejectedPods } from '../rejected-pods.js';
 import { isMereProgress, planPods, planStatus, type ManageFailure, type ReplicaSetPlan } from './plan.js';
 
 /**
- * While pods become ready one after the other, the status tells so this often, in milliseconds: each time costs two
- * writes …
+ * The interval between status updates while pods become ready one after the other, in milliseconds. Each update costs
+ * two writes.
  */
 const PROGRESS_MS = 1_000;
-/** … and this often in a rollout, whose next step waits for it. */
+/** The same interval during a rollout, whose next step waits for the status. */
 const ROLLOUT_PROGRESS_MS = 250;
 
 export interface ReplicaSetOptions {
   /** Pods created or deleted in one reconcile at most; 500 by default. */
   readonly burst?: number;
   /**
-   * After this many milliseconds, what the cache does not show is taken as not having happened; 5 minutes by default.
+   * The timeout for expected changes to appear in the cache, in milliseconds, after which they count as not having
+   * happened; 5 minutes by default.
    */
   readonly expectationTimeoutMs?: number;
   /** ReplicaSets reconciled at once; 5 by default. */
@@ -47,7 +48,7 @@ interface ReplicaKind {
   readonly resource: ResourceRef;
   /** The controller's name. */
   readonly name: string;
-  /** Whom its Events come from. */
+  /** The source component of its Events. */
   readonly component: string;
   readonly selectorOf: (object: DeepReadonly<ReplicaSet>) => ReturnType<typeof labelMatcher>;
 }
@@ -59,7 +60,7 @@ const REPLICA_SET: ReplicaKind = {
   selectorOf: ({ spec }) => labelMatcher(spec?.selector),
 };
 
-/** Its selector is a plain map of labels; the rest is as in a ReplicaSet. */
+/** A ReplicationController's selector is a plain map of labels; the rest is as in a ReplicaSet. */
 const REPLICATION_CONTROLLER: ReplicaKind = {
   resource: REPLICATION_CONTROLLERS,
   name: 'replicationcontroller',
@@ -84,7 +85,7 @@ class ReplicaSetReconciler {
   private readonly pods: Informer<Pod>;
   private readonly expectations: Expectations;
   private readonly rejected: RejectedPods;
-  /** When progress was last told, for a ReplicaSet whose pods become ready. */
+  /** When progress was last reported, for each ReplicaSet whose pods are becoming ready. */
   private readonly reportedMs = new Map<string, number>();
 
   constructor(
@@ -208,7 +209,7 @@ class ReplicaSetReconciler {
     if (waits.length > 0) return { requeueAfterMs: Math.min(...waits) };
   }
 
-  /** For how long this status can wait for the next one; 0 when it is to be written now. */
+  /** Returns how long this status update can wait for the next one; 0 if it must be written now. */
   private progressWait(key: string, replicaSet: ReplicaSet, status: ReplicaSetStatus): number {
     if (!isMereProgress(replicaSet, status)) return 0;
     const nowMs = this.deps.clock.monotonicMs();
@@ -221,7 +222,7 @@ class ReplicaSetReconciler {
     return 0;
   }
 
-  /** Those of its owner, with itself. */
+  /** Returns the ReplicaSets of the same owner, including this one. */
   private siblingsOf(replicaSet: ReplicaSet): readonly ReplicaSet[] {
     const owner = controllerOf(replicaSet);
     return owner ? this.replicaSets.byIndex(BY_CONTROLLER, owner.uid) : [replicaSet];

@@ -15,7 +15,7 @@ export interface ReplicaSetPlan {
 
 export interface ManageInput {
   readonly replicaSet: DeepReadonly<ReplicaSet>;
-  /** Its active pods. */
+  /** The ReplicaSet's active pods. */
   readonly pods: readonly Pod[];
   /** Active pods of all ReplicaSets with the same controlling owner. */
   readonly related: () => readonly Pod[];
@@ -36,7 +36,7 @@ export interface ManageFailure {
   readonly message: string;
 }
 
-/** The status for these active pods, and when to look again because a pod becomes available by time alone. */
+/** Returns the status for these active pods, and when to requeue because a pod becomes available by time alone. */
 export function planStatus(
   replicaSet: DeepReadonly<ReplicaSet>,
   pods: readonly Pod[],
@@ -66,8 +66,7 @@ export function planStatus(
 }
 
 /**
- * Whether all that a status tells is that more pods are ready, available or done terminating than before, and not yet
- * all.
+ * Whether a status reports only that more pods, but not yet all, are ready, available or done terminating than before.
  */
 export function isMereProgress({ spec, status }: DeepReadonly<ReplicaSet>, next: ReplicaSetStatus): boolean {
   const { readyReplicas = 0, availableReplicas = 0, terminatingReplicas = 0, ...rest } = next;

@@ -1,4 +1,4 @@
-/** Which pods a ReplicaSet gives up first, in upstream's order (`ActivePodsWithRanks`). Pure. */
+/** The order in which a ReplicaSet deletes its pods, as in upstream (`ActivePodsWithRanks`). Pure. */
 import { isReady } from '../../../api/readiness.js';
 import { compareText } from '../../../base/text-order.js';
 import type { DeepReadonly } from '../../../api/object.js';
@@ -41,7 +41,7 @@ function compare(a: ReadonlyPod, b: ReadonlyPod, rank: (pod: ReadonlyPod) => num
     phaseOf(a) - phaseOf(b) ||
     Number(ready) - Number(isReady(b)) ||
     deletionCost(a) - deletionCost(b) ||
-    // Not upstream: after a merge the original keeps its work and its ephemeral volumes.
+    // This rule is not in upstream: after a merge, the original pod keeps its work and its ephemeral volumes.
     Number(isStandIn(b)) - Number(isStandIn(a)) ||
     rank(b) - rank(a) ||
     (ready ? ageBucket(readySinceMs(a), nowMs) - ageBucket(readySinceMs(b), nowMs) : 0) ||

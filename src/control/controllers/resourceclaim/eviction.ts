@@ -125,7 +125,7 @@ async function evict(deps: SharedDeps, pod: Pod, reason: string, message: string
   const events = deps.events('device-taint-eviction-controller');
   const { namespace = '', name = '', uid = '' } = pod.metadata;
   try {
-    // Its claim is deallocated as soon as it has ended, which the cache may not show yet.
+    // A pod's claim is deallocated as soon as the pod has ended, which the cache may not show yet.
     const current = await client.get<Pod>(PODS, namespace, name);
     if (current.metadata.uid !== uid || current.metadata.deletionTimestamp || isDone(current)) return;
     const condition = {

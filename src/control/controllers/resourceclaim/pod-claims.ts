@@ -22,7 +22,7 @@ import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { isDone, type ClaimUsers } from './claim-users.js';
 
-/** With the suffix, as long as a generated name. */
+/** With the suffix, this is as long as a generated name. */
 const MAX_PREFIX = 57;
 
 function claimNameFor({ metadata }: Pod, reference: string): string {
@@ -73,7 +73,7 @@ export function podClaimsController(deps: SharedDeps, users: ClaimUsers): Contro
     for (const { reference, name: known, isGenerated } of claimNamesOf(pod)) {
       const entry = pod.spec?.resourceClaims?.find((one) => one.name === reference);
       if (!entry || !isGenerated) continue;
-      // One that was deleted is made again, as long as the pod can still be scheduled with it.
+      // A deleted claim is recreated as long as the pod can still be scheduled with it.
       if (known !== undefined && (claims.get(namespace, known) || pod.spec?.nodeName)) continue;
       const resourceClaimName = await createClaim(deps, pod, entry);
       if (resourceClaimName !== known) made.push({ name: reference, resourceClaimName });

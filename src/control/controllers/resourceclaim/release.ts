@@ -69,7 +69,7 @@ export function claimReleaseController(deps: SharedDeps): Controller {
     for (const consumer of allocation ? reservedFor : []) if (!(await isOver(namespace, consumer))) kept.push(consumer);
     const { finalizers = [], deletionTimestamp, uid = '' } = claim.metadata;
     const isLeft = kept.length < reservedFor.length;
-    // Without the finalizer, somebody else has allocated it and takes that back.
+    // A claim without the finalizer was allocated by another component, which also deallocates it.
     const isFreed =
       kept.length === 0 && finalizers.includes(CLAIM_FINALIZER) && (isLeft || deletionTimestamp !== undefined);
     if (isLeft || (isFreed && allocation)) {

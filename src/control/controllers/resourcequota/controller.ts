@@ -30,12 +30,13 @@ export interface ResourceQuotaOptions {
   resources(): readonly ResourceRef[];
   /** Namespaces counted at once; 5 by default. */
   readonly workers?: number;
-  /** Deletions of this long, in milliseconds, are counted together; 50 by default. */
+  /** The window in which deletions are counted together, in milliseconds; 50 by default. */
   readonly releaseMs?: number;
-  /** Additions are checked this long after, in milliseconds; 5,000 by default. */
+  /** The delay before additions are checked, in milliseconds; 5,000 by default. */
   readonly auditMs?: number;
   /**
-   * Resources that came after the start are not watched; where a quota limits one, look this often; 10,000 by default.
+   * The polling interval for resources that a quota limits but that are not watched, because they were added after the
+   * start; 10,000 by default.
    */
   readonly lookMs?: number;
 }
@@ -61,7 +62,7 @@ export function resourceQuotaController(deps: SharedDeps, options: ResourceQuota
     onUpsert(quota, previous) {
       const { namespace = '' } = quota.metadata;
       if (!previous || !isDeepStrictEqual(previous.spec, quota.spec)) controller.queue.add(namespace);
-      // What was charged needs no look; what somebody wrote into the status does.
+      // Charged usage needs no check, but other writes to the status do.
       else if (!isDeepStrictEqual(previous.status, quota.status)) controller.queue.addAfter(namespace, auditMs);
     },
   });
@@ -120,11 +121,14 @@ export function resourceQuotaController(deps: SharedDeps, options: ResourceQuota
 
 const hasEnded = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 
-/** A resize is asked for, or has come further. */
+/** Whether a resize was requested or has progressed. */
 const isResized = (pod: Pod, previous: Pod) =>
   pod.metadata.generation !== previous.metadata.generation || heldSpec(previous) !== previous.spec;
 
-/** Whether quotas may count the object differently now. Cheap: asked for every change of every object. */
+/**
+ * Whether quotas may count the object differently now. This must be cheap: it is called for every change of every
+ * object.
+ */
 function changesUsage({ group, resource }: ResourceRef, object: KubeObject, previous: KubeObject): boolean {
   if (group !== '') return false;
   switch (resource) {
@@ -140,5 +144,5 @@ function changesUsage({ group, resource }: ResourceRef, object: KubeObject, prev
   }
 }
 
-/** It decides between the scopes Terminating and NotTerminating. */
+/** The deadline decides between the scopes Terminating and NotTerminating. */
 const deadlineOf = (object: KubeObject) => (object as Pod).spec?.activeDeadlineSeconds;

@@ -25,7 +25,7 @@ export function countables(resources: readonly ResourceRef[]): Countable[] {
 
 export const limitsOf = ({ spec }: ResourceQuota): readonly string[] => Object.keys(spec?.hard ?? {});
 
-/** Those of which at least one of the quotas limits something. */
+/** Returns the countable resources that at least one of the quotas limits. */
 export const concerned = (all: readonly Countable[], quotas: readonly ResourceQuota[]): Countable[] =>
   all.filter(({ evaluator }) => quotas.some((quota) => limitsOf(quota).some((name) => evaluator.counts(name))));
 
@@ -57,7 +57,7 @@ export function plannedStatus(
   const hard = amountsOf(quota.spec?.hard);
   const { status } = quota;
   if (sameAmounts(hard, amountsOf(status?.hard)) && sameAmounts(used, amountsOf(status?.used))) {
-    // A quota without limits is done when it says so.
+    // A quota without limits is up to date once its status has `hard`.
     if (names.length > 0 || status?.hard !== undefined) return undefined;
   }
   return { hard: toQuantityMap(hard), used: toQuantityMap(used) };

@@ -82,7 +82,9 @@ export function serviceAccountTokensController(deps: SharedDeps, options: Servic
     await fill(deps, options, secret, account);
   }
 
-  /** The cache may be behind an account that was just made: asked once more before a Secret is lost. */
+  /**
+   * The cache may not have a newly created account yet, so the account is read once more before a Secret is deleted.
+   */
   async function remove(secret: Secret & KubeObject): Promise<void> {
     const { namespace = '', name = '', uid, annotations } = secret.metadata;
     const account = await client

@@ -72,7 +72,7 @@ export function serviceAllocationController(deps: SharedDeps): Controller {
     if (!service || service.metadata.deletionTimestamp) return;
     const lost = lostClaims(service);
     if (lost.size === 0) return;
-    // By the version of the cache: a change in between is a conflict, and is looked at again.
+    // The update uses the cached version: a concurrent change causes a conflict, and another reconcile.
     const stripped = withoutClaims(service, new Set(lost.keys()));
     const stored = await deps.client.update<Service>(SERVICES, stripped, { reallocate: true });
     const given = claimsOf(stored).filter((claim) => !claimsOf(service).includes(claim));

@@ -1,7 +1,7 @@
 /**
- * Keeps an IPAddress for every cluster IP. Services stay the record of what is allocated, so creating one waits for no
- * second write, and after a merge the mirrors simply follow whoever keeps the address. IPAddresses that others made are
- * left alone.
+ * Maintains an IPAddress for every cluster IP. Services remain the record of what is allocated, so creating one waits
+ * for no second write, and after a merge the mirrors simply follow the Service that keeps the address. IPAddresses that
+ * others created are left alone.
  */
 import { ipFamilyOf, parseAddress, type IpAddress } from '../../../base/ip-address.js';
 import { isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
@@ -70,7 +70,7 @@ export function ipAddressController(deps: SharedDeps): Controller {
       if (present === undefined) {
         if (holder) await client.create<IPAddress>(IPADDRESSES, mirrorOf(ip as IpAddress, holder));
       } else if (isMirror(present) && !(holder && mirrors(present, holder))) {
-        // Its parent cannot be changed. The deletion wakes this key again.
+        // An IPAddress's parent cannot be changed. The deletion requeues this key.
         await client.delete(IPADDRESSES, '', ip, { preconditions: { uid: present.metadata.uid ?? '' } });
       }
     } catch (error) {

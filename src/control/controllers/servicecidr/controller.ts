@@ -1,6 +1,6 @@
 /**
- * Publishes the cluster's own Service ranges as the ServiceCIDR `kubernetes`, says of every range whether it is ready,
- * and keeps a deleted one until no Service depends on it.
+ * Publishes the cluster's own Service ranges as the ServiceCIDR `kubernetes`, reports whether each range is ready, and
+ * keeps a deleted one until no Service depends on it.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { inNetwork, isSubnet, parseNetwork, requireNetwork, type IpNetwork } from '../../../base/ip-address.js';
@@ -24,7 +24,7 @@ export interface ServiceCidrOptions {
 
 const DEFAULT_NAME = 'kubernetes';
 const FINALIZER = 'networking.k8s.io/service-cidr-finalizer';
-/** Deletions of Services within this long are looked at together. */
+/** The window in which deletions of Services are handled together. */
 const RELEASE_MS = 1_000;
 /** No name of an object: asks which Services have lost their range. */
 const ORPHANS = '/orphans';

@@ -1,4 +1,4 @@
-/** Makes the claims of a StatefulSet's members, and keeps their owners as the retention policy says. */
+/** Creates the claims of a StatefulSet's members, and sets their owners according to the retention policy. */
 import { isDeepStrictEqual } from 'node:util';
 import { isAlreadyExists } from '../../../api/errors.js';
 import type { StatefulSet } from '../../../api/types/apps-v1.js';

@@ -29,15 +29,12 @@ import { plan, revisionOf, type Action } from './plan.js';
 export interface StatefulSetOptions {
   /** StatefulSets reconciled at once; 5 by default. */
   readonly workers?: number;
-  /**
-   * Where this part of the cluster may not change members, it asks again after this many milliseconds; 10,000 by
-   * default.
-   */
+  /** The retry delay when this partition may not change members, in milliseconds; 10,000 by default. */
   readonly refusedRetryMs?: number;
 }
 
 const COMPONENT = 'statefulset-controller';
-/** While the cache lacks own writes and no event comes, looks again after this many milliseconds. */
+/** The requeue delay, in milliseconds, while the cache lacks this controller's writes and no event arrives. */
 const UNSEEN_RETRY_MS = 1_000;
 /** Members made or removed at a time where their order does not matter. */
 const BATCH = 50;
@@ -125,7 +122,7 @@ class StatefulSetReconciler {
       this.rejected.forget(key);
       return;
     }
-    // Its dependents are being let go or collected: nothing more is made for it, revisions least of all.
+    // The set's dependents are being orphaned or collected, so nothing more is created for it, least of all revisions.
     if (set.metadata.deletionTimestamp) return;
     if (!this.written.allSeen(key) || !this.history.isCurrent(set)) return { requeueAfterMs: UNSEEN_RETRY_MS };
     const selects = labelMatcher(set.spec?.selector);
@@ -147,7 +144,7 @@ class StatefulSetReconciler {
     const nowMs = this.deps.clock.nowMs();
     const input = { set, pods, current: revision(current), update: revision(update), collisionCount, nowMs };
     const { actions, status, requeueAfterMs } = plan(input);
-    // The status first: what it says was observed before anything is done, and it is right also when an action fails.
+    // The status is written first: it was observed before any action, and stays correct if an action fails.
     if (!isDeepStrictEqual(status, set.status)) {
       try {
         await this.deps.client.updateStatus<StatefulSet>(STATEFULSETS, { ...set, status });
@@ -190,7 +187,10 @@ class StatefulSetReconciler {
     await this.history.truncate(set, all, ({ metadata }) => used.has(metadata.name));
   }
 
-  /** In order where the set asks for it (then there is one), else in batches. True when a claim is to be waited for. */
+  /**
+   * Runs the actions in order if the set requires it (there is then only one), otherwise in batches. Returns true if it
+   * must wait for a claim.
+   */
   private async execute(key: string, set: StatefulSet, actions: readonly Action[]): Promise<boolean> {
     let stale = false;
     for (let i = 0; i < actions.length; i += BATCH) {
@@ -275,7 +275,7 @@ class StatefulSetReconciler {
     const { namespace = '', name = '', uid = '' } = pod.metadata;
     try {
       await this.deps.client.delete(PODS, namespace, name, { preconditions: { uid } });
-      // Only now: where the deletion is refused, it would be said for ever.
+      // The Event is recorded only after the deletion; if the deletion is refused, it would otherwise repeat forever.
       if (why === 'failed') {
         this.event(set, 'Warning', 'RecreatingFailedPod', `StatefulSet ${key} is recreating failed Pod ${name}`);
       } else if (why === 'succeeded') {
@@ -308,5 +308,5 @@ class StatefulSetReconciler {
 
 const revision = (of: ControllerRevision) => ({ name: of.metadata.name ?? '', template: templateOf(of) });
 
-/** This part of the cluster may not do that, or cannot just now. */
+/** Whether the error means that this partition may not do that, or cannot at the moment. */
 const isRefused = (error: unknown): boolean => error instanceof ApiError && error.code === 503;

@@ -105,8 +105,8 @@ export function claimsOf(set: StatefulSet, ordinal: number): PersistentVolumeCla
 }
 
 /**
- * Who owns a claim, by the retention policy: the set where claims go with it, the pod where it is scaled away and
- * claims go with that. `present` are the owners of now; those that are neither stay.
+ * Returns a claim's owners under the retention policy: the set if claims are deleted with it, the pod if it is scaled
+ * away and claims are deleted on scale-down. `present` holds the current owners; those that are neither are kept.
  */
 export function claimOwners(
   set: StatefulSet,
@@ -135,7 +135,7 @@ export function claimOwners(
   return others;
 }
 
-/** Whether the owners of a claim are somebody else's affair: another controller than the set or its pod has it. */
+/** Whether a claim's owners are managed elsewhere: its controller is neither the set nor its pod. */
 export function isForeignClaim(set: StatefulSet, claim: PersistentVolumeClaim, ordinal: number): boolean {
   const owner = controllerOf(claim);
   if (!owner || owner.uid === set.metadata.uid) return false;

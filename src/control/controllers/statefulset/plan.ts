@@ -24,7 +24,7 @@ export interface Revision {
 
 export interface PlanInput {
   readonly set: StatefulSet;
-  /** Its pods. */
+  /** The StatefulSet's pods. */
   readonly pods: readonly Pod[];
   /** What pods below the partition are made of. */
   readonly current: Revision;
@@ -159,7 +159,7 @@ function keepMembers(input: PlanInput, members: readonly Member[], actions: Acti
 }
 
 /**
- * Pods below the partition are of the current revision, so that one deleted halfway through an update comes back as it
+ * Pods below the partition use the current revision, so that one deleted halfway through an update is recreated as it
  * was.
  */
 function revisionFor({ set, current, update }: PlanInput, ordinal: number): Revision {

@@ -8,7 +8,7 @@ import type { Informer } from '../../../client/informer.js';
 import type { SharedDeps } from '../deps.js';
 import { endOf } from '../job/conditions.js';
 
-/** No timer is longer, in milliseconds: what ends later is looked at again in between. */
+/** The longest timer, in milliseconds; objects that expire later are checked again in between. */
 const MAX_WAIT_MS = 3_600_000;
 
 export function ttlAfterFinishedController(deps: SharedDeps): Controller {

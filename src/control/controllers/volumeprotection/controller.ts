@@ -147,7 +147,7 @@ export function snapshotSourceProtectionController(deps: SharedDeps): Controller
     events.event({ ...claim, apiVersion: 'v1', kind: 'PersistentVolumeClaim' }, 'Normal', 'SnapshotPending', text);
   }
 
-  /** One that could not begin, or whose content has gone, holds nothing. */
+  /** A snapshot that could not start, or whose content is gone, blocks no deletion. */
   function isBeingTaken(snapshot: VolumeSnapshot): boolean {
     const { readyToUse, error, boundVolumeSnapshotContentName = '' } = snapshot.status ?? {};
     if (isLeaving(snapshot) || readyToUse) return false;

@@ -24,7 +24,7 @@ import type { SharedDeps } from '../deps.js';
 import { SNAPSHOT_CLASS, SNAPSHOT_DEFINITIONS } from './definitions.js';
 import { isOurFinalizer, planSnapshot, type SnapshotStep } from './plan.js';
 
-/** What a snapshot waits for is looked at again, in milliseconds. */
+/** The recheck interval while a snapshot is waiting, in milliseconds. */
 const WAIT_MS = 5_000;
 const SERVED_MS = 500;
 

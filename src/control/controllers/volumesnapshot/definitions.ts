@@ -1,6 +1,6 @@
 /**
- * The definitions of `snapshot.storage.k8s.io/v1`, which upstream has everybody install, and a class for skein's own
- * volumes. Made where they are missing; whoever brings others keeps them.
+ * The definitions of `snapshot.storage.k8s.io/v1`, which upstream leaves to users to install, and a class for skein's
+ * own volumes. They are created if missing; those that a user installed are kept.
  */
 import type { KubeObject } from '../../../api/object.js';
 import { DEFAULT_SNAPSHOT_CLASS, type VolumeSnapshotClass } from '../../../api/storage/snapshots.js';

@@ -45,14 +45,14 @@ export type SnapshotStep =
 
 export interface SnapshotView {
   claim(name: string): PersistentVolumeClaim | undefined;
-  /** Those of the snapshot's namespace. */
+  /** Returns the claims in the snapshot's namespace. */
   claims(): readonly PersistentVolumeClaim[];
   volume(name: string): PersistentVolume | undefined;
   content(name: string): VolumeSnapshotContent | undefined;
   classes(): readonly VolumeSnapshotClass[];
 }
 
-/** The second comes with snapshots out of other clusters, whose controller has one for each reason to wait. */
+/** The second finalizer comes with snapshots from other clusters, whose controller has one for each reason to wait. */
 export const isOurFinalizer = (name: string): boolean =>
   name === SNAPSHOT_FINALIZER || name === 'snapshot.storage.kubernetes.io/volumesnapshot-as-source-protection';
 
@@ -84,7 +84,10 @@ export function planSnapshot(snapshot: VolumeSnapshot, view: SnapshotView): Snap
     : planNew(snapshot, persistentVolumeClaimName, view);
 }
 
-/** A content that somebody else made, or that another snapshot has left, as the driver's side needs it. */
+/**
+ * Returns a content that was created elsewhere, or that another snapshot has left, in the form that the driver's side
+ * needs.
+ */
 function claimedBy(snapshot: VolumeSnapshot, content: VolumeSnapshotContent): VolumeSnapshotContent {
   const { metadata, spec } = content;
   if (metadata.deletionTimestamp) return content;
@@ -170,7 +173,7 @@ function planNew(snapshot: VolumeSnapshot, claimName: string, view: SnapshotView
   return { type: 'create-content', content };
 }
 
-/** As the driver's side says it, in the snapshot's units. */
+/** Returns the status that the driver's side reports, in the snapshot's units. */
 function statusFrom({ metadata, status = {} }: VolumeSnapshotContent): NonNullable<VolumeSnapshot['status']> {
   const { creationTime, restoreSize, readyToUse = false, error } = status;
   return {

@@ -12,7 +12,10 @@ const ANNOTATION = 'snapshot.storage.kubernetes.io/deletion-secret';
 const filled = (template: string, values: ReadonlyMap<string, string | undefined>) =>
   template.replaceAll(/\$\{([^${}]*)\}/g, (whole, name: string) => values.get(name) ?? whole);
 
-/** Annotations for the content; undefined when the class names no Secret; a text says what is wrong with the class. */
+/**
+ * Returns the annotations for the content, undefined if the class names no Secret, or an error message if the class is
+ * invalid.
+ */
 export function secretAnnotations(
   { metadata, parameters = {} }: VolumeSnapshotClass,
   snapshot: VolumeSnapshot,

@@ -26,7 +26,7 @@ export interface Pick extends Candidate {
 export type Outcome =
   { readonly ok: true; readonly picks: readonly Pick[] } | { readonly ok: false; readonly reason: string };
 
-/** So that one hard node leaves steps for the others. */
+/** The step limit per node, so that one difficult node leaves steps for the others. */
 const MAX_NODE_STEPS = 100_000;
 /** Over all claims of a pod; it bounds the depth of the search. */
 const MAX_POD_DEVICES = 512;
@@ -66,7 +66,7 @@ function hasEnoughDevices(requests: readonly Request[]): boolean {
   return needed <= free.size;
 }
 
-/** With its type: `1` and `"1"` differ. */
+/** The value includes its type: `1` and `"1"` differ. */
 function attributeOf({ driver, spec: { attributes = {} } }: PoolDevice, name: string): string | undefined {
   const short = name.startsWith(`${driver}/`) ? name.slice(driver.length + 1) : name;
   const key = [name, short].find((one) => Object.hasOwn(attributes, one));

@@ -12,7 +12,7 @@ export interface AllocationContext {
   readonly classOf: (name: string) => DeviceClass | undefined;
   readonly matcher: DeviceMatcher;
   readonly usage: DeviceUsage;
-  /** For all nodes of one decision: CEL's cost, and the steps of the search. */
+  /** The budgets that all nodes of one decision share: CEL's cost, and the steps of the search. */
   readonly celBudget: CostBudget;
   readonly steps: { left: number };
 }

@@ -5,14 +5,15 @@ import type { CapacityRequirements, DeviceCapacity } from '../../../api/types/re
 import type { PoolDevice } from './pools.js';
 
 export interface Share {
-  /** As the device names it. */
+  /** The capacity's name as the device spells it. */
   readonly name: string;
   readonly amount: Quantity;
   readonly whole: Quantity;
 }
 
 /**
- * One for each capacity of a shared device, none for another. Undefined when the device can never give what is asked.
+ * Returns one share for each capacity of a shared device, and none for other devices. Returns undefined if the device
+ * can never satisfy the request.
  */
 export function sharesOf({ driver, spec }: PoolDevice, wanted: CapacityRequirements | undefined): Share[] | undefined {
   const asked = new Map(

@@ -17,7 +17,7 @@ import type { DeviceMatcher } from './device-matcher.js';
 import type { DeviceView } from './device-view.js';
 import { extendedClaimOf, type ExtendedClaim } from './extended-claim.js';
 
-/** For all nodes of one decision; each is some tenths of a second. */
+/** The limits for all nodes of one decision; each amounts to some tenths of a second. */
 const MAX_STEPS = 2_000_000;
 const MAX_CEL_COST = 4_000_000;
 

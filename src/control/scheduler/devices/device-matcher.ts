@@ -20,7 +20,7 @@ export class DeviceMatcher {
   private readonly selectors = new Map<string, Selector>();
   private readonly values = new WeakMap<Device, Value>();
 
-  /** A string says why the expression has no result. */
+  /** A string result explains why the expression could not be evaluated. */
   matches(expression: string, { driver, spec }: PoolDevice, budget: CostBudget): boolean | string {
     const selector = this.selectors.get(expression) ?? this.compile(expression, budget);
     if (!selector) return 'CEL compile error: the cost limit for the selectors of one pod is exceeded';
@@ -37,7 +37,7 @@ export class DeviceMatcher {
       typeof value === 'boolean'
         ? value
         : `CEL runtime error: ${result.ok ? 'the result is not a bool' : result.message}`;
-    // With a budget of its own, the next attempt may get further.
+    // The next attempt has its own budget and may get further.
     if (!budget.spent) verdicts.set(spec, verdict);
     return verdict;
   }

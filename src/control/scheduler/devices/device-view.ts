@@ -18,7 +18,7 @@ export class DeviceView {
   readonly usage = new DeviceUsage();
   private readonly slices: Informer<ResourceSlice>;
   private known: Pools | undefined;
-  /** By `namespace/name`, with the number of pods that wait for each. */
+  /** Assumed allocations by `namespace/name`, with the number of pods that wait for each. */
   private readonly assumed = new Map<string, { readonly allocation: AllocationResult; holders: number }>();
   private readonly listeners = new Set<() => void>();
 

@@ -69,7 +69,7 @@ export class DynamicResources {
     },
   };
 
-  /** Before each decision. */
+  /** Called before each decision. */
   begin(info: PodInfo): void {
     const { pod, requests } = info;
     const classes = new Map<string, string>();

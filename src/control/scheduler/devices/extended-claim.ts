@@ -1,5 +1,5 @@
 /**
- * Pure: the ResourceClaim that stands for those of a pod's extended resources that a DeviceClass provides (KEP-5004).
+ * Pure: the ResourceClaim that represents those of a pod's extended resources that a DeviceClass provides (KEP-5004).
  */
 import { EXTENDED_CLAIM_ANNOTATION } from '../../../api/devices/claims.js';
 import type { ContainerExtendedResourceRequest, Pod } from '../../../api/types/core-v1.js';
@@ -7,7 +7,7 @@ import type { DeviceRequest, ResourceClaim } from '../../../api/types/resource-v
 import { quantityValue } from '../resources.js';
 
 export interface ExtendedClaim {
-  /** Not created yet. */
+  /** The claim, which is not created yet. */
   readonly claim: ResourceClaim;
   readonly requestMappings: ContainerExtendedResourceRequest[];
 }

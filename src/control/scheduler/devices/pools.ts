@@ -10,7 +10,7 @@ export interface Pool {
   readonly name: string;
   /** Why none of its devices is allocated: the driver is still writing its slices, or they contradict each other. */
   readonly problem: string | undefined;
-  /** By `set/counter`, in units of 10⁻⁹. */
+  /** Counters by `set/counter`, in units of 10⁻⁹. */
   readonly counters: ReadonlyMap<string, bigint>;
   readonly devices: readonly PoolDevice[];
 }
@@ -76,7 +76,7 @@ export class Pools {
     }
   }
 
-  /** In the order in which they are tried: those that are ready without waiting come first. */
+  /** Returns the devices in the order in which they are tried: those that are ready without waiting come first. */
   reachedBy(node: SelectableNode): PoolDevice[] {
     const verdicts = new Map<NodeSelector | undefined, boolean>();
     const reached = this.elsewhere.filter(({ nodeSelector }) => {

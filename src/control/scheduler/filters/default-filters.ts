@@ -9,7 +9,7 @@ import { taintToleration } from './taint-toleration.js';
 import { topologySpread } from './topology-spread.js';
 import { unschedulable } from './unschedulable.js';
 
-/** In upstream's order: the first that refuses a node gives the reason. */
+/** The filters in upstream's order: the first that rejects a node gives the reason. */
 export const DEFAULT_FILTERS: readonly Filter[] = [
   unschedulable,
   nodeName,
@@ -22,7 +22,7 @@ export const DEFAULT_FILTERS: readonly Filter[] = [
   podAffinity,
 ];
 
-/** With those that need to see volumes, in upstream's place: before spreading. */
+/** Adds the filters that need to see volumes, in upstream's position: before topology spreading. */
 export function filtersWith(...volumes: readonly Filter[]): readonly Filter[] {
   const at = DEFAULT_FILTERS.indexOf(topologySpread);
   return [...DEFAULT_FILTERS.slice(0, at), ...volumes, ...DEFAULT_FILTERS.slice(at)];

@@ -32,13 +32,16 @@ export interface PreparedFilter {
   /** Judges one node; pure. */
   check(node: NodeInfo): Verdict;
   /**
-   * From now on, judge as if the pod had been added to the node (1) or were gone from it (-1): upstream's `AddPod` and
-   * `RemovePod`. Changes this prepared filter alone, and is undone by its opposite. Absent where `check` reads what
-   * matters from its node.
+   * Makes the filter evaluate as if the pod had been added to the node (1) or removed from it (-1): upstream's `AddPod`
+   * and `RemovePod`. It changes only this prepared filter, and the opposite call undoes it. Absent if `check` reads
+   * what it needs from its node.
    */
   shift?(pod: PodInfo, node: NodeInfo, by: 1 | -1): void;
   /** The only nodes that can pass, when the rule is that narrow. */
   readonly only?: ReadonlySet<string>;
-  /** Why the pod fits nowhere whatever the nodes are like (a failed PreFilter upstream): said once, not by node. */
+  /**
+   * Why the pod fits on no node, whatever the nodes are like (a failed PreFilter upstream). It is reported once, not
+   * per node.
+   */
   readonly barred?: string;
 }

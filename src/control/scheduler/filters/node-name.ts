@@ -1,4 +1,4 @@
-/** A pod that names its node goes nowhere else. */
+/** A pod that names its node fits no other node. */
 import { OK, refuse, type Filter } from './filter.js';
 
 const REFUSED = refuse("node(s) didn't match the requested node name", false);

@@ -94,7 +94,10 @@ function domainsOf(terms: readonly AffinityTerm[], pod: PodInfo, state: ClusterS
   );
 }
 
-/** By topology key: terms with the same one are summed, so the work for each node does not grow with their number. */
+/**
+ * The result is grouped by topology key: terms with the same key are summed, so the work for each node does not grow
+ * with their number.
+ */
 function refusedByExisting(pod: PodInfo, state: ClusterState): Map<string, Domains> {
   const sums = new Map<string, Map<string, number>>();
   for (const { term, carriers } of state.terms.meaning(pod, true, state.namespaceLabels)) {

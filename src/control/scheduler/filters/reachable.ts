@@ -8,7 +8,7 @@ import { OK, refuse, type Filter } from './filter.js';
 const TAINT = { key: 'node.kubernetes.io/unreachable', effect: 'NoSchedule' } as const;
 const REFUSED = refuse('node(s) had untolerated taint {node.kubernetes.io/unreachable: }', false);
 
-/** `unreachable` names the dead nodes as of now; cheap, it is asked once a pod. */
+/** `unreachable` returns the nodes that are currently dead. It is called once per pod, and is cheap. */
 export const reachable = (unreachable: () => ReadonlySet<string>): Filter => ({
   name: 'NodeReachable',
   helpedBy: ['node-changed'],

@@ -1,4 +1,4 @@
-/** Cordoned nodes take only pods that tolerate the taint which stands for the cordon. */
+/** Cordoned nodes accept only pods that tolerate the taint that represents the cordon. */
 import { tolerates } from '../node-info.js';
 import { OK, refuse, type Filter } from './filter.js';
 

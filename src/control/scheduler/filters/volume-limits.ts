@@ -1,4 +1,4 @@
-/** A node takes as many volumes of a CSI driver as the driver says it can have (upstream's NodeVolumeLimits). */
+/** A node accepts as many volumes of a CSI driver as the driver reports as its limit (upstream's NodeVolumeLimits). */
 import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { NodeInfo } from '../node-info.js';

@@ -30,7 +30,7 @@ export const preferredPods: Score = {
   },
 };
 
-/** From the least to the most, onto 0 to 100: sums may be negative. */
+/** Maps the range from the lowest to the highest sum onto 0 to 100; sums may be negative. */
 function stretched(sums: Float64Array): Float64Array {
   let min = Infinity;
   let max = -Infinity;

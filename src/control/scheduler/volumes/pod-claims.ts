@@ -113,7 +113,7 @@ export function offerOf(
 const canMake = (storageClass: StorageClass, node: SelectableNode): boolean =>
   storageClass.provisioner !== 'kubernetes.io/no-provisioner' && allowsNode(storageClass, node.labels);
 
-/** As far as the driver tells what it has where (upstream's storage capacity tracking). */
+/** Checks capacity as far as the driver reports it (upstream's storage capacity tracking). */
 function hasCapacity(
   claim: PersistentVolumeClaim,
   { metadata, provisioner }: StorageClass,

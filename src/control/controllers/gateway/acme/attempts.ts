@@ -1,6 +1,6 @@
 /**
- * Failed attempts, kept in the ConfigMap `kube-system/skein-acme-attempts` so that whoever controls next asks no sooner
- * either.
+ * Failed attempts, stored in the ConfigMap `kube-system/skein-acme-attempts` so that the next controller does not retry
+ * any sooner.
  */
 import type { ConfigMap } from '../../../../api/types/core-v1.js';
 import type { Attempt } from './due.js';

@@ -7,9 +7,9 @@ import type { DnsProvider } from '../../../../dns-providers/settings.js';
 import { planCopies, planCopyRemoval } from '../../../../dns-providers/wildcard-copies.js';
 import type { Answer } from '../../../../dns-providers/zone.js';
 
-/** After this the ACME server is asked anyway: the name servers that it sees may be others than ours. */
+/** After this timeout, validation is requested anyway: the ACME server may see different name servers than we do. */
 const PROPAGATION_MS = 180_000;
-/** The same, while no name server can be asked: long enough for most providers to publish a record. */
+/** The same timeout while no name server can be queried: long enough for most providers to publish a record. */
 const UNCHECKED_MS = 30_000;
 const POLL_MS = 1_000;
 const PRIVATE = ['10.0.0.0/8', '100.64.0.0/10', '127.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', 'fc00::/7'].map(
@@ -48,7 +48,7 @@ export interface DnsChallenges {
 
 interface ChallengeRecord {
   readonly provider: DnsProvider;
-  /** Without the `*.` of a wildcard. */
+  /** The host name without the `*.` of a wildcard. */
   readonly host: string;
   readonly name: string;
   readonly values: readonly string[];
@@ -95,7 +95,7 @@ export function dnsChallenges(
       } catch (error) {
         if (!hasFailed) log.warn('could not check a DNS-01 record', { name, error: errorText(error) });
         hasFailed = true;
-        // A name server that has said it lacks the record is worth waiting for.
+        // A name server that has responded without the record is worth waiting for.
         if (!hasAnswered && clock.monotonicMs() - sinceMs >= UNCHECKED_MS) return;
       }
       await clock.sleep(POLL_MS, signal);

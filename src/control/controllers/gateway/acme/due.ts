@@ -7,7 +7,7 @@ import type { Secret } from '../../../../api/types/core-v1.js';
 import type { RenewalWindow } from './issuer.js';
 import type { WantedCertificate } from './wanted.js';
 
-/** On Secrets that are written here: by which issuer. Others are nobody's to replace. */
+/** Names the issuer on Secrets that are written here. Other Secrets must not be replaced. */
 export const ISSUER = 'skein.dev/acme-server';
 /** When, on the same Secrets. */
 export const ISSUED = 'skein.dev/acme-issued';
@@ -26,17 +26,15 @@ export interface Attempt {
 export type Due =
   | { readonly act: 'ask' }
   | { readonly act: 'wait'; readonly ms: number }
-  /** The Secret is somebody else's. */
+  /** The Secret is not managed by this controller. */
   | { readonly act: 'leave' };
 
 const MINUTE_MS = 60_000;
 /** The usual limit is five failures an hour and host name. */
 const DELAYS_MIN = [2, 10, 20, 30, 60, 120, 240, 480, 720] as const;
-/**
- * A certificate that looks old at once is the fault of somebody's clock: the issuer is not asked all the time for that.
- */
+/** If a new certificate already looks old, a clock is wrong; this minimum prevents constant requests to the issuer. */
 const MIN_LIFE_MS = 12 * 60 * MINUTE_MS;
-/** Looked at again at least this often: a clock may have been set. */
+/** The longest interval between checks, because a clock may have been changed. */
 export const MAX_WAIT_MS = 6 * 60 * MINUTE_MS;
 /** Let's Encrypt's longest limit lasts a week. */
 const MAX_RETRY_AFTER_MS = 8 * 24 * 60 * MINUTE_MS;

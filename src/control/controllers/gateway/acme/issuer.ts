@@ -24,7 +24,7 @@ export interface IssuerSettings {
 export type Publish = (http: ReadonlyMap<string, string>, dns: ReadonlyMap<string, string>) => Promise<void>;
 
 export interface Issued {
-  /** With its chain. */
+  /** The certificate with its chain. */
   readonly certificate: string;
   readonly key: string;
 }
@@ -177,7 +177,7 @@ async function existingAccount(client: Client, { interceptors }: Http) {
   }
 }
 
-/** Loaded when the first certificate is asked for: most clusters never do. */
+/** The module is loaded when the first certificate is requested; most clusters never request one. */
 const load = async () => (await import('acme-client')).default;
 
 let configured = false;

@@ -28,7 +28,7 @@ export interface AcmeOptions {
 /** A node that does not answer by then is left to itself: the host may not lead to it. */
 const PUBLISH_MS = 10_000;
 const PUBLISH_POLL_MS = 50;
-/** By then the new certificate is in the cache, which says when the next one is due. */
+/** After this delay the new certificate is in the cache, and determines when the next one is due. */
 const RENEWAL_CHECK_MS = 60_000;
 
 /** An order names in `replaced` the certificate that it renews, if the server has given that one a renewal window. */

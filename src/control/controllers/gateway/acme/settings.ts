@@ -1,7 +1,7 @@
 /**
- * Which issuer is asked: the ConfigMap `kube-system/skein-acme` with `server`, `email` and `ca`, all of them optional.
- * The account's key is in the Secret of the same name; `kid` and `hmacKey` there bind it to an account that the issuer
- * knows already.
+ * The issuer's settings: the ConfigMap `kube-system/skein-acme` with `server`, `email` and `ca`, all optional. The
+ * account's key is in the Secret of the same name; `kid` and `hmacKey` there bind it to an existing account at the
+ * issuer.
  */
 import type { ConfigMap, Secret } from '../../../../api/types/core-v1.js';
 import type { IssuerSettings } from './issuer.js';

@@ -4,7 +4,7 @@ import type { Gateway, GatewayClass } from '../../../../api/types/gateway-v1.js'
 import type { Ingress } from '../../../../api/types/networking-v1.js';
 import type { TlsUser } from './wanted.js';
 
-/** Without hosts of its own a part of `tls` is for those of the rules. */
+/** A `tls` entry without hosts applies to the hosts of the rules. */
 export function ingressUsers(ingress: Ingress): TlsUser[] {
   const ruled = (ingress.spec?.rules ?? []).flatMap(({ host }) => (host ? [host] : []));
   return (ingress.spec?.tls ?? []).map(({ secretName, hosts = [] }) => ({

@@ -21,12 +21,12 @@ export interface WantedCertificate {
   readonly hosts: readonly string[];
   /** The hosts that can be validated by DNS-01, with their providers. */
   readonly byDns: ReadonlyMap<string, DnsProvider>;
-  /** Who is told how it went. */
+  /** The objects on which the outcome is reported. */
   readonly owners: readonly KubeObject[];
 }
 
 export interface Wanted {
-  /** By `namespace/secretName`. */
+  /** Certificates by `namespace/secretName`. */
   readonly certificates: ReadonlyMap<string, WantedCertificate>;
   readonly problems: readonly { readonly object: KubeObject; readonly message: string }[];
 }

@@ -9,7 +9,7 @@ import { object, type Schema } from './schema.js';
 
 /** The release whose objects these understand. */
 const RELEASE = 'v1.6.1';
-/** Changes when a definition does; on definitions that somebody else made it is missing. */
+/** This hash changes with the definition; it is absent on definitions that others created. */
 export const DEFINITION_HASH = 'skein.dev/definition';
 
 const AGE = { name: 'Age', type: 'date', jsonPath: '.metadata.creationTimestamp' };

@@ -1,4 +1,4 @@
-/** Schemas of HTTPRoute, GRPCRoute and TLSRoute: what they have in common stands once. */
+/** Schemas of HTTPRoute, GRPCRoute and TLSRoute; their common parts are defined once. */
 import { GATEWAY_GROUP } from '../../../../api/gateway/references.js';
 import {
   conditions,
@@ -102,7 +102,7 @@ const pathModifier = object(
 const starAlone = (what: string, others: string): Schema =>
   rules(["!('*' in self && self.size() > 1)", `${what} cannot contain '*' alongside other ${others}`]);
 
-/** By the type of a filter, in the field of the same name. */
+/** Schemas by filter type, each for the field of the same name. */
 const FILTERS: Readonly<Record<string, Schema>> = {
   RequestHeaderModifier: headerModifier,
   ResponseHeaderModifier: headerModifier,

@@ -40,7 +40,7 @@ export const integer = (minimum: number, maximum?: number, more: Schema = {}): S
 });
 export const withDefault = (schema: Schema, value: unknown): Schema => ({ ...schema, default: value });
 
-/** Pairs of a rule in CEL and what is said when it does not hold. */
+/** Takes pairs of a CEL rule and the message for when it fails. */
 export const rules = (...pairs: readonly (readonly [rule: string, message: string])[]): Schema => ({
   'x-kubernetes-validations': pairs.map(([rule, message]) => ({ rule, message })),
 });
@@ -73,7 +73,7 @@ const condition = object({
 });
 export const conditions = keyed(condition, 8, 'type');
 
-/** What a new object says of itself until a controller has seen it. */
+/** The conditions of a new object until a controller has seen it. */
 export const waiting = (...types: string[]): Schema[] =>
   types.map((type) => ({
     type,
