@@ -30,7 +30,7 @@ interface Deps {
 }
 
 export const AUTO = 'auto';
-/** Between two tries while there is no namespace for the setting, in milliseconds. */
+/** The retry interval while the setting's namespace does not exist, in milliseconds. */
 const FOUNDING_MS = 200;
 
 /** Private addresses that no other cluster is likely to have (RFC 4193), the same whichever peer makes them. */

@@ -14,7 +14,7 @@ import type { IdentityRule } from '../store/kind-policy.js';
 const MERGED: IdentityRule = { createdTwice: 'merged', exclusive: [], bindings: [], holdsData: false };
 /** Other objects or tokens refer to its uid. */
 const OWNER: IdentityRule = { ...MERGED, createdTwice: 'owner' };
-/** Its fields only make sense together with its uid, its status or each other. */
+/** The rule for objects whose fields only make sense together with their uid, their status or each other. */
 const WHOLE: IdentityRule = { ...MERGED, createdTwice: 'whole' };
 const DATA: IdentityRule = { ...WHOLE, holdsData: true };
 const WORKLOAD: IdentityRule = { ...OWNER, exclusive: ['spec.selector'] };
@@ -38,12 +38,12 @@ export const IDENTITIES: Readonly<Record<string, IdentityRule | null>> = {
     exclusive: ['spec.scope', 'spec.names.kind'],
     holdsData: true,
   },
-  // It may own its claims, and most of its spec is immutable.
+  // A StatefulSet may own its claims, and most of its spec is immutable.
   'apps/statefulsets': DATA,
 
   // Containers, tokens, ephemeral claims and device reservations belong to a pod's uid.
   '/pods': { ...WHOLE, bindings: ['spec.nodeName'] },
-  // Its selector and its template's labels contain its uid.
+  // A Job's selector and its template's labels contain its uid.
   'batch/jobs': WHOLE,
   'apps/replicasets': WHOLE,
   'apps/controllerrevisions': WHOLE,
@@ -53,7 +53,7 @@ export const IDENTITIES: Readonly<Record<string, IdentityRule | null>> = {
   'batch/cronjobs': OWNER,
   // Tokens are valid for one uid.
   '/serviceaccounts': OWNER,
-  // Its type, addresses and node ports were allocated together, and its EndpointSlices refer to its uid.
+  // A Service's type, addresses and node ports were allocated together, and its EndpointSlices refer to its uid.
   '/services': WHOLE,
   '/configmaps': { ...MERGED, frozen },
   // A password that was generated on each side must be the one that the surviving volume was initialized with.
@@ -73,7 +73,7 @@ export const IDENTITIES: Readonly<Record<string, IdentityRule | null>> = {
   'storage.k8s.io/storageclasses': WHOLE,
   'storage.k8s.io/volumeattributesclasses': WHOLE,
   'networking.k8s.io/servicecidrs': WHOLE,
-  // Its scopes are immutable and decide which resources it may name.
+  // A quota's scopes are immutable and decide which resources it may name.
   '/resourcequotas': WHOLE,
 
   // One side's subjects must not get the other side's role.

@@ -8,7 +8,7 @@ export class Isolation {
 
   constructor(private readonly deps: { readonly clock: Clock }) {}
 
-  /** Why nobody is talked to now; undefined when everybody may be. */
+  /** The reason why this peer is isolated now; undefined when it is not. */
   get reason(): string | undefined {
     return this.deps.clock.monotonicMs() < this.untilMs ? 'it is cut off by skein chaos' : undefined;
   }

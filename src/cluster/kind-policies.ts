@@ -32,7 +32,7 @@ const MACHINE_MADE = new Set([
   CONFLICT_KIND,
 ]);
 
-/** Nobody minds when a deleted one of these comes back for a while: no tombstones. */
+/** Kinds that need no tombstones, because it is harmless if a deleted object reappears for a while. */
 const FORGETTABLE = new Set(['/events', 'events.k8s.io/events', CONFLICT_KIND]);
 
 /** See `KindPolicy.isDerived`. */
@@ -60,7 +60,7 @@ const HOMES: Readonly<Record<string, Pick<KindPolicy, 'homeOf' | 'isEvictable' |
   },
 };
 
-/** A node out of reach is tainted by whoever does not reach it. */
+/** An unreachable node is tainted by whichever side cannot reach it. */
 function withoutNodeTaints(node: KubeObject): KubeObject {
   const { spec } = node as { spec?: { readonly taints?: readonly { readonly key: string }[] } };
   const taints = spec?.taints?.filter(({ key }) => !key.startsWith('node.kubernetes.io/'));

@@ -120,7 +120,7 @@ export class KubernetesRelease implements Service {
     return this.follower.stop();
   }
 
-  /** For `skein status`. */
+  /** Returns the warnings for `skein status`. */
   warnings(): string[] {
     const { minor } = this.state;
     const use = firstUseAfter(minor, this.deps.kinds, this.deps.store);
@@ -129,7 +129,7 @@ export class KubernetesRelease implements Service {
 
   /** Why a build with that release may not join; undefined when it may. */
   joinRefusal(minor = OLDEST_MINOR): string | undefined {
-    // Such a peer is here already, so one more changes nothing.
+    // The cluster already has such a peer, so one more changes nothing.
     if (minor >= this.state.minor) return undefined;
     const use = firstUseAfter(minor, this.deps.kinds, this.deps.store);
     return use && `its build of skein has Kubernetes 1.${minor} and would ignore ${use}: upgrade it first`;
@@ -158,7 +158,7 @@ export class KubernetesRelease implements Service {
         const object = store.get({ group: info.group, resource: info.resource, namespace, name });
         if (!object || gatedFieldsOf(info.schema, { status: object.status }, kinds.features.minor).length === 0)
           continue;
-        // After a conflict, whoever won has written it.
+        // After a conflict, the winning writer has already written it.
         await client
           .updateStatus(info, object)
           .catch((error: unknown) => log.debug('a status keeps newer fields', { name, error: errorText(error) }));

@@ -23,11 +23,11 @@ export interface PeerAttributes {
   readonly apiPort?: number;
   readonly kubeletPort?: number;
   readonly version: string;
-  /** It votes and keeps the log, and does nothing else. */
+  /** The peer only votes and keeps the log. */
   readonly witness?: boolean;
-  /** Another machine is the node of its name: it stands for none. */
+  /** Another machine holds the Node of this peer's name, so the peer represents no node. */
   readonly displaced?: boolean;
-  /** It runs only the store and the API, so it takes no roles and no pods. */
+  /** The peer runs only the store and the API, so it takes no roles and no pods. */
   readonly safeMode?: boolean;
   /** A neighbour sees it at an address that its machine does not have. */
   readonly behindNat?: boolean;
@@ -45,7 +45,10 @@ export function attributesOf(member: Member): Partial<PeerAttributes> {
 const nodesOf = (membership: MembershipView) =>
   membership.members().filter((member) => attributesOf(member).displaced !== true);
 
-/** The members that stand for a node, for who asks about many: found again only after a change. */
+/**
+ * Returns a cached lookup of the members that represent a node, for callers that query many; it is rebuilt only after a
+ * change.
+ */
 function holdersOf(membership: MembershipView): (name: string) => readonly Member[] {
   let known: Map<string, Member[]> | undefined;
   membership.onChange(() => {
@@ -98,7 +101,7 @@ export function createMachineWatch(
       membership.setAttributes({ ...own, answering });
     },
   });
-  // Before the membership starts, so that the watch has looked when others hear of a death.
+  // This is registered before the membership starts, so that the watch checks before other listeners learn of a death.
   membership.onChange(() => watch.look());
   return watch;
 }
@@ -136,8 +139,8 @@ function silencedMember(member: Member, node: Node | undefined): Silenced {
   const { name, reachableAt, slackMs = 0, closedWhileHeard = false } = member;
   const { address, apiPort, kubeletPort } = attributesOf(member);
   if (reachableAt) {
-    // From here its own address may be another machine's, and its public one is a router's. The tunnel outlives the
-    // agent.
+    // From here, the node's own address may be another machine's, and its public one is a router's. The tunnel outlives
+    // the agent.
     const inside = node && podNetworkAddress(node);
     const tunnel = inside === undefined ? [] : [`${inside}:${kubeletPort}`];
     return { name, addresses: [...tunnel, ...reachableAt], slackMs, presumedUp: closedWhileHeard };
@@ -150,7 +153,7 @@ function silencedMember(member: Member, node: Node | undefined): Silenced {
 function silencedNode(node: Node, hasNat: boolean): Silenced {
   const { metadata, status } = node;
   const port = status?.daemonEndpoints?.kubeletEndpoint?.Port;
-  // Its IPv6 address is one of the pod network's, which says nothing of the machine.
+  // The node's IPv6 address belongs to the pod network, so it says nothing about the machine.
   const own = internalIps(node).filter((address) => !address.includes(':'));
   const hosts = hasNat ? [podNetworkAddress(node) ?? []].flat() : own;
   const addresses = port === undefined ? [] : hosts.map((host) => `${host}:${port}`);
@@ -193,7 +196,7 @@ export function createNodeHeartbeats(membership: MembershipView, clock: Clock): 
   return {
     heardMs(node) {
       const nowMs = clock.nowMs();
-      // All peers show the same renewals of one that lives.
+      // All peers show the same renewal times for a live peer.
       const renewal = Math.floor(nowMs / RENEWAL_MS) * RENEWAL_MS;
       const times = holders(node).map(({ liveness, sinceMs }) =>
         liveness === 'alive' ? renewal : Math.round(nowMs - (clock.monotonicMs() - sinceMs)),

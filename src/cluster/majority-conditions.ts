@@ -55,7 +55,7 @@ export class MajorityConditions implements Service {
     await this.controller.stop();
   }
 
-  /** To be called when the view changes. */
+  /** Must be called when the view changes. */
   onChange(): void {
     const { registered, present } = this.state;
     this.registered.set(registered);

@@ -1,4 +1,4 @@
-/** Where this part of the cluster stands among the registered peers, for warnings, status and refusals. */
+/** Whether this partition holds a majority of the registered peers, for warnings, status and refusals. */
 import { holdsMajority, type PeerRegistry } from '../store/replication/peer-registry.js';
 
 export interface MajorityState {

@@ -65,7 +65,7 @@ export class MajorityWatch implements Majority, Service {
 
   confirm(): Promise<boolean> {
     if (!this.isHeld) return Promise.resolve(false);
-    // A request that is under way was sent before the caller's evidence, so the caller waits for the next one.
+    // A request that is in flight was sent before the caller's evidence, so the caller waits for the next one.
     this.nextAnswer ??= this.asking.then(() => {
       this.nextAnswer = undefined;
       return this.ask();
@@ -91,7 +91,7 @@ export class MajorityWatch implements Majority, Service {
     const { clock, replica } = this.deps;
     const { view, registry } = replica;
     const nowMs = clock.monotonicMs();
-    // During an election there is no view, and the last one stands: `confirm` waits for the next sequencer.
+    // During an election there is no view, so the last one still applies: `confirm` waits for the next sequencer.
     const inMinority = view ? !holdsMajority(registry, view.voters) : this.wasMinority;
     // A peer that has no registry yet has guessed nothing.
     if (registry && (inMinority || this.wasMinority)) this.minorityMs = nowMs;

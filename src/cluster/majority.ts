@@ -36,7 +36,7 @@ export interface MajorityDeps {
   readonly standing: () => MajorityStanding | undefined;
 }
 
-/** What the guard looks at of a request. */
+/** The fields of a request that the guard checks. */
 interface Request extends Partial<PeerRemoval> {
   readonly confirmMajority?: boolean;
   readonly subresource?: string;
@@ -115,7 +115,7 @@ class Guard implements WriteTransaction {
     return this.needed ? { ...reply, warnings, majority: true } : { ...reply, warnings };
   }
 
-  /** That nothing had to be changed is an answer about the newest state too: an elected leader rests on it. */
+  /** A no-op response also makes a claim about the newest state, and leader election relies on it. */
   private checkUnchanged(): void {
     const { group, resource, namespace = '', name, dryRun } = this.request;
     if (group === undefined || resource === undefined || !name || dryRun) return;

@@ -1,4 +1,4 @@
-/** This peer's place in the mesh, as its other parts see it. */
+/** This peer's interface to the mesh, as its other components see it. */
 import type { Service } from '../base/lifecycle.js';
 import type { PodAnswers } from '../control/controllers/nodelifecycle/pod-readiness.js';
 import type { MeshSecret } from '../p2p/libp2p/identity.js';
@@ -25,7 +25,7 @@ export interface Mesh extends MeshView {
   readonly transport: Libp2pTransport;
   /** What the pod network and status use of it. */
   readonly peerMesh: PeerMesh;
-  /** In the order to start them: who listens comes before what speaks. */
+  /** The services in start order: listeners start before senders. */
   readonly services: readonly Service[];
   /** Tells the others what is new about this peer. */
   describe(change: Partial<PeerAttributes>): void;
@@ -33,13 +33,13 @@ export interface Mesh extends MeshView {
   announce(): void;
   /** From now on this peer gossips that replica's sequencer and state digest. */
   gossipState(replica: Pick<Replica, 'leader' | 'position'>): void;
-  /** For `skein status`. */
+  /** Returns the warnings for `skein status`. */
   warnings(): readonly string[];
   /** Aborts when the mesh stops. */
   readonly stopped: AbortSignal;
   /** Cuts this peer off from all others for a time. */
   isolate(seconds: number): void;
-  /** For new connections: the keys that this peer shows, and those that it accepts, the oldest first. */
+  /** Sets the keys for new connections: those that this peer presents, and those that it accepts, oldest first. */
   useKeys(own: MeshKeySet & { readonly membership: Uint8Array }, trusted: readonly MeshKeySet[]): void;
 }
 

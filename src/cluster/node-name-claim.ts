@@ -22,7 +22,7 @@ export const NAME_TAKEN_FILE = 'name-taken';
 export interface NodeNameClaimDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  /** Who belongs to the cluster, as far as this peer knows. */
+  /** Returns the cluster's registered peers, as far as this peer knows. */
   readonly registry: () => PeerRegistry | undefined;
   /** Whether it knows what the others know. */
   readonly isCurrent: () => boolean;
@@ -30,7 +30,7 @@ export interface NodeNameClaimDeps {
   readonly create: () => Promise<LocalNode>;
   /** Ends what runs here of the node's pods, while there is no node. */
   readonly endPods: () => Promise<void>;
-  /** Tells the others that this peer stands for no node. */
+  /** Notifies the other peers that this peer represents no node. */
   readonly tell: (displaced: boolean) => void;
 }
 

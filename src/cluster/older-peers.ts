@@ -11,7 +11,7 @@ import type { KindRegistry } from '../api/schema/registry.js';
 import type { MembershipView } from '../p2p/membership-view.js';
 import type { WriteExecutor, WriteTransaction } from '../store/object-store.js';
 
-/** Their only long integer is a time in nanoseconds, which CSI sidecars cannot write in another way. */
+/** The only long integer in these groups is a time in nanoseconds, which CSI sidecars cannot write in another way. */
 const SNAPSHOT_GROUPS = new Set(['snapshot.storage.k8s.io', 'groupsnapshot.storage.k8s.io']);
 
 const hasLongInteger = (object: KubeObject | undefined) => JSON.stringify(object) !== stringifyJson(object);

@@ -12,8 +12,8 @@ import type { Metrics } from '../base/metrics.js';
 import type { EventRecorder } from '../client/event-recorder.js';
 
 /**
- * The executor with warnings on the answers to users' successful writes while members are out of reach. `handicap`:
- * what this part of the cluster cannot do meanwhile, if there is something.
+ * Wraps the executor to add warnings to the responses to users' successful writes while members are unreachable.
+ * `handicap` is what this partition cannot do meanwhile, if anything.
  */
 export function warningExecutor(
   executor: WriteExecutor,
@@ -22,7 +22,7 @@ export function warningExecutor(
 ): WriteExecutor {
   return (transaction, request): WriteReply => {
     const reply = executor(transaction, request);
-    // Writes that begin at an API server carry a body; components in this process are told in other ways.
+    // Writes that begin at an API server carry a body; components in this process are notified in other ways.
     const fromUser = (request as { body?: unknown }).body !== undefined;
     if (!fromUser || reply.code >= 300) return reply;
     const missing = [...outOfReach()];

@@ -24,7 +24,7 @@ const BY_KIND: Readonly<Record<string, Partition>> = {
   'apps/statefulsets': 'majority',
 };
 
-/** Leases of which each has one writer that says something of itself. */
+/** Leases that each have a single writer, which reports on itself. */
 const OWN_LEASES = new Set(['kube-system/skein-api', 'kube-system/skein-scheduler', 'kube-system/skein-controllers']);
 const NODE_LEASES = 'kube-node-lease';
 
@@ -56,7 +56,7 @@ const DEFINITIONS = { group: 'apiextensions.k8s.io', resource: 'customresourcede
 
 type Get = (key: ObjectKey) => KubeObject | undefined;
 
-/** Pure but for `get`, which reads the state in which the object stands. */
+/** Pure except for `get`, which reads the state that contains the object. */
 export function partitionOf(key: ObjectKey, object: KubeObject, get: Get): Partition {
   const chosen = annotated(object);
   if (chosen) return chosen;
@@ -91,7 +91,7 @@ function inheritedBy({ group, resource, namespace }: ObjectKey, get: Get): Parti
   return stricter(annotated(home) ?? 'replicate', annotated(definition) ?? 'replicate');
 }
 
-/** As what controls it, or what controls that; `inherited` if none of them says more. */
+/** Returns the policy of the object's controller, or of that one's controller; `inherited` if none of them sets one. */
 function ofControlled(object: KubeObject, namespace: string, inherited: Partition, get: Get): Partition {
   let owned = object;
   let kind = inherited;
@@ -109,7 +109,10 @@ function ofControlled(object: KubeObject, namespace: string, inherited: Partitio
   return kind;
 }
 
-/** `<template>-<set>-<ordinal>`: the longest name of a set that there is tells which. Undefined for any other claim. */
+/**
+ * For a claim named `<template>-<set>-<ordinal>`, the existing StatefulSet with the longest matching name decides.
+ * Returns undefined for any other claim.
+ */
 function ofClaim({ namespace, name }: ObjectKey, get: Get): Partition | undefined {
   const parts = name.split('-');
   if (parts.length < 3 || !/^\d+$/.test(parts.at(-1) ?? '')) return undefined;

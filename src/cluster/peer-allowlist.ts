@@ -18,14 +18,16 @@ import { REGISTRY_OBJECT, type PeerRegistry } from '../store/replication/peer-re
 import { REVOKED_PEERS } from '../store/replication/revoked-peer.js';
 
 /**
- * How long a peer that finds itself removed goes on, in milliseconds: whoever asked it to do that waits for the answer.
+ * How long a peer keeps running after it finds itself removed, in milliseconds: the caller that requested the removal
+ * is waiting for the response.
  */
 const FAREWELL_MS = 1_000;
 
 const REMOVED = 'removed from the cluster; it may join again with an empty data directory';
 
 /**
- * The names of the registered peers. A removed peer may never get the new registry, so it also goes by what it is told.
+ * Returns the names of the registered peers. A removed peer may never get the new registry, so other peers' refusals
+ * count too.
  */
 export function registeredNames(
   registry: PeerRegistry | undefined,
@@ -49,7 +51,7 @@ export class PeerAllowlist {
   }
 
   /**
-   * Why that peer is not to be talked to, by its id and, once it has said hello, its formats; undefined when it may.
+   * Returns why that peer is denied, judged by its id and, after its hello, its formats; undefined when it is allowed.
    */
   denied({ id, formats }: Pick<PeerInfo, 'id' | 'formats'>): string | undefined {
     if (this.revoked.has(id)) return REMOVED;
@@ -58,7 +60,7 @@ export class PeerAllowlist {
     return formats && formatRefusal(this.own, { formats, level: FIRST_FORMAT });
   }
 
-  /** The same for what a hello says. */
+  /** Returns why a hello's formats are refused; undefined when they are accepted. */
   refusal(hello: Formats): string | undefined {
     return formatRefusal(this.own, hello);
   }

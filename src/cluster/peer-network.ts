@@ -19,8 +19,8 @@ const SILENT: VersionRange = Object.freeze({ oldest: FIRST_FORMAT, newest: FIRST
 type Detoured = readonly [from: PeerId, to: PeerId, message: Uint8Array];
 
 /**
- * Between a full peer and a witness: what that may see, and what it gives back. Undefined is a message that does not
- * pass.
+ * Filters messages between a full peer and a witness: what the witness may see, and what it sends back. Undefined means
+ * that the message is dropped.
  */
 export interface MessageSeal {
   closed(message: Uint8Array): Uint8Array | undefined;
@@ -82,8 +82,8 @@ export function createPeerNetwork(
         transport.onMessage(CHANNEL, handler),
         transport.onMessage(DETOUR_CHANNEL, (sender, envelope) => {
           const [from, to, message] = unpack(envelope) as Detoured;
-          // One hop: passed on from who wrote it to whom it is for. A stranger, or who is taken for dead, is not
-          // listened to.
+          // A message is forwarded one hop only, from its author to its recipient. Messages from unknown or dead peers
+          // are ignored.
           if (to !== self && from === sender) transport.send(to, DETOUR_CHANNEL, envelope);
           else if (to === self && membership.alive().includes(from)) handler(from, message, sender);
         }),
@@ -94,7 +94,7 @@ export function createPeerNetwork(
     nameOf: (peer) => membership.members().find(({ id }) => id === peer)?.name,
     formatsOf: (peer) => (peer === self ? own : formats.get(peer)),
     kubernetesOf: (peer) => {
-      // What a dead peer said may be older than what the registry has.
+      // A dead peer's last report may be older than the registry's entry.
       const member = membership.members().find(({ id, liveness }) => id === peer && liveness !== 'dead');
       return minorOf(member?.attributes['version']);
     },

@@ -1,4 +1,4 @@
-/** Strikes a peer off the register for good: it counts no more for a majority, and its identity is revoked. */
+/** Removes a peer from the registry permanently: it no longer counts for a majority, and its identity is revoked. */
 import { rfc3339 } from '../base/clock.js';
 import { ApiError, badRequest, conflict, notFound } from '../api/errors.js';
 import type { WriteReply, WriteTransaction } from '../store/object-store.js';
@@ -16,12 +16,12 @@ export interface PeerRemoval {
   readonly removePeer: {
     /** The node's name, or the peer's id. */
     readonly name: string;
-    /** Also without a majority: its operator knows that the machine is gone for good. */
+    /** Removes the peer even without a majority: the operator knows that the machine is permanently gone. */
     readonly force: boolean;
   };
 }
 
-/** As long as the CA lives that signed for the peer: it may renew what it shows by itself. */
+/** The lifetime of the CA that signed for the peer, because the peer can renew its credentials by itself. */
 const REVOKED_MS = 10 * 365 * 24 * 3_600_000;
 const PEERS = { group: 'skein.dev', resource: 'peers' };
 
@@ -66,7 +66,7 @@ export function removePeer(
   }
 }
 
-/** What has expired goes on the way, so that the list is bounded by the removals within the life of a CA. */
+/** Also discards expired entries, so that the list is bounded by the removals within the lifetime of a CA. */
 function revoke(transaction: WriteTransaction, id: string, node: string): void {
   const { nowMs } = transaction;
   for (const old of transaction.list(REVOKED_PEERS.group, REVOKED_PEERS.resource) as readonly RevokedPeer[]) {

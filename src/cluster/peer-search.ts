@@ -1,7 +1,7 @@
 /**
  * Finds the other machines again when all have new addresses, which no address book can know. While a registered peer
- * is away, this one looks for it on the local link and by its node's name, and is found by those that look for it; a
- * join token of the cluster tells addresses as well. Who is found has to prove itself as ever.
+ * is away, this peer searches for it on the local link and by its node's name, and answers the searches of others; a
+ * join token of the cluster also supplies addresses. A discovered peer must authenticate as usual.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
@@ -17,7 +17,7 @@ export interface PeerSearchDeps {
     addAddresses(peer: { readonly id?: PeerId; readonly addresses: readonly string[] }): void;
     searchLink(active: boolean): void;
   };
-  /** Who belongs to the cluster, as far as this peer knows. */
+  /** Returns the cluster's registered peers, as far as this peer knows. */
   readonly registered: () => readonly { readonly id: string; readonly name: string }[];
   /** The IPv4 addresses that a name has here, by whatever way this machine finds names. */
   readonly resolve: (name: string) => Promise<readonly string[]>;
@@ -28,7 +28,7 @@ export interface PeerSearchDeps {
 const LOOK_MS = 1_000;
 /** A peer that restarts is back sooner. */
 const PATIENCE_MS = 3_000;
-/** Between two tries of the same names, and of the token while nobody is in reach, in milliseconds. */
+/** The retry interval for the same names, and for the token while no peer is reachable, in milliseconds. */
 const AGAIN_MS = 30_000;
 
 export class PeerSearch implements Service {
@@ -51,7 +51,7 @@ export class PeerSearch implements Service {
     return Promise.resolve();
   }
 
-  /** Does not wait for answers, which take many seconds where nobody gives them: they are dropped. */
+  /** Does not wait for pending lookups, which take many seconds when nothing answers; their results are discarded. */
   stop(): Promise<void> {
     this.stopped = true;
     this.cancel();
@@ -71,11 +71,10 @@ export class PeerSearch implements Service {
     for (const { id, name } of missed) {
       if (name === '' || nowMs - (this.namedMs.get(id) ?? -Infinity) < AGAIN_MS) continue;
       this.namedMs.set(id, nowMs);
-      // One after the other: where no resolver answers, each takes one of the few threads that disks are read by for
-      // seconds.
+      // Lookups run one at a time: when no resolver answers, each blocks one of the few disk I/O threads for seconds.
       this.naming = this.naming.then(() => this.lookUp(id as PeerId, name));
     }
-    // Also of a peer whose store is still empty, or that knows of nobody.
+    // This also covers a peer whose store is still empty, or that knows no other peer.
     const alone = connected.length === 0 && (missed.length > 0 || away.length === 0);
     if (askToken && alone && nowMs - this.askedMs >= AGAIN_MS) {
       this.askedMs = nowMs;

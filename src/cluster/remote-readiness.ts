@@ -9,7 +9,7 @@ import { checkTcp, portOf, type ProbeAnswer } from '../node/probes/checks.js';
 import { checkHttp, httpTarget } from '../node/probes/http-check.js';
 import { probeTcp } from '../p2p/libp2p/tcp-probe.js';
 
-/** A probe's own time limit may be long; nobody waits for more than this here, in milliseconds. */
+/** The upper limit on a probe's own timeout, which may be long, in milliseconds. */
 const MAX_TIMEOUT_MS = 2_000;
 /** The port that is probed when a pod names none. A refusal also shows that its address answers. */
 const ANY_PORT = 9;

@@ -1,7 +1,7 @@
 /**
- * Shows who holds the roles as Leases in kube-system (`skein-api`, …), as people look for leaders in Kubernetes. The
- * view is the truth; the Leases follow it, written by the sequencer when a holder changes. `leaseTransitions` is the
- * role's epoch.
+ * Publishes the role holders as Leases in kube-system (`skein-api`, …), where Kubernetes users expect to find leaders.
+ * The view is authoritative; the sequencer updates the Leases when a holder changes. `leaseTransitions` is the role's
+ * epoch.
  */
 import { rfc3339Micro } from '../base/clock.js';
 import { isNotFound } from '../api/errors.js';

@@ -1,4 +1,4 @@
-/** Ends this agent and its pods when a registered peer says that another running machine has its identity. */
+/** Stops this agent and its pods when a registered peer reports that another running machine has its identity. */
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import { isSecondInstance, markSecondInstance, SecondInstanceError } from '../host/second-instance.js';
@@ -17,7 +17,7 @@ export interface SecondInstanceDeps {
 
 const LOOK_MS = 250;
 
-/** To be started before the mesh. */
+/** The guard must be started before the mesh. */
 export function secondInstanceGuard(deps: SecondInstanceDeps, node: string, dataDir: string): Service {
   let cancel: Cancel | undefined;
   let marked: Promise<void> | undefined;

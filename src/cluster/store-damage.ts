@@ -1,7 +1,7 @@
 /**
- * Shows that a machine's store was damaged or is full: in `skein status`, in metrics, and as the condition
- * `skein.dev/StoreDamaged` of its node. What was set aside is the evidence: the trouble is over when the operator has
- * looked at `store.damaged-N` in the data directory and removed it.
+ * Reports that a machine's store was damaged or is full: in `skein status`, in metrics, and as the condition
+ * `skein.dev/StoreDamaged` of its node. The data that was set aside is the evidence: the report clears when the
+ * operator has inspected `store.damaged-N` in the data directory and removed it.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,9 +19,9 @@ type DamagedReplica = Pick<Replica, 'storeDamage' | 'diskTrouble'>;
 
 export const STORE_CONDITION = 'skein.dev/StoreDamaged';
 
-/** How often it is looked whether the operator has removed what was set aside, in milliseconds. */
+/** The interval between checks whether the operator has removed the data that was set aside, in milliseconds. */
 const LOOK_MS = 60_000;
-/** … and while the node is not registered yet, or was just written. */
+/** The check interval while the node is not registered yet, or was just written. */
 const UNSETTLED_MS = 2_000;
 
 /** Directories with damaged stores, the oldest first. */
@@ -111,7 +111,7 @@ export class StoreConditions implements Service {
         status: { ...node.status, conditions: [...conditions.filter((one) => one !== present), next] },
       });
     }
-    // The kubelet writes conditions as well: look soon whether this one stayed.
+    // The kubelet also writes conditions, so check again soon that this one was kept.
     return { requeueAfterMs: isShown ? LOOK_MS : UNSETTLED_MS };
   }
 

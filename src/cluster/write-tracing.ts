@@ -19,7 +19,7 @@ export function tracedStore(store: ObjectStore): ObjectStore {
   return seen;
 }
 
-/** The executor, which is part of the trace of the peer that was asked. */
+/** Wraps the executor so that it joins the trace of the peer that received the request. */
 export function tracedExecutor(executor: WriteExecutor, tracer: Tracer | undefined): WriteExecutor {
   if (!tracer) return executor;
   return (transaction, request) => {

@@ -29,7 +29,7 @@ export function createFederation(deps: NodeDeps, settings: FederationSettings): 
     if (!isRunning) return Promise.reject(unavailable());
     return (loading ??= import('./parts.js').then(async ({ federationParts }) => {
       const parts = federationParts(deps, settings);
-      // Its start waits for the store, which may never answer while the agent stops.
+      // The start waits for the store, which may never answer while the agent stops.
       void stopped.promise.then(() => (loaded ? undefined : parts.service.stop()));
       await parts.service.start();
       if (!isRunning) await parts.service.stop();
@@ -61,7 +61,7 @@ export function createFederation(deps: NodeDeps, settings: FederationSettings): 
   }
 
   return {
-    // Until it has started, and in safe mode, links are unavailable.
+    // Links are unavailable until the feature has started, and in safe mode.
     services: {
       beforeNode: {
         name: 'federation',

@@ -27,6 +27,6 @@ export interface FederationPart {
    * ended.
    */
   readonly whileElected?: (environment: FederationEnvironment) => Service;
-  /** Lines for `skein status`, asked of every peer. */
+  /** Returns lines for `skein status`; it is called on every peer. */
   readonly warnings?: () => readonly string[];
 }

@@ -25,7 +25,7 @@ export const dataServers = (environment: FederationEnvironment, { calls, registr
     environment.log,
   );
 
-/** For one term of the `controllers` role. */
+/** The result serves one term of the `controllers` role. */
 export function protectedData(environment: FederationEnvironment, { calls, registry }: DataAccess): ProtectedData {
   const volumes = new ProtectedVolumes({ ...environment, nodes: copyNodes(calls) });
   const images = new Prefetcher({ ...environment, pullOn: pullOn(calls), registry });

@@ -87,7 +87,7 @@ export async function startThirdSite(options: ThirdSiteOptions): Promise<Pick<Se
   return { stop: () => group.stop().then(() => store.stop()) };
 }
 
-/** For commands beside a running witness. */
+/** Serves commands that run alongside a running third site. */
 export async function administerThirdSite(dataDir: string): Promise<LinkManager['administration']> {
   if (!existsSync(directoryOf(dataDir))) throw new Error(`${dataDir} has no witness: start one first`);
   const store = new FileStore(baseOf(silentLogger), directoryOf(dataDir));

@@ -1,4 +1,4 @@
-/** Who this machine is: found a cluster, join one, or come back. */
+/** Establishes this machine's identity: it founds a cluster, joins one, or returns to one. */
 import { existsSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join as joinPath } from 'node:path';
@@ -28,10 +28,10 @@ import { foundingRanges, machineRangeWarning, type FoundingRanges } from './pod-
 import { kubernetesIp } from '../api/service-addresses.js';
 
 export interface Enrolment {
-  /** As at the start: the keys in it, and `ca`, are replaced by a rotation. See `Keyring`. */
+  /** The identity at startup: a rotation replaces the keys in it, and `ca`. See `Keyring`. */
   readonly identity: NodeIdentity;
   readonly ca: ClusterCa;
-  /** Peers to dial first, as the join told. */
+  /** The peers to dial first, from the join response. */
   readonly peers: readonly { readonly id?: string; readonly addresses: readonly string[] }[];
   /** Asks the peers of the join token where the others are: of a machine that belongs to its cluster already. */
   readonly askToken?: () => Promise<Enrolment['peers']>;
@@ -127,7 +127,7 @@ async function rejoin(
   const identity: NodeIdentity = {
     ...joinedIdentity(before, result),
     formerCaHashes: withFormerCa(result.formerCaHashes, before.caCertPem),
-    // Only its store key is left to replace.
+    // Only this peer's store key remains to be replaced.
     rotation: { id: '', stage: 'retired', peers: [] },
   };
   await replaceIdentity(config.dataDir, identity);

@@ -1,6 +1,6 @@
 /**
- * What a restored data directory says about the cluster that its first agent founds: `D/restored.json`, 0600 as it may
- * hold the cluster's keys. It is gone once that agent has its identity.
+ * A restored data directory's description of the cluster that its first agent founds: `D/restored.json`, mode 0600 as
+ * it may hold the cluster's keys. It is removed once that agent has its identity.
  */
 import { open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -19,7 +19,7 @@ import type { JoinAnswer } from '../security/ca/join-server.js';
 import { JOIN_PROTOCOL, MAX_JOINS } from './join-forwarder.js';
 import type { AddressSettings } from './machine-names.js';
 
-/** For `--dial`, in milliseconds: between two tries, for one connect, and for how long at most. */
+/** Timing for `--dial`, in milliseconds: the retry interval, the connect timeout, and the overall time limit. */
 const REDIAL_MS = 2_000;
 const CONNECT_MS = 3_000;
 const DIAL_FOR_MS = 3_600_000;
@@ -44,7 +44,7 @@ export interface JoinsSettings extends AddressSettings {
 
 export class Joins {
   private forwarded = 0;
-  /** By the token's id. */
+  /** Dial attempts by token id. */
   private readonly dialled = new Map<string, AbortController>();
 
   constructor(
@@ -73,8 +73,8 @@ export class Joins {
   }
 
   /**
-   * For a token: that of `--address`, then this peer's, for it is certainly up to date on the token. Throws an
-   * `ApiError`.
+   * Returns the addresses for a token: that of `--address`, then this peer's, since this peer certainly knows the
+   * token. Throws an `ApiError`.
    */
   addresses(given?: string): readonly string[] {
     return apiAddresses(this.deps, this.config, given);
@@ -163,7 +163,7 @@ export function apiAddresses(
   return [...new Set([...first, ...own, ...others])].slice(0, MAX_TOKEN_ADDRESSES);
 }
 
-/** Its own address and those that others see it at. */
+/** Returns the peer's own address and those at which others see it. */
 function joinAddressesOf({ witness, attributes, observedHosts }: MeshPeer): string[] {
   const { address, [witness ? 'joinPort' : 'apiPort']: port } = attributes;
   if (typeof address !== 'string' || typeof port !== 'number') return [];

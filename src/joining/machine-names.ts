@@ -9,15 +9,15 @@ export interface AddressSettings {
   readonly tlsNames?: readonly string[] | undefined;
 }
 
-/** By what this machine is called in its certificate. */
+/** The names and addresses of this machine in its certificate. */
 export type MachineNames = Required<Pick<ServingRequest, 'addresses' | 'dnsNames'>>;
 
 /** What a certificate can hold; host names may be anything. */
 const isDnsName = (name: string) => /^[a-z0-9_]([-a-z0-9_.]*[a-z0-9])?$/i.test(name) && name.length <= 253;
 
 /**
- * Everything that the certificate of this machine is to hold. Its full names are made of the domains that it searches:
- * asking DNS may take long, and would not tell what others call it.
+ * Returns all names that this machine's certificate must hold. Its fully qualified names are built from its search
+ * domains: a DNS query may be slow, and would not show what others call it.
  */
 export function machineNames(
   { tlsNames = [] }: AddressSettings,

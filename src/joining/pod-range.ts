@@ -50,13 +50,13 @@ const collision = (clusterCidr: string, whose: string) =>
   `the cluster's pod range ${clusterCidr} contains ${whose}, so traffic between pods and that network can fail: ` +
   'renumber the network, or create the cluster anew with a --cluster-cidr that no machine uses';
 
-/** For a machine that has these addresses. */
+/** Returns the warning, if any, for a machine that has these addresses. */
 export function machineRangeWarning(clusterCidr: string, addresses: readonly string[]): string | undefined {
   const address = addressIn(clusterCidr, addresses);
   return address === undefined ? undefined : collision(clusterCidr, `this machine's address ${address}`);
 }
 
-/** At most one line, for `skein status`. */
+/** Returns at most one line, for `skein status`. */
 export function nodeRangeWarnings(clusterCidr: string, nodes: readonly Node[]): string[] {
   const found = nodes.flatMap((node) => {
     const address = addressIn(clusterCidr, internalIps(node));

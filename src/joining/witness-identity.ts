@@ -1,6 +1,6 @@
 /**
- * Who a witness is: one file in its data directory, with its own key and what the cluster gave it. No key of the
- * cluster is among it.
+ * A witness's identity: one file in its data directory, with its own key and what the cluster gave it. It holds none of
+ * the cluster's keys.
  */
 import { open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -45,7 +45,7 @@ export const grantOf = ({ caCertPem, membership, clusterSecret }: GrantedKeys): 
   tag: clusterSecret.tag,
 });
 
-/** On disk, bytes in base64. */
+/** The format on disk, with bytes in base64. */
 type Saved = Pick<WitnessIdentity, 'nodeName' | 'clusterId' | 'caCertPem'> &
   Readonly<Record<'peerKey' | 'membership' | 'prologue' | 'tag', string>>;
 

@@ -34,7 +34,7 @@ export interface Trace {
   readonly forMs: number;
 }
 
-/** True when the machine at the address answered in time, whatever it said. */
+/** Resolves with true when the machine at the address answered in time, with any response. */
 export type TcpProbe = (address: string, timeoutMs: number) => Promise<boolean>;
 
 export interface MachineWatchDeps {
@@ -53,14 +53,14 @@ export interface MachineWatchOptions {
   /** How long an answer may take, in milliseconds; 400 by default. */
   readonly timeoutMs?: number;
   /**
-   * Between two tries at a machine that does not answer, in milliseconds: at first, and at most; 200 and 10,000 by
+   * The initial and maximum probe intervals for a machine that does not answer, in milliseconds; 200 and 10,000 by
    * default.
    */
   readonly retryMs?: number;
   readonly maxRetryMs?: number;
-  /** Between two tries at one that does, in milliseconds; 1,000 by default. */
+  /** The probe interval for a machine that answers, in milliseconds; 1,000 by default. */
   readonly againMs?: number;
-  /** Between two looks at who is silent, in milliseconds; 1,000 by default. */
+  /** The interval between checks for silent machines, in milliseconds; 1,000 by default. */
   readonly lookMs?: number;
 }
 
@@ -70,7 +70,7 @@ interface Machine {
   readonly sinceMs: number;
   /** The last try; undefined before the first is over. */
   answered: boolean | undefined;
-  /** Since when nobody has had an answer. */
+  /** The time since which no peer has had a response. */
   darkSinceMs: number | undefined;
   cancel: Cancel;
 }
@@ -125,7 +125,7 @@ export class MachineWatch implements Service {
     return () => this.listeners.delete(listener);
   }
 
-  /** To be called whenever somebody fell silent, or others told of an answer. */
+  /** Must be called whenever a machine falls silent, or other peers report a response. */
   look(): void {
     if (!this.cancel) return;
     const silenced = new Map(this.deps.silenced().map((one) => [one.name, one]));
@@ -172,7 +172,7 @@ export class MachineWatch implements Service {
     );
     if (this.machines.get(name) !== machine) return;
     machine.hasAnswered ||= answered;
-    // Concluding looks at all machines, and a thousand may be silent at once.
+    // `conclude` scans all machines, and a thousand may be silent at once.
     const isNews = machine.answered !== answered || (!answered && machine.darkSinceMs === undefined);
     machine.answered = answered;
     if (isNews) this.conclude();

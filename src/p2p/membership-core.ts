@@ -23,7 +23,7 @@ import type { PeerId, PeerInfo } from './transport.js';
 export interface MembershipTiming {
   /** Silence after which a peer is suspected, in milliseconds. */
   readonly timeoutMs: number;
-  /** How long a suspect that nobody vouches for is still not taken for dead, in milliseconds. */
+  /** How long a suspect that no peer vouches for is kept before it is declared dead, in milliseconds. */
   readonly confirmMs: number;
   /**
    * How long after it was last heard or vouched for a member whose relay has failed is still not dead, in milliseconds.
@@ -47,12 +47,12 @@ export interface MemberState {
   lastHeardMs: number;
   /** Added to the timeouts for a long link; see `link-delay.ts`. */
   slackMs: number;
-  /** Its last connection was closed while it was still being heard. */
+  /** The member's last connection was closed while it was still being heard. */
   closedWhileHeard: boolean;
-  /** When a suspect is dead unless somebody vouches for it or it is heard. */
+  /** The time at which a suspect is declared dead, unless a peer vouches for it or it is heard. */
   deadlineMs: number;
   nextAskMs: number;
-  /** When somebody last vouched for it, and who. */
+  /** When a peer last vouched for the member, and which peer. */
   vouchedMs: number;
   vouchedBy: PeerId | undefined;
 }
@@ -75,15 +75,15 @@ export type MembershipEvent =
       readonly connected: boolean;
       readonly heardAgoMs: number;
     }
-  /** A peer that watches it says that it is dead. */
+  /** A peer that watches the member reports it dead. */
   | { readonly type: 'told-dead'; readonly id: PeerId }
-  /** Comes with every heartbeat, and when {@link nextLookMs} says so. `dueMs`: when it should have come. */
+  /** Sent with every heartbeat, and at the time that {@link nextLookMs} returns. `dueMs` is when it was due. */
   | { readonly type: 'tick'; readonly dueMs: number; readonly watched: Watched };
 
 /** Whose heartbeats are to be expected. */
 export type Watched = (id: PeerId) => boolean;
 
-/** How late a tick is that says something about this peer, in milliseconds. */
+/** The delay from which a late tick indicates a problem on this peer, in milliseconds. */
 const LATE_MS = 50;
 
 export type MembershipAction =
@@ -94,7 +94,7 @@ export type MembershipAction =
   | { readonly type: 'ping'; readonly id: PeerId }
   /** Others hear it and this peer does not: its connection is of no use. */
   | { readonly type: 'hang-up'; readonly id: PeerId }
-  /** It is dead: close what is left of its connection, and tell others that do not watch it. */
+  /** The member is dead: close what is left of its connection, and notify the peers that do not watch it. */
   | { readonly type: 'bury'; readonly id: PeerId };
 
 export const newMembershipState = (): MembershipState => ({ members: new Map() });
@@ -109,7 +109,7 @@ export function nextLookMs({ members }: MembershipState, watched: Watched, { tim
   return nextMs;
 }
 
-/** Takes an event in and says what to do. */
+/** Processes an event and returns the actions to take. */
 export function decide(
   state: MembershipState,
   event: MembershipEvent,
@@ -205,7 +205,7 @@ function enquire(
   if (member.connected) actions.push({ type: 'ping', id: member.peer.id });
   const able = [...state.members.values()].filter((m) => m.connected && m.liveness === 'alive' && m !== member);
   const peers = able.map((m) => m.peer.id).toSorted();
-  // Starts at another place for each suspect, so that not the same few peers are asked about everybody.
+  // Each suspect has a different starting point, so that the same few peers are not asked about every suspect.
   const first = peers.findIndex((id) => id > member.peer.id);
   const asked = [...peers.slice(Math.max(first, 0)), ...peers.slice(0, Math.max(first, 0))].slice(0, timing.askPeers);
   if (asked.length > 0) actions.push({ type: 'ask', about: member.peer.id, peers: asked });
@@ -213,7 +213,8 @@ function enquire(
 }
 
 /**
- * Who vouches prevails over who has lost it too: the latter only brings the end nearer, if nobody vouches meanwhile.
+ * A peer that vouches outweighs one that has also lost contact: the latter only shortens the deadline, if no peer
+ * vouches meanwhile.
  */
 function weigh(
   member: MemberState,
@@ -252,7 +253,7 @@ function tick(
   timing: MembershipTiming,
 ): MembershipAction[] {
   if (lateMs > LATE_MS) {
-    // Others may well have spoken while nobody here listened: what is in the buffers is read first.
+    // Other peers may have sent messages while this one was not listening, so the buffers are read first.
     for (const member of state.members.values()) {
       member.lastHeardMs = Math.min(member.lastHeardMs + lateMs, nowMs);
       if (member.liveness !== 'suspect') continue;
@@ -280,8 +281,9 @@ function tick(
 }
 
 /**
- * Its silence is explained by its relay's, and there is another peer to connect through. Vouching alone is too fragile
- * for that time: one late answer would end it, and so would the word of a peer that depended on the same relay.
+ * Whether the member's silence is explained by its relay's, and there is another peer to connect through. Vouching
+ * alone is too fragile for that period: one late response would end it, and so would the report of a peer that depended
+ * on the same relay.
  */
 function awaitsNewRelay(state: MembershipState, member: MemberState, nowMs: number, timing: MembershipTiming): boolean {
   const relay = member.relay === undefined ? undefined : state.members.get(member.relay);

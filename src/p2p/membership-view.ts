@@ -1,4 +1,4 @@
-/** What others see of membership: who is alive right now, as far as this peer can tell. */
+/** The membership as other components see it: which peers are alive right now, as far as this peer knows. */
 import type { PeerId, PeerInfo } from './transport.js';
 
 export type Liveness = 'alive' | 'suspect' | 'dead';
@@ -10,7 +10,8 @@ export interface Member extends PeerInfo {
   /** How much longer than on a LAN an answer from it may take, in milliseconds. */
   readonly slackMs?: number;
   /**
-   * Its connection was closed while it was still being heard: its agent ended, or a relay did, rather than its machine.
+   * The member's connection was closed while it was still being heard: its agent ended, or a relay did, rather than its
+   * machine.
    */
   readonly closedWhileHeard?: boolean;
   /** Opaque facts this peer spreads about itself with its heartbeats (node load, addresses); at most 4 KiB. */

@@ -45,7 +45,7 @@ export const DEFAULT_TIMING: MembershipTiming = {
   maxDead: 256,
 };
 
-/** Most of what wakes an idle agent. More than four in the time after which somebody is missed find nobody sooner. */
+/** Heartbeats cause most of an idle agent's wakeups. More than four per timeout would not detect a failure sooner. */
 export const HEARTBEAT_MS = 250;
 
 /** Peers that are not watched get one heartbeat in this many, which keeps their round-trip times current. */
@@ -91,10 +91,10 @@ export class Membership implements Service, MembershipView {
   private readonly listeners = new Set<() => void>();
   private watched: ReadonlySet<PeerId> = new Set();
   private watchAll = true;
-  /** When the next heartbeats are due: with them, this peer looks who is silent. */
+  /** When the next heartbeats are due; this peer checks for silent members at the same time. */
   private beatMs = 0;
   private beats = 0;
-  /** A look that cannot wait until then. */
+  /** A check that cannot wait for the next heartbeats. */
   private look: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
   private cancels: Cancel[] = [];
 
@@ -202,7 +202,7 @@ export class Membership implements Service, MembershipView {
     this.notify();
   }
 
-  /** Removes a dead member from the list; it comes back if it connects again. */
+  /** Removes a dead member from the list; it is added again if it reconnects. */
   forget(id: PeerId): void {
     if (this.state.members.get(id)?.liveness !== 'dead') return;
     this.state.members.delete(id);
@@ -302,7 +302,7 @@ export class Membership implements Service, MembershipView {
     if (!member) return;
     const heardAgoMs = this.deps.clock.monotonicMs() - member.lastHeardMs;
     const fine = member.connected && member.liveness === 'alive';
-    // Who is not watched, or far away, is not heard regularly: an open connection says nothing either way.
+    // A peer that is unwatched or far away is not heard regularly, and an open connection proves nothing either way.
     if (fine && (!this.watches(about) || member.slackMs > 0) && heardAgoMs >= this.timing.timeoutMs / 2) return;
     this.send(to, [3, about, fine, heardAgoMs]);
   }

@@ -1,6 +1,6 @@
 /**
- * The {@link PeerMesh} on a transport and a membership. Direct neighbours tell each other the address at which they see
- * each other.
+ * The {@link PeerMesh} on a transport and a membership. Direct neighbours report to each other the address at which
+ * they see each other.
  */
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -13,7 +13,9 @@ const CHANNEL = 'observed-address';
 const ATTRIBUTE = 'observed';
 const MAX_OBSERVED = 4;
 
-/** Without an IPv6 zone, which may be of any length: a neighbour could fill this peer's attributes with it. */
+/**
+ * An IPv6 zone is not allowed, because it may be of any length: a neighbour could fill this peer's attributes with it.
+ */
 const isHost = (host: unknown): host is string => typeof host === 'string' && !host.includes('%') && isIP(host) > 0;
 
 export interface StreamTransport extends Transport {
@@ -76,7 +78,7 @@ export class MeshDirectory implements PeerMesh, Service {
     return () => this.listeners.delete(listener);
   }
 
-  /** Tells listeners to look again. */
+  /** Notifies listeners, which then read the current state. */
   changed(): void {
     for (const listener of this.listeners) listener();
   }

@@ -15,7 +15,7 @@ const CHANNEL = 'peers';
 const MAX_PEERS = 1_024;
 const MAX_ADDRESSES = 16;
 
-/** An announcement older than this says nothing any more, in milliseconds. */
+/** The age at which an announcement expires, in milliseconds. */
 const STALE_MS = 25_000;
 
 /** What a peer gossips about its replica. */

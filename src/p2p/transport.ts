@@ -19,16 +19,16 @@ export interface PeerInfo {
   readonly name: string;
   /** `host:port` pairs at which it accepts connections. */
   readonly addresses: readonly string[];
-  /** The IP addresses that its machine has, as it said; absent from older builds. */
+  /** The IP addresses that the peer reported for its machine; absent from older builds. */
   readonly hosts?: readonly string[];
   /**
    * Present when a NAT or a relay is in between, so that `addresses` may lead to another machine from here: the
    * `host:port` pairs that are known to lead to the peer, often none.
    */
   readonly reachableAt?: readonly string[];
-  /** The formats that its build knows, as it said; absent when it said nothing. */
+  /** The formats that the peer's build supports, as it reported them; absent when it reported none. */
   readonly formats?: VersionRange;
-  /** A voter that must not see secrets: the cluster's CA says so. */
+  /** The peer is a voter that must not see secrets, as certified by the cluster's CA. */
   readonly witness?: boolean;
 }
 
@@ -64,7 +64,7 @@ export interface Transport extends Service {
    * is full (the message is then not sent).
    */
   send(to: PeerId, channel: string, message: Uint8Array): boolean;
-  /** One handler per channel; replaces nothing: a second registration of a channel throws. */
+  /** Each channel has one handler; a second registration throws instead of replacing it. */
   onMessage(channel: string, handler: (from: PeerId, message: Uint8Array) => void): () => void;
   /** Spreads a message to all peers by gossip. Best effort: may be lost; identical payloads are de-duplicated. */
   publish(topic: string, message: Uint8Array): void;

@@ -1,6 +1,6 @@
 /**
- * Key rotations as a whole: any peer starts one and says how far it is, and the sequencer advances it by `phases.ts`.
- * All state is in the store and in the peers' reports, so a new sequencer just continues.
+ * Coordinates key rotations: any peer starts one and reports its progress, and the sequencer advances it by
+ * `phases.ts`. All state is in the store and in the peers' reports, so a new sequencer just continues.
  */
 import { rfc3339, type Cancel, type Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
@@ -54,7 +54,7 @@ export interface CoordinatorDeps {
   readonly isOutgoing: (token: string) => boolean;
 }
 
-/** Between looks while a rotation runs or a peer has missed one, in milliseconds. */
+/** The check interval while a rotation runs or a peer has missed one, in milliseconds. */
 const LOOK_MS = 500;
 /** At most this many of the things that a rotation waits for are named. */
 const MAX_NAMED = 20;
@@ -91,7 +91,7 @@ export class RotationCoordinator implements Service {
 
   async status(): Promise<RotationStatus> {
     const { replica, keyring } = this.deps;
-    // Without a sequencer, what this peer knows has to do.
+    // Without a sequencer, this peer's local state has to suffice.
     await replica.barrier().catch(() => undefined);
     const rotation = readRotation(replica);
     const peers = this.peers();

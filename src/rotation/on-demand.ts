@@ -21,12 +21,12 @@ export interface OnDemandDeps<Parts> {
   readonly log: Logger;
   readonly mesh: Pick<PeerMesh, 'setAttribute'>;
   readonly store: ObjectReader;
-  /** At the start. */
+  /** The keys held at startup. */
   readonly held: Pick<HeldKeys, 'activeCa' | 'rotation'>;
   readonly load: () => Promise<Parts>;
 }
 
-/** After the code could not be loaded, in milliseconds. */
+/** The retry interval after the code could not be loaded, in milliseconds. */
 const RETRY_MS = 5_000;
 
 export class OnDemandRotation<Parts extends RotationParts> implements Service {
@@ -48,7 +48,7 @@ export class OnDemandRotation<Parts extends RotationParts> implements Service {
     );
   }
 
-  /** To be started before the mesh, so that no peer connects that a rotation in progress keeps out. */
+  /** Must be started before the mesh, so that no peer connects that a rotation in progress excludes. */
   readonly early: Service = {
     name: 'key-report',
     start: async () => {
@@ -59,7 +59,7 @@ export class OnDemandRotation<Parts extends RotationParts> implements Service {
     stop: () => Promise.resolve(),
   };
 
-  /** After the store. */
+  /** Must be called after the store has started. */
   start(): Promise<void> {
     return this.observer.start();
   }

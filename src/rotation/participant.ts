@@ -44,7 +44,7 @@ export interface ParticipantDeps {
 const ASK_CHANNEL = 'keys-wanted';
 const GRANT_CHANNEL = 'keys';
 const MAX_GRANT_BYTES = 256 * 1024;
-/** After a failure, and between requests for the keys, in milliseconds. */
+/** The retry interval after a failure, and between requests for the keys, in milliseconds. */
 const RETRY_MS = 1_000;
 
 interface GrantMessage {
@@ -80,7 +80,7 @@ export class RotationParticipant implements Service {
     );
   }
 
-  /** After the store. */
+  /** Must be called after the store has started. */
   async start(): Promise<void> {
     const { mesh } = this.deps;
     this.stops = [
@@ -110,7 +110,7 @@ export class RotationParticipant implements Service {
   }
 
   private async work(): Promise<void> {
-    // Not inside the store's or the mesh's own callback.
+    // Yield, so that this does not run inside the store's or the mesh's own callback.
     await Promise.resolve();
     while (this.isDirty && !this.stopped.signal.aborted) {
       this.isDirty = false;

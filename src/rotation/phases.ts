@@ -31,7 +31,7 @@ export function reportIn(attributes: Readonly<Record<string, unknown>>): KeyRepo
 
 export interface PeerState extends RotationPeer {
   readonly alive: boolean;
-  /** Also of a peer that died after it reported. */
+  /** The peer's report, even if it died after reporting. */
   readonly report: KeyReport | undefined;
 }
 
@@ -164,7 +164,7 @@ export function waitingFor(rotation: Rotation, observed: Observed): string[] {
   ];
 }
 
-/** One step, or undefined when there is none to take yet. `newId` is used if new keys are needed. */
+/** Returns the next step, or undefined when there is none to take yet. `newId` is used if new keys are needed. */
 export function nextRotation(rotation: Rotation, observed: Observed, newId: string): Rotation | undefined {
   const pruned = withoutDeparted(rotation, observed.peers);
   if (pruned) return pruned;
@@ -191,7 +191,7 @@ export function nextRotation(rotation: Rotation, observed: Observed, newId: stri
   }
 }
 
-/** Without peers that were removed, and without missed ones that are back with the new keys. */
+/** Drops the peers that were removed, and the missed ones that are back with the new keys. */
 function withoutDeparted(rotation: Rotation, registered: readonly PeerState[]): Rotation | undefined {
   const lacking = registered.filter(
     ({ report, alive }) => !(rotation.phase === 'done' && alive && report?.ca === rotation.to),

@@ -23,7 +23,7 @@ export interface Rotation {
   readonly to?: string;
   /** The peer that generates the keys. */
   readonly origin: string;
-  /** Who gets them. Fixed at the start, and only ever shortened. */
+  /** The peers that get the keys. The list is fixed at the start, and only ever shortened. */
   readonly peers: readonly RotationPeer[];
   /** Peers that were left out, until they have the new keys or are removed. */
   readonly missed: readonly RotationPeer[];
@@ -72,7 +72,7 @@ export const isRunning = (
 ): rotation is Rotation & { phase: Exclude<RotationPhase, 'done'> } =>
   rotation !== undefined && rotation.phase !== 'done';
 
-/** It is running, or a peer has missed it. */
+/** Whether the rotation is running, or a peer has missed it. */
 export const needsAttention = (rotation: Rotation | undefined): boolean =>
   isRunning(rotation) || (rotation?.missed.length ?? 0) > 0;
 
@@ -155,7 +155,8 @@ function write(transaction: WriteTransaction, { before, after }: RotationWrite['
     metadata: { name: 'keys', uid: 'keys', annotations: { [PARTITION_ANNOTATION]: 'majority' } },
     spec: { state: after },
   });
-  // At the start for the tokens on a removed disk, and at the end for those that an old credential created meanwhile.
+  // Tokens are revoked at the start, for those on a removed disk, and at the end, for those that an old credential
+  // created meanwhile.
   if (wasRunning !== isRunning(JSON.parse(after) as Rotation)) revokeTokens(transaction);
 }
 

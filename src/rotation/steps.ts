@@ -15,7 +15,7 @@ export interface HeldKeys {
 
 export type Step =
   | { readonly do: 'generate' }
-  /** From any of these peers. */
+  /** Fetch the keys from any of these peers. */
   | { readonly do: 'fetch'; readonly from: readonly string[] }
   | { readonly do: 'switch' }
   | { readonly do: 'retire' }

@@ -48,7 +48,7 @@ export class WitnessKeys implements KeyHolder {
     });
   }
 
-  /** It has no store key, so this is the last step. */
+  /** A witness has no store key, so this is the last step. */
   retire(): Promise<void> {
     return this.change({ rotation: { id: this.identity.rotation?.id ?? '', stage: 'finished', peers: [] } });
   }

@@ -13,14 +13,17 @@ export interface Disk {
   scan(from: string, to: string): AsyncIterable<readonly [key: string, value: Uint8Array]>;
   /**
    * Applies all operations or none, after those of earlier calls. With `sync` it resolves only once they survive a loss
-   * of power. While there is no room it waits (see `onWaiting`) and goes on by itself; a rejection is for good.
+   * of power. While the disk is full it waits (see `onWaiting`) and resumes by itself; a rejection is permanent.
    */
   write(operations: readonly DiskOperation[], options: { readonly sync: boolean }): Promise<void>;
-  /** Waits for what is under way. */
+  /** Waits for operations in progress. */
   close(): Promise<void>;
   /** Called with what keeps writes waiting, a full disk, and with undefined when they go on. One listener. */
   onWaiting?(listener: (why: Error | undefined) => void): void;
-  /** Moves all of it away, as it is, and says where to; `open` then begins with an empty disk. For damaged data. */
+  /**
+   * Moves all data aside unchanged, and returns its new location; `open` then begins with an empty disk. Used for
+   * damaged data.
+   */
   setAside(): Promise<string>;
   /** Rewrites the files, so that they keep nothing that was overwritten. */
   compact?(): Promise<void>;

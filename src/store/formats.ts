@@ -18,7 +18,7 @@ export const FORMATS: VersionRange = Object.freeze({ oldest: 1, newest: 1 });
 /** What builds know that do not say it, and what was written by them. */
 export const FIRST_FORMAT = 1;
 
-/** What a peer says of itself when it connects. */
+/** The formats that a peer reports when it connects. */
 export interface Formats {
   /** What its build knows. */
   readonly formats: VersionRange;
@@ -27,7 +27,8 @@ export interface Formats {
 }
 
 /**
- * Why two peers cannot work together, said of the other one; undefined when they can. Both come to the same conclusion.
+ * Returns why two peers are incompatible, worded about the other one; undefined when they are compatible. Both reach
+ * the same conclusion.
  */
 export function formatRefusal(own: Formats, theirs: Formats): string | undefined {
   const known = `its build of skein knows format ${rangeText(theirs.formats)}`;

@@ -1,18 +1,18 @@
 /**
- * When a batch of writes is worth its price. A frame of the log costs every peer a message, a forced write to its disk
- * and an answer, some ten times what one more write in it costs. Whoever writes alone waits for nobody. Where many
- * write at once, most write again as soon as they have their answers: the next batch goes out when half of them are in
- * it, while the other half's is under way.
+ * Decides when a batch of writes is worth its cost. A frame of the log costs every peer a message, an fsync and a
+ * response, about ten times what one more write in it costs. A single writer never waits. When many write at once, most
+ * write again as soon as they have their responses: the next batch is sent when half of them are in it, while the other
+ * half's batch is in flight.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 
-/** When nobody has come for this long, nobody is waited for, in milliseconds. */
+/** The wait ends when no write has arrived for this many milliseconds. */
 const QUIET_MS = 2;
 /** Nor is the first to come kept for longer, in milliseconds. */
 const LONGEST_MS = 20;
 
 export class GroupCommitDelay {
-  /** Requests that waited or were under way at once, lately. */
+  /** The recent number of requests that were waiting or in flight at once. */
   private usual = 1;
   private waiting = 0;
   private underWay = 0;
@@ -20,11 +20,11 @@ export class GroupCommitDelay {
 
   constructor(
     private readonly clock: Clock,
-    /** Nobody else comes. */
+    /** Called when the wait for more writes ends. */
     private readonly onAlone: () => void,
   ) {}
 
-  /** Whether those who wait may go. If not, they are told when nobody else comes. */
+  /** Whether the waiting writes may be sent. If not, `onAlone` is called when the wait for more ends. */
   isBatchReady(waiting: number, underWay: number): boolean {
     this.waiting = waiting;
     this.underWay = underWay;
@@ -34,7 +34,7 @@ export class GroupCommitDelay {
     return false;
   }
 
-  /** They went. */
+  /** Called when the waiting writes were sent. */
   left(): void {
     this.cancel?.();
     this.cancel = undefined;

@@ -1,4 +1,4 @@
-/** How the objects of a resource are kept and merged: data, looked up by group and resource. */
+/** How the objects of a resource are stored and merged: data, looked up by group and resource. */
 import type { KubeObject } from '../api/object.js';
 import type { DocumentEngine, DocumentLimits } from './crdt/document.js';
 import type { Layout } from './crdt/shape.js';
@@ -29,7 +29,7 @@ export interface IdentityRule {
   readonly bindings: readonly string[];
   /** The fields of this version that can no longer change. If a merge would change one, this version survives whole. */
   readonly frozen?: (value: KubeObject) => readonly string[];
-  /** Its deletion destroys data, so only a side that has seen the object can have deleted it. */
+  /** Deleting the object destroys data, so only a side that has seen the object can have deleted it. */
   readonly holdsData: boolean;
 }
 
@@ -44,7 +44,7 @@ export interface KindPolicy {
   readonly documentLimits?: DocumentLimits;
   /** What writes and merges documents; `AUTOMERGE` by default. A simulation does once what all its peers do alike. */
   readonly documents?: DocumentEngine;
-  /** False for kinds whose deletion nobody needs to remember (Events): no tombstone is kept. */
+  /** False for kinds whose deletion need not be remembered (Events): no tombstone is kept. */
   readonly tombstones: boolean;
   /**
    * The node on which such an object lives, if it lives on one (a bound Pod, a Node). The part of the cluster that has
@@ -52,7 +52,7 @@ export interface KindPolicy {
    * merge.
    */
   readonly homeOf?: (value: KubeObject) => string | undefined;
-  /** Whether controllers delete this object when its node is out of reach. */
+  /** Whether controllers delete this object when its node is unreachable. */
   readonly isEvictable?: (value: KubeObject) => boolean;
   /** The value without what a part that has not got that node sets by itself: not worth a report when it yields. */
   readonly withoutGuesses?: (value: KubeObject) => KubeObject;
@@ -61,7 +61,7 @@ export interface KindPolicy {
    * conflict.
    */
   readonly guessed?: { readonly specField: string; readonly manager: string };
-  /** Recreated by controllers from what they observe: what a merge overrides of it is counted, and told to nobody. */
+  /** Controllers recreate the object from what they observe, so its merge conflicts are counted but not reported. */
   readonly isDerived?: boolean;
   /** Absent for kinds whose identity does not matter. */
   readonly identity?: IdentityRule;
@@ -69,11 +69,11 @@ export interface KindPolicy {
 
 export interface KindPolicies {
   policyOf(group: string, resource: string): KindPolicy;
-  /** `get`: the state in which the object stands. All are `replicate` without it. */
+  /** `get` reads the state that contains the object. Without this method, all objects are `replicate`. */
   partitionOf?(key: ObjectKey, object: KubeObject, get: (key: ObjectKey) => KubeObject | undefined): Partition;
   /**
-   * For a node that is no peer, and so in no side's view: `reached` while the side whose state `get` reads hears from
-   * it, and `lost` once that side has given it up. Undefined for other nodes.
+   * For a node that is not a peer, and so in no side's view: returns `reached` while the side whose state `get` reads
+   * hears from it, and `lost` once that side has given it up. Returns undefined for other nodes.
    */
   contactWith?(node: string, get: (key: ObjectKey) => KubeObject | undefined): 'reached' | 'lost' | undefined;
 }

@@ -35,15 +35,15 @@ export const batchCount = (value: Uint8Array | undefined): number =>
   value ? Number(Buffer.from(value).toString('latin1')) : 0;
 /** How often a full disk is tried again, in milliseconds. */
 const RETRY_MS = 500;
-/** Damaged stores that are kept; the oldest goes first. */
+/** How many damaged stores are kept; the oldest is removed first. */
 export const MAX_SET_ASIDE = 3;
 const PROBLEMS_TOLD = 5;
 /** Entries read in one go, and about how many bytes of them: each time costs a way to LevelDB's thread and back. */
 const SCAN_ENTRIES = 1_000;
 const SCAN_BYTES = 256 * 1024;
 /**
- * The block size of LevelDB's files: each block is compressed, checked and written by itself, and nobody reads a single
- * one.
+ * The block size of LevelDB's files: each block is compressed, checked and written separately, and none is ever read on
+ * its own.
  */
 const BLOCK_BYTES = 64 * 1024;
 /** The cache of blocks that were read: the store is read once, from end to end. */
@@ -53,14 +53,12 @@ const NO_KEY = '\0';
 /** Operations handed over in one go, time permitting: frames wait for this batch, also during its pauses. */
 const SLICE_OPERATIONS = 2_000;
 
-/**
- * LevelDB shares an open store with whoever in this process asks for it, which only the thread of a large batch may.
- */
+/** LevelDB shares an open store with any caller in this process, but only the thread of a large batch may share it. */
 const opened = new Set<string>();
 
 export class LevelDisk implements Disk {
   private level: ClassicLevel<string, Uint8Array> | undefined;
-  /** What came while a batch was on its way: goes out as one batch after it (group commit). */
+  /** Writes that arrived while a batch was in flight; they are written as one batch after it (group commit). */
   private next: Group | undefined;
   private writing: Promise<void> | undefined;
   private batches = 0;
@@ -119,7 +117,7 @@ export class LevelDisk implements Disk {
         };
         let next = read();
         for (let some = await next; some.length > 0; some = await next) {
-          // On LevelDB's thread, while these are used here.
+          // The next read runs on LevelDB's thread while these entries are consumed here.
           next = read();
           yield* some;
         }
@@ -131,7 +129,7 @@ export class LevelDisk implements Disk {
     }
   }
 
-  /** One batch at a time: LevelDB runs batches on a thread pool, where a later one could overtake. */
+  /** Writes one batch at a time: LevelDB runs batches on a thread pool, where a later one could overtake. */
   write(operations: readonly DiskOperation[], options: { readonly sync: boolean }): Promise<void> {
     this.next ??= { operations: [], sync: false, done: deferred() };
     const group = this.next;
@@ -148,7 +146,7 @@ export class LevelDisk implements Disk {
   async close(): Promise<void> {
     this.closing = true;
     await this.writing;
-    // So that the mark may count what was not forced through one by one.
+    // Sync once, so that the mark may count the batches that were not synced individually.
     if (this.level && this.durable < this.batches) await this.put([], true).catch(() => undefined);
     await this.mark?.close();
     this.mark = undefined;
@@ -284,7 +282,9 @@ export class LevelDisk implements Disk {
     }
   }
 
-  /** After a failed write: the log ends in the middle of a batch, behind which nothing may come. */
+  /**
+   * Reopens the store after a failed write: the log ends in the middle of a batch, and nothing may be appended to that.
+   */
   private async reopen(): Promise<void> {
     const { batches } = this;
     await this.closeLevel();

@@ -45,8 +45,8 @@ export type EntryChange =
   | { readonly op: 'put'; readonly key: string; readonly value: string }
   | { readonly op: 'delete'; readonly key: string }
   /**
-   * The result of a merge: the whole record replaces what was there (see record.ts). `final`: it has the entry's
-   * revision already, so it is what goes to disks and to peers that are brought over.
+   * The result of a merge: the whole record replaces the previous one (see record.ts). With `final` it already has the
+   * entry's revision, so it is what is written to disks and sent to peers that are resynchronized.
    */
   | { readonly op: 'merge'; readonly key: string; readonly record: Uint8Array; readonly final?: true }
   /** Marks the start of a term. */
@@ -124,7 +124,7 @@ export class UnreadableData extends Error {
   readonly code = 'ERR_UNREADABLE';
 }
 
-/** In which format sealed data is; 0 for nothing. */
+/** Returns the format of sealed data; 0 for empty data. */
 export const formatOf = (bytes: Uint8Array): number => bytes[0] ?? 0;
 
 /** The inverse of {@link seal}; throws {@link UnreadableData} for a format that is not known or a wrong checksum. */

@@ -1,6 +1,6 @@
 /**
- * One change of an object: when, by whom, which fields, with the values before and after; how it follows from two
- * records, and how it is undone. Pure.
+ * One change of an object: when, by whom, and which fields, with the values before and after; how it is derived from
+ * two records, and how it is undone. Pure.
  */
 import type { KubeObject } from '../api/object.js';
 import type { ManagedFieldsEntry } from '../api/types/meta-v1.js';
@@ -71,8 +71,9 @@ export function changeOf(
 }
 
 /**
- * Who wrote, as the owners tell: of the entries that the write touched those that are new or own more than before
- * (others lose what was taken over), then those with a new time; the newest when none was touched. The newest first.
+ * Returns the writers according to `managedFields`, newest first. Among the entries that the write touched, these are
+ * the ones that are new or own more than before (others lose what was taken over), then those with a new time. If none
+ * was touched, it is the newest entry.
  */
 function writersOf(before: KubeObject | undefined, after: KubeObject): string[] {
   const [only, ...more] = after.metadata.managedFields ?? [];
@@ -104,7 +105,7 @@ export function fieldChanges(before: unknown, after: unknown): FieldChange[] {
   return out;
 }
 
-/** As {@link fieldChanges} of what one write did; what it certainly left alone is not looked at. */
+/** Like {@link fieldChanges} for one write, but skips the parts that the write certainly did not change. */
 function changesOfWrite(before: KubeObject, after: KubeObject, { parts, version }: ObjectRecord): FieldChange[] {
   const out: FieldChange[] = [];
   const [old, now] = [before, after] as unknown as [Fields, Fields];

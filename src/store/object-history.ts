@@ -21,7 +21,7 @@ import { stampMs } from './stamp.js';
 export interface HistoryLimits {
   /** Changes kept of one object. */
   readonly changes: number;
-  /** … and about their size, in bytes of JSON. */
+  /** The approximate size of the changes kept of one object, in bytes of JSON. */
   readonly bytes: number;
   /** Size of all changes kept; past it, those of the object that was not changed for longest go. */
   readonly totalBytes: number;
@@ -40,17 +40,17 @@ export class HistoryGone extends Error {
   }
 }
 
-/** One object's past, as a peer knows it. */
+/** One object's history, as a peer knows it. */
 export interface ObjectPast {
   /** Oldest first. */
   readonly changes: readonly ObjectChange[];
-  /** From where on all changes are known; undefined for an object that is not known at all. */
+  /** The point from which all changes are known; undefined for an unknown object. */
   readonly reach: { readonly revision: Revision; readonly atMs: number } | undefined;
   /** The state at a moment; undefined when there was no such object. Throws {@link HistoryGone}. */
   at(moment: Moment): KubeObject | undefined;
 }
 
-/** What came from a peer stays as it came until somebody asks: mostly nobody does. */
+/** Changes received from a peer stay encoded until they are requested, which is rare. */
 interface Packed {
   readonly encoded: Uint8Array;
   /** The revision of the newest change. */
@@ -65,9 +65,9 @@ interface Kept {
 const isPacked = (changes: Kept['changes']): changes is Packed => 'encoded' in changes;
 
 /**
- * Where changes are on disk: below the object's key (which holds no space), in order of revision. What came from a peer
- * together is under the revision of the newest, and stays until that is forgotten: when it is read again, what is too
- * much goes again.
+ * Changes are stored on disk below the object's key (which contains no space), in revision order. Changes received
+ * together from a peer are stored under the newest one's revision until that is discarded; when they are loaded again,
+ * the excess is discarded again.
  */
 const DISK_PREFIX = 'h/';
 export const HISTORY_RANGE = [DISK_PREFIX, 'h0'] as const;
@@ -105,7 +105,7 @@ function* diskOperations(unwritten: Unwritten): Generator<DiskOperation> {
 }
 
 export class ObjectHistory {
-  /** The object that was not changed for longest comes first. */
+  /** The least recently changed object comes first. */
   private objects = new Map<string, Kept>();
   private total = 0;
   /** What differs from the disk: changes to be written, or undefined for what is to be removed. */
@@ -128,8 +128,8 @@ export class ObjectHistory {
   }
 
   /**
-   * The object's state was replaced, not changed: these are the changes that led to the new one, of that revision, as
-   * far as somebody knows. Encoded as {@link encodeChanges} has them; kept as a copy.
+   * Records that the object's state was replaced, not changed: these are the known changes that led to the new state,
+   * of that revision. They are encoded as by {@link encodeChanges}, and kept as a copy.
    */
   replace(key: string, encoded: Uint8Array | undefined, revision: Revision): void {
     this.forget(key);
@@ -187,7 +187,7 @@ export class ObjectHistory {
     for (const change of isPacked(changes) ? [changes] : changes) this.unwritten.set(diskKey(key, change), undefined);
   }
 
-  /** What to write, once, so that the disk has what is here. Encoded one by one as they are asked for. */
+  /** Returns, once, the operations that bring the disk up to date. They are encoded lazily, one by one. */
   takeUnwritten(): Iterable<DiskOperation> {
     const { unwritten } = this;
     this.unwritten = new Map();
@@ -240,7 +240,7 @@ export class ObjectHistory {
   private unpacked(kept: Kept): ObjectChange[] {
     if (!isPacked(kept.changes)) return kept.changes;
     const { encoded } = kept.changes;
-    // Whether this build knows the format was looked at when it came.
+    // Whether this build supports the format was checked on receipt.
     const format = formatOf(encoded);
     const changes = decodeChanges(encoded, { oldest: format, newest: format });
     const bytes = changes.reduce((sum, change) => sum + sizeOf(change), 0);
@@ -274,14 +274,14 @@ export class ObjectHistory {
       value = undone(change, value);
     }
     const [first] = changes;
-    // Before its first creation there was none, as far as anybody knows; before a later one there may have been.
+    // The object is not known to have existed before its first creation; before a later one it may have.
     if (!value && !(first && first.beforeMs > 0)) return undefined;
     const reaches = value ? this.reaches(value, record, key) : (first as ObjectChange);
     if (isAfter(reaches, moment)) throw new HistoryGone(reaches);
     return value;
   }
 
-  /** From where on all changes are known; undefined for an object that is not known at all. */
+  /** Returns the point from which all changes are known; undefined for an unknown object. */
   reachOf(record: ObjectRecord | undefined, key: string): { revision: Revision; atMs: number } | undefined {
     let value = record?.value;
     for (const change of this.changesOf(key).toReversed()) value = undone(change, value);

@@ -36,15 +36,15 @@ export interface StoreEvent {
   readonly key: ObjectKey;
   /** The object after the write; for DELETED its last state, with the deletion's revision as resourceVersion. */
   readonly object: KubeObject;
-  /** The object before the write, so that a filtered watch can tell entering from leaving. */
+  /** The object before the write, so that a filtered watch can distinguish entering from leaving. */
   readonly previous: KubeObject | undefined;
   readonly revision: Revision;
 }
 
 export interface StoreWatcher {
   /**
-   * Wants only objects that have, or had until then, this value in a field; `of` tells an object's, the same for all
-   * who name the field. Others may be told nevertheless.
+   * Restricts the watch to objects that have, or until then had, this value in a field. `of` returns an object's value,
+   * and is the same for all watchers that name the field. Other objects may still be delivered.
    */
   readonly only?:
     { readonly field: string; readonly value: string; readonly of: (object: KubeObject) => string } | undefined;
@@ -63,8 +63,8 @@ export interface ObjectReader {
   list(group: string, resource: string, namespace?: string): readonly KubeObject[];
   /**
    * Delivers every event of the resource after `from`: those still in the history at once, the rest as they happen.
-   * Returns a function that ends the watch.
-   * Throws {@link RevisionGone} if the history does not reach back to `from` or that line was lost in a merge.
+   * Returns a function that ends the watch. Throws {@link RevisionGone} if the history does not reach back to `from`,
+   * or if `from` belongs to a history that lost in a merge.
    */
   watch(
     group: string,
@@ -75,7 +75,7 @@ export interface ObjectReader {
   ): () => void;
 }
 
-/** The history does not reach back to that revision (or the line was lost in a merge). */
+/** The history does not reach back to that revision (or the revision's history lost in a merge). */
 export class RevisionGone extends Error {
   readonly code = 'ERR_REVISION_GONE';
   constructor(
@@ -136,7 +136,7 @@ export interface ObjectStore extends ObjectReader {
   write(id: string, request: unknown): Promise<WriteReply>;
 }
 
-/** The store with something in front of its writes; all else goes to it as it comes. */
+/** Wraps the store's writes; all other calls pass through unchanged. */
 export function withWrite(store: ObjectStore, write: ObjectStore['write']): ObjectStore {
   return {
     get revision() {

@@ -27,7 +27,7 @@ export class ObjectTable {
   private oldestRevision: Revision = 0;
   private appliedRevision: Revision = 0;
   /**
-   * Numbers since the oldest revision that this line never gave out: those between `after` and `before`, oldest first.
+   * The revisions since the oldest that this history never assigned: those between `after` and `before`, oldest first.
    */
   private gaps: { readonly after: Revision; readonly before: Revision }[] = [];
 
@@ -85,8 +85,8 @@ export class ObjectTable {
   }
 
   /**
-   * The numbers between these two were not given out on this line. A watch that comes with one of them has followed
-   * another, which lost in a merge: it cannot know what happened here meanwhile.
+   * Records that the revisions between these two were not assigned in this history. A watch that resumes from one of
+   * them followed another history, which lost in a merge, so it cannot know what happened here meanwhile.
    */
   leftOut(after: Revision, before: Revision): void {
     this.gaps.push({ after, before });
@@ -106,8 +106,8 @@ export class ObjectTable {
   }
 
   /**
-   * Applies records in revision order and tells the watchers, one batch each. A record without value is a deletion;
-   * with `keepTombstone` false nothing is remembered of it.
+   * Applies records in revision order and notifies the watchers, one batch each. A record without a value is a
+   * deletion; with `keepTombstone` false nothing is remembered of it.
    */
   apply(
     changes: readonly {

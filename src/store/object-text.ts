@@ -5,7 +5,9 @@
  */
 import { stringifyJson } from '../base/json.js';
 
-/** Texts kept, about what is on its way to the disk at any moment; the oldest goes first. */
+/**
+ * How many texts are cached, roughly as many as are being written to disk at any moment; the oldest is evicted first.
+ */
 export const MAX_TEXTS = 2048;
 /** Longer ones (characters) are not kept, so that all of them together stay small. */
 const MAX_TEXT_CHARS = 16_384;
@@ -15,7 +17,7 @@ let recent = new Map<object, string>();
 let earlier = new Map<object, string>();
 let kept = MAX_TEXTS;
 
-/** For who writes little and has to save memory: the objects are kept with their texts. */
+/** Shrinks the cache, for a process that writes little and must save memory: the objects are kept with their texts. */
 export function keepFewTexts(): void {
   kept = 32;
 }

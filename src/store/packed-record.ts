@@ -34,7 +34,7 @@ class Pack {
   /** A pack as it came. */
   static from({ content, ends }: PackedRecords): Pack {
     const pack = new Pack();
-    // A copy: what comes is a view on a whole message.
+    // The content is copied, because the input is a view on a whole message.
     pack.content = new Uint8Array(content);
     pack.ends.push(...ends);
     return pack;
@@ -44,18 +44,18 @@ class Pack {
   add(encoded: Uint8Array): number {
     const parts = this.content as Uint8Array[];
     this.note(formatOf(encoded));
-    // A copy: what comes is mostly a view on a whole message.
+    // The record is copied, because the input is usually a view on a whole message.
     parts.push(new Uint8Array(encoded));
     const end = (this.ends.at(-1) ?? 0) + encoded.length;
     this.ends.push(end);
     if (parts.length === PACK_RECORDS || end >= PACK_BYTES) {
-      // Copied too: it comes in a buffer of many times its size.
+      // The result is copied too, because it arrives in a buffer many times its size.
       this.content = new Uint8Array(deflateRawSync(Buffer.concat(parts, end), { level: 1 }));
     }
     return this.ends.length - 1;
   }
 
-  /** One of the records is in that format. */
+  /** Notes that one of the records is in that format. */
   note(format: number): void {
     this.format = (this.format ?? format) === format ? format : 0;
   }
@@ -68,7 +68,7 @@ class Pack {
     return this.ends.length;
   }
 
-  /** To be sent, if it is full and all is in that format. */
+  /** Returns the pack for sending, if it is full and all its records are in that format. */
   packedIn(format: number): PackedRecords | undefined {
     const { content, ends } = this;
     return Array.isArray(content) || this.format !== format ? undefined : { content, ends };
@@ -76,8 +76,8 @@ class Pack {
 
   get(place: number): Uint8Array {
     if (Array.isArray(this.content)) return this.content[place] as Uint8Array;
-    // In one piece, which takes half the time of pieces of the usual size; with room to spare it knows that there is no
-    // other.
+    // Inflating in one chunk takes half the time of default-size chunks; the spare room shows that no other chunk
+    // follows.
     const chunkSize = (this.ends.at(-1) ?? 0) + 64;
     if (lastOpened?.pack !== this) {
       lastOpened = { pack: this, bytes: inflateRawSync(this.content, { chunkSize, maxOutputLength: chunkSize }) };
@@ -86,7 +86,7 @@ class Pack {
   }
 }
 
-/** Whoever lists goes from one to the next. */
+/** The last inflated pack, cached because a list reads records in sequence. */
 let lastOpened: { readonly pack: Pack; readonly bytes: Uint8Array } | undefined;
 
 export class PackedRecord {
@@ -103,7 +103,7 @@ export class PackedRecord {
   read(): ObjectRecord {
     if (this.pack) {
       const encoded = this.pack.get(this.place);
-      // Whether this build knows the format was looked at when it came.
+      // Whether this build supports the format was checked on receipt.
       const format = formatOf(encoded);
       this.record = decodeRecord(encoded, { oldest: format, newest: format });
       this.pack = undefined;
@@ -112,7 +112,8 @@ export class PackedRecord {
   }
 
   /**
-   * All that is packed with this record, if `next` are the others of them, in order, and all still rest in that format.
+   * Returns this record's whole pack, if `next` yields its other records in order, and all are still packed in that
+   * format.
    */
   packWith(next: (place: number) => HeldRecord | undefined, format: number): PackedRecords | undefined {
     const { pack } = this;
@@ -124,7 +125,7 @@ export class PackedRecord {
     return pack.packedIn(format);
   }
 
-  /** As it came, if it still rests and is in that format. */
+  /** Returns the record as it was received, if it is still packed and in that format. */
   encodedIn(format: number): Uint8Array | undefined {
     const encoded = this.pack?.get(this.place);
     return encoded && formatOf(encoded) === format ? encoded : undefined;
@@ -139,7 +140,7 @@ export const recordOf = (held: HeldRecord): ObjectRecord => (held instanceof Pac
 /** Whether it is an object's, and no tombstone. */
 export const isLive = (held: HeldRecord): boolean => held instanceof PackedRecord || held.value !== undefined;
 
-/** As `encodeRecord` has it. */
+/** Encodes the record as `encodeRecord` does. */
 export const encodeHeld = (held: HeldRecord, format: number = FIRST_FORMAT): Uint8Array =>
   held instanceof PackedRecord
     ? (held.encodedIn(format) ?? encodeRecord(held.read(), format))

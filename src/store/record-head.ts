@@ -1,6 +1,6 @@
 /**
- * What an encoded record is found and compared by, read without the rest: of a large state most records are never asked
- * for more. Values are skipped by their lengths (msgpack's specification, "Formats").
+ * The fields by which an encoded record is found and compared, read without the rest: in a large state, most records
+ * are never read further. Values are skipped by their lengths (msgpack's specification, "Formats").
  */
 import type { Revision } from './object-store.js';
 import type { Stamp } from './stamp.js';

@@ -179,7 +179,7 @@ export function desiredOf(value: KubeObject): Record<string, unknown> {
   return out;
 }
 
-/** Who owns what moves with every write of any part, and merges on its own. */
+/** Field ownership changes with every write to any part, and is merged separately. */
 const BESIDE_METADATA = new Set(['resourceVersion', 'managedFields']);
 
 const BESIDE_BODY = new Set(['metadata', 'status']);

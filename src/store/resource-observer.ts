@@ -14,7 +14,7 @@ export interface ObservedResource {
   readonly resource: string;
   /** The complete state; what was known before is void. */
   reset(objects: readonly KubeObject[]): void;
-  /** One change after that. */
+  /** Delivers one subsequent change. */
   changed(event: StoreEvent): void;
 }
 
@@ -58,7 +58,7 @@ export class ResourceObserver implements Service {
     try {
       followed.reset(objects);
     } catch {
-      // All but those that cannot be taken.
+      // Deliver the objects one by one, skipping those that the observer cannot accept.
       const { group, resource } = followed;
       followed.reset([]);
       for (const object of objects) {

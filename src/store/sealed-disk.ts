@@ -76,7 +76,7 @@ export class SealedDisk implements Disk {
     try {
       // Waits for earlier writes, which have the old key.
       await rewrite([]);
-      // The note first: with the old key alone, the store is then refused and not taken for damaged.
+      // The note is written first, so that with only the old key the store is refused rather than treated as damaged.
       const note = await this.get(META);
       if (note) await rewrite([[META, note]]);
       let batch: (readonly [string, Uint8Array])[] = [];
@@ -92,7 +92,7 @@ export class SealedDisk implements Disk {
         [batch, bytes] = [[], 0];
       }
       await rewrite(batch);
-      // Not empty, so that it is carried out: it forces out the unsynced writes that were passed over above.
+      // The batch is not empty, so that it is executed: it syncs the unsynced writes that were skipped above.
       await this.disk.write([{ type: 'del', key: NO_KEY }], { sync: true });
     } finally {
       this.written = undefined;

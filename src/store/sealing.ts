@@ -35,7 +35,7 @@ const PATH = Buffer.from('/secrets/');
 const KIND = Buffer.from('"Secret"');
 const isNameByte = (byte: number) =>
   (byte >= 0x61 && byte <= 0x7a) || (byte >= 0x41 && byte <= 0x5a) || (byte >= 0x30 && byte <= 0x39);
-/** Before a text of 32 to 255 bytes in msgpack, and then its length. */
+/** The msgpack marker for a string of 32 to 255 bytes; the length follows it. */
 const SHORT_TEXT = 0xd9;
 
 /**

@@ -40,7 +40,7 @@ export class SortedKeys {
     }
   }
 
-  /** One with the same keys. */
+  /** Returns a copy with the same keys. */
   copy(): SortedKeys {
     const copy = new SortedKeys();
     copy.blocks = this.blocks.map((block) => [...block]);

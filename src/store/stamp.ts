@@ -12,7 +12,7 @@ import { createHash } from 'node:crypto';
 
 export type Stamp = string & { readonly __brand: 'Stamp' };
 
-/** Before every real stamp. */
+/** A stamp that sorts before every real stamp. */
 export const NO_STAMP = '0'.repeat(32) as Stamp;
 
 const COUNTER_LIMIT = 0xffff;

@@ -18,7 +18,7 @@ class ResourceIndex {
   private readonly keys: SortedKeys;
   private readonly objects = new Map<string, HeldRecord>();
 
-  /** With the keys of another, whose objects have to be {@link put}. */
+  /** Copies the keys of `from`, whose objects must then be {@link put}. */
   constructor(from?: ResourceIndex) {
     this.keys = from ? from.keys.copy() : new SortedKeys();
   }

@@ -16,11 +16,12 @@ export interface HeadReader {
 }
 
 /**
- * Appended writes that are not acknowledged yet, newest per key. `undefined`: deleted. Bounded by the frames under way.
+ * Appended writes that are not acknowledged yet, newest per key; `undefined` marks a deletion. The size is bounded by
+ * the frames in flight.
  */
 export class Overlay implements HeadReader {
   private readonly entries = new Map<string, { value: KubeObject | undefined; revision: Revision }>();
-  /** The keys above by `group/resource`: a list must not cost more for what else is under way. */
+  /** The keys above by `group/resource`, so that other writes in flight do not make a list more expensive. */
   private readonly keys = new Map<string, Set<string>>();
 
   constructor(private readonly below: HeadReader) {}

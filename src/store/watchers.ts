@@ -1,6 +1,6 @@
 /**
- * Who watches what, found without asking everybody: a cluster of a thousand nodes has a thousand watches on pods, each
- * of which wants those of one node. Synchronous.
+ * An index of watches, so that an event need not be offered to all of them: a cluster of a thousand nodes has a
+ * thousand watches on pods, each for the pods of one node. Synchronous.
  */
 import type { StoreEvent, StoreWatcher } from './object-store.js';
 import { resourceOf } from './table-contents.js';
@@ -103,7 +103,7 @@ export class Watchers {
     for (const [name, list] of byResource) this.resources.get(name)?.notify(list);
   }
 
-  /** All watches are over. */
+  /** Ends all watches. */
   end(): void {
     const ended = [...this.resources.values()].flatMap((watches) => [...watches.everybody()]);
     this.resources.clear();

@@ -26,13 +26,13 @@ export class WorkSlices {
     this.endMs = clock.monotonicMs() + SLICE_MS;
   }
 
-  /** After each step: whether others should have a turn now. */
+  /** Called after each step; returns whether the caller should yield now. */
   isOver(): boolean {
     this.steps += 1;
     return this.steps >= this.maxSteps || this.clock.monotonicMs() >= this.endMs;
   }
 
-  /** This many steps more were done. */
+  /** Counts this many more completed steps. */
   add(steps: number): void {
     this.steps += steps;
   }

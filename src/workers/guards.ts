@@ -12,7 +12,9 @@ export const workerGuards: WorkerGuards = {
   takesOver: isLeftToWorkerRestriction,
 };
 
-/** Returns what says which objects are a worker's. Throws if the API was made without {@link workerGuards}. */
+/**
+ * Returns the sources that determine a worker's objects. Throws if the API was created without {@link workerGuards}.
+ */
 export function workerScopesOf({ workerAuthorizer }: Pick<ApiPipeline, 'workerAuthorizer'>): ScopeSources {
   if (!(workerAuthorizer instanceof WorkerAuthorizer))
     throw new Error('the API was made without the guards of workers');

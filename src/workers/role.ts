@@ -33,14 +33,14 @@ export const preparePromotion = (dataDir: string, token: string): Promise<void> 
 export const prepareDemotion = (dataDir: string, token: string): Promise<void> =>
   save(join(dataDir, DEMOTION_FILE), token);
 
-/** Once the agent has started. */
+/** The result is valid once the agent has started. */
 export const isWorker = (dataDir: string): boolean => existsSync(join(dataDir, WORKER_FILE));
 
 function isWorkerToken(text: string | undefined): boolean {
   try {
     return text !== undefined && parseToken(text, 0).worker === true;
   } catch {
-    // Whoever joins with it says what is wrong.
+    // The code that joins with the token reports what is wrong with it.
     return false;
   }
 }
@@ -82,7 +82,7 @@ export async function takeRole<Config extends RoleSettings>(
     }
   }
 
-  // One attempt: if it fails, the start after it is a worker's again.
+  // Promotion is attempted once: if it fails, the next start is as a worker again.
   const promotion = await read(join(dataDir, PROMOTION_FILE));
   await rm(join(dataDir, PROMOTION_FILE), { force: true });
   if (promotion !== undefined) {

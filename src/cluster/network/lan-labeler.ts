@@ -24,8 +24,8 @@ export interface LanLabelerDeps extends ControllerDeps {
 }
 
 /**
- * A plan must stand for this long before it is written: a neighbour looks distant until its link has been probed. In
- * milliseconds.
+ * How long a plan must be stable before it is written, in milliseconds: a neighbour seems distant until its link has
+ * been probed.
  */
 export const LAN_SETTLE_MS = 10_000;
 /** Networks change without an event here (a new IPv6 prefix). In milliseconds. */

@@ -53,7 +53,7 @@ export function planLan({ self, networks, neighbours, distant }: LanFacts): LanP
   const link =
     trusted.map(lanOf).find((name) => name !== undefined && isLabelValue(name)) ??
     newName(local[0] ?? self, new Set(distant.map(lanOf)));
-  // A label that differs from the link's name is somebody's choice.
+  // A label that differs from the link's name was set deliberately.
   const chosenZone = (node: Node) => (zoneOf(node) === lanOf(node) ? undefined : zoneOf(node));
   const zone = [self, ...local].map(chosenZone).find((name) => name !== undefined) ?? link;
   const annotations = { [LAN_ANNOTATION]: link, [LAN_NETWORKS_ANNOTATION]: networks.join(',') };

@@ -49,9 +49,9 @@ export const isTunneled = (path: PathStatus): boolean => !path.sameLink && usesT
 interface Mapping {
   readonly internal: string | undefined;
   readonly podNetwork: string | undefined;
-  /** For the agent's own servers. */
+  /** Whether the agent's own servers are reached through the tunnel. */
   readonly tunneled: boolean;
-  /** Its InternalIP does not lead to it from here. */
+  /** The node is not reachable from here at its InternalIP. */
   readonly hidden: boolean;
 }
 
@@ -98,7 +98,7 @@ export class NodeAddresses {
     return () => void this.listeners.delete(listener);
   }
 
-  /** To be called when paths, connections or Nodes' addresses have changed. */
+  /** Must be called when paths, connections or Nodes' addresses have changed. */
   update(view: Pick<PathView, 'paths'>): void {
     const paths = view.paths();
     const { remoteHosts, mappings: before } = this;

@@ -37,7 +37,10 @@ export interface NodePaths {
 }
 
 const ALL_ADDRESSES = '0.0.0.0';
-/** For changes that no event reports: a Node's address, a connection that replaced a relayed one. In milliseconds. */
+/**
+ * The refresh interval in milliseconds, for changes that no event reports: a Node's address, or a connection that
+ * replaced a relayed one.
+ */
 const REFRESH_MS = 5_000;
 const NO_PATHS: Pick<PathView, 'paths'> = { paths: () => [] };
 
@@ -54,7 +57,7 @@ export function createNodePaths(parts: NodePathsParts): NodePaths {
     const update = () => {
       addresses.update(view);
       const node = nodes.get('', nodeName);
-      // Also on a shared link: the other node may not see it as one.
+      // This also applies on a shared link, because the other node may not see the link as shared.
       const own = node && view.paths().some(usesTunnel) ? podNetworkAddress(node) : undefined;
       if (own !== undefined) for (const forwarder of forwarders) forwarder.listenAt(own);
     };

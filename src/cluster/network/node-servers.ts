@@ -31,7 +31,7 @@ export class NodeServers {
     });
   }
 
-  /** With this peer's certificate. Undefined when no address is known. */
+  /** Returns connection options with this peer's certificate, or undefined when no address is known. */
   kubelet(name: string): ServerOptions | undefined {
     const node = this.deps.nodeOf(name);
     const { address = node && internalIp(node), kubeletPort } = this.attributes(name);
@@ -43,7 +43,7 @@ export class NodeServers {
     return this.options(name, address, apiPort);
   }
 
-  /** Those of the live peer that is this node. They tell of a new address sooner than the Node does. */
+  /** Returns the attributes of the live peer that is this node. They show a new address sooner than the Node does. */
   private attributes(name: string) {
     const holders = this.deps.membership.members().filter((one) => one.name === name && one.liveness !== 'dead');
     return holders.map(attributesOf).find(({ displaced }) => displaced !== true) ?? {};

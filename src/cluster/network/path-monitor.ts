@@ -28,9 +28,9 @@ export interface PathMonitorDeps extends ControllerDeps {
 
 const CONDITION = 'NetworkUnavailable';
 const UNREACHABLE = 'PodsUnreachable';
-/** A path is reported after it was broken for this long, which leaves time to find another. In milliseconds. */
+/** How long a path must be broken before it is reported, in milliseconds. This leaves time to find another. */
 export const BROKEN_MS = 5_000;
-/** The verdict must stand for this long, because the reports of the nodes arrive one by one. In milliseconds. */
+/** How long the verdict must be stable, in milliseconds, because the nodes' reports arrive one by one. */
 export const SETTLE_MS = 5_000;
 const RECHECK_MS = 1_000;
 const NAMES_IN_MESSAGE = 5;

@@ -1,6 +1,6 @@
 /**
- * Collects every node's paths on request. The question travels over the agents' connections, so it is answered also
- * when the pod network is broken, and nothing is stored or sent while nobody asks.
+ * Collects every node's paths on request. The request travels over the agents' connections, so it is answered even when
+ * the pod network is broken, and nothing is stored or sent between requests.
  */
 import type { Cancel, Clock } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
@@ -16,7 +16,7 @@ export interface PathReportsDeps {
   readonly clock: Clock;
   readonly membership: Pick<MembershipView, 'self' | 'members'>;
   readonly transport: Pick<Transport, 'send' | 'onMessage'>;
-  /** This node's paths; with `test`, after it has tried them. Does not reject. */
+  /** Returns this node's paths; with `test`, it tests them first. Never rejects. */
   readonly ownPaths: (test: boolean) => Promise<readonly ReportedPath[]>;
 }
 
@@ -63,7 +63,7 @@ function decode(bytes: Uint8Array): Readonly<Record<string, unknown>> | undefine
 
 export class PathReports implements Service {
   readonly name = 'network/reports';
-  /** By peer and number of the question. */
+  /** Pending requests, by peer and request number. */
   private readonly waiting = new Map<string, (paths: readonly ReportedPath[] | undefined) => void>();
   private asked = 0;
   private cancel: Cancel | undefined;

@@ -1,14 +1,16 @@
-/** What a peer tells all others about its paths, as the attribute `paths`. It is small and changes rarely. Pure. */
+/**
+ * The path summary that a peer publishes to all others as the attribute `paths`. It is small and changes rarely. Pure.
+ */
 import { parseAddress, specialRangeOf } from '../../base/ip-address.js';
 import { isRecord } from '../../base/is-record.js';
 import type { Member } from '../../p2p/membership-view.js';
 
 export interface PathSummary {
-  /** Its address in the pod network, if some node reaches it through a tunnel. */
+  /** The node's address in the pod network, if some node reaches it through a tunnel. */
   readonly address?: string;
   /** Live nodes whose pods it has not reached for some time. */
   readonly unreachable?: readonly string[];
-  /** Its Node has the condition NetworkUnavailable. */
+  /** The peer's Node has the condition NetworkUnavailable. */
   readonly unavailable?: boolean;
 }
 

@@ -18,7 +18,7 @@ import { createNodePaths, type NodePaths, type NodePathsParts } from './node-pat
 export interface Sites extends Pick<NodePaths, 'forNode'> {
   readonly addresses: NodeAddresses;
   readonly servers: NodeServers;
-  /** To be started before the mesh. */
+  /** Must be started before the mesh. */
   readonly reports: PathReports;
   /** Lines for `skein status`. */
   warnings(): string[];

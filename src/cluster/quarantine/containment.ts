@@ -29,7 +29,7 @@ export interface WatchdogHandle {
 }
 
 export interface Containment {
-  /** To be started after the store and before any supervised component. */
+  /** Must be started after the store and before any supervised component. */
   readonly services: readonly Service[];
   readonly supervisor: Supervisor;
   /** Lines for `skein status`. */
@@ -64,7 +64,8 @@ export function createContainment(
 }
 
 /**
- * For the store, which must not go on from a half-made change: an exception in one of its timers restarts the agent.
+ * Returns a clock for the store, which must not continue from a partial change: an exception in one of its timers
+ * restarts the agent.
  */
 export function failStopClock(clock: Clock, watchdog: Pick<WatchdogHandle, 'crash'>): Clock {
   const guarded = (callback: () => void) => () => {

@@ -51,7 +51,7 @@ export class IncidentReporter {
     if (suspicion) void suspicion.sent.then(() => this.deps.peers.delete(suspicionName(suspicion.id)));
   }
 
-  /** `known` resolves when the other peers know of the item, or cannot be told. */
+  /** `known` resolves when the other peers know of the item, or cannot be notified. */
   convict(label: string, blame: Blame): { readonly record: QuarantineRecord; readonly known: Promise<void> } {
     const { files, peers, log } = this.deps;
     if (this.suspicion?.runId !== blame.run.id) this.withdraw();

@@ -9,7 +9,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { TlsMaterial } from '../../base/tls.js';
 import { RECORD_NAMESPACE, toConfigMap, type QuarantineRecord } from './record.js';
 
-/** What the agent thread tells the watchdog in advance. */
+/** The contact details that the agent thread sends to the watchdog in advance. */
 export interface PeerContacts {
   readonly servers: readonly { readonly host: string; readonly port: number; readonly servername?: string }[];
   /** The certificate of a client that may write the records. */
@@ -18,7 +18,7 @@ export interface PeerContacts {
 
 const PATH = `/api/v1/namespaces/${RECORD_NAMESPACE}/configmaps`;
 const TIMEOUT_MS = 10_000;
-/** One is enough; the second is for the case that the first is down too. */
+/** One peer is enough; the second is a fallback in case the first is down too. */
 const PEERS_ASKED = 2;
 
 export class PeerNotifier {

@@ -1,4 +1,4 @@
-/** Which work is skipped, given the quarantine records and the time. Pure; every peer comes to the same result. */
+/** Decides which work is skipped, given the quarantine records and the time. Pure; every peer gets the same result. */
 import { createHash } from 'node:crypto';
 import { backoffMs } from '../../base/backoff.js';
 import { isTakenBack, rfc3339 } from '../../base/clock.js';
@@ -70,12 +70,12 @@ export function hasExpired({ state, object, sinceMs }: QuarantineRecord, nowMs: 
 }
 
 export class QuarantineRules {
-  /** By the uid of the object, or by the key of work without one. */
+  /** Records by the object's uid, or by the work's key if it has none. */
   private readonly byItem = new Map<string, QuarantineRecord[]>();
   private readonly byTemplate = new Map<string, QuarantineRecord[]>();
   private readonly suspended: readonly Suspension[];
 
-  /** To be recreated when the records change. */
+  /** The instance must be recreated when the records change. */
   constructor(
     readonly records: readonly QuarantineRecord[],
     nowMs: number,

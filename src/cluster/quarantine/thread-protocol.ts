@@ -1,4 +1,4 @@
-/** What the main thread, which is the watchdog, and the agent thread tell each other. */
+/** The messages between the main thread, which is the watchdog, and the agent thread. */
 import type { PeerContacts } from './peer-notifier.js';
 import type { QuarantineRecord } from './record.js';
 import type { ThreadFacts } from '../../host/watchdog/judge.js';
@@ -17,9 +17,9 @@ export type FromAgentThread =
   | { readonly type: 'loaded'; readonly facts: ThreadFacts; readonly threadPath: string | undefined }
   | { readonly type: 'contacts'; readonly contacts: PeerContacts }
   | { readonly type: 'progress' | 'ready' }
-  /** It has stopped in good order; with an error if it could not start or go on, which a restart would not cure. */
+  /** The agent stopped cleanly; with an error if it could not start or continue, which a restart would not fix. */
   | { readonly type: 'ended'; readonly error: Error | undefined }
-  /** Its state cannot be trusted any more. */
+  /** The agent's state can no longer be trusted. */
   | { readonly type: 'crashed'; readonly reason: string };
 
 /** The only message to the agent thread: stop in good order. */

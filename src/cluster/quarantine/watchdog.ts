@@ -21,13 +21,18 @@ import { STOP, type AgentThreadData, type FromAgentThread } from './thread-proto
 
 /** Milliseconds between samples: normally, and while a run has the thread. */
 const SAMPLE_MS = { idle: 100, busy: 20 } as const;
-/** Terminating the thread closes its connections, and roles fail over at once: the others get this long to hear why. */
+/**
+ * How long the other peers get to learn the reason: terminating the thread closes its connections, and roles fail over
+ * at once.
+ */
 const NOTICE_MS = 200;
-/** A thread in native code cannot be terminated. After this long the whole process is replaced. */
+/** The timeout after which the whole process is replaced, because a thread in native code cannot be terminated. */
 const TERMINATE_MS = 10_000;
-/** The process gives up at this many restarts within the window for which no item could be quarantined. */
+/** The process gives up after this many restarts within the window for which no item could be quarantined. */
 const UNEXPLAINED = { restarts: 5, windowMs: 10 * 60_000 } as const;
-/** As much as the main thread has, so that the depth at which recursion fails does not depend on the thread. */
+/**
+ * The same stack size as the main thread's, so that the depth at which recursion fails does not depend on the thread.
+ */
 const STACK_MB = 1.2;
 /** With V8's default a busy agent takes up to 100 MiB more, and writes are no faster. */
 const YOUNG_GENERATION_MB = 24;
@@ -80,7 +85,7 @@ export async function runWatched(
   }
 }
 
-/** One life of the agent thread. */
+/** One run of the agent thread. */
 class WatchedThread {
   private readonly board = new WorkBoard();
   private readonly outcome = deferred<Outcome>();
@@ -88,7 +93,7 @@ class WatchedThread {
   private cpu: ThreadCpu | undefined;
   private cancelSample: Cancel | undefined;
   private isOver = false;
-  /** When the other peers know what they need to before the thread goes. */
+  /** Resolves when the other peers have been notified, which should happen before the thread is terminated. */
   private notified: Promise<void> = Promise.resolve();
 
   constructor(
@@ -187,7 +192,7 @@ class WatchedThread {
     }
   }
 
-  /** False if there is nobody to blame, or the run has ended meanwhile. */
+  /** Returns false if there is nothing to blame, or the run has already ended. */
   private convict(blame: Blame | undefined): boolean {
     const label = blame && this.board.labelOf(blame.run);
     if (!blame || label === undefined) return false;

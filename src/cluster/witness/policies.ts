@@ -4,8 +4,8 @@ import type { KindPolicies } from '../../store/kind-policy.js';
 import { createKindPolicies } from '../kind-policies.js';
 
 /**
- * As every peer's, but that Secrets, which are sealed here, are one value each. The kinds themselves are asked for by
- * merges alone, which others do.
+ * Returns the same policies as on every peer, except that each Secret, being sealed here, is a single value. Only
+ * merges need the kinds themselves, and other peers perform those.
  */
 export function witnessPolicies(): KindPolicies {
   const policies = createKindPolicies({ all: () => KindRegistry.load().all() });

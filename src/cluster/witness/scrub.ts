@@ -24,7 +24,7 @@ const within = (key: string, [from, to]: readonly [string, string]) => key >= fr
 const scrubbedEntry = (key: string, value: Uint8Array) =>
   within(key, RECORD_RANGE) && isSecret(key.slice(RECORD_RANGE[0].length)) ? scrubbed(value) : undefined;
 
-/** To be called before the store at `path` is opened. */
+/** Must be called before the store at `path` is opened. */
 export async function scrubStore(
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
   path: string,
@@ -38,7 +38,7 @@ export async function scrubStore(
     let count: number | undefined;
     try {
       await disk.open();
-      // Also after the first time: a rollback may have brought clear text back.
+      // The check runs after the first scrub too, because a rollback may have brought clear text back.
       if (!existsSync(done) || (await hasClearText(disk))) count = await copyScrubbed(disk, copy);
     } catch (error) {
       // The replica sets a damaged store aside, and removeDamagedStores deletes it.

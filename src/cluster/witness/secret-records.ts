@@ -25,7 +25,7 @@ export interface EncodedRecord {
   readonly pending: readonly (readonly [Stamp, string?])[];
 }
 
-/** What identifies an object stays readable: the store goes by it. */
+/** The fields that identify an object stay readable, because the store depends on them. */
 export function sealedObject({ apiVersion, kind, metadata }: KubeObject, sealed: string): string {
   const { name, namespace, uid, resourceVersion } = metadata;
   return JSON.stringify({ apiVersion, kind, metadata: { name, namespace, uid, resourceVersion }, sealed });

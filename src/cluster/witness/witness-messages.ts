@@ -37,7 +37,7 @@ export interface Sealer {
   record(bytes: Uint8Array): Uint8Array;
 }
 
-/** What a witness may be told: what a follower needs, with frames and records sealed. */
+/** The messages that a witness may receive: what a follower needs, with frames and records sealed. */
 export const toWitness = (seal: Sealer): Allowlist => ({
   state: { state: 'plain' },
   prepare: { epoch: 'plain', component: 'plain', removed: 'plain', succeeds: 'plain' },
@@ -103,7 +103,10 @@ function peerState(state: MessageOf<'state'>['state']): MessageOf<'state'>['stat
   return { ...state, epoch: epoch(state.epoch), head: position(state.head) };
 }
 
-/** What a witness may say: what a follower answers. It cannot write, read, stand for election or act as a sequencer. */
+/**
+ * The messages that a witness may send: a follower's responses. It cannot write, read, run for election or act as a
+ * sequencer.
+ */
 export const FROM_WITNESS: Allowlist = {
   state: { state: peerState },
   promise: { epoch, head: position },

@@ -10,7 +10,7 @@ function guarded(message: Message): Message {
     return rest;
   }
   if (message.t !== 'sync-offer') return message;
-  // A scrubbed record has no content to give back: it is asked for instead.
+  // A scrubbed record has no content to return, so it is requested instead.
   const wants = [...message.wants];
   const records = message.records.filter((bytes) => {
     const { key, value } = unseal(bytes) as EncodedRecord;

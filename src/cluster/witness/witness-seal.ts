@@ -55,7 +55,7 @@ export class WitnessSeal {
     return rewritten(bytes, (message) => filtered(this.outgoing, message));
   }
 
-  /** What a witness says, as a full peer understands it; undefined when it may not say that. */
+  /** Converts a witness's message to the form that a full peer reads; undefined when a witness may not send it. */
   opened(bytes: Uint8Array): Uint8Array | undefined {
     return rewritten(bytes, (sent) => {
       const message = filtered(FROM_WITNESS, sent);

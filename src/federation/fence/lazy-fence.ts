@@ -18,7 +18,7 @@ import type { NodeDeps } from '../../node/kubelet/node-kubelet.js';
 
 export interface Fence {
   readonly service: Service;
-  /** For the kubelet. */
+  /** The runtime for the kubelet to use. */
   readonly runtime: Runtime;
   /** Adds the fence's kills to those for which a container gets no back-off. */
   readonly claims: ClaimMounter;

@@ -25,7 +25,7 @@ export interface NamespaceFenceDeps {
   /** Whether the kubelet has a pod of the namespace that has not ended. */
   readonly hasPods: (namespace: string) => boolean;
   readonly permits: (hooks: Pick<NodePermitsDeps, 'isWanted' | 'onChange'>) => Permits;
-  /** Its "volumes" are namespaces. */
+  /** The guard's "volumes" are namespaces. */
   readonly guard: (containersOf: (namespace: string) => readonly string[]) => Guard;
 }
 
@@ -36,7 +36,7 @@ interface Fenced {
   isListed: boolean;
   /** The deadline that running containers have. */
   deadlineMs: number | undefined;
-  /** What the guard was last told. */
+  /** The state last sent to the guard. */
   guarded: string | undefined;
   /** Wall clock: when the agent itself last stopped containers. */
   stoppedAtMs: number;
@@ -82,7 +82,10 @@ export class NamespaceFence implements Service {
     return isListed && (this.permits.untilMs(namespace) ?? Infinity) > this.deps.clock.monotonicMs();
   }
 
-  /** To be called right before a container starts. False: it must not. Rejects if the guard cannot be told of it. */
+  /**
+   * Must be called right before a container starts. Returns false if it must not start. Rejects if the guard cannot be
+   * notified.
+   */
   async admit(namespace: string, id: string): Promise<boolean> {
     if (!(await this.mayStart(namespace))) return false;
     this.stateOf(namespace)?.ids.add(id);

@@ -13,7 +13,7 @@ export function nodeFence(deps: NodeFenceDeps, nodeName: string, dataDir: string
   return new NamespaceFence({
     ...deps,
     permits: (hooks) => new NodePermits({ ...deps, ...hooks }, nodeName),
-    // In a directory of its own: the volumes' watcher may be that of an earlier release.
+    // The guard has its own directory, because the volumes' watcher may belong to an earlier release.
     guard: (containersOf) =>
       new WriterGuard(
         {

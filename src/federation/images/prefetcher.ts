@@ -1,7 +1,7 @@
 /**
  * Keeps the images of dormant namespaces on nodes of the standby: on those with copies of its volumes, and on at least
- * three. Other nodes get them from these. Images are looked for again every minute, since a node may collect them and a
- * tag may move.
+ * three. Other nodes get them from these. Images are checked again every minute, since a node may garbage-collect them
+ * and a tag may move.
  */
 import { waitAtMost } from '../../base/at-most.js';
 import type { Clock } from '../../base/clock.js';
@@ -32,7 +32,10 @@ const MAX_IMAGES = 256;
 /** The most concurrent fetches of one namespace. */
 const MAX_FETCHES = 4;
 const [AGAIN_MS, RETRY_MS] = [60_000, 10_000];
-/** A new holder of the role looks before it reports as missing what the nodes have had all along. */
+/**
+ * How long a new holder of the role waits for the first check, so that it does not report images as missing that the
+ * nodes already have.
+ */
 const FIRST_LOOK_MS = 2_000;
 
 interface Fetched {
@@ -110,7 +113,7 @@ export class Prefetcher {
     try {
       await copyImage({ link, registry: await registry(), signal }, image.repository, image.reference);
     } catch (error) {
-      // Without the home, what is here is what will run.
+      // When the home is unreachable, the image that is already here will run.
       if (!(error instanceof ApiError && (error.code === 503 || error.code === 504))) throw error;
     }
   }

@@ -107,7 +107,7 @@ export async function copyImage(
     if (await registry.blob(repository, blob.digest).catch(unlessUnknown)) continue;
     check();
     const stream = await link.openStream(BLOB, { repository: repository.path, reference: blob.digest }, { signal });
-    // Its reader sees the error.
+    // The stream's reader sees the error.
     stream.on('error', () => undefined).end();
     await registry.addBlob(repository.namespace, blob, stream).finally(() => stream.destroy());
   }

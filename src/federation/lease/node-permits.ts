@@ -119,7 +119,7 @@ export class NodePermits implements Service {
     const states = this.states.list();
     const known = states.map(({ metadata }) => metadata.uid ?? '').sort();
     const wants = states.flatMap(({ metadata }) => metadata.labels?.[FENCED] ?? []).filter(isWanted);
-    // A permit is given up before the request says so.
+    // A permit is released before the request reports its release.
     for (const namespace of this.deadlines.keys()) {
       if (wants.includes(namespace)) continue;
       this.deadlines.delete(namespace);

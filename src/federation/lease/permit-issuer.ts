@@ -1,6 +1,6 @@
 /**
- * The controller's side of fencing (see `api/federation/fencing.ts`): answers the nodes' requests, and tells what they
- * acknowledged.
+ * The controller's side of fencing (see `api/federation/fencing.ts`): answers the nodes' requests, and reports what
+ * they acknowledged.
  */
 import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
@@ -38,7 +38,7 @@ export class PermitIssuer implements Service {
     return this.leases.stop();
   }
 
-  /** Nodes that have not said that they enforce the state Lease with this uid. */
+  /** Returns the nodes that have not confirmed that they enforce the state Lease with this uid. */
   async unenforcing(uid: string): Promise<string[]> {
     await this.leases.synced;
     const enforces = (node: string) =>

@@ -8,7 +8,7 @@ export interface PermitRequest {
   readonly known: readonly string[];
   /** Namespaces that need a permit. The node has given up all others. */
   readonly wants: readonly string[];
-  /** Those of them for which it has one. */
+  /** The wanted namespaces for which the node holds a permit. */
   readonly holds: readonly string[];
 }
 

@@ -39,8 +39,8 @@ export const outranks = (one: Pick<Register, 'holder' | 'epoch'>, other: Pick<Re
   one.epoch > other.epoch || (one.epoch === other.epoch && one.holder < other.holder);
 
 /**
- * Whether the home's word is that it stops its pods. If two registers differ, nothing tells which of them it renewed
- * last.
+ * Whether the home has declared that it stops its pods. If two registers differ, there is no way to know which of them
+ * it renewed last.
  */
 export function areArmed(registers: readonly (Register | undefined)[], home: string, epoch: number): boolean {
   const renewed = registers.filter((one) => one?.holder === home && one.epoch >= epoch);

@@ -1,6 +1,6 @@
 /**
- * The monotonic clock stands still while a machine is suspended, so a lease or permit from before would seem valid
- * afterwards. The wall clock goes on. It may also just have been set: so this only prevents starts until the next
+ * The monotonic clock stops while a machine is suspended, so an earlier lease or permit would seem valid afterwards.
+ * The wall clock keeps running, but it may also just have been set. So this only prevents starts until the next
  * renewal, and never stops a container.
  */
 import type { Clock } from '../../base/clock.js';

@@ -154,7 +154,7 @@ export class Administration {
       if (!remote) throw badRequest('its description is invalid');
       return { address, remote };
     } catch (error) {
-      // Not with the other cluster's code: a 401 would read as this cluster refusing the administrator.
+      // The other cluster's status code is not passed on: a 401 would read as this cluster refusing the administrator.
       throw badRequest(`the other cluster did not accept the link: ${errorText(error)}`);
     } finally {
       cancel();

@@ -1,4 +1,4 @@
-/** What a cluster tells a linked one about itself, and the checks of everything in it. Pure. */
+/** The description that a cluster sends to a linked one, and the validation of all its fields. Pure. */
 import { X509Certificate } from 'node:crypto';
 import { badRequest } from '../../api/errors.js';
 import { dns1123Label, dns1123Subdomain } from '../../api/names.js';

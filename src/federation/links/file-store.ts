@@ -82,7 +82,7 @@ export class FileStore implements RecordStore {
     }
   }
 
-  /** One change at a time, each followed by a reload. */
+  /** Runs one change at a time, each followed by a reload. */
   private inTurn(change: () => Promise<boolean>): Promise<boolean> {
     const done = this.last.then(async () => {
       const changed = await change();

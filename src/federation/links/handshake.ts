@@ -29,7 +29,7 @@ export const VERSIONS: readonly number[] = [1];
 export const HANDSHAKE_MS = 10_000;
 export const MAX_GREETING_BYTES = 16 * 1024;
 const PROTOCOL = 'skein-link';
-/** Before the next address is tried beside the earlier ones. */
+/** The delay before the next address is tried in parallel with the earlier ones. */
 const STAGGER_MS = 250;
 const [SERVER_AUTH, CLIENT_AUTH] = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2'];
 
@@ -67,7 +67,7 @@ export async function dial(
     const socket = tied(connect({ ...options, socket: carrier }), carrier);
     await once(socket, 'secureConnect', { signal });
     const connection = verified(socket);
-    // In TLS 1.3 a client finishes before the server has judged its certificate.
+    // In TLS 1.3 a client finishes before the server has verified its certificate.
     checkReply(await readMessage(socket, MAX_GREETING_BYTES));
     return connection;
   } catch (error) {
@@ -131,7 +131,7 @@ function upgrade(address: string, signal: AbortSignal): Promise<Duplex> {
 
 /**
  * Tries the addresses in order, overlapping, and resolves with the first connection. Rejects with a 503 that names one
- * failure: a refusal if there was one, since that says more than an address that leads nowhere.
+ * failure: a refusal if there was one, since that is more informative than an unreachable address.
  */
 export function dialAny(
   clock: Clock,

@@ -32,7 +32,7 @@ export const CLUSTERPROPERTIES: ResourceRef = {
 };
 const CLUSTER_ID = 'cluster.clusterset.k8s.io';
 const HEALTHY = 'ControlPlaneHealthy';
-/** Repairs what somebody else has changed or deleted. */
+/** The resync interval. A resync repairs what another client has changed or deleted. */
 const RESYNC_MS = 60_000;
 
 export const DEFINITIONS: readonly Definition[] = [

@@ -1,4 +1,6 @@
-/** All links on this peer. It follows the stored records, takes incoming connections, and runs the heartbeats. */
+/**
+ * Manages all links on this peer: follows the stored records, accepts incoming connections, and runs the heartbeats.
+ */
 import { createHash } from 'node:crypto';
 import type { Duplex } from 'node:stream';
 import { ApiError } from '../../api/errors.js';
@@ -39,7 +41,7 @@ export interface LinkManagerDeps {
   readonly kind: Description['kind'];
   readonly nodeName: string;
   readonly version: string;
-  /** This peer's certificate and its cluster's CAs, as they are now. */
+  /** Returns this peer's current certificate and its cluster's current CAs. */
   readonly tls: () => TlsMaterial;
   /** Where this cluster's API may be reached; with `first`, that `HOST[:PORT]` before the others. */
   readonly addresses: (first?: string) => readonly string[];
@@ -57,7 +59,7 @@ export class LinkManager implements Links, Service {
   private readonly handshakes = new Set<Duplex>();
   private cancels: Cancel[] = [];
   private isRunning = false;
-  /** What listeners were last told about. */
+  /** The state of which listeners were last notified. */
   private notifiedState: readonly unknown[] = [];
   private readonly connectedGauge;
 

@@ -24,7 +24,7 @@ export interface Grants {
 export interface CallOptions {
   /** The node name of the remote peer that must answer; any peer unless given. */
   readonly peer?: string | undefined;
-  /** Until the response, or until the stream is accepted; 10,000 unless given. */
+  /** The timeout until the response, or until the stream is accepted; 10,000 by default. */
   readonly timeoutMs?: number | undefined;
   /** Cancels the call. It has no effect on a stream that is already open. */
   readonly signal?: AbortSignal | undefined;
@@ -37,11 +37,13 @@ export interface Link extends Grants {
   readonly clusterId: string;
   /** A witness has no API, pods or namespaces. */
   readonly kind: 'cluster' | 'witness';
-  /** What the other side last said that it grants to this cluster. For messages only: never authorize by it. */
+  /**
+   * The grants to this cluster that the other side last reported. Use them for messages only, never for authorization.
+   */
   readonly remote: Grants;
   /** Node names of the other cluster's peers, as last heard. */
   readonly peers: readonly string[];
-  /** The other cluster said that it has removed the link, so its silence does not mean that it is down. */
+  /** The other cluster reported that it has removed the link, so its silence does not mean that it is down. */
   readonly isUnlinked: boolean;
   /**
    * Monotonic milliseconds since a peer of the other cluster was last heard, directly or through another peer of this

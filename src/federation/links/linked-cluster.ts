@@ -22,7 +22,7 @@ import { UnlinkNotice } from './unlink-notice.js';
 export const HELLO = 'link.v1.hello';
 const CONNECTED_MS = 10_000;
 const CALL_MS = 10_000;
-/** For an incoming call to arrive whole. */
+/** The timeout for receiving an incoming call completely. */
 const RECEIVE_MS = 60_000;
 /** The memory that a message of an incoming call may take once it is parsed, with the work on it. */
 const costOf = (bytes: number) => 2048 + 24 * bytes;
@@ -44,7 +44,7 @@ export interface LinkedClusterDeps {
 
 export class LinkedCluster implements Link {
   readonly sessions: Sessions;
-  /** What the other cluster last said of itself. It is trusted once it has been written to the record. */
+  /** The other cluster's last description of itself. It is trusted once it has been written to the record. */
   heard: Description | undefined;
   private heardDigest = '';
   private contactMs: number | undefined;
@@ -149,7 +149,7 @@ export class LinkedCluster implements Link {
     const before = this.record;
     this.record = record;
     if (before.remote.ca === record.remote.ca) return;
-    // It may have come from a holder of the key that is now dropped.
+    // The description may have come from a holder of the key that is now dropped.
     this.heard = undefined;
     this.heardDigest = '';
     this.sessions.closeUntrusted();
@@ -161,7 +161,7 @@ export class LinkedCluster implements Link {
     void this.greet();
   }
 
-  /** With `isRemoved` the other cluster is told, on the connections that there are. */
+  /** With `isRemoved`, the other cluster is notified over the existing connections. */
   stop(isRemoved = false): void {
     this.isStopped = true;
     if (isRemoved) this.sessions.unlink();

@@ -41,7 +41,7 @@ export class TotalMemory {
 
   constructor(readonly limits = LIMITS) {}
 
-  /** To be called when that link's use has grown. */
+  /** Must be called when that link's memory use has grown. */
   enforce(grown: LinkMemory): void {
     const { linkBytes, totalBytes } = this.limits;
     // Closing a stream sends a frame, which is counted too.
@@ -83,8 +83,8 @@ export class LinkMemory {
   }
 
   /**
-   * For a call until its handler has answered, since closing its stream would not stop that. Throws a 429; returns the
-   * release.
+   * Reserves memory for a call until its handler has answered, since closing its stream would not stop the handler.
+   * Throws a 429; returns the release function.
    */
   holdCall(bytes: number): () => void {
     if (this.callBytes + bytes > this.total.limits.linkBytes * FOR_CALLS)

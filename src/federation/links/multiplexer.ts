@@ -20,7 +20,7 @@ const MAX_UNSENT_BYTES = 512 * KIB;
 /** What a stream and a buffered frame take besides their data. */
 const STREAM_COST = 4 * KIB;
 const FRAME_COST = 256;
-/** Per connection and direction. */
+/** The limit on streams per connection and direction. */
 export const MAX_STREAMS = 1024;
 /** More than all streams can have queued: the other end provokes replies and does not read them. */
 const MAX_UNSENT_FRAMES = 16 * MAX_STREAMS;
@@ -55,7 +55,7 @@ class Channel extends Duplex {
   ) {
     super();
     this.holding = memory.hold(() => this.destroy(new Error('the link buffers too much data')));
-    // It can fail before anybody listens.
+    // The stream can fail before it has a listener.
     this.on('error', () => undefined);
   }
 
@@ -126,7 +126,7 @@ class Channel extends Duplex {
       const length = Math.min(chunk.length, this.credit, MAX_FRAME_BYTES);
       const next = () => this._write(chunk.subarray(length), encoding, done);
       this.credit -= length;
-      // One frame at a time, so that streams take turns.
+      // One frame is sent at a time, so that streams take turns.
       if (length > 0) this.wire.send(DATA, this.id, length, chunk.subarray(0, length), next);
       else this.onCredit = next;
     });
@@ -228,8 +228,8 @@ export class Multiplexer {
   }
 
   /**
-   * Ends all streams, and tells the other end that the link was removed. The connection stays until that end or `close`
-   * closes it.
+   * Ends all streams, and notifies the other end that the link was removed. The connection stays open until that end or
+   * `close` closes it.
    */
   unlink(): void {
     this.send(UNLINKED, 0, 0);

@@ -15,7 +15,8 @@ export function keepRecords(deps: ControllerDeps, links: LinkManager): Service {
     async reconcile(name) {
       const { heard, record } = links.get(name) ?? {};
       if (!heard || !record || sameJson(updatedDescription(record.remote, heard), record.remote)) return;
-      // Only over the record under which it was heard: the link may have been replaced, or its CA dropped.
+      // Update only the record under which the description was received: the link may have been replaced, or its CA
+      // dropped.
       await links.administration.update(name, ({ remote }) =>
         remote.ca === record.remote.ca ? { remote: updatedDescription(remote, heard) } : {},
       );

@@ -6,7 +6,7 @@ import type { Grants } from './link.js';
 
 /** JSON values by key: Secrets in a cluster, files at a witness. */
 export interface RecordStore extends Service {
-  /** From memory; may lag behind a write. */
+  /** Returns the cached records, which may lag behind a write. */
   cached(): ReadonlyMap<string, unknown>;
   onChange(listener: () => void): void;
   /** Includes every write that has finished. */
@@ -15,7 +15,7 @@ export interface RecordStore extends Service {
   create(key: string, value: object): Promise<boolean>;
   /** Atomic. False when the key does not exist. */
   update(key: string, change: (value: unknown) => object): Promise<boolean>;
-  /** Of concurrent calls, only one gets true. */
+  /** Among concurrent calls, only one returns true. */
   delete(key: string): Promise<boolean>;
 }
 
@@ -24,7 +24,7 @@ export interface LinkRecord extends Grants {
   /** The address at which the link was made. It may be one that the other cluster does not know itself by. */
   readonly address?: string | undefined;
   readonly remote: Description;
-  /** The other cluster said that it has removed the link. */
+  /** The other cluster reported that it has removed the link. */
   readonly unlinked?: true | undefined;
 }
 

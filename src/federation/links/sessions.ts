@@ -18,10 +18,10 @@ import type { LinkRecord } from './records.js';
 /** Counted in heartbeats, not in time, so that a pause of this process is not taken for the other end's silence. */
 const MAX_MISSED = 3;
 const MAX_SESSIONS = 128;
-/** Between attempts to dial: while the cluster is out of reach, and while another peer reaches it. */
+/** The redial intervals: while the cluster is unreachable, and while another peer reaches it. */
 const REDIAL_MS = 2_000;
 const RELAYED_REDIAL_MS = 60_000;
-/** For the other end to hear that the link was removed. */
+/** The time allowed for the other end to learn that the link was removed. */
 const LINGER_MS = 5_000;
 
 interface Session extends SecureConnection {
@@ -110,7 +110,7 @@ export class Sessions {
     for (const { multiplexer } of this.sessions) multiplexer.close();
   }
 
-  /** As `stop`, but tells the other cluster that the link was removed. */
+  /** Like `stop`, but also notifies the other cluster that the link was removed. */
   unlink(): void {
     this.stopped.abort();
     for (const { multiplexer, socket } of this.sessions) {
@@ -125,7 +125,7 @@ export class Sessions {
   dialIfDue(): void {
     const { clock, hasGateway } = this.deps;
     if (!this.isEmpty || this.isDialling || this.stopped.signal.aborted) return;
-    // Half, so that a heartbeat that comes a little early still dials.
+    // The interval is halved, so that a heartbeat that comes a little early still dials.
     if (clock.monotonicMs() - this.dialledMs < (hasGateway() ? RELAYED_REDIAL_MS : REDIAL_MS / 2)) return;
     this.isDialling = true;
     this.dialledMs = clock.monotonicMs();

@@ -7,7 +7,7 @@ import type { Link } from '../links/link.js';
 import { find } from './exporter.js';
 import type { Offer } from './messages.js';
 
-/** In words for the other cluster's administrator; undefined if nothing stands in the way. */
+/** Returns the reason for refusal, worded for the other cluster's administrator; undefined if there is none. */
 export async function acceptanceRefusal(client: Client, link: Link, namespace: string): Promise<string | undefined> {
   if (!link.accepted.includes(namespace) || dns1123Label(namespace).length > 0) {
     return `the other cluster does not accept the namespace: run "skein link share ${link.name} ${namespace}" there`;

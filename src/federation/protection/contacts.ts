@@ -26,7 +26,7 @@ const FIRST_ATTEMPTS = 15;
 
 export class Contacts {
   readonly keeper: LeaseKeeper;
-  /** The newest that the other cluster has said. */
+  /** The other cluster's newest report. */
   report: Report | undefined;
   /** Whether the last attempt brought that report, from a majority. */
   isCurrent = false;
@@ -34,7 +34,7 @@ export class Contacts {
   absent: string | undefined;
   /** Counts the attempts. */
   attempts = 0;
-  /** This cluster's request, from when the other cluster was tried after it. */
+  /** This cluster's request, set only after the next attempt to contact the other cluster. */
   request: MoveRequest | undefined;
   /** The last request of either cluster, and when it was first seen. */
   private asked: string | undefined;
@@ -101,7 +101,7 @@ export class Contacts {
     return this.isCurrent && this.report?.epoch === epoch && roleOf(this.report.phase) === 'Standby';
   }
 
-  /** Why a failover cannot be counted on, beyond what the standby's readiness says. */
+  /** Returns the reasons why a failover is unreliable, beyond those in the standby's readiness. */
   troubles(): string[] {
     const { environment, state, link, namespace, protection } = this.context;
     const { peer } = protection.spec;
@@ -129,8 +129,8 @@ export class Contacts {
   }
 
   /**
-   * Otherwise the other cluster is asked every tick, since a move's outage is mostly the time that each side takes to
-   * notice the other.
+   * When this is false, the other cluster is polled every tick, since a move's outage is mostly the time that each side
+   * takes to notice the other.
    */
   private isSteady(): boolean {
     const { state, protection, environment } = this.context;
@@ -164,7 +164,7 @@ export class Contacts {
       this.isCurrent = !('absent' in report) && report.current;
       this.failure = 'has no majority of its peers';
       if ('absent' in report) this.report = undefined;
-      // A minority's word may be old, but an epoch that it knows has begun.
+      // A minority's report may be stale, but any epoch that it knows has begun.
       else if (report.current || report.epoch > (this.report?.epoch ?? 0)) this.report = report;
       if (state.witnessId === undefined && this.isConfirmed()) this.confirmedEpoch = this.report?.epoch ?? 0;
     } catch (error) {
@@ -197,7 +197,7 @@ export class Contacts {
     if (roleOf(phase) !== 'Home') return;
     const unenforcing = fenced ? await this.issuer.unenforcing(leaseUid) : undefined;
     this.unenforcing = unenforcing;
-    // While it is forced, this cluster grants permits without the lease.
+    // In a forced state, this cluster grants permits without the lease.
     await this.keeper.apply(site, { type: 'renew', epoch, armed: !forced && unenforcing?.length === 0 });
   }
 

@@ -18,7 +18,7 @@ export interface Context {
   readonly state: State;
   /** The uid of the Lease that holds the state. */
   readonly leaseUid: string;
-  /** To the other cluster; undefined if it was removed. */
+  /** The link to the other cluster; undefined if it was removed. */
   readonly link: Link | undefined;
   /** Stores the changes, unless there are none. Rejects without a majority. */
   update(changes: Partial<State>): Promise<void>;

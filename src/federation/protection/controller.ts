@@ -162,7 +162,7 @@ async function begin({ client, clock, links }: FederationEnvironment, protection
   await client.updateStatus(PROTECTIONS, { ...protection, status: { conditions } });
 }
 
-/** The state goes last, so that an interrupted cleanup is resumed. */
+/** The state is removed last, so that an interrupted cleanup is resumed. */
 async function cleanUp(
   { client, links }: FederationEnvironment,
   data: ProtectedData,

@@ -10,13 +10,13 @@ import type { Link } from '../links/link.js';
 
 export interface DataScope {
   readonly namespace: string;
-  /** To the other cluster. */
+  /** The link to the other cluster. */
   readonly link: Link;
   /** Data of a higher epoch replaces that of a lower one, never the reverse. */
   readonly epoch: number;
 }
 
-/** The home's word on one of its claims. */
+/** The home's report on one of its claims. */
 export type ClaimSource =
   /** No volume was provisioned yet: there is nothing to lose. */
   | { readonly type: 'unbound' }
@@ -28,9 +28,12 @@ export type ClaimSource =
   | { readonly type: 'copied'; readonly source: unknown; readonly final?: string | undefined };
 
 export interface FollowedClaim {
-  /** As it will be created here: with the overrides, without `volumeName`. */
+  /** The claim as it will be created here: with the overrides, without `volumeName`. */
   readonly claim: PersistentVolumeClaim;
-  /** From the other cluster: validate it. Undefined while the home has not been heard by this holder of the role. */
+  /**
+   * Input from the other cluster, which must be validated. Undefined until this holder of the role has heard from the
+   * home.
+   */
   readonly source: unknown;
 }
 
@@ -56,7 +59,7 @@ export interface ProtectedData {
     final: boolean,
   ): Promise<ReadonlyMap<string, ClaimSource>>;
   /**
-   * In the standby: keeps copies of exactly these claims, which is the home's last word and never the result of
+   * In the standby: keeps copies of exactly these claims, which come from the home's last report and never from its
    * silence. A former home still has claims of these names, bound to its old volumes.
    */
   follow(scope: DataScope, claims: readonly FollowedClaim[]): Promise<ReadonlyMap<string, ClaimCopy>>;
@@ -72,8 +75,8 @@ export interface ProtectedData {
    */
   demote(scope: DataScope, protectionId: string): Promise<Pending>;
   /**
-   * In the standby: fetches these images ahead, with the home's pull Secrets (`.dockerconfigjson` texts). Returns what
-   * is missing, and why.
+   * In the standby: prefetches these images, with the home's pull Secrets (`.dockerconfigjson` texts). Returns what is
+   * missing, and why.
    */
   prefetch(namespace: string, images: readonly string[], pullSecrets: readonly string[]): Promise<readonly string[]>;
   /** The protection has ended: drops copies that no claim uses. Volumes of claims and kept snapshots stay. */

@@ -31,7 +31,7 @@ export interface Facts {
   readonly isEnding: boolean;
   /** The other cluster's last report, however old. */
   readonly peer: Report | undefined;
-  /** That word is recent, and came from a majority. */
+  /** The report is recent, and came from a majority. */
   readonly isPeerCurrent: boolean;
   /** Since any peer of the other cluster was heard; undefined if this cluster does not accept the namespace from it. */
   readonly silentMs: number | undefined;
@@ -193,8 +193,8 @@ function asStandby(facts: Facts): Step {
 }
 
 /**
- * An administrator's word stands in for a third site that does not answer, but not for a lease that is seen to be
- * valid: the home's pods may have ended before it did, and would start again.
+ * An administrator's command substitutes for a third site that does not answer, but does not override a lease that is
+ * seen to be valid: the home's pods may have ended before the lease did, and would start again.
  */
 function takeByCommand({ ownId, state, peer, registers }: Facts, start: (epoch: number) => Step): Step {
   if (!registers.own) return STAY;

@@ -60,9 +60,8 @@ function endingIn({ metadata }: Lease): Ending {
 }
 
 /**
- * Without an agreement the home takes the register into the next epoch, which disarms it. Unlike another renewal, that
- * also refuses the renewals that are still on their way, and those of a former home. Rejects if it has to be tried
- * again.
+ * Without an agreement the home advances the register to the next epoch, which disarms it. Unlike another renewal, that
+ * also refuses the renewals that are still in flight, and those of a former home. Rejects if it must be retried.
  */
 async function deliver(third: Link, ending: Ending): Promise<'delivered' | 'too late'> {
   const { namespace, id, peerId, epoch } = ending;
@@ -91,7 +90,7 @@ export function endingsController(environment: FederationEnvironment): Service {
     reconcile,
     workers: 4,
   });
-  /** By the name of the Lease: when its link was last there, and the last failure that was logged. */
+  /** By Lease name: when its link last existed, and the last failure that was logged. */
   const attempts = new Map<string, { linkedMs: number; failure?: string }>();
   leases.addHandler({
     onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? ''),

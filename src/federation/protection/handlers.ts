@@ -170,7 +170,7 @@ export class ProtectionHandlers {
     return { digest: bundle.digest, parts: parts.length, data: parts[Number(fieldsOf(body)['part'])] };
   }
 
-  /** As the counterpart of a protection, or as the third site of two other clusters. */
+  /** Handles a lease call as the counterpart of a protection, or as the third site of two other clusters. */
   private async lease(link: Link, body: unknown): Promise<unknown> {
     const { client, links } = this.environment;
     const { id, peer, operation } = parseLeaseRequest(body);

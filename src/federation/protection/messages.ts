@@ -1,4 +1,4 @@
-/** What the two clusters of a protection tell each other. The parsers bound every field and drop unknown ones. Pure. */
+/** The messages between the two clusters of a protection. The parsers bound every field and drop unknown ones. Pure. */
 import { isRecord } from '../../base/is-record.js';
 import { badRequest } from '../../api/errors.js';
 import type { Phase, ProtectionSpec } from '../../api/federation/protection.js';
@@ -38,7 +38,7 @@ export interface Report {
   readonly ending?: boolean | undefined;
   /** The digest of the objects that the home has, or that the standby has stored. */
   readonly digest?: string | undefined;
-  /** From the original; the schema of the Protection validates them. */
+  /** The original's settings; the schema of the Protection validates them. */
   readonly settings?: Settings | undefined;
   readonly claims?: readonly (readonly [string, ClaimSource])[] | undefined;
   /** Why the home sends no objects. */
@@ -48,7 +48,7 @@ export interface Report {
   readonly readiness?: Readiness | undefined;
 }
 
-/** The other cluster has no such protection, and says why. */
+/** The response that the other cluster has no such protection, with the reason. */
 export interface Absence {
   readonly absent: string;
 }

@@ -7,7 +7,7 @@ import { protectionController } from './controller.js';
 import type { ClaimSource, ProtectedData } from './data.js';
 import { ProtectionHandlers } from './handlers.js';
 
-/** For a cluster that copies neither volumes nor images. */
+/** The implementation for a cluster that copies neither volumes nor images. */
 export const objectsOnly: ProtectedData = {
   offer(_scope, claims) {
     const uncopied: ClaimSource = { type: 'uncopied', why: 'this cluster does not copy volumes' };

@@ -49,7 +49,7 @@ export class Protector implements Context {
   private work: PhaseWork;
   private isStateUnsure = false;
   private waiting: string | undefined;
-  /** A wall-clock time from the state or a report, and the monotonic time that stands for it. */
+  /** A wall-clock time from the state or a report, and the corresponding monotonic time. */
   private anchor: { readonly wallMs: number; readonly monotonicMs: number } | undefined;
   private readonly abort = new AbortController();
   private running: Promise<unknown> = Promise.resolve();
@@ -118,7 +118,7 @@ export class Protector implements Context {
     const { client } = this.environment;
     if (this.isStateUnsure)
       this.adopt(await client.get<Lease>(LEASES, FENCING_NAMESPACE, stateLeaseName(this.namespace)));
-    // Until the other cluster was tried, its status would be guessed.
+    // Before the first attempt to contact the other cluster, its status would be a guess.
     if (this.contacts.attempts === 0) return;
     if (await this.endIfAgreed()) return;
     // A step that needs no work, such as a takeover, comes first; and the next phase begins in the same tick.

@@ -102,7 +102,7 @@ export class StandbyWork {
     );
   }
 
-  /** Nothing new is copied, so the data goes on ageing. */
+  /** Nothing new is copied, so the data keeps ageing. */
   private stalled(problem: string | undefined, blocker?: string): Promise<void> {
     const { state, environment } = this.context;
     const none = { checkedAtMs: environment.clock.nowMs(), ageSeconds: 0, snapshots: [], blockers: [problem ?? ''] };

@@ -54,9 +54,9 @@ export interface State {
   readonly sinceMs: number;
   /** Pods need permits. */
   readonly fenced?: boolean | undefined;
-  /** This cluster ran nothing when it gave this epoch to the other one, which has not been heard as the home since. */
+  /** This cluster ran nothing when it gave this epoch to the other one, which has not reported as the home since. */
   readonly released?: boolean | undefined;
-  /** An administrator's word stands in for the lease until another site confirms the epoch. */
+  /** An administrator's command substitutes for the lease until another site confirms the epoch. */
   readonly forced?: boolean | undefined;
   /** The protection is ending, and the other cluster has dropped its copy. */
   readonly ended?: boolean | undefined;
@@ -67,14 +67,14 @@ export interface State {
   readonly move?: string | undefined;
   readonly handled?: string | undefined;
   readonly cancelled?: string | undefined;
-  /** With `complete` all objects of the namespace; otherwise those that were refused here and are tried again. */
+  /** With `complete`, all objects of the namespace; otherwise those that were refused here and are retried. */
   readonly bundle?: StoredBundle | undefined;
   readonly complete?: boolean | undefined;
   /** CustomResourceDefinitions whose objects this cluster had itself: they may come back. */
   readonly kinds?: readonly string[] | undefined;
-  /** In the home. */
+  /** Set in the home. */
   readonly claims?: readonly (readonly [string, ClaimSource])[] | undefined;
-  /** In the standby. */
+  /** Set in the standby. */
   readonly readiness?: Readiness | undefined;
 }
 

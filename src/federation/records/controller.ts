@@ -23,9 +23,9 @@ import { pointHost } from './point-host.js';
 
 type Environment = Omit<FederationEnvironment, 'links' | 'nodeName'>;
 
-/** Records that were right are read again after this long: somebody may have changed them. */
+/** The interval at which correct records are read again, in case they were changed externally. */
 const CHECK_MS = 300_000;
-/** After a change: a former home may have read the records just before it, and written them after. */
+/** The recheck delay after a change: a former home may have read the records just before it, and written them after. */
 const RECHECK_MS = 30_000;
 const RETRY_MS = 5_000;
 /** Hosts that failed are tried ever less often, down to this. */
@@ -69,11 +69,11 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
   const ingresses = new Informer<Ingress>(environment, INGRESSES);
   const services = new Informer<KubeService>(environment, SERVICES);
   const nodes = new Informer<Node>(environment, NODES);
-  // Not waited for: a cluster may be without their definitions.
+  // These informers are not awaited, because a cluster may lack their definitions.
   const gateways = new Informer<Gateway>(environment, GATEWAYS);
   const routes = [HTTPROUTES, GRPCROUTES, TLSROUTES].map((resource) => new Informer<AnyRoute>(environment, resource));
   const events = createEventRecorder(environment, { component: 'dns-records' });
-  /** By namespace and host. */
+  /** Attempts by namespace and host. */
   const attempts = new Map<string, Map<string, Attempt>>();
   const controller = new Controller(environment, {
     name: 'dns-records',

@@ -20,7 +20,7 @@ export interface Exposed {
   readonly nodes: readonly Node[];
 }
 
-/** Only hosts that have an address by now, and that belong to no other namespace. */
+/** Returns only hosts that already have an address and belong to no other namespace. */
 export function hostsOf(namespace: string, exposed: Exposed): Map<string, IpAddress[]> {
   const { ingresses, gateways, routes, services, nodes } = exposed;
   const mayUse = hostOwners(ingresses, gateways, routes);

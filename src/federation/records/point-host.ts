@@ -1,6 +1,6 @@
 /**
- * Points one host at this cluster. A TXT record beside the addresses says in which epoch they were written: a former
- * home that is cut off, or has just rebooted, still believes that it serves, and must not take the name back.
+ * Points one host at this cluster. A TXT record beside the addresses holds the epoch in which they were written: a
+ * former home that is cut off, or has just rebooted, still believes that it serves, and must not take the name back.
  */
 import { ipFamilyOf, type IpAddress } from '../../base/ip-address.js';
 import { markerOf, type DnsZone, type RecordChange } from '../../dns-providers/zone.js';

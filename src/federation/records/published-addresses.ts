@@ -1,7 +1,7 @@
 /**
- * Which addresses go into DNS for those in a load balancer's status. Every node writes its own addresses, and can write
- * any. So a node's word counts only if it is a peer or a worker that an administrator lets serve Ingresses, and never
- * against a peer's. Pure.
+ * Chooses the addresses to publish in DNS for those in a load balancer's status. Every node writes its own addresses,
+ * and can write any. So a node's report counts only if it is a peer or a worker that an administrator lets serve
+ * Ingresses, and never against a peer's. Pure.
  */
 import { ipFamilyOf, parseAddress, type IpAddress } from '../../base/ip-address.js';
 import { internalIps } from '../../api/cloud-nodes.js';
@@ -17,7 +17,7 @@ const addressesOf = ({ status }: Node, wanted: string) =>
 /** A cloud provider may have replaced the addresses in the status. */
 const ownAddressesOf = (node: Node) => new Set([...addressesOf(node, 'InternalIP'), ...parsed(internalIps(node))]);
 
-/** Nodes at different sites can have the same internal address, which then stands for all of them. */
+/** Nodes at different sites can have the same internal address, which then represents all of them. */
 function externalAddresses(nodes: readonly Node[]): Map<IpAddress, IpAddress[]> {
   const known = new Map<IpAddress, IpAddress[]>();
   for (const node of nodes) {

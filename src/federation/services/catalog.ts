@@ -126,7 +126,10 @@ export class Catalog implements Service {
     return byName;
   }
 
-  /** The clusters that may export into the namespace, but have not said since this peer started whether they do. */
+  /**
+   * Returns the clusters that may export into the namespace, but have not reported whether they do since this peer
+   * started.
+   */
   unheard(namespace: string): string[] {
     return [...this.feeds]
       .filter(([link, feed]) => !feed.exports && link.accepted.includes(namespace))

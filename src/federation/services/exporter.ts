@@ -1,5 +1,5 @@
 /**
- * The exporting side, on every peer: it tells linked clusters about exports in offered namespaces, and connects them to
+ * The exporting side, on every peer: it notifies linked clusters of exports in offered namespaces, and connects them to
  * endpoints.
  */
 import { once } from 'node:events';
@@ -19,7 +19,7 @@ import { FeedWriter, WATCH } from './feed.js';
 import { digestOf } from './resources.js';
 
 export const CONNECT = 'services.v1.connect';
-/** For one endpoint; then the next is tried. */
+/** The connect timeout for one endpoint, after which the next is tried. */
 const CONNECT_MS = 2_000;
 const MAX_ATTEMPTS = 3;
 /** Open streams of one link at this peer. */

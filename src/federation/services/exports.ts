@@ -1,6 +1,6 @@
 /**
- * What an export tells other clusters about a Service, whether it may, and how several exports of one name become one
- * import. Pure.
+ * What an export discloses to other clusters about a Service, whether it may, and how several exports of one name
+ * become one import. Pure.
  */
 import { dns1035Label, dns1123Label, labelValue, qualifiedName } from '../../api/names.js';
 import type { Service } from '../../api/types/core-v1.js';
@@ -9,7 +9,7 @@ import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
 import type { Port, ServiceExport } from './resources.js';
 
-/** Per namespace and cluster. */
+/** The limit on exports per namespace and cluster. */
 export const MAX_EXPORTS = 100;
 export const MAX_PORTS = 32;
 const MAX_METADATA_LENGTH = 4096;
@@ -18,7 +18,7 @@ const MAX_AFFINITY_SECONDS = 86_400;
 
 type Texts = Readonly<Record<string, string>>;
 
-/** All that leaves the cluster. It has no address, pod or node. */
+/** The only data that leaves the cluster. It contains no address, pod or node. */
 export interface Exported {
   readonly name: string;
   readonly createdMs: number;
@@ -27,7 +27,7 @@ export interface Exported {
   readonly affinitySeconds: number;
   readonly labels: Texts;
   readonly annotations: Texts;
-  /** It has a ready endpoint. */
+  /** The Service has a ready endpoint. */
   readonly ready: boolean;
 }
 

@@ -12,12 +12,12 @@ import { MAX_EXPORTS, parseExported, type Exported } from './exports.js';
 
 export const WATCH = 'services.v1.watch';
 const RETRY_MS = 1_000;
-/** For a cluster whose release has no Services across clusters. */
+/** The retry interval for a cluster whose release does not support Services across clusters. */
 const UNSUPPORTED_RETRY_MS = 60_000;
 
 /** The exporting side. A reader that is behind gets the newest state, so nothing queues up for it. */
 export class FeedWriter {
-  /** By namespace, as JSON; absent for none. */
+  /** What was sent, by namespace, as JSON; absent if there is nothing. */
   private readonly sent = new Map<string, string>();
   private readonly dirty = new Set<string>();
   private isSynced = false;

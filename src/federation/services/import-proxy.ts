@@ -24,7 +24,7 @@ const FIRST_PORT = 61_000;
 const PORTS = 4_000;
 const MAX_PORT_ATTEMPTS = 64;
 const MAX_CONNECTIONS = 4_096;
-/** While this node has no address in the pod network. */
+/** The retry interval while this node has no address in the pod network. */
 const RETRY_MS = 2_000;
 
 interface Route {
@@ -43,7 +43,7 @@ interface Listener {
 export class ImportProxy implements Service {
   readonly name = 'service-gateway';
   private readonly controller: Controller;
-  /** By namespace, then by address and route. */
+  /** Listeners by namespace, then by address and route. */
   private readonly listeners = new Map<string, Map<string, Listener>>();
   private readonly limit = new ConnectionLimit(MAX_CONNECTIONS);
   private ignore: () => void = () => undefined;
@@ -143,7 +143,7 @@ export class ImportProxy implements Service {
     const link = this.deps.links.list().find((one) => one.clusterId === clusterId);
     if (!link?.accepted.includes(route.namespace)) return undefined;
     try {
-      // For session affinity.
+      // This identifies the client for session affinity.
       const client = digestOf(this.deps.links.clusterId, socket.remoteAddress ?? '').toString('hex', 0, 8);
       const stream = await link.openStream(CONNECT, { ...route, client });
       this.results.inc({ link: link.name, result: 'connected' });

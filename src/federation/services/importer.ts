@@ -103,9 +103,7 @@ export class Importer implements Service {
     if (failures.length > 0) throw failures[0];
   }
 
-  /**
-   * Nothing is deleted because of silence: for a cluster that has not been heard yet, the import as it is stands in.
-   */
+  /** Silence never causes a deletion: for a cluster that has not reported yet, the existing import is used instead. */
   private sourcesIn(namespace: string): Map<string, Source[]> {
     const { catalog } = this;
     const present = catalog.namespaces.get('', namespace);

@@ -23,7 +23,7 @@ export const ownedBy = ({ metadata: { name = '', uid = '' } }: ServiceImport): O
   { apiVersion: apiVersionOf(SERVICEIMPORTS), kind: SERVICEIMPORTS.kind, name, uid, controller: true },
 ];
 
-/** `origin` tells the slices of one import and cluster apart. */
+/** `origin` distinguishes the slices of one import and cluster. */
 export function importedSlice(
   owner: ServiceImport,
   {

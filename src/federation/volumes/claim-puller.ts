@@ -33,14 +33,14 @@ interface Copy {
   readonly epoch: number;
   /** Monotonic. The copy has all that was written before. */
   readonly askedMs: number;
-  /** From the question until the copy was on disk. */
+  /** The time from the request until the copy was on disk. */
   readonly tookMs: number;
 }
 
 interface Failure {
   readonly text: string;
   readonly node: string;
-  /** That node refused, not the home or the line. */
+  /** The refusal came from that node, not from the home or the connection. */
   readonly isOwn: boolean;
   /** Monotonic. Pulls have failed in this way since. */
   readonly sinceMs: number;
@@ -49,9 +49,11 @@ interface Failure {
 const RETRY_MS = 1_000;
 /** A snapshot flushes all that was written to the volume. */
 const TAKE_TIMEOUT_MS = 90_000;
-/** Pulls begin only when the caller comes by; one that is nearly due does not wait for the next time. */
+/** A pull that is due within this time starts now, because pulls start only when the caller polls. */
 const EARLY_MS = 2_500;
-/** How often the node is told that an unchanged copy is still current. Only a later holder of the role reads that. */
+/**
+ * How often the node is notified that an unchanged copy is still current. Only a later holder of the role reads that.
+ */
 const CONFIRM_MS = 60_000;
 
 export class ClaimPuller {

@@ -34,7 +34,7 @@ export interface CopyStoreDeps {
 
 interface Entry {
   readonly id: string;
-  /** By this machine's own clock. */
+  /** When it was taken, by this machine's own clock. */
   readonly takenMs: number;
 }
 

@@ -17,7 +17,7 @@ export const SEND = 'volumes.v1.send';
 
 const [MIN_SYNC_MS, MAX_SYNC_MS] = [1_000, 3_600_000];
 
-/** What the home's controller says of a volume. */
+/** The home controller's report on a volume. */
 export interface Source {
   /** The home's node that has it. */
   readonly node: string;

@@ -12,13 +12,13 @@ export const isSnapshotId = (value: unknown): value is string =>
 
 export interface StoredSnapshot {
   readonly id: string;
-  /** It has all that was written until this long ago. */
+  /** The copy's age: it has everything that was written until this long ago. */
   readonly ageMs: number;
 }
 
 export interface Take extends ClaimName {
   readonly volume: string;
-  /** For the new snapshot. */
+  /** The id for the new snapshot. */
   readonly id: string;
   /** What the standby has, newest first. */
   readonly have: readonly string[];

@@ -37,7 +37,7 @@ function unlessPresent(error: unknown): void {
 
 export interface Promotion {
   readonly scope: DataScope;
-  /** As it will be created. */
+  /** The claim as it will be created. */
   readonly claim: PersistentVolumeClaim;
   readonly placement: Placement;
   readonly replaceable: readonly string[];
@@ -85,7 +85,7 @@ async function removeClaim(client: Client, claim: PersistentVolumeClaim, replace
   const { namespace = '', name = '', uid = '', deletionTimestamp } = claim.metadata;
   if (deletionTimestamp) return;
   const volume = (await volumeOfClaim(client, claim))?.metadata.name;
-  // Its data never went to the other cluster.
+  // This volume's data was never copied to the other cluster.
   if (volume !== undefined && !replaceable.includes(volume))
     await client.patch(PERSISTENTVOLUMES, '', volume, 'merge', { spec: { persistentVolumeReclaimPolicy: 'Retain' } });
   await client.delete(PERSISTENTVOLUMECLAIMS, namespace, name, { preconditions: { uid } }).catch(unlessAbsent);

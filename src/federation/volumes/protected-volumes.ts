@@ -28,7 +28,7 @@ const summaryOf = (results: readonly (readonly [claim: string, Pending])[]): Pen
 export class ProtectedVolumes implements Omit<ProtectedData, 'prefetch'> {
   private readonly deps: StandbyDeps;
   private readonly standbys = new Map<string, Standby>();
-  /** By namespace and node: the claims whose snapshots the node was last told to keep. */
+  /** By namespace and node: the claims whose snapshots the node was last instructed to keep. */
   private readonly swept = new Map<string, Map<string, string>>();
 
   constructor(deps: Omit<StandbyDeps, 'records'>) {

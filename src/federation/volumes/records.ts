@@ -25,14 +25,14 @@ export interface Offer {
 /** Where a complete copy is. */
 export interface Placement {
   readonly node: string;
-  /** In which the copy was last received. */
+  /** The epoch in which the copy was last received. */
   readonly epoch: number;
 }
 
 export interface VolumeRecord {
   /** Set while this cluster is the home. */
   readonly offer?: Offer;
-  /** By claim. Empty while this cluster is the home. */
+  /** Placements by claim. Empty while this cluster is the home. */
   readonly copies?: Readonly<Record<string, Placement>>;
   /** PersistentVolumes that were last offered here: a newer copy may replace them. */
   readonly replaceable?: readonly string[];

@@ -43,7 +43,7 @@ const nameOf = ({ metadata }: PersistentVolumeClaim) => metadata.name ?? '';
 const isUp = (nodes: readonly Node[], name: string) => isReady(nodes.find(({ metadata }) => metadata.name === name));
 
 export class Standby {
-  /** In the order in which they may begin a pull. */
+  /** The claims, in the order in which they may begin a pull. */
   private readonly claims = new Map<string, Followed>();
 
   constructor(
@@ -195,7 +195,7 @@ export class Standby {
     }
     const { copy } = follower;
     if (copy?.epoch !== epoch) return { problem: problem ?? `node ${node} does not show its copy` };
-    // It goes on ageing while the next one is on its way.
+    // The copy keeps ageing while the next one is being transferred.
     return { ageMs: clock.monotonicMs() - copy.askedMs + copy.tookMs, snapshot: copy.id, problem };
   }
 }

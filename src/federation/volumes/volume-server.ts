@@ -30,7 +30,7 @@ export function volumeServer(
   nodes: CopyNodes,
 ): Service {
   const records = new VolumeRecords(client);
-  /** By claim: each has at most one stream from this peer. */
+  /** Transfers by claim: each claim has at most one stream from this peer. */
   const sending = new Map<string, { readonly isAllowed: () => boolean; readonly abort: AbortController }>();
   const cancels: (() => void)[] = [];
 
@@ -70,7 +70,7 @@ export function volumeServer(
     const content = await nodes(holder.node, own.abort.signal)
       .send({ ...name, ...difference })
       .catch((error: unknown) => (forget(), explained(error)));
-    // Until the stream is there; afterwards the pipeline reports it.
+    // Errors are ignored until the stream exists; afterwards the pipeline reports them.
     content.on('error', () => undefined);
     return (stream) => {
       stream.resume();

@@ -1,6 +1,6 @@
 /**
- * Keeps the address book in step with whom the dialer knows. A machine that nobody can dial depends on it after a
- * restart.
+ * Keeps the address book in sync with the peers that the dialer knows. A machine that cannot be dialled depends on it
+ * after a restart.
  */
 import type { Cancel, Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -8,7 +8,7 @@ import type { AddressBook, AddressBookEntry } from './admission.js';
 
 /** Changes within this time are saved together, in milliseconds. */
 const DELAY_MS = 1_000;
-/** After a save that failed, in milliseconds. */
+/** The retry interval after a failed save, in milliseconds. */
 const RETRY_MS = 30_000;
 
 export class AddressBookWriter {
@@ -55,7 +55,7 @@ export class AddressBookWriter {
     });
   }
 
-  /** One after the other. */
+  /** Saves run one at a time. */
   private save(): Promise<void> {
     this.saving = this.saving.then(async () => {
       const entries = this.known();

@@ -1,4 +1,7 @@
-/** Who may take part: decided by the composition root, enforced by the transport right after a connection opens. */
+/**
+ * Which peers are admitted: decided by the composition root, and enforced by the transport right after a connection
+ * opens.
+ */
 import type { PeerInfo } from '../transport.js';
 import type { SaidInstance } from './instances.js';
 
@@ -8,18 +11,18 @@ export type AdmissionResult =
   | { readonly ok: false; readonly reason: string; readonly name?: string };
 
 export interface Admission {
-  /** What this peer says about itself: its signed membership record and its addresses. At most 64 KiB. */
+  /** Returns this peer's hello: its signed membership record and its addresses. At most 64 KiB. */
   hello(self: PeerInfo): Uint8Array;
   /**
    * Judges a hello. `peerId` has been proved by the connection's handshake; the returned peer must have that id.
    * Synchronous, so that nothing the peer sends afterwards can overtake its admission.
    */
   admit(peerId: string, hello: Uint8Array): AdmissionResult;
-  /** Which boot of its machine a hello comes from; undefined if it does not say. */
+  /** Returns which boot of its machine a hello comes from; undefined if the hello omits it. */
   instanceIn?(hello: Uint8Array): SaidInstance | undefined;
   /**
-   * Why that peer is not to be talked to at all (it was revoked), or no longer; undefined when it may. Its connection
-   * is refused before this side says hello, and it is told why.
+   * Returns why that peer is denied (it was revoked), even if it was allowed before; undefined when it is allowed. Its
+   * connection is refused with that reason before this side sends its hello.
    */
   denied?(peer: Pick<PeerInfo, 'id' | 'formats'>): string | undefined;
 }

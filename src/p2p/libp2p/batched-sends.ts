@@ -99,8 +99,8 @@ export function batchedSends<Components>(
 const ANNOUNCE_BYTES = 128 * 1024;
 
 /**
- * Announces this stream's window when half of it is used, not after each message. The result is to be told how many
- * bytes arrive.
+ * Announces this stream's window when half of it is used, not after each message. Call the returned function with the
+ * number of bytes that arrive.
  */
 export function announceHalfWindows(stream: Stream): (bytes: number) => void {
   const muxed = stream as Stream & { sendWindowUpdate?: () => void };

@@ -5,7 +5,7 @@ import type { Connection, Stream } from '@libp2p/interface';
 import type { PeerId } from '../transport.js';
 
 export const STREAM_PROTOCOL = '/skein/stream/1';
-/** Per connection and direction. */
+/** The limit on streams per connection and direction. */
 export const MAX_STREAMS = 256;
 /** A stream that has queued more than this takes no further write. */
 const MAX_QUEUED_BYTES = 256 * 1024;
@@ -62,7 +62,7 @@ export function duplexOf(stream: Stream): Duplex {
     read() {
       isFull = false;
       if (stream.readStatus !== 'paused') return;
-      // After a pause during `resume`, yamux would go on granting windows until its buffer overflows.
+      // After a pause during `resume`, yamux would keep granting windows until its buffer overflows.
       isResuming = true;
       stream.resume();
       isResuming = false;
@@ -95,7 +95,7 @@ export function duplexOf(stream: Stream): Duplex {
     onDrain = undefined;
     done?.();
   };
-  // The event also comes when only the connection has drained. The stream sends what it can in a microtask.
+  // The event also fires when only the connection has drained. The stream sends what it can in a microtask.
   stream.addEventListener('drain', () =>
     stream.writeBufferLength > MAX_QUEUED_BYTES ? queueMicrotask(takeNextWrite) : takeNextWrite(),
   );

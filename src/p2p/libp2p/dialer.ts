@@ -32,12 +32,12 @@ interface Target {
 
 /** How many addresses of one peer are kept: also of networks that it may come back to. */
 const MAX_ADDRESSES = 16;
-/** How many of them are tried at a time, since one that nobody answers at takes half of the time that a dial has. */
+/** How many addresses are tried at a time, since one that does not answer uses half of the dial timeout. */
 const AT_ONCE = 2;
 /** The longest wait between direct dials of a peer that is connected through a relay, in milliseconds. */
 const RELAYED_MAX_MS = 15_000;
 
-/** The next addresses in turn, beginning with those told last. */
+/** Returns the next addresses in rotation, beginning with the most recently reported. */
 function tried({ addresses, failures }: Pick<Target, 'addresses' | 'failures'>): readonly string[] {
   if (addresses.length <= AT_ONCE) return addresses;
   return Array.from({ length: AT_ONCE }, (_, i) => addresses[(failures * AT_ONCE + i) % addresses.length] ?? '');
@@ -72,7 +72,7 @@ export class Dialer {
     for (const target of this.targets.values()) target.cancel();
   }
 
-  /** Learns where a peer is. Its most recently told addresses come first. */
+  /** Records a peer's addresses. The most recently reported ones come first. */
   add(id: string | undefined, addresses: readonly string[], ownAddresses: readonly string[]): void {
     const usable = addresses.filter((address) => parseHostPort(address) && !ownAddresses.includes(address));
     if (id === this.selfId || usable.length === 0) return;
@@ -92,7 +92,7 @@ export class Dialer {
     }
   }
 
-  /** That peer is connected; `via` is the address it was dialled at, if it was dialled. */
+  /** Records that the peer is connected; `via` is the address it was dialled at, if it was dialled. */
   connected(id: string, addresses: readonly string[], via: string | undefined, ownAddresses: readonly string[]): void {
     this.add(id, via === undefined ? addresses : [via, ...addresses], ownAddresses);
     if (via !== undefined) this.remove(via);

@@ -30,7 +30,7 @@ export class Dials {
         await this.within(this.connectMs, (signal, extend) =>
           this.node.dial(tcpMultiaddr({ ...target, host }, id), {
             signal,
-            // Also beside a relayed connection.
+            // Dial even if a relayed connection exists.
             force: id !== undefined,
             onProgress: ({ type }) => {
               if (type.startsWith('upgrader:encrypt')) extend(HANDSHAKE_MS);

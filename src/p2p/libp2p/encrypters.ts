@@ -9,7 +9,10 @@ import { meshKeysOf, type MeshSecret } from './identity.js';
 
 export const encrypterOf = (secret: MeshSecret) => batchedSends(noise({ prologueBytes: meshKeysOf(secret).prologue }));
 
-/** For new connections. `components` are those of a node that was created with {@link encrypterOf}. */
+/**
+ * Replaces the encrypters for new connections. `components` are those of a node that was created with
+ * {@link encrypterOf}.
+ */
 export function replaceEncrypters(components: NoiseComponents, active: MeshSecret, next: MeshSecret | undefined): void {
   // The upgrader's own map, whose order is the order of preference.
   const offered: Map<string, ConnectionEncrypter> = components.upgrader.getConnectionEncrypters();

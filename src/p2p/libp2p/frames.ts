@@ -59,7 +59,7 @@ export class FrameReader {
   }
 }
 
-/** One message with its header. */
+/** Returns one message with its header. */
 export function frame(message: Uint8Array): Uint8Array {
   const out = new Uint8Array(HEADER_BYTES + message.length);
   new DataView(out.buffer).setUint32(0, message.length);

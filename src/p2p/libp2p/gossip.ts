@@ -17,7 +17,7 @@ const MAX_GOSSIP_BYTES = 1024 * 1024;
 export interface GossipOptions {
   /** How many envelopes are remembered to drop duplicates. */
   readonly maxSeen: number;
-  /** Up to this many peers every one is served directly when gossipsub has not reached it. */
+  /** With up to this many peers, each one that gossipsub has not reached is sent the message directly. */
   readonly directUpTo: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The first words on a connection: each side says hello and judges the other's; a connection without a good one in time
- * ends. Whoever dialled begins. Who is denied gets the reason in place of a hello.
+ * The handshake on a connection: each side sends a hello and validates the other's; a connection without a valid hello
+ * in time is closed. The dialling side begins. A denied peer receives the reason instead of a hello.
  */
 import type { Connection, Stream } from '@libp2p/interface';
 import type { Clock } from '../../base/clock.js';
@@ -21,7 +21,7 @@ const REFUSED = 0;
 const REFUSAL_MS = 500;
 
 export class Handshake {
-  /** Connections that have not finished their hello, with the end of their patience. */
+  /** Connections that have not finished their hello, each with the function that cancels its timeout. */
   private readonly pending = new Map<string, () => void>();
   private readonly refused: Refusals;
 
@@ -49,7 +49,7 @@ export class Handshake {
     this.pending.clear();
   }
 
-  /** A connection exists. Whoever dialled says hello first. */
+  /** Handles a new connection. The dialling side sends its hello first. */
   opened(connection: Connection): void {
     const { clock } = this.deps;
     const patience = clock.timer(this.options.helloTimeoutMs, () =>

@@ -37,7 +37,9 @@ export function handshakePrologue(clusterSecret: Uint8Array): Uint8Array {
   return new Uint8Array(hkdfSync('sha256', clusterSecret, new Uint8Array(0), 'skein noise prologue v1', 32));
 }
 
-/** The mDNS service name of a cluster: tells clusters apart without telling anything about the secret. */
+/**
+ * Returns the mDNS service name of a cluster, which distinguishes clusters without revealing anything about the secret.
+ */
 export function discoveryTag(clusterSecret: Uint8Array): string {
   const tag = Buffer.from(hkdfSync('sha256', clusterSecret, new Uint8Array(0), 'skein mdns tag v1', 8));
   return `skein-${tag.toString('hex')}`;

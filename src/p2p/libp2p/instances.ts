@@ -14,17 +14,17 @@ export const INSTANCE_CHANNEL = 'instance-probe';
 export const SECOND_INSTANCE = 'another running machine has the identity of this peer';
 const UNDECIDED = 'the earlier connection of this peer is being checked';
 /**
- * A connected instance that is silent for this long is replaced. If it is alive after all, it comes back as the older
+ * A connected instance that is silent for this long is replaced. If it is alive after all, it reconnects as the older
  * one.
  */
 const ANSWER_MS = 2_000;
-/** An answer counts for this long: the instance may have been switched off since. */
+/** How long a response stays valid: the instance may have been switched off since. */
 const PROOF_MS = 10_000;
 /** Uptimes that differ by less are equal, and the connected instance stays. */
 const SAME_AGE_MS = 5_000;
 const [PING, PONG] = [0, 1];
 
-/** One boot of a peer's machine, as its hello says. */
+/** One boot of a peer's machine, as reported in its hello. */
 export interface SaidInstance {
   readonly id: string;
   readonly uptimeMs: number;
@@ -33,7 +33,7 @@ export interface SaidInstance {
 interface Connected {
   readonly id: string;
   readonly bootedMs: number;
-  /** The newcomer for whose sake it was asked, which was therefore running before the answer was sent. */
+  /** The probe and the newcomer that prompted it, which was therefore running before the response was sent. */
   probe?: { readonly rival: string; readonly number: number; readonly askedMs: number; isAnswered: boolean };
 }
 

@@ -1,6 +1,6 @@
 /**
- * Looks for peers of the cluster on the local link by multicast DNS, and answers those that look. Who is found still
- * has to prove that it belongs.
+ * Discovers peers of the cluster on the local link by multicast DNS, and answers their queries. A discovered peer must
+ * still prove its membership.
  */
 import { mdns, type MulticastDNSComponents } from '@libp2p/mdns';
 import type { ComponentLogger, PeerDiscovery, Startable } from '@libp2p/interface';
@@ -21,7 +21,7 @@ export class MdnsDiscovery {
 
   constructor(private readonly options: MdnsDiscoveryOptions) {}
 
-  /** Idempotent. A machine without a network that can do it looks in vain. */
+  /** Idempotent. On a machine without a multicast-capable network, the search finds nothing. */
   set(active: boolean): Promise<void> {
     if (active === (this.running !== undefined)) return this.settled;
     const { running } = this;
@@ -45,7 +45,7 @@ export class MdnsDiscovery {
       const { id, addresses } = self();
       return addresses.map(parseHostPort).flatMap((address) => (address ? [tcpMultiaddr(address, id)] : []));
     };
-    // All that the search asks of a node: what to answer with.
+    // The only parts of a node that discovery needs: the data for its responses.
     const components = {
       logger: logger(),
       addressManager: { getAddresses: own },

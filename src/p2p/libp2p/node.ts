@@ -18,7 +18,7 @@ import type { MeshSecret } from './identity.js';
 export const HANDSHAKE_MS = 5_000;
 
 export interface NodeServices extends ServiceMap {
-  /** For the relay and for new handshakes, which are added to the running node when they are needed. */
+  /** The components for the relay and for new handshakes, which are added to the running node when they are needed. */
   readonly parts: { readonly components: CircuitRelayTransportComponents & NoiseComponents };
   readonly identify: Identify;
   readonly ping: Ping;
@@ -32,7 +32,9 @@ export interface NodeOptions {
   readonly clusterSecret: MeshSecret;
   readonly listen: HostPort;
   readonly maxConnections: number;
-  /** Who is not dialled. Who dials is heard out and told why it is refused. */
+  /**
+   * Whether a peer must not be dialled. If it dials in, its hello is read and it is sent the reason for the refusal.
+   */
   readonly denied: (peerId: string) => boolean;
 }
 
@@ -53,7 +55,7 @@ export function createNode(options: NodeOptions): Promise<Node> {
       // Dials bring their own, shorter deadlines.
       addressDialTimeout: 4 * HANDSHAKE_MS,
       inboundUpgradeTimeout: HANDSHAKE_MS,
-      // Redialling is ours: libp2p's own gives up after five tries.
+      // skein does its own redialling, because libp2p gives up after five attempts.
       reconnectRetries: 0,
     },
     // A fast monitor ends healthy connections of a busy peer; membership watches instead.
@@ -75,7 +77,7 @@ export function createNode(options: NodeOptions): Promise<Node> {
         Dhi: 6,
         Dout: 1,
         Dlazy: 6,
-        // Peers tell each other little this way, and none of it in a hurry.
+        // Peers send little this way, and none of it is urgent.
         heartbeatInterval: 2_000,
         pruneBackoff: 5000,
         idontwantMinDataSize: 4096,

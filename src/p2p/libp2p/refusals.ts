@@ -10,15 +10,17 @@ export interface Refusal {
   readonly name?: string;
   readonly address: string;
   readonly reason: string;
-  /** Who refused whom. */
+  /** Which side refused the other. */
   readonly by: 'self' | 'peer';
 }
 
-/** Peers that are remembered; the one that was refused longest ago goes first. */
+/** The number of peers that are remembered; the least recently refused is evicted first. */
 const MAX_PEERS = 64;
-/** They try again for ever: the same reason is said in the log once in this time, in milliseconds. */
+/**
+ * The minimum interval between log lines with the same reason, in milliseconds, because refused peers retry forever.
+ */
 const REPEAT_MS = 60_000;
-/** What has not happened for this long is over, in milliseconds: dials come every few seconds. */
+/** A refusal that has not recurred for this many milliseconds expires: dials come every few seconds. */
 const STALE_MS = 30_000;
 
 export class Refusals {
@@ -44,7 +46,7 @@ export class Refusals {
     }
   }
 
-  /** The two are connected: nothing stands between them any more. */
+  /** Clears the refusal, because the two peers are now connected. */
   clear(peer: string): void {
     this.known.delete(peer);
   }

@@ -15,7 +15,10 @@ import type { PeerId, PeerPath } from '../transport.js';
 
 export const RELAY_CHANNEL = 'skein.relays';
 
-/** All in milliseconds. A peer is looked for this long after it was last heard of; each announces itself every 10 s. */
+/**
+ * All times are in milliseconds. A peer is searched for until this long after it was last heard of; each announces
+ * itself every 10 s.
+ */
 const WANTED_MS = 25_000;
 /** A direct dial gets this head start once a relay is found. */
 const DIRECT_FIRST_MS = 1_000;
@@ -43,11 +46,11 @@ interface Target {
   readonly id: PeerId;
   wantedUntilMs: number;
   failures: number;
-  /** Its last connection was relayed: a direct dial gets no head start. */
+  /** The peer's last connection was relayed, so a direct dial gets no head start. */
   readonly wasRelayed: boolean;
-  /** Takes answers while neighbours are being asked. */
+  /** Receives responses while neighbours are being queried. */
   onAnswer: ((from: PeerId, connected: unknown) => void) | undefined;
-  /** Between two attempts. */
+  /** True between two attempts. */
   waiting: boolean;
   cancel: Cancel;
 }
@@ -66,7 +69,7 @@ export class RelayDialer {
     for (const id of this.targets.keys()) this.forget(id);
   }
 
-  /** That peer was heard of, or its connection was lost. */
+  /** Called when that peer was heard of, or its connection was lost. */
   want(id: PeerId, wasRelayed = false): void {
     if (this.stopped || id === this.network.self || this.network.pathOf(id)) return;
     const wantedUntilMs = this.deps.clock.monotonicMs() + WANTED_MS;
@@ -81,7 +84,7 @@ export class RelayDialer {
     }
   }
 
-  /** That peer is connected, or was removed. */
+  /** Called when that peer is connected, or was removed. */
   forget(id: PeerId): void {
     this.targets.get(id)?.cancel();
     this.targets.delete(id);
@@ -140,7 +143,7 @@ export class RelayDialer {
   private async dial(target: Target, relay: PeerId): Promise<void> {
     try {
       await this.network.dialThrough(relay, target.id);
-      // The hello is still under way. Once the peer is admitted, this timer is cancelled.
+      // The hello is still in progress. Once the peer is admitted, this timer is cancelled.
       if (this.targets.get(target.id) === target) this.after(target, ANSWER_MS, () => this.retry(target));
     } catch (error) {
       this.deps.log.debug('a dial through a relay failed', { peer: target.id, relay, error: errorText(error) });

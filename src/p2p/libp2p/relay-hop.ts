@@ -84,7 +84,7 @@ function fieldsOf(message: Uint8Array): Map<number, number | Uint8Array> {
   return fields;
 }
 
-/** One message with its length, a varint, before it. What follows stays in the stream. */
+/** Reads one message that is prefixed with its length as a varint. What follows stays in the stream. */
 async function readMessage(stream: Duplex, signal: AbortSignal): Promise<Uint8Array> {
   const ended = new Promise((resolve) => stream.once('end', resolve).once('close', resolve));
   const read = async (count: number): Promise<Buffer> => {

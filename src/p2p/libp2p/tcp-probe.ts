@@ -4,7 +4,8 @@ import type { Clock } from '../../base/clock.js';
 import { parseHostPort } from './address.js';
 
 /**
- * `open`: somebody accepts; `refused`: the machine answers that nobody listens; `silent`: no answer, or no way there.
+ * `open`: the connection is accepted; `refused`: the machine answers that nothing listens; `silent`: no answer, or no
+ * route.
  */
 export type ProbeResult = 'open' | 'refused' | 'silent';
 
@@ -25,7 +26,7 @@ export function probeTcp(clock: Clock, address: string, timeoutMs: number): Prom
       cancel = clock.timer(READ_FIRST_MS, () => end('silent'));
     });
     socket.once('connect', () => end('open'));
-    // That there is no way (EHOSTUNREACH and others) is the word of a router, or of this machine itself.
+    // A no-route error (EHOSTUNREACH and others) comes from a router, or from this machine itself.
     socket.on('error', (error: NodeJS.ErrnoException) => end(error.code === 'ECONNREFUSED' ? 'refused' : 'silent'));
   });
 }
@@ -34,8 +35,8 @@ const LOOKS = 6;
 const PAUSE_MS = 15;
 
 /**
- * Whether a process is gone: every one of its addresses refuses. A dying process' connections may close before its
- * listener does, so a few looks are taken, as long as `wanted` holds.
+ * Whether a process is gone: every one of its addresses refuses. A dying process's connections may close before its
+ * listener does, so this probes a few times, as long as `wanted` holds.
  */
 export async function allRefuse(
   clock: Clock,

@@ -10,9 +10,9 @@ export interface Libp2pTransportOptions {
   readonly name: string;
   /** Where to listen; port 0 takes a free one. */
   readonly listen: HostPort;
-  /** `host:port` pairs to tell others; where it listens by default. */
+  /** The `host:port` pairs to advertise; by default, the listen addresses. */
   readonly announce?: readonly string[];
-  /** At least 32 random bytes that all peers share, or what a witness has of them. */
+  /** At least 32 random bytes that all peers share, or the keys derived from them that a witness has. */
   readonly clusterSecret: MeshSecret;
   /** This peer is a witness: see `PeerInfo.witness`. */
   readonly witness?: boolean;
@@ -26,7 +26,7 @@ export interface Libp2pTransportOptions {
   readonly maxMessageBytes?: number;
   /** First and longest wait between dials of a peer in milliseconds; 100 and 2000 by default. */
   readonly redialMs?: { readonly base: number; readonly max: number };
-  /** For the TCP connects of one attempt, which tries two addresses, in milliseconds; 2000 by default. */
+  /** The timeout for the TCP connects of one attempt, which tries two addresses, in milliseconds; 2000 by default. */
   readonly dialTimeoutMs?: number;
   /** How long a connection may go without a hello, in milliseconds; 5000 by default. */
   readonly helloTimeoutMs?: number;

@@ -242,7 +242,7 @@ export class Libp2pTransport implements Transport {
   }
 
   /**
-   * From now on this peer is reached at these `host:port` pairs. Connections start over: those that went by an address
+   * Advertises these `host:port` pairs from now on. Connections are re-established, because those that used an address
    * which this machine lost would only time out.
    */
   announce(addresses: readonly string[]): void {
@@ -251,7 +251,7 @@ export class Libp2pTransport implements Transport {
     for (const { id } of this.peers()) this.hangUp(id);
   }
 
-  /** Looks for peers on the local link, for as long as `active` was said last; always when the options say so. */
+  /** Searches for peers on the local link while the last call passed `active`, or always if the options require it. */
   searchLink(active: boolean): void {
     this.linkSearch
       .set(this.node !== undefined && (active || this.options.mdns === true))
@@ -259,8 +259,8 @@ export class Libp2pTransport implements Transport {
   }
 
   /**
-   * For connections from now on. `next` is the new secret while two are trusted. Not to be called while the transport
-   * starts.
+   * Sets the secrets for new connections. `next` is the new secret while two are trusted. Must not be called while the
+   * transport starts.
    */
   useSecrets(active: MeshSecret, next?: MeshSecret): void {
     this.secrets = [active, next];
@@ -277,7 +277,7 @@ export class Libp2pTransport implements Transport {
     this.drop(link);
   }
 
-  /** Stops looking for a peer that left the cluster for good, and closes its connection. */
+  /** Stops searching for a peer that left the cluster permanently, and closes its connection. */
   forget(peer: PeerId): void {
     this.hangUp(peer);
     this.dialer.forget(peer);
@@ -386,7 +386,7 @@ export class Libp2pTransport implements Transport {
     if (link?.connection.id === connection.id) this.drop(link);
   }
 
-  /** Forgets a connection, tells so, and starts to look for the peer again. */
+  /** Discards a connection, notifies listeners, and starts to search for the peer again. */
   private drop(link: AdmittedConnection, replaced = false): void {
     const { peer } = link;
     if (this.links.get(peer.id) !== link) return;

@@ -23,7 +23,7 @@ const MAX_SECTION_BYTES = 64 * 1024 * 1024;
 /** Bytes gathered before they are passed on. */
 const CHUNK_BYTES = 64 * 1024;
 
-/** The cluster's keys: whoever has them can become anybody in it. */
+/** The cluster's keys: their holder can impersonate anyone in the cluster. */
 export interface ClusterKeys {
   readonly caCertPem: string;
   readonly caKeyPem: string;
@@ -42,11 +42,11 @@ export interface BackupHeader {
   readonly clusterCidr: string;
   readonly serviceCidr: string;
   readonly records: number;
-  /** Only when they were asked for. */
+  /** Present only when the keys were requested. */
   readonly keys?: ClusterKeys;
 }
 
-/** The file is no backup, of another version, cut off or damaged: one line that says which. */
+/** The file is not a backup, has another version, or is truncated or damaged; the one-line message says which. */
 export class BackupUnreadable extends Error {
   readonly code = 'ERR_BACKUP_UNREADABLE';
 }
@@ -97,9 +97,9 @@ function sectionOf(kind: number, sealed: Uint8Array): [Uint8Array, Uint8Array] {
 }
 
 /**
- * Reads a backup as it comes. `onHeader` is called once, before the first record. Ends normally only for a whole and
- * undamaged backup; otherwise throws {@link BackupUnreadable}, perhaps after records were given out: whoever must not
- * act on a part reads it to its end first.
+ * Reads a backup as a stream. `onHeader` is called once, before the first record. Ends normally only for a complete and
+ * undamaged backup; otherwise throws {@link BackupUnreadable}, perhaps after yielding records. A caller that must not
+ * act on a partial backup reads it to the end first.
  */
 export async function* readBackup(
   source: AsyncIterable<Uint8Array>,

@@ -14,9 +14,9 @@ import { REGISTRY_OBJECT } from '../replication/peer-registry.js';
 import { ReplicaStorage } from '../replication/storage.js';
 
 /**
- * Revisions left out before a restored cluster goes on: far more than the old one can have given out after the backup
- * was made, so that no `resourceVersion` means two states (as `etcdutl snapshot restore --bump-revision`). A watch that
- * was open goes on with 410 Gone and lists again.
+ * The revisions skipped before a restored cluster continues: far more than the old one can have assigned after the
+ * backup was made, so that no `resourceVersion` means two states (as `etcdutl snapshot restore --bump-revision`). A
+ * watch that was open gets 410 Gone and lists again.
  */
 export const REVISION_GAP = 1_000_000_000;
 

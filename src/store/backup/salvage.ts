@@ -1,7 +1,7 @@
 /**
- * What can still be had of a damaged store: every record that its checksum vouches for, and what the frames of the log
- * say beyond them. Not a state that ever was: of what cannot be read an older version may come back, or nothing. Good
- * enough where nobody else has the data, and never without a word (see `Replica`).
+ * Salvages a damaged store: every record with a valid checksum, and what the log's frames add to them. The result is
+ * not a consistent state: an unreadable record may revert to an older version, or be lost. That is acceptable when no
+ * other peer has the data, and it is always reported (see `Replica`).
  */
 import { parseJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
@@ -14,7 +14,7 @@ import { FRAME_RANGE } from '../replication/frame-log.js';
 import { REGISTRY_KEY, registryOf } from '../replication/peer-registry.js';
 import { META, readFrame, readMeta, RECORD_RANGE, storedRecord } from '../replication/storage.js';
 
-/** Keys of lost values that are told; more are only counted. */
+/** How many keys of lost values are reported; the rest are only counted. */
 const KEYS_TOLD = 20;
 
 export interface Salvaged {
@@ -22,7 +22,7 @@ export interface Salvaged {
   /** The newest that any of it speaks of. */
   readonly revision: Revision;
   readonly epoch: Epoch;
-  /** Peer ids of the whole cluster; undefined when nothing is left that tells. */
+  /** The peer ids of the whole cluster; undefined when no remaining data lists them. */
   readonly peers: readonly string[] | undefined;
   /** Values that cannot be read. */
   readonly lost: number;
@@ -91,7 +91,7 @@ class Collected {
     this.revision = Math.max(this.revision, revision);
   }
 
-  /** An entry says the whole of its object, so that one which is missing before it does no harm. */
+  /** An entry holds its whole object, so a missing earlier entry does no harm. */
   private apply(entry: Entry): void {
     if (entry.op === 'reign') return;
     const { key, revision, stamp } = entry;

@@ -57,7 +57,7 @@ export class ByteWriter {
     this.end += this.bytes.write(value, this.end, 'hex');
   }
 
-  /** Takes back what comes after this many bytes. */
+  /** Truncates the output to this many bytes. */
   cut(length: number): void {
     this.end = length;
   }
@@ -135,7 +135,7 @@ function writeRuns<T>(values: Column<T>, out: ByteWriter, write: (value: T) => v
       out.signed(to - from);
       write(value);
     } else {
-      // As many as there are without a run among them.
+      // Take as many values as possible without including a run.
       while (to < length && values[to] !== undefined && values[to] !== values[to + 1]) to += 1;
       out.signed(from - to);
       for (let at = from; at < to; at++) write(values[at] as T);
@@ -163,7 +163,7 @@ type Reader<T> = () => T | undefined;
 
 function readerOf<T>(column: Buffer | undefined, read: (source: ByteSource) => T): Reader<T> {
   const source = new ByteSource(column ?? Buffer.alloc(0));
-  /** This many more times `value`, or this many more to be read. */
+  /** How many more times `value` repeats, and how many more values are to be read. */
   let again = 0;
   let more = 0;
   let value: T | undefined;

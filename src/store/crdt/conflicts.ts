@@ -1,6 +1,6 @@
 /**
- * What a merge overrode, in words that outlive it: which field, the value that stands and those that do not, with who
- * wrote each of them, when, and on which side. Pure.
+ * A lasting description of what a merge overrode: the field, the winning value and the losing ones, with who wrote each
+ * of them, when, and on which side. Pure.
  */
 import { parseJson, stringifyJson } from '../../base/json.js';
 import type { FieldSet } from '../../api/apply/field-set.js';
@@ -35,7 +35,7 @@ export interface Conflict {
   readonly dropped: readonly ConflictValue[];
 }
 
-/** The two versions that a merge is given, and until when they had been one (`NO_STAMP`: nobody knows). */
+/** The two versions that a merge is given, and until when they were identical (`NO_STAMP` if unknown). */
 export interface Sides {
   readonly ours: ObjectRecord;
   readonly theirs: ObjectRecord;
@@ -110,7 +110,7 @@ function whole(sides: Sides, side: 'ours' | 'theirs'): ConflictValue {
   return { value: record.value, atMs: stampMs(newestStamp(record)), ...ownerOf(record.value, []), side };
 }
 
-/** One side's object as a whole stands, and the other's does not: one of them deleted it. */
+/** Describes the conflict when one side's whole object wins over the other's, because one of them deleted it. */
 export function conflictOfObjects(sides: Sides, kept: 'ours' | 'theirs'): Conflict {
   return { path: '', kept: whole(sides, kept), dropped: [whole(sides, kept === 'ours' ? 'theirs' : 'ours')] };
 }
@@ -125,8 +125,8 @@ function partOf(record: ObjectRecord, part: Part): unknown {
 }
 
 /**
- * What one side did to an object that lives on a node of the other yields, whenever it was written: it was a guess.
- * What people or programs wrote there is told nevertheless.
+ * One side's changes to an object that lives on a node of the other side always lose, whenever they were written,
+ * because they were guesses. What users or programs wrote there is still reported.
  */
 export function conflictsAtHome(
   sides: Sides,
@@ -141,9 +141,9 @@ export function conflictsAtHome(
 }
 
 /**
- * Of parts that are one value each, of which the later stands (or, as told, one side's in any case): what of the other
- * differs, if that was written since the two had been one. A field that only the side that stands has changed counts
- * too: nobody remembers what there was before.
+ * For parts that are one value each, of which the later wins (or that of the side `kept`, if given): returns what
+ * differs in the loser, if it was written since the two diverged. A field that only the winner changed counts too,
+ * because the earlier value is not recorded.
  */
 export function conflictsOfParts(sides: Sides, parts: readonly Part[], kept?: 'ours' | 'theirs'): Conflict[] {
   const { ours, theirs, since } = sides;
@@ -171,7 +171,7 @@ function conflictsOfPart(sides: Sides, part: Part, stands: OneSide): Conflict[] 
   });
 }
 
-/** One side's record survives whole: every field in which the other differs, its spec first. */
+/** When one side's record survives whole, returns every field in which the other differs, its spec first. */
 export function conflictsOfLoser(sides: Sides, kept: OneSide): Conflict[] {
   if (!sides.ours.value || !sides.theirs.value) return [conflictOfObjects(sides, kept)];
   const system = (['uid', 'deletionTimestamp'] as const).flatMap((field): Conflict[] => {

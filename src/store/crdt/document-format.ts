@@ -19,7 +19,7 @@ export interface MapOperation {
 /** The only change of its actor. */
 export interface MapChange {
   readonly actor: Stamp;
-  /** Their ids go on from those of the change before. */
+  /** The operations' ids continue from those of the previous change. */
   readonly operations: readonly MapOperation[];
 }
 
@@ -28,8 +28,8 @@ export interface DocumentFile {
   /** The message of the first change. */
   readonly message: string | undefined;
   /**
-   * All that nothing has replaced or removed. Parents come before what is in them, and what is under one key in order
-   * of ids.
+   * All operations that were not replaced or removed. Parents precede their children, and those under one key are
+   * ordered by id.
    */
   readonly operations: readonly MapOperation[];
 }

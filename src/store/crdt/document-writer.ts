@@ -161,7 +161,7 @@ function hashOf({ actor, operations }: MapChange, message: string, before: strin
 /** Halves of characters that UTF-16 puts elsewhere than UTF-8. */
 const BEYOND = /[\ud800-\udfff]/;
 
-/** As bytes, which the engine compares. */
+/** Compares keys as bytes, as the engine does. */
 function compareKeys(a: string, b: string): number {
   if (a === b) return 0;
   if (BEYOND.test(a) || BEYOND.test(b)) return Buffer.compare(Buffer.from(a), Buffer.from(b));
@@ -194,7 +194,7 @@ function writeHistory(changes: readonly MapChange[], message: string): void {
     HISTORY.message,
     numbers.map((i) => (i === 0 ? message : undefined)),
   );
-  // Each goes on from the one before.
+  // Each change depends on the previous one.
   history.numbers(
     HISTORY.dependencies,
     numbers.map((i) => Math.min(i, 1)),

@@ -166,8 +166,8 @@ function withParents(wanted: ShapedMap): ShapedMap {
 }
 
 /**
- * Turns `present`, which the maps show together, into `wanted` with the fewest operations. There are several where both
- * sides of a split made one: the latest gets what is new.
+ * Turns `present`, which the maps show together, into `wanted` with the fewest operations. There are several maps if
+ * both sides of a partition created one: the latest gets what is new.
  */
 function assign(handle: Handle, maps: readonly string[], present: ShapedMap, wanted: ShapedMap): void {
   const [latest, ...others] = maps as [string, ...string[]];
@@ -203,7 +203,7 @@ export const readDocument = (bytes: Uint8Array): Shaped => withoutParents(shownB
 /** The shortest document that holds and has seen the same; a function of that alone. */
 export const squashDocument = (bytes: Uint8Array): Uint8Array => squashed(treeOf(bytes));
 
-/** All that a document holds. */
+/** Returns everything that a document holds. */
 export const treeOf = (bytes: Uint8Array): FieldTree => treeFrom(bytes) ?? withHandle(bytes, NO_STAMP, read);
 
 function withoutParents({ metadata, spec, data, ...rest }: ShapedMap): ShapedMap {
@@ -236,7 +236,7 @@ function wholeOf(ours: Context, theirs: Context): Whole | undefined {
   return includes(theirs, ours) ? 'both' : 'ours';
 }
 
-/** What of a side tells which writes it has seen, beside its bytes. */
+/** The parts of a side, besides its bytes, that show which writes it has seen. */
 export interface SeenSide extends Pick<DocumentSide, 'bytes'> {
   readonly pending: readonly Pick<DocumentWrite, 'stamp'>[];
 }
@@ -244,14 +244,20 @@ export interface SeenSide extends Pick<DocumentSide, 'bytes'> {
 const goOnFromSame = ({ bytes: ours }: SeenSide, { bytes: theirs }: SeenSide): boolean =>
   ours === theirs || (ours !== undefined && theirs !== undefined && Buffer.compare(ours, theirs) === 0);
 
-/** Which side has seen all, as far as that can be told without the engine: of two that go on from the same bytes. */
+/**
+ * Returns which side has seen all writes, if that can be determined without the engine: when both continue from the
+ * same bytes.
+ */
 export function knownWhole(ours: SeenSide, theirs: SeenSide): Whole | undefined {
   if (!goOnFromSame(ours, theirs)) return undefined;
   const newest = ({ pending }: SeenSide) => contextOf(pending.map(({ stamp }) => stamp));
   return wholeOf(newest(ours), newest(theirs));
 }
 
-/** One side's document has seen all of the other's; or there is a new one, with the desired state it shows. */
+/**
+ * Either one side's document has seen all of the other's writes, or there is a new document, with the desired state
+ * that it shows.
+ */
 export type MergedDocument =
   | { readonly whole: Whole }
   | {
@@ -261,7 +267,7 @@ export type MergedDocument =
       readonly conflicts: readonly FieldConflict[];
     };
 
-/** Merges two documents of one object. What comes out does not depend on the order in which many are merged. */
+/** Merges two documents of one object. The result does not depend on the order in which several are merged. */
 export function mergeDocuments(ours: DocumentSide, theirs: DocumentSide): MergedDocument {
   const [mine, others] = treesOf(ours, theirs);
   const whole = wholeOf(mine.context, others.context);
@@ -297,7 +303,7 @@ function shownAfter(before: ShownTree, writes: readonly DocumentWrite[]): ShownT
 }
 
 /**
- * Those of two sides, which mostly have their first writes in common: that part is made once, and is one object in
+ * Returns the trees of two sides, which usually share their first writes: that part is built once, and is one object in
  * both.
  */
 function treesOf(ours: DocumentSide, theirs: DocumentSide): [FieldTree, FieldTree] {
@@ -309,9 +315,7 @@ function treesOf(ours: DocumentSide, theirs: DocumentSide): [FieldTree, FieldTre
   return [after(ours), after(theirs)];
 }
 
-/**
- * The functions that read and write documents: pure, so that what one of them made may stand for what another would.
- */
+/** The functions that read and write documents. They are pure, so one's result may substitute for another's. */
 export interface DocumentEngine {
   readonly append: typeof appendWrites;
   readonly merge: typeof mergeDocuments;

@@ -19,7 +19,7 @@ export type Entry =
   { readonly stamp: Stamp; readonly text: string } | { readonly stamp: Stamp; readonly fields: Fields };
 export type Branch = Extract<Entry, { readonly fields: Fields }>;
 
-/** What stands under each key, the latest first; keys in order. */
+/** The entries under each key, latest first; the keys are in order. */
 export type Fields = ReadonlyMap<string, readonly Entry[]>;
 
 /** The newest stamp seen of each writer. Whoever has seen one has seen all that this writer wrote before. */
@@ -100,8 +100,8 @@ export function written(tree: FieldTree, shown: ShapedMap, stamp: Stamp, wanted:
 }
 
 /**
- * The maps that together show `present`, changed so that they show `wanted`. There are several where both sides of a
- * split made one: the latest, which comes first, gets what is new.
+ * Returns the maps that together show `present`, changed so that they show `wanted`. There are several if both sides of
+ * a partition created one: the latest, which comes first, gets what is new.
  */
 function assigned(maps: readonly Fields[], present: ShapedMap, wanted: ShapedMap, stamp: Stamp): Fields[] {
   const out = maps.map((map) => new Map(map));
@@ -136,7 +136,7 @@ function assigned(maps: readonly Fields[], present: ShapedMap, wanted: ShapedMap
   });
 }
 
-/** In one fixed order. */
+/** Returns the keys in one fixed order. */
 export function keysOf([first, ...others]: readonly Fields[]): readonly string[] {
   const keys = first ? [...first.keys()] : [];
   // Mostly there is one map, or all have the same keys, and those are in order.
@@ -173,7 +173,7 @@ const entriesUnder = (maps: readonly Fields[], key: string): readonly Entry[] =>
   return latestFirst(more.length === 0 ? (only?.get(key) ?? NONE) : maps.flatMap((map) => map.get(key) ?? NONE));
 };
 
-/** Who had seen a value before a merge. */
+/** Which side had seen a value before a merge. */
 export type Side = 'ours' | 'theirs' | 'both';
 
 /** A field's value on a side; without `shaped` where that side removed it, which leaves no stamp. */

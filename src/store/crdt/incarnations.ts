@@ -51,7 +51,8 @@ export function mergeIncarnations(sides: Sides, policy: KindPolicy, version: Sta
   const forgotten = BOTH.find((side) => wasDeletedAndForgotten(sides, side, meeting));
   if (forgotten) {
     const { record, conflicts } = replaced(sides, otherSide(forgotten));
-    // Noted again for the next peer of that side, which cannot tell that it was away once the first is back.
+    // This is recorded again for the next peer of that side, which cannot detect that it was away once the first is
+    // back.
     return { record: { ...record, version, buried: sides[forgotten].birth }, conflicts };
   }
   if (rule.createdTwice === 'whole' || haveOtherFates(ours.value, theirs.value)) return oneWhole(sides, rule, meeting);
@@ -78,7 +79,9 @@ function wasDeletedAndForgotten(sides: Sides, side: OneSide, { seenUpTo, collect
   return old < recent && old <= seenUpTo[side] && old <= collected && recent > seenUpTo[other];
 }
 
-/** Only one of two incarnations is being deleted, or they have different owners, with which they are deleted. */
+/**
+ * Whether only one of two incarnations is being deleted, or they have different owners, with which they are deleted.
+ */
 function haveOtherFates(a: KubeObject, b: KubeObject): boolean {
   const owners = ({ metadata }: KubeObject) => (metadata.ownerReferences ?? []).map(({ uid }) => uid).toSorted();
   return isTerminating(a) !== isTerminating(b) || !deepEqual(owners(a), owners(b));
@@ -92,7 +95,8 @@ function isMixed(sides: Sides, merged: MergeResult, paths: readonly string[], po
   const isContested = (path: string) => {
     const [one, two] = values.map((value) => fieldAt(value, path));
     if (one === undefined || two === undefined || deepEqual(one, two)) return false;
-    // A document tells a conflict from a later change of the same history. In a register such a field is written once.
+    // A document distinguishes a conflict from a later change of the same history. In a register such a field is
+    // written once.
     return policy.merge === 'register' || merged.conflicts.some((conflict) => overlap(conflict.path, path));
   };
   const isThawed = (value: KubeObject) =>

@@ -17,7 +17,7 @@ const writerOf = ({ manager, operation, apiVersion, subresource }: ManagedFields
 function united(a: ManagedFieldsEntry, b: ManagedFieldsEntry): ManagedFieldsEntry {
   const rank = ({ time = '', apiVersion = '' }: ManagedFieldsEntry) => `${time} ${apiVersion}`;
   const later = rank(a) >= rank(b) ? a : b;
-  // An applier's paths of another version mean other fields: the later ones stand.
+  // An applier's paths in another version mean other fields, so the later ones win.
   if (a.apiVersion !== b.apiVersion) return later;
   return withSet(later, union(setOf(a), setOf(b)));
 }

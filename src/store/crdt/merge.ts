@@ -31,7 +31,7 @@ import { fromShape } from './shape.js';
 export interface MergeResult {
   /** `ours` itself when nothing changes. Otherwise without final revision: the sequencer sets it. */
   readonly record: ObjectRecord;
-  /** What of either side does not stand, although it was written during the split. */
+  /** The values of either side that lost, although they were written during the partition. */
   readonly conflicts: readonly Conflict[];
 }
 
@@ -148,7 +148,7 @@ export function mergeLive(sides: Sides, policy: KindPolicy, version: Stamp, iden
 
 interface MergedDesire extends Pick<ObjectRecord, 'document' | 'pending'> {
   readonly desired: Record<string, unknown>;
-  /** Who had seen all that the other wrote. */
+  /** The records that had seen everything that the other side wrote. */
   readonly whole: readonly ObjectRecord[];
   readonly conflicts: readonly Conflict[];
 }
@@ -213,7 +213,7 @@ function identityOf({ value }: ObjectRecord): Partial<ObjectMeta> {
   };
 }
 
-/** A deletion that either side began goes on. */
+/** A deletion that either side began continues. */
 function deletionOf(a: KubeObject, b: KubeObject): Partial<ObjectMeta> {
   const deleting = a.metadata.deletionTimestamp ? a : b;
   const { deletionTimestamp, deletionGracePeriodSeconds } = deleting.metadata;

@@ -10,7 +10,7 @@
 import { sameShape, toShape, type Layout, type Shaped } from './shape.js';
 import { isRecord } from '../../base/is-record.js';
 
-/** Of three states that follow each other, laid out: whether nothing of the second write is left after the third. */
+/** Given three consecutive laid-out states, returns whether nothing of the second write is left after the third. */
 function isCovered(before: Shaped | undefined, between: Shaped | undefined, after: Shaped | undefined): boolean {
   if (before === between) return true;
   // What is removed leaves no entry; but the third write must change something, else it is not seen to have been (see
@@ -30,8 +30,8 @@ const isEmpty = (shaped: Shaped | undefined): boolean =>
   shaped === undefined || (typeof shaped === 'object' && Object.keys(shaped).length === 0);
 
 /**
- * Of three states that follow each other: whether nothing of the second write is left after the third, so that the
- * document comes to be the same without it. The values are JSON.
+ * Given three consecutive states, returns whether nothing of the second write is left after the third, so that the
+ * document ends up the same without it. The values are JSON.
  */
 export function isOverwritten(before: unknown, between: unknown, after: unknown, layout: Layout): boolean {
   if (before === between) return true;

@@ -28,7 +28,7 @@ export type Layout =
   | { readonly kind: 'set' };
 
 const LEAF: Layout = { kind: 'leaf' };
-/** For kinds without a schema: maps all the way down, lists whole. */
+/** The layout for kinds without a schema: maps at every level, and lists as single values. */
 export const GENERIC_LAYOUT: Layout = (() => {
   const self = { kind: 'map' as const, fields: new Map<string, Layout>(), other: LEAF as Layout };
   self.other = self;
@@ -125,7 +125,10 @@ function listToShape(value: unknown, keyOf: (item: unknown) => string | undefine
   return out;
 }
 
-/** The value back. Entries that the order does not name (added on the other side of a split) follow in key order. */
+/**
+ * Converts a shape back to its value. Entries that the order does not name (added on the other side of a partition)
+ * follow in key order.
+ */
 export function fromShape(shaped: Shaped, layout: Layout): unknown {
   if (typeof shaped === 'string') return parseJson(shaped);
   if (layout.kind === 'list' || layout.kind === 'set') {

@@ -8,7 +8,7 @@ import { readDocumentFile } from './document-reader.js';
 import { writeDocument } from './document-writer.js';
 import { contextOf, isBranch, keysOf, latestFirst, type Entry, type Fields, type FieldTree } from './field-tree.js';
 
-/** What the first change says of a document. */
+/** The description of a document that its first change holds. */
 export interface Base {
   /** Which writes had been seen when it was squashed. */
   readonly context: readonly Stamp[];
@@ -51,7 +51,7 @@ export function squashed({ fields, context }: FieldTree): Uint8Array {
 
 type Numbered = { -readonly [name in keyof MapOperation]: MapOperation[name] };
 
-/** What the first change says, and which writes the document has seen. */
+/** Returns the first change's description, and which writes the document has seen. */
 export function seenBy(message: string | undefined, actors: readonly Stamp[]): Pick<ReadDocument, 'base' | 'context'> {
   const base = message ? (parseJson(message) as Base) : undefined;
   return { base, context: contextOf([...(base?.context ?? []), ...actors]) };
@@ -65,7 +65,7 @@ export function treeFrom(bytes: Uint8Array): ReadDocument | undefined {
   return { fields: fieldsMadeBy(file.operations, base === undefined), context, base };
 }
 
-/** `settled`: of what stands under a key only the newest operation counts, which is what the engine shows. */
+/** With `settled`, only the newest operation under each key counts, which is what the engine shows. */
 function fieldsMadeBy(operations: readonly MapOperation[], settled: boolean): Fields {
   const root = new Map<string, readonly Entry[]>();
   const maps = new Map([[undefined as MapOperation | undefined, root]]);

@@ -31,7 +31,7 @@ export class ByteReader {
     return taken;
   }
 
-  /** With its length before it. */
+  /** Reads a length-prefixed string. */
   string(): Uint8Array {
     return this.take(this.varint());
   }

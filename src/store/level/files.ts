@@ -148,7 +148,7 @@ function readEdit(record: Uint8Array) {
 
 interface LogContent {
   readonly records: readonly Uint8Array[];
-  /** False when something that cannot be read comes before something that can. */
+  /** False when unreadable data precedes readable data. */
   readonly isWhole: boolean;
 }
 
@@ -243,8 +243,7 @@ async function checkBlocks(table: Table): Promise<void> {
   const handles = readFooter(footer, name);
   const index = contentOf(await readBlock(table, handles.index), name);
   const meta = contentOf(await readBlock(table, handles.meta), name);
-  // Written one after the other (table_builder.cc): what they leave out is no part of the table, and was checked by
-  // nobody.
+  // Blocks are contiguous (table_builder.cc): a gap is not part of the table, and was never checked.
   let offset = 0;
   const inOrder = [...blockHandles(index, name), ...blockHandles(meta, name)].toSorted((a, b) => a.offset - b.offset);
   for (const handle of [...inOrder, handles.meta, handles.index]) {

@@ -8,7 +8,7 @@ import { Worker } from 'node:worker_threads';
 import type { DiskOperation } from '../disk.js';
 import { bytesOf } from './write-buffer.js';
 
-/** From this size on a batch is worth a thread, in bytes. */
+/** The size in bytes from which a batch is worth a thread. */
 export const LARGE_BATCH_BYTES = 16 * 2 ** 20;
 /** Handed over at a time, in bytes. */
 const PIECE_BYTES = 512 * 1024;
@@ -57,8 +57,8 @@ async function startThread(path: string): Promise<Worker | undefined> {
 }
 
 /**
- * All or nothing; false when no thread could be had for it. The store must be open in this process, with
- * `multithreading`; when this settles, the thread has let go of it.
+ * Writes atomically; returns false when no thread was available. The store must be open in this process, with
+ * `multithreading`; when this settles, the thread has released it.
  */
 export async function writeLargeBatch(
   path: string,

@@ -29,7 +29,9 @@ export async function readMark(path: string): Promise<number | undefined> {
   return text === lineOf(batches) ? batches : 0;
 }
 
-/** At most one note in this many milliseconds: under load each would cost as much as a tenth of a small write. */
+/**
+ * The minimum interval between notes, in milliseconds: under load each would cost as much as a tenth of a small write.
+ */
 const NOTE_MS = 100;
 
 export class Mark {

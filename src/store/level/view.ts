@@ -20,14 +20,15 @@ export interface StoreView {
 
 /**
  * Keeps other processes from opening the store until the returned function is called. Throws when one has it open. The
- * links are made below `within`: by whoever may write there, beside the store, since elsewhere there may be no room.
+ * links are created below `within`; a caller that may write beside the store uses that place, since elsewhere there may
+ * be no room.
  */
 export async function lockStore(path: string, within = tmpdir()): Promise<() => Promise<void>> {
   const { close } = await openLinked(path, (name) => name === 'LOCK', { within, repair: false });
   return close;
 }
 
-/** With `repair`, what LevelDB can get out of damaged files. Throws when the store is in use, or damaged. */
+/** With `repair`, shows what LevelDB can recover from damaged files. Throws when the store is in use, or damaged. */
 export async function viewStore(path: string, { repair = false, within = tmpdir() } = {}): Promise<StoreView> {
   const { db, close } = await openLinked(path, (name) => !name.startsWith('LOG'), { within, repair });
   return { scan: (from, to) => db.iterator({ gte: from, lt: to }), close };

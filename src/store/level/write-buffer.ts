@@ -28,8 +28,8 @@ export class WriteBuffer {
   constructor(private readonly limitBytes: number) {}
 
   /**
-   * For LevelDB, which is never to reach it first: its blocks of memory have some waste, and it may pass over a request
-   * to empty it.
+   * The limit given to LevelDB, which must never reach it first: its memory blocks have some overhead, and it may skip
+   * a request to flush the buffer.
    */
   get ownLimitBytes(): number {
     return 8 * this.limitBytes;

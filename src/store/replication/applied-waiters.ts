@@ -1,4 +1,4 @@
-/** Who waits until a revision shows. */
+/** The callers that wait for a revision to become visible. */
 import type { Revision } from '../object-store.js';
 
 interface Waiter {
@@ -9,7 +9,7 @@ interface Waiter {
 export class AppliedWaiters {
   private waiters: Waiter[] = [];
 
-  /** Resolves once {@link wake} says that the revision shows; rejects when the signal aborts before. */
+  /** Resolves once {@link wake} reports that the revision is visible; rejects if the signal aborts first. */
   wait(revision: Revision, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const waiter: Waiter = {

@@ -1,5 +1,5 @@
 /**
- * One attempt to become the sequencer: who was asked, what they said, and what follows from it. Pure; the replica
+ * One attempt to become the sequencer: which peers were asked, their responses, and the outcome. Pure; the replica
  * sends, waits and acts.
  */
 import type { Cancel } from '../../base/clock.js';
@@ -10,7 +10,7 @@ export type RefusalReason = 'promised' | 'leader-alive' | 'larger';
 
 export interface Refusal {
   readonly why: RefusalReason;
-  /** Whom the refusing peer follows; empty for nobody. */
+  /** The sequencer that the refusing peer follows; empty for none. */
   readonly leader: string;
 }
 
@@ -27,12 +27,12 @@ export type Outcome =
 export class Candidacy {
   private readonly promises = new Map<string, Position>();
   private readonly refusals = new Map<string, Refusal>();
-  /** The candidate's own promise is on disk: before, nobody may be asked and nothing concluded. */
+  /** The candidate's own promise is on disk. Until then, no peer may be asked and nothing may be concluded. */
   ready = false;
 
   constructor(
     readonly epoch: Epoch,
-    /** The group that the candidate leads already, when it stands to take in another. */
+    /** The group that the candidate already leads, when it runs for election to absorb another. */
     readonly component: Component | null,
     readonly asked: readonly string[],
     /** Ends the wait for answers. */
@@ -54,8 +54,8 @@ export class Candidacy {
   }
 
   /**
-   * What to do with the answers there are. `patient`: stubborn peers are still given time. To one that cannot lead
-   * nobody yields: what its log has beyond the candidate's is merged.
+   * Decides the outcome from the responses so far. With `patient`, peers that refuse are still given time. The
+   * candidate never yields to a peer that cannot lead: what that peer's log has beyond the candidate's is merged.
    */
   outcome(alive: readonly string[], head: Position, patient: boolean, mayLead: (peer: string) => boolean): Outcome {
     const refusals = [...this.refusals].filter(([peer]) => alive.includes(peer)).map(([, refusal]) => refusal);
@@ -68,7 +68,7 @@ export class Candidacy {
     const [fullest] = heads
       .filter(([peer, other]) => mayLead(peer) && comparePositions(other, head) > 0)
       .toSorted(([, a], [, b]) => comparePositions(b, a));
-    // Who leads a group keeps its own line: what others have beyond it is merged.
+    // A candidate that leads a group keeps its own log: what others have beyond it is merged.
     if (fullest && !this.component) return { type: 'yield', to: fullest[0] };
     return { type: 'lead', heads: new Map(heads) };
   }

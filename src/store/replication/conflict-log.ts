@@ -15,7 +15,7 @@ import { keyString, type ObjectKey, type WriteTransaction } from '../object-stor
 export interface ConflictLimits {
   /** Overridden values kept; the oldest go first. */
   readonly values: number;
-  /** … and their size in all, in bytes of JSON. */
+  /** Their total size, in bytes of JSON. */
   readonly bytes: number;
 }
 
@@ -31,8 +31,8 @@ export interface MergeReport {
   readonly parts: { readonly ours: readonly string[]; readonly theirs: readonly string[] };
   readonly conflicts: readonly Conflict[];
   /**
-   * Whether the object is of a kind that controllers recreate from what they observe, as statuses are: counted, and
-   * told to nobody.
+   * Whether the object is of a kind that controllers recreate from what they observe, like statuses. Its conflicts are
+   * counted but not reported.
    */
   readonly isDerived: boolean;
 }
@@ -58,7 +58,7 @@ function nameOf(key: string, { path, kept, dropped }: Conflict): string {
   return hash('sha256', stringifyJson([key, path, values])).slice(0, 32);
 }
 
-/** A status tells what is, and is told again. */
+/** A status describes the current state, and will be written again. */
 export const isTold = ({ isDerived }: MergeReport, { path }: Conflict) =>
   !isDerived && path.split('.', 1)[0] !== 'status';
 
@@ -87,7 +87,7 @@ export class ConflictLog {
 
   constructor(private readonly limits: ConflictLimits) {}
 
-  /** Writes down what is news and to be told, makes room for it, and returns it. */
+  /** Records the conflicts that are new and reportable, makes room for them, and returns them. */
   note(transaction: WriteTransaction, reports: readonly MergeReport[]): MergeReport[] {
     this.load(transaction);
     const news = reports.map((report) => ({
@@ -150,7 +150,7 @@ export class ConflictLog {
   }
 }
 
-/** All that is kept, the oldest first. */
+/** Returns all stored conflicts, oldest first. */
 export const conflictsIn = (reader: Pick<WriteTransaction, 'list'>): MergeConflict[] =>
   (reader.list(PLACE.group, PLACE.resource) as readonly MergeConflict[]).toSorted(
     (a, b) => a.mergedAtMs - b.mergedAtMs || ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1),

@@ -40,33 +40,36 @@ export interface PeerNetwork {
 }
 
 export interface ReplicaOptions {
-  /** On how many peers' disks a write must be before it is acknowledged. */
+  /** How many peers must have a write on disk before it is acknowledged. */
   readonly ack: AckPolicy;
   /** Control-plane roles to assign besides `api`. */
   readonly roles: readonly string[];
-  /** Frames under way before writes wait for company (group commit). */
+  /** The number of frames in flight before group commit delays a write. */
   readonly framesInFlight: number;
   /** Frames sent to a peer ahead of its acknowledgements. */
   readonly window: number;
-  /** How often timeouts are looked at, in milliseconds. */
+  /** The interval between timeout checks, in milliseconds. */
   readonly tickMs: number;
-  /** … while nothing is under way; less than any timeout that begins then, so that none is noticed later. */
+  /** The check interval while idle; shorter than any timeout that can begin then, so that none is noticed late. */
   readonly restMs: number;
-  /** This long after peers came or went it is not said that nothing is under way, in milliseconds. */
+  /** How long after peers came or went the replica does not count as idle, in milliseconds. */
   readonly calmMs: number;
-  /** How often every peer tells the others whom it follows, changes apart, in milliseconds. */
+  /** How often every peer reports which sequencer it follows, apart from changes, in milliseconds. */
   readonly stateMs: number;
-  /** An unanswered append is followed by a question after this many milliseconds. */
+  /** The delay before an unanswered append is followed by a probe, in milliseconds. */
   readonly probeMs: number;
-  /** A candidate waits this long for answers, in milliseconds. */
+  /** How long a candidate waits for responses, in milliseconds. */
   readonly gatherMs: number;
-  /** Each further peer in the order of succession waits this much longer, in milliseconds. */
+  /** The extra delay for each further peer in the order of succession, in milliseconds. */
   readonly successionMs: number;
   /** After a start, how long to wait for the peers of the last view, in milliseconds. */
   readonly bootGraceMs: number;
-  /** How long a peer waits for the sequencer that it promised, or that it hears of, to take it in, in milliseconds. */
+  /**
+   * How long a peer waits to be admitted by the sequencer that it promised to follow, or that it hears of, in
+   * milliseconds.
+   */
   readonly inviteMs: number;
-  /** For how long another peer must be closer to a majority before the sequencer hands over to it, in milliseconds. */
+  /** How long another peer must be closer to a majority before the sequencer hands over to it, in milliseconds. */
   readonly handoverAfterMs: number;
   /** The least time between the first two handovers of one peer, in milliseconds; it doubles with each. */
   readonly handoverPauseMs: number;
@@ -74,17 +77,17 @@ export interface ReplicaOptions {
   readonly requestMs: number;
   /** How long requests still wait for a sequencer to appear once this peer is about to end, in milliseconds. */
   readonly windDownMs: number;
-  /** How long a forwarded request goes unanswered before it is sent again, in milliseconds. */
+  /** The timeout after which an unanswered forwarded request is sent again, in milliseconds. */
   readonly resendMs: number;
   /** Size of one synchronisation message, in bytes. */
   readonly syncChunkBytes: number;
   /** Records handled in one go; heartbeats and requests are served in between. */
   readonly sliceRecords: number;
-  /** A synchronisation without progress for this long starts over, in milliseconds. */
+  /** The timeout after which a resynchronization without progress restarts, in milliseconds. */
   readonly syncIdleMs: number;
   /** Requests waiting for an answer at once; more are refused. */
   readonly pendingRequests: number;
-  /** What merges overrode: this much of it is kept to be shown. */
+  /** The limits on how many merge conflicts are kept for display. */
   readonly conflicts: ConflictLimits;
 }
 

@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { ObjectRecord } from '../record.js';
 
-/** By key; undefined: to be removed. */
+/** Changed records by key; undefined marks a removal. */
 export type ChangedRecords = Map<string, ObjectRecord | undefined>;
 
 export class DeferredWrites {
@@ -31,7 +31,7 @@ export class DeferredWrites {
     });
   }
 
-  /** One at a time; a second call waits for the first and then writes what came since. */
+  /** One flush runs at a time; a second call waits for the first and then writes what arrived since. */
   async flush(): Promise<void> {
     while (this.writing) await this.writing;
     if (this.changed.size === 0) return;

@@ -10,20 +10,20 @@ import type { Revision } from '../object-store.js';
 import type { FrameLog } from './frame-log.js';
 
 /**
- * Terms whose ends are told. A log that parted from the other before them is taken for one that has nothing in common
- * with it.
+ * How many term ends are reported. A log that diverged from the other before them is treated as having nothing in
+ * common with it.
  */
 const MAX_TERMS = 64;
 
-/** Positions on this line by which another may know it. */
+/** Returns the positions by which another peer can recognize this log's history. */
 export const endsOf = (log: FrameLog): readonly Position[] => log.ends(MAX_TERMS);
 
-/** The same, with those of the other line that are on this one too. */
+/** Like `endsOf`, plus the other log's positions that are also in this one. */
 export const endsToCompare = (log: FrameLog, theirs: readonly Position[]): readonly Position[] => [
   ...endsOf(log),
   ...theirs.filter((position) => log.has(position)),
 ];
 
-/** The newest of another line's positions that is on this one; zero when none is. */
+/** Returns the newest of another log's positions that is also in this one; zero when none is. */
 export const divergedAt = (log: FrameLog, theirs: readonly Position[]): Revision =>
   Math.max(0, ...theirs.filter((position) => log.has(position)).map(({ revision }) => revision));

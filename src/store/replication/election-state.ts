@@ -35,7 +35,7 @@ export interface ElectionStateEvents {
 
 export class ElectionState {
   mode: ReplicaMode = 'idle';
-  /** The highest epoch this peer promised to obey; lower ones are refused. */
+  /** The highest epoch that this peer promised to follow; lower ones are refused. */
   promised: Epoch = NO_EPOCH;
   highestSeen: Epoch = NO_EPOCH;
   /** The peer promised to; empty unless following. */
@@ -45,24 +45,27 @@ export class ElectionState {
   term: LeaderTerm | undefined;
   /** The view of the sequencer that is followed. */
   followedView: View | undefined;
-  /** Who was in step with this peer before it came to the group it is in. */
+  /** The peers that were in sync with this one before it joined its current group. */
   formerVoters: readonly string[] = [];
   lastRoles: Readonly<Record<string, RoleHolder>> = {};
   /** When this peer lost its sequencer, or last promised to follow one; monotonic milliseconds. */
   idleSinceMs = 0;
-  /** After a failed candidacy: not before. */
+  /** The earliest time to run for election again after a failed candidacy. */
   standFromMs = 0;
-  /** In this run; before, the peers of the last one are waited for. */
+  /** Whether this run has had a view; until then, this peer waits for the peers of the last one. */
   hadView = false;
   /** A majority had everything up to this stamp when this peer last left a view in which that was not in doubt. */
   majorityUntil: Stamp = NO_STAMP;
-  /** What the living peers said last. */
+  /** The last state that each live peer reported. */
   readonly peerStates = new Map<string, PeerState>();
-  /** Sequencers that this peer was told were removed. In this run: the record of it comes with the next sequencer. */
+  /**
+   * Sequencers that were reported to this peer as removed. The set covers only this run: the record of the removal
+   * arrives with the next sequencer.
+   */
   private readonly barred = new Set<string>();
   private lastAlive: readonly string[] = [];
   private statesSentMs = 0;
-  /** Of the last view; undefined before the first. */
+  /** The voters of the last view; undefined before the first. */
   private lastVoters: readonly string[] | undefined;
   /** When this peer last left a view without a majority; monotonic milliseconds. */
   private minorityMs = -Infinity;
@@ -75,7 +78,7 @@ export class ElectionState {
     private readonly events: ElectionStateEvents,
   ) {}
 
-  /** Takes up what the disk says of earlier runs. */
+  /** Restores the state that earlier runs left on disk. */
   start(): void {
     this.noteMajority();
     this.promised = this.context.storage.current.promised;
@@ -93,7 +96,7 @@ export class ElectionState {
     return this.mode === 'leading' ? this.context.self : this.mode === 'following' ? this.following : '';
   }
 
-  /** The log is known to be on the line of the sequencer that is followed. */
+  /** Whether the log is known to match the history of the sequencer that this peer follows. */
   get onLine(): boolean {
     return this.isOnLine;
   }
@@ -106,9 +109,9 @@ export class ElectionState {
   }
 
   /**
-   * The term that this peer's requests go to, led by `leader`; undefined while there is none. While this peer is
-   * brought over to a line it asks nothing: a sequencer does not know yet what was acknowledged here, nor does this
-   * peer show what it would answer.
+   * The term that this peer's requests go to, led by `leader`; undefined while there is none. While this peer is being
+   * resynchronized it sends no requests: the sequencer does not know yet what was acknowledged here, and its responses
+   * would not be visible here.
    */
   get answering(): Epoch | undefined {
     if (this.mode === 'leading') return this.term?.epoch;
@@ -124,7 +127,7 @@ export class ElectionState {
     if (compareEpochs(epoch, this.highestSeen) > 0) this.highestSeen = epoch;
   }
 
-  /** Resolves once the promise is on disk: before, nobody may be told of it. */
+  /** Resolves once the promise is on disk. Until then, no peer may be notified of it. */
   async promise(epoch: Epoch): Promise<void> {
     this.promised = epoch;
     this.see(epoch);
@@ -151,7 +154,10 @@ export class ElectionState {
     this.events.onView();
   }
 
-  /** Ends this peer's term after a handover. Followers are not told yet: they would start an election of their own. */
+  /**
+   * Ends this peer's term after a handover. Followers are not notified yet, because they would start an election of
+   * their own.
+   */
   retire(): void {
     this.enter('idle');
     this.idleSinceMs = this.context.clock.monotonicMs();
@@ -215,8 +221,8 @@ export class ElectionState {
   }
 
   /**
-   * A peer says that the sequencer of this one was removed. Nobody who knows that talks to it, so this part of the
-   * cluster would stay apart as long as it was the larger.
+   * Handles a report that this peer's sequencer was removed. No peer that knows of the removal talks to that sequencer,
+   * so this partition would stay separate as long as it was the larger.
    */
   bar(removed: string): void {
     if (this.mode !== 'following' || this.following !== removed) return;
@@ -232,7 +238,7 @@ export class ElectionState {
     this.events.onFailure(error);
   }
 
-  /** A peer says whom it follows. */
+  /** Handles a peer's report of which sequencer it follows. */
   onState(from: string, state: PeerState): void {
     const known = this.peerStates.has(from);
     this.peerStates.set(from, state);
@@ -240,7 +246,7 @@ export class ElectionState {
     if (!known) this.sendState(from);
   }
 
-  /** A peer that refuses says whom it obeys. */
+  /** Handles a refusal, in which the peer reports which sequencer it follows. */
   onRefused(from: string, promised: Epoch, state: PeerState): void {
     this.peerStates.set(from, state);
     this.see(promised);
@@ -253,7 +259,7 @@ export class ElectionState {
     this.lastAlive = alive;
   }
 
-  /** True when everybody was told whom this peer follows. */
+  /** Returns true when it has broadcast which sequencer this peer follows. */
   tick(): boolean {
     if (this.context.clock.monotonicMs() - this.statesSentMs < this.context.options.stateMs) return false;
     this.broadcastState();
@@ -283,7 +289,7 @@ export class ElectionState {
     if (peer !== this.context.self) this.context.send(peer, { t: 'state', state });
   }
 
-  /** Who is in step with this peer has what it has. */
+  /** A peer that is in sync with this one has the same data. */
   private noteContacts(): void {
     const { view } = this;
     const { self, state, storage, stamps } = this.context;

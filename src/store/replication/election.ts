@@ -36,7 +36,7 @@ export class Election {
     this.startedMs = this.context.clock.monotonicMs();
   }
 
-  /** Without a sequencer: stands when it is this peer's turn. */
+  /** Without a sequencer, runs for election when it is this peer's turn. */
   consider(): void {
     const { electionState, context } = this;
     const { options, state, storage, self } = context;
@@ -61,8 +61,8 @@ export class Election {
   }
 
   /**
-   * Asks all living peers to follow a new epoch of this peer. Whoever waits for an answer asks the next term. A peer
-   * that knows that it was removed does not: alone, it would acknowledge what nobody will ever take from it.
+   * Asks all live peers to follow a new epoch of this peer. Pending requests are retried in the next term. A peer that
+   * knows that it was removed does not run: alone, it would acknowledge writes that no peer will ever accept from it.
    */
   stand(component: Component | null, succeeds?: Epoch): void {
     const { electionState, context } = this;
@@ -95,7 +95,7 @@ export class Election {
     );
   }
 
-  /** Concludes the candidacy when nobody alive is left to answer. */
+  /** Concludes the candidacy when no live peer is left to respond. */
   check(): void {
     if (this.candidacy?.isComplete(this.context.alive())) this.conclude(this.candidacy);
   }
@@ -165,7 +165,7 @@ export class Election {
   private follow(leader: string, epoch: Epoch): void {
     const { electionState, context } = this;
     electionState.enter('following', leader);
-    // What it told before does not speak of this epoch.
+    // The leader's earlier report does not apply to this epoch.
     electionState.peerStates.delete(leader);
     electionState.idleSinceMs = context.clock.monotonicMs();
     electionState.promise(epoch).then(

@@ -22,7 +22,9 @@ export interface Answer {
   readonly revision: Revision;
 }
 
-/** When an answer may be given. Both reject with `TermEnded` when the next sequencer has to be asked. */
+/**
+ * Determines when a response may be sent. Both methods reject with `TermEnded` when the next sequencer has to be asked.
+ */
 export interface Certainty {
   /** Resolves once everything up to there is acknowledged. */
   acknowledged(revision: Revision): Promise<void>;

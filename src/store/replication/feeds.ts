@@ -11,7 +11,7 @@ import type { ReplicaContext } from './context.js';
 import type { View } from './view.js';
 
 interface Progress {
-  /** On the peer's disk up to here; undefined while its log is on another line. */
+  /** The position up to which the log is on the peer's disk; undefined while its log has diverged. */
   match: Position | undefined;
   /** Sent up to here. */
   sent: Position;
@@ -19,18 +19,18 @@ interface Progress {
   unacked: Revision[];
   /** Monotonic time of the last message that moved things on. */
   heardMs: number;
-  /** The newest acknowledged revision it was told of. */
+  /** The newest acknowledged revision of which the peer was notified. */
   told: Revision;
-  /** The peer was sent something since it is tracked, so it knows that its log is on the line. */
+  /** The peer was sent something since tracking began, so it knows that its log matches the sequencer's. */
   greeted: boolean;
-  /** … and has answered. */
+  /** The peer has also responded. */
   confirmed: boolean;
 }
 
 export interface FeedEvents {
-  /** A member's log is on another line: bring it over. */
+  /** Called when a member's log has diverged and must be resynchronized. */
   onDiverged(peer: string): void;
-  /** A synchronisation under way means nothing any more: the peer left, came again, or is on the line. */
+  /** Called when a resynchronization in progress is obsolete: the peer left, rejoined, or its log matches. */
   onSyncVoid(peer: string): void;
   /** The log does not reach back any more to where a member is: it is on no line. */
   onOutrun(): void;
@@ -50,17 +50,17 @@ export class Feeds {
     return this.members.has(peer);
   }
 
-  /** Where the member is on this line, as far as is certain; undefined while it is on another. */
+  /** Returns the member's last certain position in this log; undefined while its log has diverged. */
   matchOf(peer: string): Position | undefined {
     return this.members.get(peer)?.match;
   }
 
-  /** Somebody on this line has no more than this. */
+  /** The lowest revision that a member with a matching log has reached. */
   get neededFrom(): Revision {
     return Math.min(...[...this.members.values()].map(({ match }) => match?.revision ?? Infinity));
   }
 
-  /** A member tells where its log ends, for the first time or again. */
+  /** Records where a member reports that its log ends, for the first time or again. */
   track(peer: string, head: Position, confirmed = false): void {
     const match = this.context.state.log.has(head) ? head : undefined;
     const heardMs = this.context.clock.monotonicMs();
@@ -73,7 +73,7 @@ export class Feeds {
     this.events.onSyncVoid(peer);
   }
 
-  /** A member on the line has everything up to `position` on disk. */
+  /** Records that a member with a matching log has everything up to `position` on disk. */
   onAck(peer: string, position: Position): void {
     const progress = this.members.get(peer);
     if (!progress?.match) return;
@@ -83,7 +83,7 @@ export class Feeds {
     progress.confirmed = true;
   }
 
-  /** Sends every member what it lacks; has those on another line brought over. */
+  /** Sends every member what it lacks, and requests a resynchronization for those that have diverged. */
   feedAll(): void {
     for (const peer of this.members.keys()) this.feed(peer);
   }
@@ -121,7 +121,7 @@ export class Feeds {
     }
   }
 
-  /** After a change of view: whoever is on another line is brought over, the others are fed. */
+  /** After a change of view, resynchronizes the members whose logs have diverged, and sends frames to the others. */
   review(): void {
     for (const [peer, progress] of this.members) {
       if (!progress.match) this.events.onDiverged(peer);
@@ -133,7 +133,7 @@ export class Feeds {
     for (const peer of this.members.keys()) this.sendView(peer);
   }
 
-  /** Tells what is acknowledged to whoever did not learn it with a frame, or to one member only. */
+  /** Sends the acknowledged revision to every member that did not learn it from a frame, or to one member only. */
   tell(revision: Revision, only?: string): void {
     for (const [peer, progress] of this.members) {
       if (progress.told >= revision || (only !== undefined && peer !== only)) continue;
@@ -150,8 +150,8 @@ export class Feeds {
   }
 
   /**
-   * Repairs what was lost with a connection: speaks to members that were silent for too long, also to those that have
-   * all if told.
+   * Recovers from messages lost with a connection: probes members that were silent for too long; with `all`, even those
+   * that are up to date.
    */
   probe(all: boolean): void {
     const now = this.context.clock.monotonicMs();
@@ -161,11 +161,11 @@ export class Feeds {
       progress.heardMs = now;
       this.sendView(peer);
       if (!progress.match) {
-        // The answer tells whether it is on the line meanwhile, if word of that was lost.
+        // The response shows whether the peer's log matches by now, in case that report was lost.
         this.ask(peer, head);
         this.events.onDiverged(peer);
       } else if (!progress.confirmed || progress.match.revision < head.revision) {
-        // Ask from the last certain position: an answer tells where the peer really is.
+        // Probe from the last certain position: the response shows where the peer really is.
         progress.sent = progress.match;
         progress.unacked = [];
         progress.greeted = false;
@@ -174,7 +174,7 @@ export class Feeds {
     }
   }
 
-  /** An append without a frame: the peer learns that it is on the line, or answers that it is not. */
+  /** Sends an append without a frame: the peer learns that its log matches, or responds that it does not. */
   private ask(peer: string, previous: Position): boolean {
     const commit = this.context.state.applied.revision;
     return this.context.send(peer, { t: 'append', epoch: this.epoch, previous, frame: null, commit });

@@ -1,6 +1,6 @@
 /**
- * Obeying a sequencer: takes its views and frames, tells how far they are on disk, and is brought over when on another
- * line.
+ * Follows a sequencer: accepts its views and frames, reports how far they are on disk, and is resynchronized when its
+ * log has diverged.
  */
 import { samePosition, type Epoch, type Position } from '../log-entry.js';
 import type { Revision } from '../object-store.js';
@@ -33,7 +33,7 @@ export class Follower {
     );
   }
 
-  /** What comes of a synchronisation under way is not wanted any more. */
+  /** Discards the result of any resynchronization in progress. */
   cancelSync(): void {
     this.syncClient.cancel();
   }
@@ -106,7 +106,7 @@ export class Follower {
     this.syncClient.onMessage(from, message);
   }
 
-  /** As far as the log goes. */
+  /** Commits no further than the end of the log. */
   private commit(revision: Revision): void {
     const { state } = this.context;
     state.commitUpTo(Math.min(revision, state.head.revision));
@@ -119,7 +119,7 @@ export class Follower {
 
   private acknowledge(to: string, epoch: Epoch): void {
     const position = this.context.state.head;
-    // Everything in the log was queued for the disk before: an empty write comes after it.
+    // Everything in the log is already queued for the disk, so an empty write completes after it.
     this.context.storage.appendFrames([]).then(
       () => this.context.send(to, { t: 'ack', epoch, position }),
       () => undefined,

@@ -6,7 +6,7 @@ import { formatOf, frameEnd, sameEpoch, samePosition, START, unseal, type Frame,
 import type { DiskOperation } from '../disk.js';
 import type { Revision } from '../object-store.js';
 
-/** Whoever looks for answers goes from one entry to the next. */
+/** The last decoded frame, cached because a search for replies reads entries in sequence. */
 let lastRead: { readonly bytes: Uint8Array; readonly frame: Frame } | undefined;
 
 export class KeptFrame {
@@ -26,15 +26,15 @@ export class KeptFrame {
   get frame(): Frame {
     if (this.decoded) return this.decoded;
     if (lastRead?.bytes === this.bytes) return lastRead.frame;
-    // Whether this build knows the format was looked at when it came.
+    // Whether this build supports the format was checked on receipt.
     const format = formatOf(this.bytes);
     lastRead = { bytes: this.bytes, frame: unseal(this.bytes, { oldest: format, newest: format }) as Frame };
     return lastRead.frame;
   }
 
   /**
-   * It is applied, and hardly read again: only its bytes are kept, which is half the memory and nothing for the garbage
-   * collector.
+   * Keeps only the bytes of an applied frame, which is rarely read again. That halves the memory and leaves no work for
+   * the garbage collector.
    */
   rest(): void {
     this.decoded = undefined;

@@ -49,7 +49,7 @@ export class Handover {
     this.proceed(term);
   }
 
-  /** Completes the handover under way once the successor has everything, or gives it up. */
+  /** Completes the handover in progress once the successor has everything, or abandons it. */
   proceed(term: LeaderTerm): void {
     const { draining, context, electionState } = this;
     if (draining?.term !== term) return;
@@ -65,7 +65,7 @@ export class Handover {
   }
 
   private successor({ view }: LeaderTerm): string | undefined {
-    // Not while peers are joining or being resynchronized.
+    // There is no handover while peers are joining or being resynchronized.
     if (view.voters.length !== this.context.alive().length) return undefined;
     // Nor with a witness of an older build, which would refuse the successor.
     if (view.voters.some((peer) => peer !== this.context.self && this.context.rttMs?.(peer) === undefined))

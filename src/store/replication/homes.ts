@@ -15,11 +15,11 @@ import type { ReplicaContext } from './context.js';
 
 /** What the sequencer knows of its own side. */
 export interface OwnSide {
-  /** Names of the nodes whose peers are in step with the sequencer. */
+  /** Returns the names of the nodes whose peers are in sync with the sequencer. */
   homes(): readonly string[];
   /** The same with the peers that are still being synchronised. */
   members(): readonly string[];
-  /** It has no majority, or has had one too briefly for controllers to act on a minority's evictions. */
+  /** This side has no majority, or has had one too briefly for controllers to act on a minority's evictions. */
   isInDoubt(): boolean;
   /** What was written up to this stamp was recorded by a majority, so it is no guess. */
   majorityUntil(): Stamp;
@@ -27,14 +27,14 @@ export interface OwnSide {
   readonly heardElsewhere: Set<string>;
 }
 
-/** What a peer says of the side that it comes from. */
+/** A peer's report on the partition that it comes from. */
 export interface OtherSide {
   /** The peer's records that differ, by key. */
   readonly offered: ReadonlyMap<string, ObjectRecord>;
-  /** Names of the nodes in the part that the peer comes from, and in this one when the session began. */
+  /** The names of the nodes in the peer's partition, and in this one when the session began. */
   readonly theirHomes: ReadonlySet<string>;
   readonly ourHomes: ReadonlySet<string>;
-  /** Until when the sequencer and the peer had everything in common, by the sequencer's notes. */
+  /** Until when the sequencer and the peer were in sync, by the sequencer's records. */
   readonly met: Stamp;
 }
 
@@ -66,9 +66,7 @@ export class Homes {
     }
   }
 
-  /**
-   * Whether this side's record stands against the peer's, which is undefined if the peer has forgotten its deletion.
-   */
+  /** Whether this side's record wins over the peer's, which is undefined if the peer has forgotten its deletion. */
   isOurs(ours: ObjectRecord, theirs: ObjectRecord | undefined, policy: KindPolicy): boolean {
     const { theirHomes, ourHomes } = this.other;
     const home = ours.value && policy.homeOf?.(ours.value);

@@ -33,14 +33,14 @@ import { watermark, WATERMARK_KEY, WATERMARK_OBJECT } from './watermark.js';
 import { acknowledgers, assignRoles, quorum, type PeerState, type RoleHolder, type View } from './view.js';
 
 /**
- * Numbers left out, at least, when a registered peer cannot be asked what it has: on its line of the log they may be
- * taken. More than can be under way at once, so that a `resourceVersion` of a majority-only object never means two
- * states of it.
+ * The minimum number of revisions skipped when a registered peer cannot be asked what it has, because its log may have
+ * used them. It exceeds what can be in flight at once, so that a `resourceVersion` of a majority-only object never
+ * means two states of it.
  */
 const UNSEEN_TAIL = 2 ** 20;
 /**
- * Up to this many more are left out then, at random: two parts of a split that both begin a term give out different
- * numbers, so that after the merge a watch that comes with a number of the lost line is seen to. 53 bits last for 2^23
+ * Up to this many more revisions are skipped, at random: two partitions that both begin a term then assign different
+ * revisions, so that after the merge a watch that resumes from the losing history is detected. 53 bits last for 2^23
  * such terms.
  */
 const UNSEEN_SPREAD = 2 ** 30;
@@ -57,7 +57,7 @@ export class LeaderTerm {
   private readonly waiters = new Waiters();
   private readonly writer: LogWriter;
   private readonly executions: Executions;
-  /** The registry that needed no next step when it was last looked at, with the view of then. */
+  /** The registry that needed no next step when it was last checked, under the view at that time. */
   private tended: PeerRegistry | undefined;
   private readonly conflicts: ConflictLog;
   private stood: MajorityStanding | undefined;
@@ -71,7 +71,7 @@ export class LeaderTerm {
     heads: ReadonlyMap<string, Position>,
     rolesBefore: Readonly<Record<string, RoleHolder>>,
     private readonly events: LeaderTermEvents,
-    /** All roles get a new epoch, sticky holders too: another group may have given out the same numbers. */
+    /** All roles get a new epoch, sticky holders too: another group may have assigned the same numbers. */
     renewRoles = false,
   ) {
     const { self } = context;
@@ -102,13 +102,13 @@ export class LeaderTerm {
     return this.current;
   }
 
-  /** Reads are answered only once the reign's first frame is acknowledged: before, older writes could be missing. */
+  /** Reads are answered only once the term's first frame is acknowledged; until then, older writes could be missing. */
   private termStartRevision: Revision = 0;
 
   start(): void {
     this.termStartRevision = this.writer.next;
     this.writer.writeTermStart();
-    // In the first frame: who has any of this line knows of the registry.
+    // The registry is in the first frame, so every peer that has any of this history knows it.
     this.writeRegistry();
     this.announce();
     this.writer.flush();
@@ -119,7 +119,7 @@ export class LeaderTerm {
     return this.feeds.neededFrom;
   }
 
-  /** The newest registry of this line. */
+  /** The newest registry in this log. */
   get registry(): PeerRegistry | undefined {
     return this.writer.get(REGISTRY_KEY) as PeerRegistry | undefined;
   }
@@ -140,8 +140,8 @@ export class LeaderTerm {
   }
 
   /**
-   * The newest state says that this peer was removed: what this term began is completed, and nothing else is answered.
-   * Not even from the log: alone, this peer brings to an end what the others may never have had.
+   * The newest state shows that this peer was removed: what this term began is completed, and nothing else is answered,
+   * not even from the log. Alone, this peer completes writes that the others may never have received.
    */
   private get isLast(): boolean {
     return isRevoked(this.writer, this.context.self);
@@ -176,7 +176,7 @@ export class LeaderTerm {
     return this.waiters.byMajority(needed);
   }
 
-  /** On the disks of a majority of the registered peers up to here. */
+  /** The revision up to which the log is on the disks of a majority of the registered peers. */
   private get majorityRevision(): Revision {
     const peers = this.registry?.peers ?? [];
     const onDisk = peers.map(({ id }) => this.persistedBy(id)).toSorted((a, b) => b - a);
@@ -243,12 +243,13 @@ export class LeaderTerm {
       writer.writeRecord(record);
       if (record.value && record.key.startsWith(CONFLICT_KIND)) this.conflicts.add(record.value);
     }
-    // Those that the newcomer kept count too.
+    // The conflicts that the newcomer recorded count too.
     if (reports.length > 0 || records.some(({ key }) => key.startsWith(CONFLICT_KIND))) this.note(reports);
-    // Nothing to write, but the newcomer has seen higher revisions than were given out here.
+    // There is nothing to write, but the newcomer has seen higher revisions than were assigned here.
     if (writer.newest < writer.next - 1) writer.writeTermStart();
     const { newest } = writer;
-    // Given on another history line, whose revisions mean nothing here: certain when what they tell of is.
+    // These replies come from another history, whose revisions mean nothing here. They are certain once the writes that
+    // they describe are.
     const unknown = replies.filter(({ id }) => !state.replies.to(id));
     state.replies.remember(unknown.map((reply) => ({ ...reply, revision: newest })));
     writer.flush();
@@ -277,11 +278,11 @@ export class LeaderTerm {
     this.events.onSyncVoid(peer);
     this.feeds.track(peer, head);
     this.change([...this.current.members, peer]);
-    // One that came back was a voter until now: what was waiting for it may be acknowledged.
+    // A returning peer was a voter until now, so writes that were waiting for it may be acknowledged.
     this.advance();
   }
 
-  /** The peer's log is on this line now, up to `position`. */
+  /** Records that the peer's log now matches this one, up to `position`. */
   joined(peer: string, position: Position): void {
     if (!this.feeds.has(peer)) return;
     this.feeds.track(peer, position, true);
@@ -321,7 +322,7 @@ export class LeaderTerm {
     else this.feeds.feed(peer);
   }
 
-  /** Every member is on the line, and has all of it. */
+  /** Whether every member's log matches this one and is complete. */
   get isSettled(): boolean {
     return this.feeds.isSettled;
   }
@@ -345,7 +346,7 @@ export class LeaderTerm {
     this.feeds.probe(all);
   }
 
-  /** Ends the term: whoever waits has to ask the next sequencer. What is in the log stays there. */
+  /** Ends the term: waiting callers must retry with the next sequencer. The log is kept. */
   stop(): void {
     this.over = true;
     this.writer.stop();
@@ -363,7 +364,8 @@ export class LeaderTerm {
     this.tendRegistry();
     if (revision <= state.applied.revision) return;
     this.writer.commit(revision);
-    // A frame that goes out now, or in a moment, tells what is acknowledged; whoever gets none is told apart.
+    // A frame that is sent now or shortly carries the acknowledged revision; members that get none are notified
+    // separately.
     this.writer.flushWhenBatchIsFull();
     if (!this.writer.isGathering) this.feeds.tell(revision);
     this.waiters.acknowledge(revision);
@@ -379,7 +381,7 @@ export class LeaderTerm {
     const sorted = [...new Set(members)].toSorted();
     const voters = sorted.filter((peer) => peer === self || this.feeds.matchOf(peer));
     const version = this.current.version + 1;
-    // Unique along this line of views: the epoch rises with every term, the version within it.
+    // This is unique within this sequence of views: the epoch rises with every term, the version within it.
     const roleEpoch = this.epoch.n * 65_536 + version;
     const able = voters.filter((peer) => !this.context.isWitness(peer) && !this.context.declinesRoles?.(peer));
     const assigned = assignRoles(options.roles, self, able, this.current.roles, roleEpoch);

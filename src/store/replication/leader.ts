@@ -1,4 +1,7 @@
-/** Being the sequencer among other peers: begins and ends the term, takes in whoever is outside, brings strays over. */
+/**
+ * Acts as the sequencer among other peers: begins and ends the term, admits outside peers, and resynchronizes diverged
+ * ones.
+ */
 import { compareEpochs, sameEpoch, type Epoch, type Position } from '../log-entry.js';
 import type { ElectionState } from './election-state.js';
 import type { ReplicaContext } from './context.js';
@@ -22,7 +25,7 @@ export class Leader {
     private readonly stand: (component: Component) => void,
   ) {
     this.handover = new Handover(context, electionState);
-    // Else a peer whose answers take longer than the log reaches back is brought over again and again, without an end.
+    // Otherwise a peer whose responses take longer than the log is retained would be resynchronized endlessly.
     context.state.neededFrom = () =>
       Math.min(electionState.term?.neededFrom ?? Infinity, this.syncServer?.neededFrom ?? Infinity);
     context.state.onChanged = (key) => this.syncServer?.changed(key);
@@ -76,10 +79,7 @@ export class Leader {
     term.stop();
   }
 
-  /**
-   * Level-triggered: lets dead members go, and takes in living peers outside, or their whole group if ours is the
-   * larger.
-   */
+  /** Level-triggered: drops dead members, and admits live outside peers, or their whole group if this one is larger. */
   tend(): void {
     const { context, electionState } = this;
     const { term } = electionState;
@@ -118,7 +118,7 @@ export class Leader {
     return true;
   }
 
-  /** An invited peer obeys a higher epoch but nobody leads it: only a new term can take it in. */
+  /** An invited peer has promised a higher epoch but has no sequencer: only a new term can admit it. */
   onRefuse({ epoch, why, state }: Message & { t: 'refuse' }): void {
     const { term } = this.electionState;
     if (!term || !sameEpoch(term.epoch, epoch)) return;
@@ -142,7 +142,7 @@ export class Leader {
     this.syncServer?.onMessage(from, message);
   }
 
-  /** A member obeys another epoch. */
+  /** Handles a member that follows another epoch. */
   private onUnfollowed(peer: string, promised: Epoch, state: PeerState): void {
     const { electionState } = this;
     const { term } = electionState;
@@ -153,9 +153,10 @@ export class Leader {
       return;
     }
     const mine = componentOf(term.view);
-    // It lost its sequencer and is alone: only a new term can take it in again.
+    // The peer lost its sequencer and is alone: only a new term can admit it again.
     if (state.size === 0) this.stand(mine);
-    // A group that took our members while we were taken for dead: it went on without us, so we join it.
+    // That group took this one's members while this peer was considered dead. It continued without this peer, which
+    // therefore joins it.
     else if (compareComponents({ ...mine, size: mine.size - 1 }, state) <= 0) {
       electionState.becomeIdle('a higher epoch was seen', this.context.options.inviteMs);
     } else this.stand(mine);

@@ -36,7 +36,7 @@ export class LogWriter {
   constructor(
     private readonly context: ReplicaContext,
     private readonly epoch: Epoch,
-    /** The highest revision that anybody asked has seen. */
+    /** The highest revision that any of the queried peers has seen. */
     seen: Revision,
     private readonly events: LogWriterEvents,
   ) {
@@ -48,7 +48,7 @@ export class LogWriter {
     this.showTail();
   }
 
-  /** On this peer's disk up to here. */
+  /** The revision up to which the log is on this peer's disk. */
   get persisted(): Revision {
     return this.onDisk;
   }
@@ -63,7 +63,7 @@ export class LogWriter {
     return this.nextRevision;
   }
 
-  /** Only revisions above this one are given out from now on. */
+  /** From now on, only revisions above this one are assigned. */
   stayAbove(revision: Revision): void {
     this.nextRevision = Math.max(this.nextRevision, revision + 1);
   }
@@ -83,7 +83,10 @@ export class LogWriter {
     return this.context.state.replies.to(id) ?? this.batch.replies.get(id);
   }
 
-  /** On the newest state. Thrown away unless it is given to {@link write} before anything else is written. */
+  /**
+   * Begins a transaction on the newest state. It is discarded unless it is passed to {@link write} before anything else
+   * is written.
+   */
   transaction(): Transaction {
     return new Transaction(this.overlay, this.nextRevision, this.context.clock.nowMs());
   }
@@ -128,13 +131,14 @@ export class LogWriter {
     this.enqueue({ op: 'reign' });
   }
 
-  /** A frame goes out in a moment. */
+  /** Whether a frame is about to be sent. */
   get isGathering(): boolean {
     return !this.over && !this.batch.isEmpty;
   }
 
   /**
-   * As {@link flushWhenBatchIsFull}, when the code that runs now has ended: requests that came together go together.
+   * Like {@link flushWhenBatchIsFull}, but after the currently running code ends, so that requests that arrived
+   * together are sent together.
    */
   flushSoon(): void {
     if (this.isFlushDue) return;
@@ -152,7 +156,7 @@ export class LogWriter {
     if (this.delay.isBatchReady(this.batch.replies.size, underWay)) this.flush();
   }
 
-  /** Sends the batch unless enough frames are under way; then it goes out when one of them is acknowledged. */
+  /** Sends the batch unless enough frames are in flight; in that case it is sent when one of them is acknowledged. */
   flush(): void {
     const { state, options } = this.context;
     if (this.over || this.batch.isEmpty || this.framesOut.length >= options.framesInFlight) return;
@@ -180,7 +184,7 @@ export class LogWriter {
     this.framesOut = this.framesOut.filter(({ end }) => end > upTo);
   }
 
-  /** Nothing goes out any more. What is in the log stays there. */
+  /** Stops sending. The log is kept. */
   stop(): void {
     this.over = true;
     this.delay.left();

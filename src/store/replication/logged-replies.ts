@@ -24,7 +24,7 @@ export class LoggedReplies {
     forgetOldest(this.byId, this.limit);
   }
 
-  /** Answers to what only a majority changes: on another line what they tell of may have been undone. */
+  /** Discards the replies to majority-only writes, because another history may have undone those writes. */
   forgetMajority(): void {
     for (const [id, { majority }] of this.byId) if (majority) this.byId.delete(id);
   }

@@ -1,6 +1,6 @@
 /**
- * What replicas say to each other: packed `[format, message]`, in the newest format that both sides know. A receiver
- * ignores fields and kinds of messages that it does not know: what it must not miss is only said in a newer format.
+ * The messages between replicas: packed `[format, message]`, in the newest format that both sides support. A receiver
+ * ignores unknown fields and message types, so anything that it must not miss is sent only in a newer format.
  */
 import { commonVersion, isWithin, type VersionRange } from '../../base/version-range.js';
 import { FIRST_FORMAT, FORMATS } from '../formats.js';
@@ -12,12 +12,12 @@ import type { PackedRecords } from '../packed-record.js';
 import type { Component, PeerState, View } from './view.js';
 
 export type Message =
-  /** Who I follow; sent on contact, on change and now and then. */
+  /** Reports which sequencer the sender follows; sent on contact, on change and periodically. */
   | { readonly t: 'state'; readonly state: PeerState }
   /**
-   * Follow me. `component` is the group the candidate leads already, when it does; `removed` the sequencer that the
-   * receiver said to follow, when it was removed from the cluster; `succeeds` the term whose sequencer handed over to
-   * the candidate.
+   * Asks the receiver to follow the sender. `component` is the group that the candidate already leads, if any;
+   * `removed` is the sequencer that the receiver reported following, if it was removed from the cluster; `succeeds` is
+   * the term whose sequencer handed over to the candidate.
    */
   | {
       readonly t: 'prepare';
@@ -45,14 +45,14 @@ export type Message =
       readonly frame: Uint8Array | null;
       readonly commit: Revision;
     }
-  /** On my disk up to here. */
+  /** The log is on the sender's disk up to this position. */
   | { readonly t: 'ack'; readonly epoch: Epoch; readonly position: Position }
-  /** I cannot append that: my log ends elsewhere, or I do not follow that epoch. `state` tells which. */
+  /** The sender cannot append: its log ends elsewhere, or it does not follow that epoch. `state` shows which. */
   | { readonly t: 'nack'; readonly epoch: Epoch; readonly promised: Epoch; readonly state: PeerState }
   | { readonly t: 'commit'; readonly epoch: Epoch; readonly revision: Revision }
   /** `full`: the answer with its body, whatever the log of the asker holds. */
   | { readonly t: 'write'; readonly id: string; readonly request: unknown; readonly full: boolean }
-  /** `bodyOf`: the body is what that revision wrote. Without `reply`: ask somebody else. */
+  /** With `bodyOf`, the body is what that revision wrote. Without `reply`, the receiver must ask another peer. */
   | {
       readonly t: 'reply';
       readonly id: string;
@@ -61,13 +61,16 @@ export type Message =
       readonly revision: Revision;
     }
   | { readonly t: 'read'; readonly n: number }
-  /** `revision` null: ask somebody else. */
+  /** If `revision` is null, the receiver must ask another peer. */
   | { readonly t: 'read-at'; readonly n: number; readonly revision: Revision | null }
   | SyncMessage;
 
-/** How a peer whose log is not on the sequencer's line is brought there (see sync.ts). */
+/** The messages that resynchronize a peer whose log has diverged from the sequencer's (see sync-server.ts). */
 export type SyncMessage = SyncStep & {
-  /** How many messages its sender said in this session, with this one; not in the first, nor by older builds. */
+  /**
+   * How many messages the sender has sent in this session, including this one; absent in the first, and from older
+   * builds.
+   */
   readonly n?: number;
 };
 
@@ -79,7 +82,7 @@ type SyncStep =
       /** Ends of terms on the sender's line; see `divergence.ts`. */
       readonly ends?: readonly Position[];
     }
-  /** One digest per bucket. `narrows`: the sender answers `sync-narrow`, and takes what differs in parts. */
+  /** One digest per bucket. With `narrows`, the sender answers `sync-narrow`, and accepts the differences in parts. */
   | {
       readonly t: 'sync-digest';
       readonly session: number;
@@ -87,14 +90,14 @@ type SyncStep =
       readonly narrows?: true;
       /** Ids of the answers that the sender has to hand over. */
       readonly answers?: readonly string[];
-      /** Ends of terms on the sender's line, and those that it was told and has too. */
+      /** The ends of terms in the sender's history, and those that were reported to it and that it also has. */
       readonly ends?: readonly Position[];
       /** The sender takes records packed, as they rest in memory. */
       readonly unpacks?: true;
-      /** The term in which a majority last noted its line; absent: none. */
+      /** The term in which a majority last recorded the sender's history; absent if there is none. */
       readonly majority?: Epoch;
     }
-  /** For each of these buckets the digests of its leaves: say which of them differ. */
+  /** The digests of the leaves of each of these buckets; the receiver reports which of them differ. */
   | {
       readonly t: 'sync-narrow';
       readonly session: number;
@@ -102,9 +105,7 @@ type SyncStep =
       readonly leaves: readonly Uint8Array[];
     }
   | { readonly t: 'sync-leaves'; readonly session: number; readonly leaves: readonly number[] }
-  /**
-   * All records in these buckets and leaves. Parts follow one another, each when the last was answered with an offer.
-   */
+  /** All records in these buckets and leaves. Each part is sent when the previous one was answered with an offer. */
   | {
       readonly t: 'sync-differ';
       readonly session: number;
@@ -117,7 +118,7 @@ type SyncStep =
       readonly guessed?: true;
       /** Absent: true. */
       readonly last?: boolean;
-      /** With the last: which of the answers are wanted; absent: all. */
+      /** In the last part: which of the replies are wanted; absent means all. */
       readonly unknown?: readonly string[];
     }
   | {
@@ -128,13 +129,13 @@ type SyncStep =
       /** Keys the peer lacks or has otherwise. */
       readonly wants: readonly string[];
       readonly replies: readonly LoggedReply[];
-      /** Names of the nodes in the part of the cluster that the peer comes from. */
+      /** The names of the nodes in the partition that the peer comes from. */
       readonly homes: readonly string[];
-      /** Until when the peer had everything in common with somebody who is in step with the sequencer. */
+      /** Until when the peer was in sync with some peer that is in sync with the sequencer. */
       readonly common?: Stamp;
       /** Keys and versions of what was deleted in the peer's part, which has forgotten that. */
       readonly buried?: readonly (readonly [key: string, version: Stamp])[];
-      /** All was offered of this part of what differs: the next one is wanted. */
+      /** This part of the differences has been offered completely, and the next one is requested. */
       readonly next?: true;
       readonly last: boolean;
     }
@@ -145,10 +146,7 @@ type SyncStep =
       readonly records: readonly Uint8Array[];
       /** More of them, packed. */
       readonly packs?: readonly PackedRecords[];
-      /**
-       * For each of the records, and then of the packed ones, what is remembered of its changes; from an older peer
-       * there is none.
-       */
+      /** The change history of each record, and then of each packed one; an older peer sends none. */
       readonly pasts?: readonly Uint8Array[];
       /** Keys that do not exist at `position`. */
       readonly absent: readonly string[];
@@ -163,7 +161,8 @@ export const formatFor = (theirs: VersionRange | undefined, own: VersionRange = 
   (theirs && commonVersion(own, theirs)) ?? FIRST_FORMAT;
 
 /**
- * Undefined for a format that this build does not know, or garbage: such a message is dropped and told by the caller.
+ * Returns undefined for a format that this build does not support, or for garbage: the caller drops and reports such a
+ * message.
  */
 export function decodeMessage(bytes: Uint8Array, known: VersionRange = FORMATS): Message | undefined {
   try {

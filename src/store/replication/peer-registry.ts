@@ -20,13 +20,13 @@ export interface RegisteredPeer {
   readonly id: string;
   /** The node's name; empty while it is not known. */
   readonly name: string;
-  /** The newest format that its build knows, as it said last; the first when absent. */
+  /** The newest format that the peer's build supports, as last reported; the first format when absent. */
   readonly newest?: number;
   /**
-   * The minor version of Kubernetes that its build has, as it said last. Absent where only older builds have seen it.
+   * The Kubernetes minor version of the peer's build, as last reported. Absent if only older builds have seen the peer.
    */
   readonly kubernetes?: number;
-  /** It votes, and is no node. */
+  /** The peer votes, and is not a node. */
   readonly witness?: true;
 }
 
@@ -34,8 +34,9 @@ export interface PeerRegistry extends KubeObject {
   readonly peers: readonly RegisteredPeer[];
   readonly epoch: Epoch;
   /**
-   * The level: the format in which the log and records are written (`formats.ts`), the lowest that all registered peers
-   * have said to know. It never falls, for what was written in it stays. The first when absent.
+   * The format level: the format in which the log and records are written (`formats.ts`), the lowest that all
+   * registered peers have reported supporting. It never decreases, because data written in it remains. The first format
+   * when absent.
    */
   readonly level?: number;
   /**
@@ -65,7 +66,10 @@ export const foundedRegistry = (peers: readonly RegisteredPeer[], epoch: Epoch):
   epoch,
 });
 
-/** Whether more than half of the registered peers are among `voters`. Without a registry nobody can tell: no. */
+/**
+ * Whether more than half of the registered peers are among `voters`. Without a registry that is unknown, so the result
+ * is false.
+ */
 export function holdsMajority(registry: PeerRegistry | undefined, voters: readonly string[]): boolean {
   if (!registry) return false;
   return registry.peers.filter(({ id }) => voters.includes(id)).length * 2 > registry.peers.length;
@@ -90,10 +94,10 @@ export interface PeerFacts {
   readonly nameOf: (peer: string) => string | undefined;
   /** The formats that the build of a connected peer, or this one, knows; undefined of others. */
   readonly formatsOf: (peer: string) => VersionRange | undefined;
-  /** See {@link RegisteredPeer.kubernetes}; undefined while the peer has not said it. */
+  /** See {@link RegisteredPeer.kubernetes}; undefined until the peer has reported it. */
   readonly kubernetesOf?: (peer: string) => number | undefined;
   readonly isWitness?: (peer: string) => boolean;
-  /** Never to be registered again. */
+  /** Whether the peer must never be registered again. */
   readonly isRevoked: (peer: string) => boolean;
 }
 
@@ -101,9 +105,9 @@ export interface PeerFacts {
 export interface MajorityStanding {
   readonly self: string;
   readonly epoch: Epoch;
-  /** Peers whose log is on this sequencer's line. */
+  /** The peers whose log matches this sequencer's history. */
   readonly voters: readonly string[];
-  /** On the disks of a majority of the registered peers up to here. */
+  /** The revision up to which the log is on the disks of a majority of the registered peers. */
   readonly majorityRevision: Revision;
 }
 
@@ -140,7 +144,8 @@ export function nextRegistry(
   }
   const newest = formatsOf(newcomer)?.newest ?? FIRST_FORMAT;
   const witness = isWitness?.(newcomer) ? ({ witness: true } as const) : {};
-  // Taken to be like this peer until it says otherwise, so that a join does not switch features off for a moment.
+  // The newcomer is assumed to match this peer until it reports otherwise, so that a join does not briefly disable
+  // features.
   const kubernetes = release(kubernetesOf?.(newcomer) ?? kubernetesOf?.(self));
   const grown = [...peers, { id: newcomer, name, newest, ...kubernetes, ...witness }].toSorted((a, b) =>
     a.id < b.id ? -1 : 1,
@@ -198,8 +203,8 @@ function nextLevel(registry: PeerRegistry, formatsOf: PeerFacts['formatsOf']): P
 }
 
 /**
- * Which of two lines of the log has all acknowledged writes that needed a majority: positive for the first. Zero when
- * their newest majority was the same term, whose stamps tell.
+ * Determines which of two log histories has all acknowledged writes that needed a majority: positive for the first.
+ * Returns zero when their newest majority was in the same term; the stamps then decide.
  */
 export function compareLines(a: PeerRegistry | undefined, b: PeerRegistry | undefined): number {
   if (!a || !b) return Number(a !== undefined) - Number(b !== undefined);

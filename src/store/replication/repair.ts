@@ -1,7 +1,7 @@
 /**
- * Opens a replica's store. Damaged data is set aside and never served. Where the cluster has other peers this one then
- * begins empty, and they give it everything; the only peer of a cluster takes over what can still be read, since nobody
- * else has it.
+ * Opens a replica's store. Damaged data is set aside and never served. If the cluster has other peers, this one then
+ * starts empty and gets everything from them; the only peer of a cluster salvages what can still be read, since there
+ * is no other copy.
  */
 import { errorText, type Logger } from '../../base/log.js';
 import { fillStore } from '../backup/restored-store.js';

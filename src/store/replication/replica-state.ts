@@ -30,7 +30,7 @@ import type { ReplicaStorage } from './storage.js';
 import { TableContents } from '../table-contents.js';
 import { stampAt, upToOf, WATERMARK_KEY } from './watermark.js';
 
-/** This much of the log is kept beyond its limits for those who need it at present. */
+/** How much of the log is kept beyond its limits for peers that currently need it. */
 export const HELD_LOG_BYTES = 64 * 2 ** 20;
 
 /** Records and changes encoded in one go. */
@@ -44,7 +44,7 @@ export interface StateLimits {
   readonly historyEvents: number;
   /** Log kept for peers that catch up, in bytes. */
   readonly logBytes: number;
-  /** … and in frames. */
+  /** The same limit, in frames. */
   readonly logFrames: number;
   /** Answers remembered for retries. */
   readonly replies: number;
@@ -52,7 +52,7 @@ export interface StateLimits {
   readonly tombstoneRetentionMs: number;
   /** How long changed records wait before they are written, in milliseconds. */
   readonly flushDelayMs: number;
-  /** Records are packed again as soon as they are on the disk: where nobody reads them. */
+  /** Records are packed again as soon as they are on disk. This is for replicas whose records are not read. */
   readonly packs?: boolean;
   /** Changes of objects kept to be shown; `HISTORY_LIMITS` by default. */
   readonly objectHistory?: HistoryLimits;
@@ -62,13 +62,13 @@ export interface StateLimits {
 export interface RecordsView {
   held(key: string): HeldRecord | undefined;
   readonly digests: DigestTree;
-  /** Those that the table does not show yet, each with what led to it. */
+  /** The records that the table does not show yet, each with the changes that led to it. */
   readonly tail: ReadonlyMap<string, readonly RecordChange[]>;
   /** What that revision wrote, or the last state of what it deleted, while that is known. */
   objectAt(revision: Revision): KubeObject | undefined;
 }
 
-/** One entry's work. */
+/** The change that one entry made. */
 interface RecordChange {
   readonly before: ObjectRecord | undefined;
   readonly record: ObjectRecord;
@@ -161,7 +161,7 @@ export class ReplicaState {
     return { fresh };
   }
 
-  /** Appends a frame that continues the head; the promise says when it is on disk. */
+  /** Appends a frame that continues the head; the promise resolves when it is on disk. */
   append(frame: Frame, bytes: Uint8Array, own?: Pick<Batch, 'objects' | 'merged'>): Promise<void> {
     const operation = this.log.append(frame, bytes);
     this.replies.remember(frame.replies);
@@ -187,7 +187,10 @@ export class ReplicaState {
     return revision <= this.appliedPosition.revision && revision <= this.savedRevision;
   }
 
-  /** Resolves once {@link holds} says so; rejects when the signal aborts before it shows, or the disk fails. */
+  /**
+   * Resolves once {@link holds} is true; rejects if the signal aborts before the revision is visible, or the disk
+   * fails.
+   */
   async untilHeld(revision: Revision, signal: AbortSignal): Promise<void> {
     await this.waitFor(revision, signal);
     // The disk keeps the order: with the newest frame all before it are there.
@@ -261,7 +264,7 @@ export class ReplicaState {
     };
   }
 
-  /** Begins to take over the state of a sequencer's line. Nothing shows before {@link install}. */
+  /** Begins to install a sequencer's state. Nothing is visible before {@link install}. */
   beginInstallation(slice: number): SnapshotInstall {
     const isEmpty = this.table.size === 0 && this.head.revision === 0;
     const { clock, storage } = this.deps;
@@ -269,9 +272,9 @@ export class ReplicaState {
   }
 
   /**
-   * Ends a synchronisation: what was received is all in which the sequencer's state at `position` differs from this
-   * peer's, with the tail of its log. Resolves with true when it is durable, with false when `isWanted` said no before
-   * anything was done.
+   * Ends a resynchronization: what was received is everything in which the sequencer's state at `position` differs from
+   * this peer's, with the tail of its log. Resolves with true when it is durable, or with false when `isWanted`
+   * returned false before anything was done.
    */
   async install(installation: SnapshotInstall, position: Position, isWanted: () => boolean): Promise<boolean> {
     await this.later.flush();
@@ -416,7 +419,7 @@ export class ReplicaState {
     const { tombstoneRetentionMs } = this.limits;
     const horizon = this.deps.clock.nowMs() - tombstoneRetentionMs;
     const [oldest] = this.tombstones.values();
-    // Not for each single one: some are forgotten a little later.
+    // The watermark does not move for every single tombstone, so some are discarded a little later.
     if (oldest === undefined || stampMs(oldest) > horizon - tombstoneRetentionMs * WATERMARK_STEP) return undefined;
     const next = stampAt(horizon);
     return next > this.collectedUpTo ? next : undefined;

@@ -153,7 +153,7 @@ export class Replica implements Service, ObjectStore {
     const { fresh, damage } = await openStore({ disk, policies, log, storage, self: network.self }, load);
     this.damage = damage;
     electionState.start();
-    // What is here stands for nothing before the others have given it everything.
+    // The local data is not authoritative until the other peers have sent everything.
     if (storage.current.rebuilding) electionState.mayFound = false;
     else if (!fresh && storage.current.peers.length > 0) electionState.mayFound = true;
     this.stopped = false;
@@ -169,7 +169,7 @@ export class Replica implements Service, ObjectStore {
     this.evaluate();
   }
 
-  /** This peer is about to end: see {@link Requests.windDown}. */
+  /** Called when this peer is about to stop: see {@link Requests.windDown}. */
   windDown(): void {
     this.requests.windDown();
   }
@@ -203,7 +203,7 @@ export class Replica implements Service, ObjectStore {
     return this.electionState.mode;
   }
 
-  /** The peers that belong to the cluster for good, as this peer knows them; undefined before it knows any. */
+  /** The cluster's registered peers, as this peer knows them; undefined before it knows any. */
   get registry(): PeerRegistry | undefined {
     return this.get(REGISTRY_OBJECT) as PeerRegistry | undefined;
   }
@@ -228,7 +228,7 @@ export class Replica implements Service, ObjectStore {
     return this.diskWaits?.message;
   }
 
-  /** For a backup. Costs a reference for each record. */
+  /** Takes a snapshot for a backup. It costs one reference per record. */
   snapshot(): StoreSnapshot {
     const { applied, table } = this.state;
     return { revision: applied.revision, epoch: applied.epoch, records: [...table.allRecords()] };
@@ -313,7 +313,7 @@ export class Replica implements Service, ObjectStore {
 
   // ---- what moves it
 
-  /** Level-triggered: looks at everything known and takes the next step, if there is one. */
+  /** Level-triggered: examines all known state and takes the next step, if there is one. */
   private evaluate(): void {
     if (this.stopped || this.leaveForWantOfRoom()) return;
     switch (this.electionState.mode) {
@@ -333,9 +333,9 @@ export class Replica implements Service, ObjectStore {
   }
 
   /**
-   * A peer that cannot write would keep the others waiting, so it leaves them, and neither promises nor stands until
-   * there is room. Alone it goes on as far as it can: reads are answered, writes refused. True while it has no part in
-   * anything.
+   * A peer that cannot write would keep the others waiting, so it leaves them, and neither promises nor runs for
+   * election until there is disk space. Alone, it continues as far as it can: reads are answered, writes refused.
+   * Returns true while it takes no part.
    */
   private leaveForWantOfRoom(): boolean {
     const { electionState, deps } = this;
@@ -371,7 +371,7 @@ export class Replica implements Service, ObjectStore {
     if (!this.stopped) this.keepPace(this.isCalm() ? this.settings.restMs : this.settings.tickMs);
   }
 
-  /** Nothing is under way of which a tick would have to notice that it takes too long. */
+  /** Whether nothing is in progress whose timeout a tick would have to detect. */
   private isCalm(): boolean {
     const { electionState, deps, settings, requests } = this;
     const { mode, term, followedView } = electionState;
@@ -467,7 +467,10 @@ export class Replica implements Service, ObjectStore {
     }
   }
 
-  /** A sequencer is asked, a follower told; either asks the other for more. */
+  /**
+   * Dispatches a resynchronization message to the sequencer's or the follower's side; either may request more from the
+   * other.
+   */
   private onSync(from: string, sent: SyncMessage): void {
     const message = this.witnessOffers.screen(from, sent, this.view, this.registry);
     if (!message) return;
@@ -500,7 +503,7 @@ export class Replica implements Service, ObjectStore {
   private fail(error: unknown): void {
     if (this.stopped) return;
     this.deps.log.error('the disk failed: leaving the cluster', { error: errorText(error) });
-    // So that its followers need not wait for its heartbeats to end.
+    // Step down explicitly, so that followers need not wait for this peer's heartbeats to stop.
     this.electionState.becomeIdle('the disk failed');
     this.detach();
     for (const listener of this.listeners) listener.onFailure?.(error);

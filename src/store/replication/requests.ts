@@ -23,7 +23,7 @@ interface Pending {
   sentMs: number;
   /** The last term that may have it. */
   tried: Epoch | undefined;
-  /** An earlier term may have done it, or will, whatever the present one says. */
+  /** An earlier term may have executed the request, or still will, whatever the current term responds. */
   doubtful: boolean;
   /** The log brought the write here, but not as an event: the body has to be sent. */
   full: boolean;
@@ -39,7 +39,10 @@ interface Read {
   readonly waiting: { resolve: (revision: Revision) => void; reject: (error: unknown) => void; cancel: Cancel }[];
 }
 
-/** Stands for a body that nobody knows any more: the answer to a retry of something that was deleted long before. */
+/**
+ * The placeholder for a body that is no longer known: the response to a retry for an object that was deleted long
+ * before.
+ */
 const FORGOTTEN_BODY = Object.freeze({
   kind: 'Status',
   apiVersion: 'v1',
@@ -60,12 +63,12 @@ export interface SequencerLocator {
 
 export class Requests {
   private readonly pending = new Map<string, Pending>();
-  /** The question under way, and the one that those who came later share. */
+  /** The read request in flight, and the next one, which later callers share. */
   private asked: Read | undefined;
   private next: Read | undefined;
   private readSequence = 0;
   private cancelPatience: Cancel | undefined;
-  /** Set once nothing waits any more for a sequencer that is not there: what requests are told then. */
+  /** The error text for requests, set once they no longer wait for an absent sequencer. */
   private hopeless: string | undefined;
 
   constructor(
@@ -74,8 +77,8 @@ export class Requests {
   ) {}
 
   /**
-   * Resolves with the answer once it is certain and shows here. Rejects with {@link StoreUnavailable}: unless it says
-   * that the request was refused, the outcome is unknown.
+   * Resolves with the response once it is certain and visible here. Rejects with {@link StoreUnavailable}: unless that
+   * says that the request was refused, the outcome is unknown.
    */
   write(id: string, request: unknown): Promise<WriteReply> {
     const { options, clock } = this.context;
@@ -131,7 +134,7 @@ export class Requests {
   onReply(from: string, { id, reply, bodyOf, revision }: Message & { t: 'reply' }): void {
     const entry = this.pending.get(id);
     const epoch = this.locate.answering;
-    // Of a sequencer that this peer has left: what it tells of may never show here.
+    // Ignore a response from a sequencer that this peer has left: its write may never become visible here.
     if (!entry || epoch?.leader !== from) return;
     if (!reply) {
       // The sequencer stepped down: the retry after the next change of view finds the new one.
@@ -157,8 +160,9 @@ export class Requests {
   }
 
   /**
-   * This peer is about to end. Its parts stop one after the other, each when its requests have ended: after the time
-   * that a takeover needs, none of them waits for a sequencer any more. One that is there is asked as ever.
+   * Called when this peer is about to stop. Its components stop in turn, each when its requests have ended; after the
+   * time that a takeover needs, none of them waits for a sequencer any more. An available sequencer is still used as
+   * usual.
    */
   windDown(): void {
     if (this.hopeless !== undefined) return;
@@ -168,7 +172,7 @@ export class Requests {
     });
   }
 
-  /** Rejects everything that waits. What comes later waits for no sequencer, as after a failure of the disk. */
+  /** Rejects all pending requests. Later requests do not wait for a sequencer, as after a disk failure. */
   stop(): void {
     const why = 'the replica is stopping';
     this.hopeless = why;
@@ -214,7 +218,7 @@ export class Requests {
     );
   }
 
-  /** Gives the answer when what it tells of is held here, which is nearly always so by now. */
+  /** Delivers the response once its write is held here, which is nearly always the case by now. */
   private answer(entry: Pending, answer: Answer, epoch: Epoch): void {
     if (this.context.state.holds(answer.revision)) this.finish(entry, answer);
     else void this.answerLater(entry, answer, epoch);
@@ -230,7 +234,7 @@ export class Requests {
     );
     cancel();
     const { answering } = this.locate;
-    // On another line the revision is another write: the sequencer of that one has to say.
+    // In another history the revision is a different write, so that history's sequencer must answer.
     if (isHeld && answering && sameEpoch(answering, epoch)) this.finish(entry, answer);
     else entry.sentTo = undefined;
   }
@@ -243,7 +247,7 @@ export class Requests {
       return;
     }
     const { state } = this.context;
-    // The log must be that in which the answer was given: on another line the revision is another write.
+    // The log must be the one in which the response was given: in another history the revision is a different write.
     const known = bodyOf !== null && state.replies.to(entry.id)?.bodyOf === bodyOf ? state.shownBy(bodyOf) : undefined;
     const body = known ?? reply.body;
     if (bodyOf !== null && (body === null || body === undefined) && !this.locate.term) {

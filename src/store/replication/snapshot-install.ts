@@ -38,7 +38,7 @@ export class SnapshotInstall {
   private newestStamp = NO_STAMP;
   private operations: DiskOperation[] = [];
   private contents: TableContents | undefined;
-  /** With what was received, once that is prepared. */
+  /** The history including what was received, once that is prepared. */
   private history: ObjectHistory | undefined;
   private begun = false;
   private readonly shelf = new RecordPacker();
@@ -107,7 +107,7 @@ export class SnapshotInstall {
     await this.deps.storage.writeAhead(operations);
   }
 
-  /** What an earlier one left in an empty peer goes. */
+  /** Discards what an earlier installation left in an empty peer. */
   private async begin(): Promise<void> {
     if (!this.isEmpty || this.begun) return;
     this.begun = true;
@@ -119,7 +119,7 @@ export class SnapshotInstall {
     this.operations.push(recordWrite(record.key, bytes));
     this.newestStamp = laterStamp(this.newestStamp, record.version);
     if (!isLive(record)) this.deletions.push([record.key, record.version]);
-    // Read when somebody asks for it; whether it can be is looked at now.
+    // The changes are decoded on demand; only their readability is checked now.
     if (changes) unsealed(changes, this.deps.storage.formats);
     this.take(record, { changes, revision: record.revision });
   }

@@ -40,13 +40,13 @@ export interface StoredMeta {
   readonly promised: Epoch;
   /** Where the log begins. */
   readonly base: Position;
-  /** All entries up to here are in the records. */
+  /** The position up to which all entries are in the records. */
   readonly applied: Position;
   /** Members of the last view: who to wait for after a restart. */
   readonly peers: readonly string[];
   /** What was here was damaged, and nothing has come from the other peers yet: this is no cluster's state. */
   readonly rebuilding?: true;
-  /** When this peer was last in step with each other one; absent in stores of earlier builds. */
+  /** When this peer was last in sync with each other one; absent in stores of earlier builds. */
   readonly contacts?: Readonly<Record<string, Stamp>>;
 }
 
@@ -115,7 +115,7 @@ export class ReplicaStorage {
       await this.loadFrames(log);
       return { meta: this.meta, fresh: false };
     } catch (error) {
-      // Not damage: another version's, or out of reach.
+      // These errors are not damage: the data is another version's, or is inaccessible.
       if (error instanceof WrongFormat || error instanceof DiskUnavailable) throw error;
       throw new DiskCorrupt(error instanceof Error ? error.message : String(error), { cause: error });
     }
@@ -149,7 +149,7 @@ export class ReplicaStorage {
       if (frame && samePosition(frame.previous, log.head)) log.append(frame, bytes);
       else stale.push({ type: 'del', key });
     }
-    // The records say more than what is left of the log: it goes on from there.
+    // The records are ahead of what is left of the log, so the log continues from their position.
     if (log.head.revision < this.meta.applied.revision) stale.push(...log.reset(this.meta.applied));
     if (stale.length > 0) await this.disk.write(stale, { sync: false });
   }
@@ -170,8 +170,8 @@ export class ReplicaStorage {
   }
 
   /**
-   * Damaged data was set aside: until the other peers have given it everything, this store stands for nothing. A
-   * promise that could be read holds.
+   * Called after damaged data was set aside: this store is not authoritative until the other peers have sent it
+   * everything. A promise that could be read still holds.
    */
   async beginRebuilding(): Promise<void> {
     this.meta = { ...NO_META, promised: this.meta.promised, rebuilding: true };
@@ -193,14 +193,14 @@ export class ReplicaStorage {
     this.meta = { ...this.meta, contacts };
   }
 
-  /** From now on values may come in that format: noted with whatever is written next, so never after one of them. */
+  /** Allows values in that format from now on. The level is saved with the next write, so never after such a value. */
   raise(level: number): void {
     if (level <= this.meta.level) return;
     this.meta = { ...this.meta, level };
     this.raised = true;
   }
 
-  /** Records for a store in which nothing is applied: they count once a `flush` says so. */
+  /** Writes records to a store in which nothing is applied; they take effect with a later `flush`. */
   writeAhead(operations: readonly DiskOperation[]): Promise<void> {
     this.isAhead = true;
     return this.disk.write(operations, { sync: false });

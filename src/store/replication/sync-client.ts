@@ -35,7 +35,7 @@ interface Offer {
 export class SyncClient {
   private session = 0;
   private sequence = new SyncSequence();
-  /** The newest session that was ever begun: what comes again of its beginning, or of an older one's, is late. */
+  /** The newest session that was ever begun. A repeated start message of this or an older session is stale. */
   private begun: { readonly epoch: Epoch; readonly session: number } | undefined;
   private view: RecordsView | undefined;
   /** Answers that go with the last part, once all records are on their way; and those that went. */
@@ -48,19 +48,19 @@ export class SyncClient {
 
   constructor(
     private readonly context: ReplicaContext,
-    /** Names of the nodes in the part of the cluster that this peer comes from. */
+    /** Returns the names of the nodes in the partition that this peer comes from. */
     private readonly homes: () => readonly string[],
     /**
-     * Until when this peer had everything in common with any, and with all, of the peers that are in step with the
+     * Returns until when this peer was in sync with any, and with all, of the peers that are in sync with the
      * sequencer.
      */
     private readonly common: () => { readonly withAny: Stamp; readonly withAll: Stamp },
-    /** The state is now that of the sequencer's line at this position, durably. */
+    /** Called when the state durably equals the sequencer's at this position. */
     private readonly onInstalled: (from: string, position: Position) => void,
     private readonly onFailure: (error: unknown) => void,
   ) {}
 
-  /** Another sequencer is followed from now on: what comes of the session is not wanted any more. */
+  /** Discards the session's result, because this peer now follows another sequencer. */
   cancel(): void {
     this.session = 0;
     this.sequence = new SyncSequence();
@@ -155,7 +155,7 @@ export class SyncClient {
       for (const key of view.digests.keysIn(leaf)) {
         const mine = view.held(key);
         if (!mine || theirs.get(key) === mine.version) continue;
-        // What they have was made of this. Whose line counts is told by the registry itself.
+        // Their version was derived from this one. The registry itself decides whose history counts.
         const isKnown = mine.revision <= parted && theirs.has(key) && key !== REGISTRY_KEY;
         if (!isKnown || (guessed && this.isAtHome(key))) records.push(mine);
       }
@@ -237,7 +237,7 @@ export class SyncClient {
     });
   }
 
-  /** Our revisions mean nothing on the other line: the body goes along. */
+  /** This peer's revisions mean nothing in the other history, so the body is included. */
   private selfContained(reply: LoggedReply): LoggedReply {
     if (reply.bodyOf === undefined) return reply;
     const { bodyOf, ...rest } = reply;
@@ -245,7 +245,7 @@ export class SyncClient {
     return { ...rest, body: stringifyJson(object) };
   }
 
-  /** One piece after the other; while one is put in its place the next is on its way. */
+  /** Installs pieces in order; while one is being installed, the next is in flight. */
   private install(from: string, message: SyncMessage & { t: 'sync-install' }): void {
     const { state, options } = this.context;
     const { session } = this;
@@ -279,7 +279,7 @@ export class SyncClient {
     } finally {
       stop();
     }
-    // Their revisions are of the line that is gone.
+    // The replies' revisions belong to the discarded history.
     const kept = replies.filter(({ majority }) => !majority);
     state.replies.forgetMajority();
     state.replies.remember(kept.map((reply) => ({ ...reply, revision: 0 })));

@@ -20,9 +20,9 @@ import { upToOf, wasForgotten, WATERMARK_KEY } from './watermark.js';
 
 /** What is known of the peer and its part of the cluster. */
 export interface SyncPeer extends OtherSide {
-  /** Until when the peer had everything in common with somebody here. */
+  /** Until when the peer was in sync with some peer on this side. */
   common: Stamp;
-  /** Until when it had everything in common with this sequencer, by the sequencer's own notes. */
+  /** Until when the peer was in sync with this sequencer, by the sequencer's own records. */
   readonly met: Stamp;
   readonly buried: (readonly [key: string, version: Stamp])[];
   /** Objects that were deleted here while the peer was away longer than deletions are remembered. */
@@ -175,16 +175,17 @@ export class SyncMerger {
   }
 
   /**
-   * Positive when this line has what a majority wrote, negative when the peer's has; zero when both come from one term.
+   * Returns a positive number when this history has what a majority wrote, a negative one when the peer's has, and zero
+   * when both come from one term.
    */
   linesOf({ registry }: SyncPeer): number {
     return registry ? compareLines(this.term.registry, registryOf(registry)) : 0;
   }
 
   /**
-   * Of what only a majority changes there are no two versions to merge: one line has the newest, and what the other has
-   * besides was never acknowledged. A status is no such change: any part of the cluster writes it, so it does not tell
-   * which is the newest.
+   * A majority-only object has no two versions to merge: one history has the newest, and anything else in the other was
+   * never acknowledged. A status is different: any partition writes it, so it does not show which version is the
+   * newest.
    */
   private isMajorityOnly({ ours, theirs }: Pick<Sides, OneSide>, { offered }: SyncPeer): boolean {
     if (ours.key === REGISTRY_KEY) return true;
@@ -210,8 +211,9 @@ function livesThere({ value }: ObjectRecord, policy: KindPolicy, { ourHomes, the
 }
 
 /**
- * The other part showed this object under a higher revision than the one that stands, which gets a new one: whoever
- * compares versions of an object, as kubelets and controllers do, would take it for old.
+ * Whether the other partition showed this object under a higher revision than the winning one, which then gets a new
+ * revision. Otherwise clients that compare an object's versions, as kubelets and controllers do, would treat it as
+ * stale.
  */
 const wasShownLater = (ours: ObjectRecord, theirs: ObjectRecord) =>
   ours.key !== REGISTRY_KEY && ours.value !== undefined && theirs.revision > ours.revision;

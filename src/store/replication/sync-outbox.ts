@@ -1,6 +1,6 @@
 /**
- * What a sequencer sends to a peer that it brings over: all records of some keys as of one position, in pieces that are
- * encoded when they go out. Records are immutable, so holding on to those of a position costs nothing but what changes
+ * What a sequencer sends to a peer that it resynchronizes: all records of some keys as of one position, in pieces that
+ * are encoded when they are sent. Records are immutable, so retaining those of a position costs only what changes
  * meanwhile.
  */
 import type { Clock } from '../../base/clock.js';
@@ -38,7 +38,7 @@ export class SyncOutbox {
     private readonly state: ReplicaState,
     private readonly limits: PieceLimits,
     found: ReadonlyMap<string, HeldRecord | undefined>,
-    /** Those that the log holds as they are sent, by key. */
+    /** The records that the log already holds in the encoding that is sent, by key. */
     private readonly encoded: ReadonlyMap<string, Uint8Array>,
     readonly position: Position,
     private readonly clock: Clock,
@@ -60,11 +60,12 @@ export class SyncOutbox {
     const slices = new WorkSlices(clock, limits.sliceRecords * SLICES);
     const found = await recordsOf(state, keys, slices);
     const encoded = await encodedIn(state, found, slices);
-    // Ends without a pause: what is found then is of one moment. Taken out, so that a later change comes again.
+    // The loop ends without a pause, so the result is a consistent snapshot. Each key is removed, so that a later
+    // change adds it again.
     for (const key of changed) {
       changed.delete(key);
       const held = state.table.held(key);
-      // A merge changes most of what it is about to send, before it is looked for.
+      // A merge changes most of the records that it is about to send before they are looked up.
       if (!held || found.get(key) !== held) {
         encoded.delete(key);
         found.set(key, held);
@@ -133,9 +134,9 @@ export class SyncOutbox {
   }
 }
 
-/** Looking a record up is cheap beside encoding it: this many slices of them at once. */
+/** How many slices of records are looked up at once; a lookup is cheap compared with encoding. */
 const SLICES = 16;
-/** All records are gone through for one in this many. */
+/** The whole table is scanned when more than one record in this many is wanted. */
 const WORTH_ORDERING = 16;
 
 /**

@@ -1,7 +1,7 @@
 /**
- * Keeps one side of a synchronisation in step with the other: what is said is numbered, and what is heard counts only
- * when its turn has come. Whatever comes twice, or too early, would be taken for an answer to something else: records
- * would be left out.
+ * Keeps one side of a resynchronization in step with the other: sent messages are numbered, and received ones are
+ * accepted only in sequence. A duplicate or early message would be mistaken for the response to another, and records
+ * would be skipped.
  */
 import type { SyncMessage } from './messages.js';
 
@@ -14,7 +14,7 @@ export class SyncSequence {
     return { ...message, n: this.said };
   }
 
-  /** Whether this is what comes next. An older build says no numbers. */
+  /** Whether this is the next message in sequence. An older build sends no numbers. */
   hears({ n }: SyncMessage): boolean {
     if (n === undefined) return true;
     if (n !== this.heard + 1) return false;

@@ -40,41 +40,43 @@ const MERGE_SLICE = 64;
 const SLICE_MS = 10;
 const SLICES_AHEAD = 2;
 
-/** This many slices of keys are told in one part of what differs, at least: a key is small beside its record. */
+/**
+ * The minimum number of slices of keys sent in one part of the differences: a key is small compared with its record.
+ */
 const SLICES_PER_PART = 4;
-/** A bucket's leaves are asked for when it has more records than a slice divided by this. */
+/** A bucket's leaves are requested when it has more records than a slice divided by this. */
 const LEAVES_WORTH = 16;
 /** The digest of an empty bucket. */
 const EMPTY = '0';
 
-/** A session that is given up is followed by one that waits twice as long, up to this many times the first. */
+/** Each abandoned session doubles the next one's timeout, up to this multiple of the first. */
 const MOST_PATIENCE = 16;
 
 interface Session extends SyncPeer {
   readonly id: number;
   readonly sequence: SyncSequence;
   heardMs: number;
-  /** Silence after which the peer's answer is taken for lost. */
+  /** The timeout after which the peer's response is considered lost. */
   readonly idleMs: number;
-  /** All that the peer has is here: what takes time now is this side's own work. */
+  /** Everything from the peer has arrived, so any further delay is this side's own work. */
   merging: boolean;
   /** What changed here since the states were compared is sent as well; undefined before. */
   changed: Set<string> | undefined;
-  /** Buckets and leaves that differ and were not told yet. */
+  /** The buckets and leaves that differ and have not been sent yet. */
   buckets: number[];
   leaves: number[];
   readonly keys: Set<string>;
   /** The peer has nothing. */
   needsAll: boolean;
-  /** It takes packed records. */
+  /** The peer accepts packed records. */
   unpacks: boolean;
   readonly offered: Map<string, ObjectRecord>;
   readonly replies: LoggedReply[];
-  /** Of the peer's answers, those that are not known here; undefined when it did not say which it has. */
+  /** The peer's replies that are not known here; undefined when it did not report which it has. */
   unknown: readonly string[] | undefined;
   /**
-   * What the peer last wrote up to here is known on this line; zero when that cannot be told, or does not settle what
-   * stands.
+   * The revision up to which the peer's last writes are known in this history; zero when that is unknown, or does not
+   * decide which version wins.
    */
   parted: Revision;
   outbox: SyncOutbox | undefined;
@@ -187,8 +189,8 @@ export class SyncServer {
   }
 
   /**
-   * Zero where the peer's line has what a majority wrote: then even what it did not change may stand against what was
-   * written here.
+   * Returns zero if the peer's history has what a majority wrote: then even what the peer did not change may win over
+   * what was written here.
    */
   private partedFrom({ ends, majority = NO_EPOCH }: SyncMessage & { t: 'sync-digest' }): Revision {
     if (!ends || compareEpochs(this.term.registry?.epoch ?? NO_EPOCH, majority) < 0) return 0;
@@ -300,7 +302,7 @@ export class SyncServer {
     if (this.sessions.get(peer) !== session) return;
     this.reportForgotten(peer, session);
     const replies = this.standingReplies(session);
-    // Last: it says that everything that a majority had there is here.
+    // The registry is merged last, because it declares that everything that a majority had there is here.
     if (!(await this.mergeAll(peer, session, registry))) return;
     await this.term.merge([], replies);
     if (this.sessions.get(peer) !== session) return;
@@ -317,7 +319,7 @@ export class SyncServer {
         const changed: ObjectRecord[] = [];
         const reports: MergeReport[] = [];
         const endMs = clock.monotonicMs() + SLICE_MS;
-        // In slices, so that heartbeats and requests are served in between.
+        // The work is done in slices, so that heartbeats and requests are served in between.
         for (let n = 0; n < MERGE_SLICE && next < rest.length && clock.monotonicMs() < endMs; n++) {
           const record = rest[next++] as ObjectRecord;
           // An object with a write on its way is merged once that write is in the table: the next round waits for it.
@@ -364,8 +366,9 @@ export class SyncServer {
   }
 
   /**
-   * The peer's answers that hold here. Those to what only a majority changes hold when what it wrote does, acknowledged
-   * or not: then who asks again is told what became of the request, instead of being refused for what it did itself.
+   * Returns the peer's replies that remain valid here. Replies to majority-only writes remain valid when the peer's
+   * writes do, acknowledged or not: a caller that retries then gets the request's outcome, instead of a refusal caused
+   * by its own write.
    */
   private standingReplies(session: Session): readonly LoggedReply[] {
     const lines = this.merger.linesOf(session);

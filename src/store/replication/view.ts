@@ -18,14 +18,14 @@ export interface View {
   readonly epoch: Epoch;
   /** Raised at every change within the epoch. */
   readonly version: number;
-  /** All that promised and are alive, sorted. */
+  /** All live peers that promised, sorted. */
   readonly members: readonly string[];
-  /** Those of them whose log is on the sequencer's line: they count for acknowledgements. Sorted. */
+  /** The members whose log matches the sequencer's history, sorted. They count for acknowledgements. */
   readonly voters: readonly string[];
   readonly roles: Readonly<Record<string, RoleHolder>>;
 }
 
-/** A group as seen from outside, for deciding who takes in whom. */
+/** A group as seen from outside, for deciding which group absorbs which. */
 export interface Component {
   readonly size: number;
   readonly epoch: Epoch;
@@ -52,8 +52,8 @@ export function quorum(voters: number, policy: AckPolicy): number {
 }
 
 /**
- * Whose disks count for acknowledgements. A witness stands in only for a second peer that is away: what is acknowledged
- * while both are there is on a disk of one that can go on alone.
+ * Returns the peers whose disks count for acknowledgements. A witness substitutes only for a second peer that is away:
+ * a write that is acknowledged while both are present is on the disk of one that can continue alone.
  */
 export function acknowledgers(voters: readonly string[], isWitness: (peer: string) => boolean): readonly string[] {
   const full = voters.filter((peer) => !isWitness(peer));
@@ -65,7 +65,7 @@ export function nextEpoch(leader: string, ...seen: readonly Epoch[]): Epoch {
   return { n: Math.max(0, ...seen.map((epoch) => epoch.n)) + 1, leader };
 }
 
-/** What a peer tells the others about itself. */
+/** The state that a peer reports to the others. */
 export interface PeerState {
   /** The view's epoch, or the highest promised one when there is no view. */
   readonly epoch: Epoch;
@@ -82,8 +82,8 @@ export interface PeerState {
 }
 
 /**
- * In which order peers without a sequencer should try to become it: the fullest log first, then by id. All peers that
- * know the same states compute the same order.
+ * Returns the order in which peers without a sequencer should run for election: the most complete log first, then by
+ * id. All peers that know the same states compute the same order.
  */
 export function successionOrder(alive: readonly string[], headOf: (peer: string) => Position | undefined): string[] {
   return alive.toSorted((a, b) => {

@@ -17,7 +17,7 @@ interface Waiter<T> {
 
 export class Waiters {
   private acknowledgements: Waiter<void>[] = [];
-  /** They resolve with false when the majority is lost before. */
+  /** These waiters resolve with false if the majority is lost first. */
   private majorities: Waiter<boolean>[] = [];
   private over = false;
 

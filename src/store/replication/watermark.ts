@@ -38,15 +38,15 @@ export const stampAt = (ms: number): Stamp =>
 /** A voter may be so far behind when it is lost, in milliseconds: what is younger may not have reached it. */
 const LAG_MS = 5_000;
 
-/** Until when a peer and any of `others` had everything in common, as far as the peer noted it. */
+/** Returns until when a peer was in sync with any of `others`, by the peer's records. */
 export function commonUntil(contacts: Readonly<Record<string, Stamp>>, others: readonly string[]): Stamp {
   const last = others.map((peer) => contacts[peer] ?? NO_STAMP).reduce(laterStamp, NO_STAMP);
   return last === NO_STAMP ? NO_STAMP : stampAt(stampMs(last) - LAG_MS);
 }
 
 /**
- * Until when a peer had everything in common with each of `others`. One that returned from the peer's own partition a
- * moment ago was in contact until now, but the objects that it received from the rest were never here.
+ * Returns until when a peer was in sync with each of `others`. One that just returned from the peer's own partition was
+ * in contact until now, but the objects that it received from the rest were never here.
  */
 export function commonWithAll(contacts: Readonly<Record<string, Stamp>>, others: readonly string[]): Stamp {
   return others.length === 0 ? NO_STAMP : others.map((peer) => commonUntil(contacts, [peer])).reduce(earlierStamp);

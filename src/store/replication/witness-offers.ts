@@ -26,7 +26,10 @@ export class WitnessOffers {
     }
   }
 
-  /** The message as it counts; undefined when that cannot be told yet, so that the session begins again later. */
+  /**
+   * Returns the message as it should be processed; undefined when that cannot be determined yet, so that the session
+   * restarts later.
+   */
   screen(
     from: string,
     message: SyncMessage,

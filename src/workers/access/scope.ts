@@ -39,15 +39,15 @@ export interface ScopeSources {
 }
 
 export class WorkerScope {
-  /** By `feedKey`. What a pod needs comes before the pod. */
+  /** Objects by `feedKey`. A pod's dependencies come before the pod. */
   readonly objects = new Map<string, KubeObject | undefined>();
   /** Names of the volumes that the node holds or mounts. */
   readonly volumes = new Set<string>();
-  /** Those that its pods use. */
+  /** The volumes that the node's pods use. */
   readonly mounted = new Set<string>();
   /** Volumes and snapshots, by their names on disk, whose data the node has and may send to another. */
   readonly held = new Set<string>();
-  /** Those that a new volume of the node begins with. */
+  /** The volumes and snapshots from which a new volume of the node is populated. */
   readonly sources = new Set<string>();
 
   constructor(

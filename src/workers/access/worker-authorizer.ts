@@ -1,7 +1,7 @@
 /**
- * What a worker may do, asked before the node authorizer. A worker whose Node is gone, or has another key, may do
- * nothing. Otherwise it has the rights of a kubelet, less those by which it could outlive its removal or draw traffic,
- * plus those for the volumes on its machine. WorkerRestriction limits what it may change in them.
+ * Authorizes workers, ahead of the node authorizer. A worker whose Node is gone, or has another key, may do nothing.
+ * Otherwise it has the rights of a kubelet, minus those by which it could outlive its removal or attract traffic, plus
+ * those for the volumes on its machine. WorkerRestriction limits what it may change in them.
  */
 import { TRANSFER_GROUP } from '../../api/node-calls/method.js';
 import type { KubeObject } from '../../api/object.js';
@@ -53,7 +53,7 @@ export class WorkerAuthorizer implements WorkerAuthorization {
     const worker = workerOf(attributes.user);
     if (!worker) return NO_OPINION;
     const { name, id } = worker;
-    // Its handler checks the registration on the newest state, and says when it is gone.
+    // The feed's handler checks the registration on the newest state, and reports when it is gone.
     if (attributes.path === WORKER_FEED_PATH) return ALLOW;
     const node = this.sources.lookup.get({ group: '', resource: 'nodes', namespace: '', name });
     if (workerIdOf(node) !== id || node?.metadata.deletionTimestamp)
@@ -61,7 +61,7 @@ export class WorkerAuthorizer implements WorkerAuthorization {
     if (attributes.path !== undefined) return allowIf(attributes.path === WORKER_CERTIFICATES_PATH);
     // A watch would go on after the worker is removed.
     if (attributes.verb === 'watch') return deny('a worker follows its feed');
-    // Admission would refuse the write, but a patch is applied before that, and its errors tell what the object holds.
+    // Admission would refuse the write, but a patch is applied before that, and its errors reveal the object's content.
     if (this.isOfAnotherNode(attributes, name)) return deny(`it is not of the worker ${name}`);
     return this.resource(attributes, name);
   }
@@ -135,13 +135,13 @@ export class WorkerAuthorizer implements WorkerAuthorization {
     return this.sources.lookup.get({ group: '', resource, namespace: '', name });
   }
 
-  /** It reads a volume's size before it takes the first copy from another worker. */
+  /** A worker reads a volume's size before it takes the first copy from another worker. */
   private mayGetCopy(node: string, volume: string): boolean {
     const isReplicated = this.clusterObject('persistentvolumes', volume)?.metadata.annotations?.[COPIES] !== undefined;
     return isReplicated && takesVolumeCopies(this.clusterObject('nodes', node));
   }
 
-  /** It has the snapshot, or the volume of which it is to be taken. */
+  /** Whether the node has the snapshot, or the volume of which it is to be taken. */
   private keepsSnapshot({ group, resource, name }: AuthorizationAttributes, node: string): boolean {
     const content = this.sources.lookup.get({ group, resource, namespace: '', name }) as
       VolumeSnapshotContent | undefined;

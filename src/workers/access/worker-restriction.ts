@@ -71,7 +71,9 @@ function onlyChanges({ object, oldObject }: AdmissionAttributes, may: Changeable
   return field === undefined ? undefined : `may not change ${field}`;
 }
 
-/** For every kubelet: only administrators say what is a worker, and what a worker is trusted with. */
+/**
+ * This applies to every kubelet: only administrators decide which nodes are workers, and what a worker is trusted with.
+ */
 function protectedChange({ object, oldObject }: AdmissionAttributes): string | undefined {
   const [next, old] = [object?.metadata, oldObject?.metadata];
   if (!next) return undefined;
@@ -82,7 +84,10 @@ function protectedChange({ object, oldObject }: AdmissionAttributes): string | u
 }
 
 const SKEIN_KEY = /^(?:[^/]*\.)?skein\.dev\//;
-/** What a worker says about itself. skein's other labels and annotations are written by peers, who act on them. */
+/**
+ * The annotations that a worker reports about itself. skein's other labels and annotations are written by peers, which
+ * act on them.
+ */
 const OWN_ANNOTATIONS = new Set([
   MESH_ANNOTATION,
   CA_ANNOTATION,
@@ -195,7 +200,7 @@ const checkVolume: Check = (attributes, { name: node }, lookups) => {
   );
 };
 
-/** It hands a claim back when it has no room. */
+/** A worker hands a claim back when it has no room. */
 const checkClaim: Check = (attributes, { name }) => {
   const isHandedBack =
     provisionerOf(attributes.oldObject as PersistentVolumeClaim) === name &&
@@ -238,7 +243,7 @@ const checkLease: Check = (attributes, { name: node }, lookups) => {
 
 const checkSnapshot: Check = (attributes) => {
   if (attributes.subresource === '') return onlyChanges(attributes, { annotations: [COPIES], finalizers: true });
-  // Another handle would make a restore of this snapshot read somebody else's.
+  // Another handle would make a restore of this snapshot read a different snapshot's data.
   const handleOf = (one: KubeObject | undefined) =>
     (one as { status?: { snapshotHandle?: string } }).status?.snapshotHandle;
   const handle = handleOf(attributes.object);

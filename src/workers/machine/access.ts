@@ -1,6 +1,6 @@
 /**
- * Who may use a worker's kubelet port. It knows certificates itself; about tokens and rights it asks its peer, as a
- * kubelet does.
+ * Controls access to a worker's kubelet port. The worker verifies certificates itself, and delegates tokens and
+ * authorization to its peer, as a kubelet does.
  */
 import { unauthorized } from '../../api/errors.js';
 import type { TokenReview } from '../../api/types/authentication-v1.js';

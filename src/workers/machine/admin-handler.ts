@@ -17,7 +17,7 @@ export interface WorkerAdminDeps {
 
 export interface WorkerAdmin {
   readonly handlers: NodeHandlers;
-  /** Resolves when the requests under way are answered. Both kinds end the agent, which must wait for that. */
+  /** Resolves when the requests in flight are answered. Both kinds end the agent, which must wait for that. */
   answered(): Promise<unknown>;
 }
 

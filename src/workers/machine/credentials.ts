@@ -22,7 +22,7 @@ const KEY = 'credentials';
 const LOOK_MS = 10 * 60_000;
 /** A clock that is far off must not make it ask without end. */
 const LEAST_RENEWAL_MS = 10_000;
-/** Certificates count from this long before they are made. */
+/** How far a certificate's validity is backdated. */
 const BACKDATE_MS = 24 * 3_600_000;
 
 /** When a third of its life is left, as a peer's. */
@@ -50,7 +50,7 @@ export class WorkerCredentials implements Service, TlsRenewals {
     return this.current;
   }
 
-  /** For the kubelet's server. */
+  /** The TLS material for the kubelet's server. */
   get tls(): TlsMaterial {
     return { key: this.current.keyPem, cert: this.current.certificates.serving, ca: this.current.ca };
   }

@@ -1,6 +1,5 @@
 /**
- * What a worker tells the cluster about itself besides its Node's status: that it lives, by its Lease, and its
- * annotations.
+ * What a worker reports to the cluster besides its Node's status: its liveness, through its Lease, and its annotations.
  */
 import { isNotFound } from '../../api/errors.js';
 import { LEASES, NODES } from '../../api/resource.js';
@@ -18,7 +17,7 @@ export interface HeartbeatDeps extends ControllerDeps {
   readonly annotations: () => Readonly<Record<string, string>>;
 }
 
-/** As Kubernetes' kubelet. */
+/** The same renewal interval as Kubernetes' kubelet. */
 const RENEW_MS = 10_000;
 const [LEASE, ANNOTATIONS] = ['lease', 'annotations'];
 
@@ -46,7 +45,7 @@ export class Heartbeat implements Service {
     return this.controller.stop();
   }
 
-  /** To be called whenever a feed has caught up. */
+  /** Must be called whenever a feed has caught up. */
   connected(): void {
     this.controller.queue.add(LEASE);
     this.changed();

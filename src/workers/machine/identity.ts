@@ -1,4 +1,6 @@
-/** Who a worker is: one file with its own keys and what the cluster gave it. No key of the cluster is in it. */
+/**
+ * A worker's identity: one file with its own keys and what the cluster gave it. It holds none of the cluster's keys.
+ */
 import { createHash, createPublicKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,7 +17,8 @@ export interface WorkerIdentity extends WorkerJoinReply {
   /** The id of the token that it joined with. */
   readonly tokenId: string;
   /**
-   * `host:port` of that token. Kept for good: peers do not know a DNS name or NAT address by which they are reached.
+   * The `host:port` of that token. It is kept permanently, because peers do not know a DNS name or NAT address by which
+   * they are reached.
    */
   readonly joinedAt: readonly string[];
 }

@@ -22,7 +22,7 @@ interface Claim {
 /** Uptimes that differ by less are equal, and the instance that was there first stays. */
 const SAME_AGE_MS = 5_000;
 
-/** It is a field of an annotation that peers of every release let a worker write. */
+/** The claim is a field of an annotation that peers of every release let a worker write. */
 export function claimIn({ metadata }: KubeObject): unknown {
   try {
     const said: unknown = JSON.parse(metadata.annotations?.[MESH_ANNOTATION] ?? '{}');
@@ -49,7 +49,7 @@ export class InstanceClaim {
     const { own, instance } = this;
     if (typeof id !== 'string' || typeof run !== 'string' || run.length > 64 || id === own.id) return false;
     const isRunning = answers === own.run;
-    // Their answers crossed, and each decided to stay.
+    // The two instances' responses crossed, and each decided to stay.
     if (isRunning && stays === true && own.stays) return id < own.id;
     if (isRunning && (stays === true || Number(uptimeMs) > instance.uptimeMs() + SAME_AGE_MS)) return true;
     if (own.answers !== run || (isRunning && !own.stays))

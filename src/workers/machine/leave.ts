@@ -8,7 +8,7 @@ import { loadWorkerIdentity } from './identity.js';
 
 const CONNECT_MS = 3_000;
 
-/** False when the data directory is not a worker's. Rejects when no peer could be told. */
+/** Returns false when the data directory is not a worker's. Rejects when no peer could be notified. */
 export async function leaveAsWorker(clock: Clock, dataDir: string): Promise<boolean> {
   const identity = await loadWorkerIdentity(dataDir);
   if (!identity) return false;

@@ -91,7 +91,7 @@ export class MirrorFiles implements Service {
     await this.save(true);
   }
 
-  /** To be called after {@link stop}. */
+  /** Must be called after {@link stop}. */
   async remove(): Promise<void> {
     for (const layer of LAYERS.toReversed()) await rm(this.pathOf(layer), { force: true });
   }

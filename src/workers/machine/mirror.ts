@@ -88,7 +88,7 @@ export class Mirror {
     return () => void listeners.delete(listener);
   }
 
-  /** For an object that exists only on this machine. */
+  /** Stores an object that exists only on this machine. */
   putLocal(resource: string, object: KubeObject): void {
     const metadata = { ...object.metadata, resourceVersion: String(this.table(resource).version) };
     const key = feedKey(resource, metadata.namespace, metadata.name);

@@ -30,7 +30,7 @@ export function createWorkerNetwork(parts: WorkerNetworkParts) {
   mirror.listen(NODES.resource, (node, before) =>
     node ? workers.onUpsert(node as Node) : workers.onDelete(before as Node),
   );
-  // Without a feed nothing is known of who runs, and paths stay as they are.
+  // Without a feed it is unknown which peers are running, and paths stay as they are.
   const peers = () =>
     (session.info?.peers ?? []).map((peer) => ({
       ...peer,

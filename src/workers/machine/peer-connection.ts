@@ -36,7 +36,7 @@ export interface PeerConnectionDeps {
   readonly onMessage: (message: FeedMessage) => void;
   /** The peer in use is another, or none. */
   readonly onSwitch?: () => void;
-  /** A peer of the majority says that this worker was removed. */
+  /** Called when a peer of the majority reports that this worker was removed. */
   readonly onRemoved: () => void;
   /** Replaces HTTPS, for simulations. */
   readonly dial?: (server: string) => HttpClient;
@@ -53,7 +53,7 @@ interface Feed {
   readonly server: string;
   readonly clients: Readonly<Record<Lane, HttpClient>>;
   readonly upload: PassThrough;
-  /** What it told the peer that it has. */
+  /** What the worker reported to the peer that it has. */
   readonly hello: string;
   heardMs: number;
 }
@@ -64,7 +64,7 @@ const MAX_SILENT_MS = 8_000;
 /** Each timeout of a feed within this window doubles the next timeout. */
 const REMEMBER_MS = 60_000;
 const GIVE_UP_MS = 10_000;
-/** Between the attempts of one round, and between rounds. */
+/** The delays between the attempts of one round, and between rounds. */
 const STAGGER_MS = 150;
 const ROUNDS = { baseMs: 250, maxMs: 3_000, jitter: 0.3 } as const;
 const OWN_BEAT_MS = 5_000;
@@ -182,7 +182,9 @@ export class PeerConnection implements Service {
     this.lookIn(this.round.length > 0 ? STAGGER_MS : backoffMs(this.rounds, ROUNDS, random));
   }
 
-  /** At random, which spreads the workers over the peers; the one that has just failed comes last. */
+  /**
+   * Returns the peers in random order, which spreads the workers over them; the one that has just failed comes last.
+   */
   private order(): string[] {
     const { servers, random } = this.deps;
     return [...new Set(servers())]

@@ -11,7 +11,9 @@ import { TRIAL } from '../../installation/trial.js';
 import { RoleChange } from '../role.js';
 import type { Ending, Worker } from './worker.js';
 
-/** How long a start waits for a peer before it goes by what is on disk: its pods may have been moved meanwhile. */
+/**
+ * How long startup waits for a peer before it uses the state on disk: the worker's pods may have been moved meanwhile.
+ */
 const PATIENCE_MS = 5_000;
 /** How long the agent waits at its end for the answer to an upgrade or promotion. */
 const ANSWER_MS = 3_000;
@@ -57,7 +59,7 @@ export async function runWorkerOn(
     ending = await Promise.race([ended.promise, Promise.race([session.synced, ...patience]).then(() => undefined)]);
     if (ending === undefined)
       await start(new ServiceGroup('worker-parts', [...machine.clusterServices, worker.registry.service], log));
-    // Once more when it is told to serve Ingresses: until then it loads none of that code.
+    // The node restarts when the worker is assigned to serve Ingresses; until then it loads none of that code.
     for (let isFirst = true; ending === undefined; isFirst = false) {
       if (!isFirst) await running.pop()?.stop();
       const hasIngress = wantsIngress();
@@ -79,7 +81,7 @@ export async function runWorkerOn(
     throw new SecondInstanceError(nodeName, dataDir);
   }
   if (ending !== 'removed') return;
-  // Its pods run elsewhere by now.
+  // The worker's pods run elsewhere by now.
   await worker.forget();
   await machine.vacateNode();
   throw new Error('this worker was removed from the cluster; to bring it back, join with a new worker token');

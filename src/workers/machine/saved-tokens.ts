@@ -18,7 +18,7 @@ const KEY = 'save';
 
 export class SavedTokens implements Service {
   readonly name = 'saved-tokens';
-  /** By the pod's uid, a space, and the audiences. */
+  /** Tokens, keyed by the pod's uid, a space, and the audiences. */
   private tokens = new Map<string, string>();
   private readonly controller: Controller;
 

@@ -29,7 +29,7 @@ export interface SessionDeps extends ControllerDeps, Pick<WorkerClientDeps, 'tok
   /** This boot of the machine, and what to do when an older one runs with the same identity. */
   readonly instance?: MachineInstance & { readonly onDuplicate: () => void };
   readonly onEnvelope?: (envelope: Envelope) => void;
-  /** The peer in use, or what it says of the peers, has changed. */
+  /** Called when the peer in use, or its report on the peers, has changed. */
   readonly onPeers?: () => void;
 }
 
@@ -38,7 +38,7 @@ export class WorkerSession {
   readonly link: PeerConnection;
   readonly client: WorkerClient;
   readonly credentials: WorkerCredentials;
-  /** In the order to start them. */
+  /** The services in start order. */
   readonly services: readonly Service[];
   /** The last that a peer sent. */
   info: FeedInfo | undefined;
@@ -93,8 +93,8 @@ export class WorkerSession {
   }
 
   /**
-   * For the kubelet. Listeners are also called after each new connection, because a request for a token may have been
-   * cut off.
+   * The token keys for the kubelet. Listeners are also called after each new connection, because a token request may
+   * have been interrupted.
    */
   readonly tokenKeys = {
     isCurrent: (token: string): boolean => this.info?.tokenKeys?.includes(keyIdOf(token) ?? '') ?? true,

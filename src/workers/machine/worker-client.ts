@@ -70,7 +70,7 @@ export class WorkerClient implements Client {
     return { items: [...objects].filter(selectionOf(resource, options)) as T[], resourceVersion: `mirror-${version}` };
   }
 
-  /** Only from the revision of a list that nothing has changed since. */
+  /** A watch can start only from the revision of a list that has not changed since. */
   async *watch<T extends KubeObject>(resource: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent<T>> {
     const { mirror } = this.deps;
     const { signal } = options;

@@ -95,7 +95,7 @@ export async function createWorker(base: ComponentBase, { config, identity, addr
     hasCopy,
     ended,
     admin,
-    /** In the order to start them. */
+    /** The services are in start order. */
     services: [apiPort, files, tokens, ...session.services],
     registry,
     node: {

@@ -20,7 +20,7 @@ export type Channels = Pick<PathMesh, 'send' | 'onMessage' | 'openStream' | 'onS
 export class WorkerChannels implements Channels {
   private readonly messageHandlers = new Map<string, (from: string, message: Uint8Array) => void>();
   private readonly streamHandlers = new Map<string, (from: string, stream: Duplex) => void>();
-  /** One for each node and protocol: a new one replaces it. */
+  /** One stream for each node and protocol; a new one replaces the old. */
   private readonly streams = new Map<string, { readonly number: number; readonly stream: Duplex }>();
   private opened = 0;
 

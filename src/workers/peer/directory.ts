@@ -38,7 +38,7 @@ export function workerMemberOf(node: Node): WorkerMember | undefined {
 
 const publicKeyOf = ({ attributes: { tunnel } }: MeshMember) => (isRecord(tunnel) ? tunnel['publicKey'] : undefined);
 
-/** To be added as a handler to an informer of all Nodes. */
+/** Must be added as a handler to an informer of all Nodes. */
 export class WorkerDirectory implements InformerHandler<Node> {
   private readonly byName = new Map<string, WorkerMember>();
   private readonly byId = new Map<string, WorkerMember>();

@@ -46,11 +46,11 @@ interface Session {
   waitingBytes: number;
 }
 
-/** Changes are gathered for this long. */
+/** How long changes are batched. */
 const GATHER_MS = 10;
 /**
- * These change all the time in a large cluster. They are gathered for longer the more workers there are, which bounds
- * the writes.
+ * These objects change constantly in a large cluster. They are batched for longer the more workers there are, which
+ * bounds the writes.
  */
 const FREQUENT = /^(?:endpointslices\.|nodes\/|pods\/)/;
 const GATHER_MS_PER_WORKER = 2;
@@ -64,7 +64,7 @@ const BEAT = [Buffer.from(lineOf({ type: 'beat' }))];
 
 export class FeedHub implements Service {
   readonly name = 'worker-feeds';
-  /** By node name. */
+  /** Sessions by node name. */
   private readonly sessions = new Map<string, Session>();
   private readonly wanted = new Map<string, Set<Session>>();
   private readonly dirty = new Set<Session>();

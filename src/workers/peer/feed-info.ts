@@ -1,4 +1,4 @@
-/** What a peer tells each worker about the cluster. */
+/** The information about the cluster that a peer sends to each worker. */
 import type { Node } from '../../api/types/core-v1.js';
 import type { FeedInfo } from '../../api/workers/protocol.js';
 import type { Lister } from '../../client/informer.js';

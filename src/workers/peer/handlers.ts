@@ -23,7 +23,7 @@ export interface WorkerHandlersDeps extends WorkerJoinDeps {
   readonly forward: (envelope: Envelope) => void;
 }
 
-/** A worker says something every few seconds. */
+/** The idle timeout; a worker sends a message every few seconds. */
 const SILENCE_MS = 30_000;
 const MAX_LINE_BYTES = 128 * 1024;
 
@@ -40,7 +40,7 @@ export function workerHandlers(deps: WorkerHandlersDeps): WorkerHandlers {
     await deps.fresh();
     const node = deps.store.get({ group: '', resource: 'nodes', namespace: '', name });
     if (workerIdOf(node) === id && !node?.metadata.deletionTimestamp) return;
-    // It may have joined on the other side of a partition.
+    // The worker may have joined on the other side of a partition.
     if (!deps.hasMajority())
       throw serviceUnavailable(`this peer does not know the worker ${name}, and has no majority`);
     throw new ApiError(410, 'Gone', `the worker ${name} was removed from the cluster`);
@@ -94,7 +94,7 @@ export function workerHandlers(deps: WorkerHandlersDeps): WorkerHandlers {
         }
         if (!detach) throw badRequest('a feed begins with digests');
       } catch (error) {
-        // Once it runs, any end of the connection is an ordinary one.
+        // Once the feed runs, any end of the connection is a normal one.
         if (!detach && !isGone(response)) throw error;
       } finally {
         cancel();

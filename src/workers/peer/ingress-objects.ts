@@ -35,7 +35,7 @@ export const ROUTING_RESOURCES: readonly ResourceRef[] = [
 ];
 const CHALLENGES = { namespace: 'kube-system', name: 'skein-acme-challenges' };
 
-/** By `feedKey`; undefined for what is named but absent. */
+/** Returns objects by `feedKey`, with undefined for those that are referenced but absent. */
 export function ingressObjects(reader: Pick<ObjectReader, 'get' | 'list'>): Map<string, KubeObject | undefined> {
   const objects = new Map<string, KubeObject | undefined>();
   const all = <T>({ group, resource }: ResourceRef, namespace?: string) =>

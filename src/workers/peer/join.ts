@@ -30,7 +30,7 @@ export interface WorkerJoinDeps {
   readonly log: Logger;
   readonly tokens: Pick<TokenStore, 'get'>;
   readonly client: Client;
-  /** Its writes pass admission as that user's. */
+  /** Returns a client whose writes pass admission as that user's. */
   readonly clientOf: (user: UserInfo) => Client;
   readonly facts: ClusterFacts;
   readonly issue: (publicKey: Uint8Array, worker: WorkerName) => Promise<WorkerCertificates>;
@@ -119,7 +119,7 @@ async function register(
     if (!mayTakeOver(present)) throw taken;
     const marks = { labels: { [KUBELET_LABEL]: WORKER_KUBELET }, annotations: { [WORKER_ID]: id } };
     await client.patch(NODES, '', name, 'merge', { metadata: { uid: present.metadata.uid, ...marks } });
-    // As a peer it answered DNS queries for nodes whose agent was down.
+    // As a peer, this machine answered DNS queries for nodes whose agent was down.
     await client.delete(ENDPOINTSLICES, 'kube-system', `kube-dns-${name}`).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
     });

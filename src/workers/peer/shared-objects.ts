@@ -47,7 +47,7 @@ function withoutBookkeeping(object: KubeObject): object {
   return { ...object, metadata: { ...metadata, annotations: filtered(annotations, (key) => key !== LAST_APPLIED) } };
 }
 
-/** Without a resourceVersion, so that a change of other fields is not sent. */
+/** The resourceVersion is left out, so that a change of other fields is not sent. */
 const named = ({ metadata: { namespace, name, uid, labels } }: KubeObject) => ({ namespace, name, uid, labels });
 
 function reduceNode(object: KubeObject): object {

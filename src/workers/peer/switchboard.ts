@@ -10,7 +10,7 @@ import type { WorkerDirectory, WorkerMember } from './directory.js';
 import { WorkerChannels } from './channels.js';
 
 const CHANNEL = 'worker-message';
-/** For this long after a message of a worker came through a peer, messages to it go only there. */
+/** For this long after a worker's message came through a peer, messages to that worker go only through that peer. */
 const ROUTE_MS = 2_000;
 
 export interface SwitchboardDeps {
@@ -42,7 +42,7 @@ export class Switchboard {
     });
   }
 
-  /** From this peer, or from a worker whose feed it serves. */
+  /** Forwards an envelope from this peer, or from a worker whose feed it serves. */
   forward(envelope: Envelope): boolean {
     const { clock, peerMesh, workers, deliver } = this.deps;
     const send = (peer: string) => peerMesh.send(peer, CHANNEL, Buffer.from(JSON.stringify(envelope)));
@@ -59,7 +59,7 @@ export class Switchboard {
     return peers().filter(({ id }) => send(id)).length > 0;
   }
 
-  /** For this peer's pod network. */
+  /** The mesh for this peer's pod network. */
   get mesh(): PathMesh {
     const { peerMesh, workers } = this.deps;
     const { channels } = this;

@@ -35,7 +35,7 @@ export function workerUpkeep(base: ComponentBase, parts: WorkersParts, nodes: In
       const isRegistered = replica.registry?.peers.some(({ id }) => id === parts.mesh.peerMesh.selfId) === true;
       if (!directory.named(nodeName)) return {};
       if (!isRegistered) return { requeueAfterMs: CERTIFY_AFTER_MS };
-      // This machine was promoted. Without its id on the Node, its certificates as a worker count no more.
+      // This machine was promoted. Without its id on the Node, its worker certificates are no longer valid.
       const annotations = { [WORKER_ID]: null, [MESH_ANNOTATION]: null, [CA_ANNOTATION]: null };
       await api.client.patch(NODES, '', nodeName, 'merge', {
         metadata: { labels: { [KUBELET_LABEL]: null }, annotations },

@@ -20,7 +20,7 @@ export interface Addresses {
   readonly ports: readonly string[];
 }
 
-/** By `objectKey`. */
+/** Addresses by `objectKey`. */
 export type AddressBook = ReadonlyMap<string, Addresses>;
 
 function portsOf(object: KubeObject): string[] {

@@ -27,7 +27,7 @@ import { portable } from './portable.js';
 import { byName, rbacRefusal } from './rbac.js';
 
 export interface Destination {
-  /** From this cluster's own record, never from the other cluster. */
+  /** The addresses come from this cluster's own record, never from the other cluster. */
   readonly addresses: AddressBook;
   /** Undefined in the cluster that created the protection. */
   readonly overrides: Overrides | undefined;
@@ -36,7 +36,7 @@ export interface Destination {
 }
 
 export interface Arrival extends Item {
-  /** As it was sent. */
+  /** The object as it was sent. */
   readonly source: KubeObject;
 }
 
@@ -46,7 +46,7 @@ export interface Refusal {
 }
 
 export interface Arrivals {
-  /** In the order in which to create them; missing definitions first. */
+  /** The accepted objects in creation order, with missing definitions first. */
   readonly accepted: readonly Arrival[];
   readonly refused: readonly Refusal[];
   /** About accepted objects. */

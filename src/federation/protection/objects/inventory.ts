@@ -42,7 +42,7 @@ export interface Inventory extends RoleLookup {
   readonly items: readonly Item[];
 }
 
-/** From this peer's memory. Read something consistently first to have the newest state. */
+/** Lists from this peer's memory. To get the newest state, make a consistent read first. */
 export async function listAll<T extends KubeObject>(
   client: Client,
   kind: ResourceRef,

@@ -51,7 +51,7 @@ export const BUILT_IN: readonly ResourceRef[] = [...SUPPORTING, ...WORKLOADS, co
  * Groups whose definitions skein installs itself. Their objects need no acceptance, and the definitions are not sent.
  */
 const OWN_GROUPS = ['gateway.networking.k8s.io', 'multicluster.x-k8s.io'];
-/** These describe data or state of one cluster. */
+/** API groups that describe the data or state of one cluster. */
 const LOCAL_GROUPS = ['snapshot.storage.k8s.io', 'groupsnapshot.storage.k8s.io'];
 const LOCAL_KINDS = ['serviceimports.multicluster.x-k8s.io', 'clusterprofiles.multicluster.x-k8s.io'];
 
@@ -84,6 +84,6 @@ export const identityOf = (apiVersion: string | undefined, kind = '', name = '')
 export const objectKey = ({ apiVersion, kind, metadata }: KubeObject): string =>
   identityOf(apiVersion, kind, metadata.name);
 
-/** As kubectl writes it: `deployment/web`. */
+/** Formats the name as kubectl does: `deployment/web`. */
 export const displayName = ({ kind = '', metadata }: KubeObject): string =>
   `${kind.toLowerCase()}/${metadata.name ?? ''}`;

@@ -42,7 +42,7 @@ function portableMetadata({ name, labels, annotations, ownerReferences }: Object
 
 export interface Portable {
   readonly object: KubeObject;
-  /** Those that were taken from it. */
+  /** The addresses that were removed from the object. */
   readonly addresses: Addresses | undefined;
 }
 
@@ -77,7 +77,7 @@ function portableJob({ metadata, spec }: Job): void {
   for (const labels of [metadata.labels, spec.template.metadata?.labels]) drop(labels, ...generated);
 }
 
-/** Without what admission and the scheduler added. */
+/** Removes what admission and the scheduler added. */
 function portablePod({ spec }: Pod): void {
   if (!spec) return;
   drop(spec, 'nodeName', 'priority', 'preemptionPolicy', 'overhead', 'ephemeralContainers');

@@ -12,7 +12,7 @@ import type { Arrival, Refusal } from './arrivals.js';
 import type { Item } from './inventory.js';
 import { identityOf, objectKey } from './kinds.js';
 
-/** Without its owners, which the garbage collector would not find yet. */
+/** Creates the object without its owners, which the garbage collector would not find yet. */
 export async function createItem(client: Client, { kind, object }: Item, options?: WriteOptions): Promise<KubeObject> {
   const { ownerReferences: _, ...metadata } = object.metadata;
   try {
@@ -20,7 +20,7 @@ export async function createItem(client: Client, { kind, object }: Item, options
   } catch (error) {
     const spec = kind === SERVICES ? (object as Service).spec : undefined;
     if (!isInvalid(error) || spec?.type !== 'NodePort' || !Array.isArray(spec.ports)) throw error;
-    // Its node ports may be taken in this cluster.
+    // The Service's node ports may be taken in this cluster.
     const ports = spec.ports.map(({ nodePort: _port, ...port }) => port);
     return client.create(kind, { ...object, metadata, spec: { ...spec, ports } }, options);
   }
@@ -71,7 +71,7 @@ export async function restore(client: Client, arrivals: readonly Arrival[]): Pro
     });
     if (ownerReferences.length === 0 || !uids.has(objectKey(object))) continue;
     await client.patch(kind, namespace, name, 'merge', { metadata: { ownerReferences } }).catch((error: unknown) => {
-      // It runs without its owners too.
+      // The object also works without its owners.
       if (!(error instanceof ApiError) || error.code > 500) throw error;
     });
   }

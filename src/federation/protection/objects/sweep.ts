@@ -30,8 +30,8 @@ function removable(inventory: Inventory, saved: ReadonlySet<string>): Item[] {
 
 async function remove(client: Client, { kind, object }: Item, claimOwners: ReadonlySet<string>): Promise<void> {
   const { namespace = '', name = '', uid = '', finalizers = [], deletionTimestamp } = object.metadata;
-  // An operator would take the deletion for the user's wish, and delete what the object stands for, which the new home
-  // still uses.
+  // An operator would treat the deletion as the user's intent, and delete what the object represents, which the new
+  // home still uses.
   if (isCustom(kind) && finalizers.some((one) => one !== 'orphan')) {
     const metadata = { uid, finalizers: finalizers.filter((one) => one === 'orphan') };
     await client.patch(kind, namespace, name, 'merge', { metadata });
@@ -44,14 +44,14 @@ async function remove(client: Client, { kind, object }: Item, claimOwners: Reado
   });
 }
 
-/** One pass. Resolves with what is still there, or undefined when nothing is. */
+/** Runs one pass. Resolves with what remains, or undefined when nothing does. */
 export async function sweep(
   client: Client,
   namespace: string,
   saved: readonly KubeObject[],
 ): Promise<string | undefined> {
   const inventory = await takeInventory(client, namespace);
-  // The claim of an ephemeral volume goes with its pod.
+  // The claim of an ephemeral volume is deleted with its pod.
   const claims = inventory.items.filter((item) => item.kind === PERSISTENTVOLUMECLAIMS && !isDerived(item, inventory));
   const claimOwners = new Set(
     claims.flatMap(({ object }) => object.metadata.ownerReferences ?? []).map(({ uid }) => uid),

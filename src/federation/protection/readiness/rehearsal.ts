@@ -113,7 +113,7 @@ export async function rehearse(context: Context): Promise<string[]> {
       kind === kinds.PODS
         ? result
         : await attempt(client, { kind: kinds.PODS, object: withPresentAccount(group.pod, present) });
-    // Without the name that was generated, which would make every check differ.
+    // The generated name is left out, because it would make every check differ.
     if (typeof pod === 'string')
       problems.push(
         `pods of ${group.owner} would be refused: ${pod.replace(/^pods "[^"]{0,253}" is forbidden: /, '')}`,
