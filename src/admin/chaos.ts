@@ -13,9 +13,9 @@ import type { Logger } from '../base/log.js';
 export const CHAOS_ACTIONS = ['kill', 'cut', 'pause'] as const;
 export type ChaosAction = (typeof CHAOS_ACTIONS)[number];
 
-/** A peer is out of action for this long at most, in seconds. */
+/** The longest time that a peer is out of action, in seconds. */
 const MAX_SECONDS = 600;
-/** The answer and the audit record leave before the peer goes, in milliseconds. */
+/** The delay that lets the response and the audit record be sent before the peer goes down, in milliseconds. */
 const DELAY_MS = 300;
 
 /** What is done to this process. */

@@ -1,4 +1,4 @@
-/** What an API server's `/metrics` says of the state itself, read when it is asked for. */
+/** The metrics about the cluster's state in an API server's `/metrics`, read on each request. */
 import type { Clock } from '../base/clock.js';
 import { APISERVICES } from '../api/resource.js';
 import type { KindRegistry } from '../api/schema/registry.js';
@@ -9,7 +9,7 @@ import { VERSION } from '../api/features/build-version.js';
 
 const { major, minor, gitVersion, gitCommit, gitTreeState, buildDate, goVersion, compiler, platform } = VERSION;
 
-/** Every component tells it: rules compare what runs where. */
+/** Every component exports this metric, because rules compare which build runs where. */
 export const buildInfo = (): string =>
   metricText('kubernetes_build_info', 'gauge', 'A metric with a constant 1 value labeled by what this build is', [
     {

@@ -28,7 +28,7 @@ export interface ConflictsDeps {
   readonly registry: KindRegistry;
   /** The oldest first. */
   conflicts(): readonly MergeConflict[];
-  /** Until what was acknowledged before the request is applied here. */
+  /** Resolves once every write that was acknowledged before the request is applied here. */
   fresh(): Promise<unknown>;
 }
 

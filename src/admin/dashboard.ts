@@ -1,6 +1,6 @@
 /**
- * The dashboard at `/ui/`: files that the build made, the same for everybody, and what its pages need to go on when
- * their peer dies. All it shows comes from the API, with the token of whoever signed in.
+ * The dashboard at `/ui/`: the built files, the same for every user, and what its pages need to fail over when their
+ * peer dies. All that it shows comes from the API, with the signed-in user's token.
  */
 import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
@@ -39,7 +39,7 @@ export interface DashboardPeer {
 
 export interface DashboardDeps {
   readonly self: string;
-  /** All that are known, also those out of reach. */
+  /** All known peers, including unreachable ones. */
   peers(): readonly DashboardPeer[];
   /** Where the files may be; the first folder that has them counts. */
   readonly folders?: readonly string[];
@@ -55,7 +55,7 @@ export function dashboardPeers(membership: MembershipView): DashboardPeer[] {
   });
 }
 
-/** Nothing but what this peer serves is run, and nobody is talked to but peers. */
+/** The page may run only what this peer serves, and connect only to peers. */
 const contentPolicy = (peers: readonly DashboardPeer[]): string =>
   [
     `default-src 'none'`,
@@ -74,9 +74,9 @@ export class Dashboard {
   constructor(private readonly deps: DashboardDeps) {}
 
   /**
-   * Lets the dashboard of another peer use this one's API, as it does when its own is gone. Its requests carry their
-   * token themselves, so nothing that the browser holds for this peer is lent. True: the browser only asked, and has
-   * been answered.
+   * Lets another peer's dashboard use this peer's API, as it does when its own peer is down. Its requests carry their
+   * own token, so they get no credentials that the browser holds for this peer. Returns true for a preflight request,
+   * which has then been answered.
    */
   allowPeerOrigin({ method, headers }: ApiRequest, response: ApiResponse): boolean {
     const { origin } = headers;
@@ -127,7 +127,7 @@ export class Dashboard {
     response.writeHead(200, about).end(method === 'HEAD' ? '' : body);
   }
 
-  /** From the disk each time: pages are opened rarely, and an agent's memory is dear. */
+  /** Reads from disk each time, because pages are opened rarely and an agent's memory is scarce. */
   private async read(name: string): Promise<Buffer | undefined> {
     for (const folder of this.deps.folders ?? FOLDERS) {
       try {

@@ -43,7 +43,7 @@ export function historyTarget({ pathname }: URL): Target | undefined {
 export interface HistoryDeps {
   readonly registry: KindRegistry;
   past(key: ObjectKey): ObjectPast;
-  /** Until what was acknowledged before the request is applied here. */
+  /** Resolves once every write that was acknowledged before the request is applied here. */
   fresh(): Promise<unknown>;
 }
 

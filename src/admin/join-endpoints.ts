@@ -1,4 +1,4 @@
-/** Who may join this cluster, and the tokens with which they do. */
+/** The rules for joining this cluster, and its join tokens. */
 import { badRequest, ApiError, type Status } from '../api/errors.js';
 import { NODES } from '../api/resource.js';
 import { kubernetesIp } from '../api/service-addresses.js';
@@ -27,7 +27,7 @@ export interface JoinPolicyDeps extends ComponentBase, Pick<JoinsDeps, 'mesh' | 
   readonly replica: Replica;
   readonly keyring: Keyring;
   readonly release: Pick<KubernetesRelease, 'joinRefusal'>;
-  /** Nobody gets the keys during a rotation. */
+  /** No machine gets the keys during a rotation. */
   readonly rotation: { closedFor(what: string): string | undefined; refuseWhileRunning(what: string): void };
   /** `refusal` says why no worker may join now. */
   readonly workers: { exist(): boolean; refusal(): string | undefined };
@@ -36,7 +36,7 @@ export interface JoinPolicyDeps extends ComponentBase, Pick<JoinsDeps, 'mesh' | 
 export const isWorkerIn = (store: ObjectReader, name: string): boolean =>
   workerIdOf(store.get({ group: '', resource: 'nodes', namespace: '', name })) !== undefined;
 
-/** Also begins to take the joins that witnesses forward. */
+/** Creates the endpoints, and starts accepting the joins that witnesses forward. */
 export function joinEndpoints(
   deps: JoinPolicyDeps,
   config: JoinsSettings & { readonly certificateHours: number },

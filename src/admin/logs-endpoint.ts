@@ -39,7 +39,7 @@ export interface LogsDeps {
 
 interface Line {
   readonly time: string;
-  /** As it came, without its end. */
+  /** The line as received, without its line ending. */
   readonly whole: string;
 }
 
@@ -49,7 +49,7 @@ export function logsTarget({ searchParams }: URL): Target {
   return { path, verb: 'get' };
 }
 
-/** One node's lines: first those that there are, then, when followed, those to come. */
+/** One node's log lines: first the existing ones, then new ones if the log is followed. */
 class NodeLines {
   private readonly lines: AsyncIterator<string>;
 
@@ -158,7 +158,7 @@ async function openInTime(deps: LogsDeps, node: string, path: string, gone: Abor
   }
 }
 
-/** Pieces of text with the lines of all nodes, as they are said. Ends when no node says any more. */
+/** Yields chunks of text with the lines of all nodes as they arrive. Ends when every node's stream has ended. */
 async function* asTheyCome(clock: Clock, nodes: readonly NodeLines[], signal: AbortSignal): AsyncGenerator<string> {
   let waiting: Line[] = [];
   let open = nodes.length;

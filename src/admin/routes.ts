@@ -36,7 +36,7 @@ interface TokenReach {
 interface TokenRole {
   readonly witness: boolean;
   readonly worker: boolean;
-  /** Only this node, for a change of its role. */
+  /** The only node that the token admits, for a change of its role. */
   readonly node: string | undefined;
 }
 

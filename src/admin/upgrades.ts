@@ -71,7 +71,7 @@ export class Upgrades {
   }
 
   private async save(source: Readable, hash: string, file: string): Promise<void> {
-    // Only the newest is kept, for the peers that come after this one.
+    // Only the newest archive is kept, for the peers that upgrade after this one.
     await rm(join(HOME, 'archives'), { recursive: true, force: true });
     await mkdir(join(HOME, 'archives'), { mode: 0o700, recursive: true });
     const sum = createHash('sha256');

@@ -55,7 +55,7 @@ async function run(): Promise<void> {
   process.exit(0);
 }
 
-/** The old generation's limit: V8 gives up when that is full, however empty the young generation is. */
+/** The old generation's limit: V8 runs out of memory when that is full, however empty the young generation is. */
 function heapLimitBytes(): number {
   const total = getHeapStatistics().heap_size_limit;
   return Math.max(total - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * 2 ** 20, total / 2);

@@ -77,7 +77,7 @@ export async function runAgent(
     servicesOf(peer, enrolment, (error) => failure.abort(error)),
     log,
   );
-  // Also while it starts: some parts do that by asking the sequencer.
+  // This applies during startup too, because some components send requests to the sequencer to start.
   const ending = Promise.race([aborted(failure.signal), aborted(signal)]).then(() => peer.replica.windDown());
   onProgress?.();
   await tracing?.start();
@@ -110,7 +110,7 @@ function createTracing(tools: AgentBase, config: AgentConfig): OtlpTracer | unde
   return new OtlpTracer(tools, { endpoint, samplesPerMillion, resource });
 }
 
-/** In the order to start them. `onFailure` ends the agent. */
+/** Returns the services in start order. `onFailure` ends the agent. */
 function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown) => void): Service[] {
   const { base, config, identity, keyring, certificates, address, gate, mesh, sites, replica, api } = peer;
   const { nodeName, peerId } = identity;
@@ -171,7 +171,7 @@ function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown
     gatekeeper,
     unlessRemoved(() => gate.isRevoked(peerId), dataDir),
     certificates,
-    // The certificate comes first: whoever hears of a new address may come at once.
+    // The certificate is refreshed first, because a peer that learns of a new address may connect at once.
     subscription('new-addresses', () =>
       address.onChange(() => void certificates.refresh().then(() => mesh.announce())),
     ),

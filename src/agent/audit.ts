@@ -7,7 +7,7 @@ import { readAuditPolicy } from '../control/apiserver/audit/policy.js';
 import type { AgentConfig } from './config.js';
 import type { AgentBase } from './process.js';
 
-/** Events that wait for a slow disk, in bytes; what comes beyond is dropped and counted. */
+/** The buffer for events that wait for a slow disk, in bytes. Further events are dropped and counted. */
 const BUFFER_BYTES = 16 * 2 ** 20;
 
 export interface Audit {

@@ -1,7 +1,4 @@
-/**
- * The settings in the order and under the headings in which people look for them: in `skein agent --help` and
- * docs/configuration.md.
- */
+/** The order and headings of the settings in `skein agent --help` and docs/configuration.md. */
 import { agentConfigSchema } from './config.js';
 
 type Key = keyof typeof agentConfigSchema.shape;
@@ -85,7 +82,7 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
 };
 const REST = 'Others';
 
-/** Heading to keys. A setting that nobody put anywhere is under the last one. */
+/** The keys under each heading. A setting that is in no group goes under the last heading. */
 export function settingGroups(): readonly (readonly [title: string, keys: readonly string[]])[] {
   const placed = new Set<string>(Object.values(GROUPS).flat());
   const rest = Object.keys(agentConfigSchema.shape).filter((key) => !placed.has(key));

@@ -23,6 +23,6 @@ export type MachinePorts = Readonly<Record<'apiPort' | 'p2pPort' | 'kubeletPort'
 
 const SSH_PORT = 22;
 
-/** TCP ports that no Service or Gateway may take from the machines: nobody must be locked out. */
+/** TCP ports that no Service or Gateway may take from the machines, so that users are not locked out. */
 export const machinePorts = ({ apiPort, p2pPort, kubeletPort, readOnlyPort }: MachinePorts): ReadonlySet<number> =>
   new Set([SSH_PORT, apiPort, p2pPort, kubeletPort, readOnlyPort]);

@@ -45,7 +45,7 @@ const names = z.preprocess(
   z.array(tlsName).max(64),
 );
 /**
- * As upstream, each has to say where the host's name begins and ends: `example.org` would allow `example.org.evil.net`.
+ * As upstream, each pattern must anchor both ends of the host name: `example.org` would allow `example.org.evil.net`.
  */
 const origins = z.preprocess(
   (value) => (typeof value === 'string' ? value.split(',').filter((part) => part.trim() !== '') : value),
@@ -77,7 +77,7 @@ const httpUrl = z
   .string()
   .refine((text) => URL.canParse(text) && /^https?:$/.test(new URL(text).protocol), 'must be an http or https URL');
 
-/** A list in a file, else separated by commas; `problemOf` says what is wrong with an entry. */
+/** A list in a file, a comma-separated string elsewhere. `problemOf` returns what is wrong with an entry. */
 const lines = (problemOf: (line: string) => unknown) =>
   z.preprocess(
     (value) => (typeof value === 'string' ? value.split(',').flatMap((part) => part.trim() || []) : value),
@@ -432,7 +432,7 @@ export function loadConfig(
       .filter(([, value]) => value !== undefined && value !== ''),
   );
   const given = Object.fromEntries(Object.entries(flags).filter(([, value]) => value !== undefined));
-  // Docker's own variable, where nothing of ours says otherwise.
+  // Docker's own variable applies unless a skein setting overrides it.
   const docker = environment['DOCKER_HOST'] ? { dockerHost: environment['DOCKER_HOST'] } : {};
   const merged: Record<string, unknown> = { ...docker, ...readConfigFile(file), ...fromEnvironment, ...given };
   const parsed = agentConfigSchema.safeParse({ ...merged, ...tokenFromFile(merged) });

@@ -44,13 +44,10 @@ import { nativeScript } from '../host/native.js';
 import { dnsNetwork } from '../dns-providers/network.js';
 import { dnsIp, kubernetesIp } from '../api/service-addresses.js';
 
-/**
- * After a start: how long a node that nobody has heard of may take to appear before its pods are replaced, in
- * milliseconds.
- */
+/** How long after startup an unknown node may take to appear before its pods are replaced, in milliseconds. */
 const UNKNOWN_GRACE_MS = 15_000;
 
-/** What the roles must be told of the cluster, and what signs for it. */
+/** What the roles need to know about the cluster, and what signs for it. */
 export interface Authority {
   readonly identity: Pick<NodeIdentity, 'clusterCidr' | 'serviceCidr'>;
   readonly keyring: Pick<Keyring, 'trustedPem' | 'onKeysChange'> & {
@@ -71,7 +68,7 @@ type RoleApi = Pick<Api, 'client' | 'clientFor' | 'serviceAccounts' | 'authorize
   readonly features?: Pick<Features, 'controllers' | 'whileElected'>;
 };
 
-/** In the order to start them. `onFailure` is told when the store's disk fails. */
+/** Returns the services in start order. `onFailure` is called when the store's disk fails. */
 export function createControlPlane(
   base: ComponentBase,
   settings: ControlPlaneSettings,
@@ -90,7 +87,7 @@ export function createControlPlane(
     ? {}
     : roleFactories({ ...base, majority }, settings, authority, mesh, watch, api, registry);
   const roles = new RoleRunner(clock, transport.self.id, factories, log);
-  // They publish the CAs and sign tokens in Secrets.
+  // The controllers publish the CAs and sign tokens in Secrets.
   authority.keyring.onKeysChange(() => roles.restart('controllers'));
   const place = {
     isSequencer: () => replica.currentMode === 'leading',

@@ -25,11 +25,11 @@ export const kubeletConfiguration = (config: AgentConfig, clusterDns: readonly s
   enableSystemLogHandler: true,
 });
 
-/** The others are told by the API server's `/metrics`: one process is all of them. */
+/** The API server's `/metrics` exports the other metrics, because all components share one process. */
 export const isKubeletMetric = (name: string): boolean =>
   /^(?:kubelet|storage|process|nodejs|rest_client|skein_dns|skein_volume)_/.test(name);
 
-/** One certificate is this kubelet's as a server and as a client. */
+/** This kubelet uses one certificate as both server and client. */
 export function certificateLife({ tls }: Pick<Certificates, 'tls'>, clock: Clock): string {
   const seconds = Math.round((Date.parse(new X509Certificate(tls.cert).validTo) - clock.nowMs()) / 1000);
   return ['client', 'server']

@@ -1,4 +1,4 @@
-/** What the parts of a node are told about their machine and cluster. */
+/** The settings about the machine and the cluster that a node's components receive. */
 import type { KernelEvents } from '../node/network/kernel-events.js';
 import type { PathMesh } from '../node/network/paths/mesh.js';
 import type { Certificates } from '../security/identity/certificates.js';
@@ -33,6 +33,6 @@ export interface NodeSettings {
   /** More methods for the kubelet's server. */
   readonly handlers: NodeHandlers;
   readonly isWorker?: true;
-  /** Who a caller of the kubelet is, and what it may. */
+  /** Authenticates and authorizes the kubelet's callers. */
   readonly access: KubeletAccess;
 }

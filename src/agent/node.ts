@@ -40,7 +40,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   const { addresses: hosts, servers } = settings.sites;
   const facts = await readMachineFacts(config.dataDir);
   const nodes = new Informer<Node>(deps, NODES);
-  // Parts that are created before the node's registration tell it of changes through this.
+  // Components that are created before the node's registration notify it of changes through this emitter.
   const status = new EventEmitter<{ change: [] }>();
   const onStatusChange = () => void status.emit('change');
 
@@ -87,7 +87,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   const group = new ServiceGroup(
     'node',
     [
-      // Whoever asks for the log of a pod need not wait for the rest.
+      // A request for a pod's log need not wait for the rest.
       kubelet.knownPods,
       server,
       formerRuntime(deps, settings),
@@ -153,10 +153,7 @@ function poolAddresses(deps: NodeDeps, { nodeName, address }: NodeSettings): Ser
   );
 }
 
-/**
- * Leaves nothing of a node on this machine: its pods end, its network goes. To be called while there is no
- * {@link LocalNode}.
- */
+/** Removes the node's pods and network from this machine. Call it only while there is no {@link LocalNode}. */
 export async function vacateNode(deps: NodeDeps, { config, nodeName, clusterCidr }: NodeSettings): Promise<void> {
   await endPods(await createRuntime(deps, config, nodeName, undefined));
   if (!runsPods(config)) return;

@@ -56,7 +56,7 @@ export async function createPeer(
     version: VERSION.gitVersion,
     ...(config.safeMode ? { safeMode: true } : {}),
   });
-  // Before it connects: an agent without this attribute is taken for a release that cannot encrypt.
+  // This is set before connecting, because an agent without this attribute is treated as a release that cannot encrypt.
   mesh.peerMesh.setAttribute(CAPABILITIES.encryptedPaths, config.podNetwork);
   const disk = new SealedDisk(
     new LevelDisk(join(config.dataDir, 'store')),

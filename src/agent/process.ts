@@ -32,10 +32,7 @@ export function plainStartError(error: unknown): unknown {
   return new Error(`the address ${address}:${port} is in use: another agent, or give other ports`, { cause: error });
 }
 
-/**
- * From now on, an exception that nothing catches is logged and counted, and ends only the callback or promise it came
- * from.
- */
+/** After this call, an uncaught exception is logged and counted, and ends only the callback or promise it came from. */
 export function surviveUncaughtErrors({ log, metrics }: ComponentBase): void {
   const total = metrics.counter('skein_uncaught_errors_total', 'Exceptions and rejections that nothing handled');
   const report = (error: unknown) => {

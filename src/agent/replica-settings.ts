@@ -9,8 +9,8 @@ const LOG_FRAMES = 100_000;
 /** Answers remembered for requests that are tried again. */
 const REPLIES = 10_000;
 /**
- * Changed records wait this long before they are written, in milliseconds: a pod that starts changes several times. The
- * log has them already.
+ * The delay before changed records are written, in milliseconds, because a starting pod changes several times. The
+ * changes are already in the log.
  */
 const FLUSH_DELAY_MS = 500;
 

@@ -33,9 +33,9 @@ import { JoinForwarder } from '../joining/join-forwarder.js';
 import { enrolWitness } from '../joining/witness-identity.js';
 import type { RunOptions } from '../host/run-options.js';
 
-/** Nobody asks a witness for the past. */
+/** No client requests history from a witness. */
 const FRUGAL = { historyEvents: 1, changesPerObject: 0, changesMegabytes: 0, logMegabytes: 1 } as const;
-/** At most this many answers are sent along when peers meet. */
+/** The maximum number of replies that are sent along when peers connect. */
 const REPLIES = 1_000;
 const LOG_FRAMES = 256;
 const DISK_BUFFER_BYTES = 512 * 1024;

@@ -46,7 +46,7 @@ interface Frame {
   at: string | number;
 }
 
-/** Repeated keys that are looked at: many of them can have the same path. */
+/** The maximum number of repeated keys to examine; many of them can have the same path. */
 const MAX_REPEATS = 1000;
 /** Characters of a reported path. */
 const MAX_PATH = 1024;
@@ -171,7 +171,7 @@ export function parseYamlBody(body: Uint8Array | string, limits: BodyLimits = DE
     try {
       return parseJsonBody(text, limits);
     } catch {
-      // It may be a mapping in braces.
+      // The text may be a YAML flow mapping.
     }
   }
   return readYamlDocument(text, limits, exactYamlNumber);

@@ -1,4 +1,4 @@
-/** What a Node says about its cloud provider: the names that the node, admission and the controllers share. Pure. */
+/** The names for a Node's cloud provider information that the node, admission and the controllers share. Pure. */
 import type { DeepReadonly } from './object.js';
 import { isReady } from './readiness.js';
 import type { Node } from './types/core-v1.js';
@@ -41,7 +41,7 @@ export const belongsToProvider = (node: AnyNode): boolean =>
   (Boolean(node.spec?.providerID) && !hasOwnProviderId(node)) ||
   (node.spec?.taints ?? []).some(({ key }) => key === UNINITIALIZED_TAINT.key);
 
-/** Its provider, or an administrator, says that the machine is off. */
+/** Whether the node's provider or an administrator has marked the machine as powered off. */
 export const isPoweredOff = (node: AnyNode): boolean =>
   !isReady(node) && (node.spec?.taints ?? []).some(({ key }) => POWERED_OFF_TAINTS.has(key));
 

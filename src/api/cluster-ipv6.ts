@@ -72,7 +72,7 @@ export function nodeNetwork6({ prefix }: ClusterIpv6, clusterCidr: string, podCi
   return index < subnetsOf(cidr) - 1n ? formatCidr6({ base: subnet(cidr, index), prefix: NODE_BITS }) : undefined;
 }
 
-/** The address in a node's IPv6 network that goes with the one in its IPv4 network. */
+/** The address in a node's IPv6 network that corresponds to one in its IPv4 network. */
 export function address6(network6: string, podCidr: string, address: string): string | undefined {
   const [six, four, ip] = [parseCidr6(network6), parseCidr(podCidr), parseIp(address)];
   if (!six || !four || ip === undefined || !contains(four, ip)) return undefined;

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { isRecord } from '../base/is-record.js';
 
 /**
- * The hash of the versions and schemas as skein wrote them. It no longer matches once somebody has applied other ones.
+ * The hash of the versions and schemas as skein wrote them. It no longer matches once a user has applied other ones.
  */
 export const CONTENT_HASH = 'skein.dev/definition-content';
 

@@ -56,7 +56,7 @@ export const FILE_PART = '.skein-part-';
 
 const SIGNALS =
   'HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS';
-/** As the C library counts, which keeps the first two for itself. */
+/** The numbering of the C library, which reserves the first two real-time signals. */
 const [RTMIN, RTMAX] = [34, 64];
 
 /** Linux's number of `SIGQUIT`, `quit`, `3` or `SIGRTMIN+3`; undefined for anything else. */

@@ -41,7 +41,7 @@ export interface StatusDetails {
   retryAfterSeconds?: number;
 }
 
-/** `metav1.Status` as it goes over the wire. */
+/** `metav1.Status` in its wire format. */
 export interface Status {
   kind: 'Status';
   apiVersion: 'v1';
@@ -68,7 +68,7 @@ function abridged(text: string, limit: number): string {
   return `${text.slice(0, half)} [${text.length - 2 * half} characters omitted] ${text.slice(-half)}`;
 }
 
-/** As many causes from the start as fit the limits. */
+/** The leading causes that fit within the limits. */
 function firstCauses<T extends StatusCause>(causes: readonly T[]): T[] {
   const kept: T[] = [];
   let length = 0;
@@ -123,7 +123,7 @@ export class ApiError extends Error {
     };
   }
 
-  /** The error that a received `Status` stands for. */
+  /** Converts a received `Status` to an error. */
   static fromStatus(status: Partial<Status>): ApiError {
     return new ApiError(status.code ?? 500, status.reason ?? '', status.message ?? 'unknown error', status.details);
   }

@@ -10,7 +10,7 @@ import { isRecord } from '../base/is-record.js';
  * the node.
  */
 export const INSPECT_IMAGE = 'skein.dev/inspect-image';
-/** The message that goes with this reason is an {@link ImageReport} in JSON. */
+/** The message of this reason is an {@link ImageReport} in JSON. */
 export const IMAGE_INSPECTED = 'ImageInspected';
 
 const MAX_REPORT_LENGTH = 16_384;
@@ -21,7 +21,7 @@ const MAX_REPORT_LENGTH = 16_384;
  */
 export interface ImageSettings {
   readonly Volumes: readonly string[];
-  /** As `80/tcp`. */
+  /** Ports in the form `80/tcp`. */
   readonly ExposedPorts: readonly string[];
   readonly Healthcheck?: {
     readonly Test: readonly string[];
@@ -34,9 +34,9 @@ export interface ImageSettings {
 }
 
 export interface ImageReport {
-  /** As a container's status has it: `REPOSITORY@sha256:…` where a registry's digest is known. */
+  /** The image ID as in a container's status: `REPOSITORY@sha256:…` if a registry's digest is known. */
   readonly id: string;
-  /** Absent where the runtime does not tell. */
+  /** Absent if the runtime does not report them. */
   readonly settings?: ImageSettings | undefined;
 }
 
@@ -45,7 +45,7 @@ const textsOf = (value: unknown): string[] =>
 const amountOf = (value: unknown) =>
   typeof value === 'number' && Number.isSafeInteger(value) && value > 0 ? value : 0;
 
-/** From the section `config` of an image's configuration, or from what this function returned. */
+/** Reads the settings from the `config` section of an image's configuration, or from this function's own result. */
 export function imageSettingsOf(config: unknown): ImageSettings {
   const { Volumes, ExposedPorts, Healthcheck: check } = isRecord(config) ? config : {};
   const paths = textsOf(Volumes).map((path) => posix.resolve('/', path));

@@ -5,7 +5,10 @@ export const CONTROLLER = 'skein.dev/ingress';
 
 const DEFAULT = 'ingressclass.kubernetes.io/is-default-class';
 
-/** By the class they name; those that name none when ours is the default, for they are older than it. */
+/**
+ * An Ingress is served if it names one of our classes. One that names none is served if our class is the default,
+ * because it predates that class.
+ */
 export function isServed({ metadata, spec }: Ingress, classes: readonly IngressClass[]): boolean {
   if (metadata.deletionTimestamp !== undefined) return false;
   const ours = classes.filter((one) => one.spec?.controller === CONTROLLER);

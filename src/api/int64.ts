@@ -14,7 +14,7 @@ export const EXACT_FIELDS: ReadonlySet<string> = new Set([
 export const isNumeric = (value: unknown): value is number | bigint =>
   typeof value === 'number' || typeof value === 'bigint';
 
-/** As Go's `strconv.ParseInt(text, 10, 64)`; undefined for what is no such integer. */
+/** Parses like Go's `strconv.ParseInt(text, 10, 64)`; undefined if the text is not such an integer. */
 export function parseInt64(text: string | undefined): bigint | undefined {
   if (text === undefined || !/^[+-]?\d+$/.test(text)) return undefined;
   const value = BigInt(text.startsWith('+') ? text.slice(1) : text);

@@ -5,7 +5,7 @@ export const ROTATION_PATH = '/skein/v1/rotation';
 /** On a Node with a certificate of its own: the hash of the CA that signed it. A rotation waits for it. */
 export const CA_HASH_ANNOTATION = 'skein.dev/ca-hash';
 /**
- * On a token Secret that a rotation filled again: SHA-256 of the token before, which is valid until its key is retired.
+ * On a token Secret that a rotation refilled: SHA-256 of the previous token, which is valid until its key is retired.
  */
 export const PREVIOUS_TOKEN_ANNOTATION = 'skein.dev/previous-token-sha256';
 
@@ -26,7 +26,10 @@ export const MAX_GRACE_SECONDS = 30 * 24 * 3600;
 
 /** The body of a POST: starts a rotation, or changes the one in progress. */
 export interface RotationOrder {
-  /** To start: the ids of the peers that get the new keys, as the operator saw them. Absent to change a rotation. */
+  /**
+   * When starting a rotation, the ids of the peers that get the new keys, as the operator saw them. Absent when
+   * changing a rotation.
+   */
   readonly peers?: readonly string[];
   /** Names of peers and nodes not to wait for. */
   readonly without?: readonly string[];
@@ -45,7 +48,7 @@ export interface RotationStatus {
   readonly phase?: RotationPhase;
   /** RFC 3339. */
   readonly started?: string;
-  /** Who takes part; between rotations, the registered peers. */
+  /** The participating peers; between rotations, the registered peers. */
   readonly peers: readonly RotationPeer[];
   /** What the phase waits for. */
   readonly waitingFor: readonly string[];

@@ -15,7 +15,10 @@ export interface Budget {
 /** The reason of the Warning Event on an object that is left out. */
 export const OVER_BUDGET = 'NamespaceOverBudget';
 
-/** It names no amount that others change, so that the Event is not repeated with every change in the namespace. */
+/**
+ * The text includes no amount that other objects change, so that the Event is not repeated with every change in the
+ * namespace.
+ */
 export const overBudgetText = ({ name, limit }: Budget): string =>
   `it does not fit in the namespace's budget for ${name} (${limit} units)`;
 

@@ -17,7 +17,7 @@ export interface NodeFeature {
   /** The part of a pod that needs it. */
   readonly field: string;
   isUsed(spec: Spec, containers: readonly DeepReadonly<Container>[]): boolean;
-  /** Of a node whose kubelet knows the feature; absent when every such node has it. */
+  /** Whether a node whose kubelet knows the feature supports it; absent if every such node does. */
   isSupported?(status: Status): boolean;
 }
 
@@ -26,7 +26,9 @@ const handlerFeatures = ({ runtimeHandlers }: Status) => runtimeHandlers?.find((
 export const declares = (status: Status | undefined, name: string): boolean =>
   !isOldNode(status) && (status?.declaredFeatures?.includes(name) ?? false);
 
-/** For what depends on skein's runtime and has no field upstream. Other kubelets always have it. */
+/**
+ * The check for features that depend on skein's runtime and have no field upstream. Other kubelets always have them.
+ */
 const declaredBySkein = (name: string) => (status: Status) =>
   declares(status, name) || !status.nodeInfo?.kubeletVersion?.includes('skein');
 
@@ -34,7 +36,7 @@ const declaredBySkein = (name: string) => (status: Status) =>
 const minorOf = (status: Status | undefined): number =>
   Number(/^v1\.(\d+)\./.exec(status?.nodeInfo?.kubeletVersion ?? '')?.[1] ?? NEWEST_MINOR);
 
-/** Such a kubelet may ignore fields. After a rollback it also leaves what a newer one has declared. */
+/** An old kubelet may ignore fields. After a rollback it also leaves in place what a newer one has declared. */
 export const isOldNode = (status: Status | undefined): boolean => minorOf(status) < NEWEST_MINOR;
 
 export const hasPodLevelResources = (spec: Spec | undefined): boolean =>

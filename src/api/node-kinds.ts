@@ -3,21 +3,19 @@ import type { DeepReadonly } from './object.js';
 import type { LabelMap } from './selectors/node.js';
 import type { Node, PodSpec } from './types/core-v1.js';
 
-/**
- * On nodes that are not peers, and whose Lease therefore says whether they are alive. The value says what runs them.
- */
+/** On nodes that are not peers, whose liveness therefore comes from their Lease. The value names what runs them. */
 export const KUBELET_LABEL = 'skein.dev/kubelet';
 export const UPSTREAM_KUBELET = 'upstream';
 export const OS_LABEL = 'kubernetes.io/os';
 
-/** While this ConfigMap exists, upstream kubelets can join. It tells them the routes and the addresses of the API. */
+/** While this ConfigMap exists, upstream kubelets can join. It gives them the routes and the addresses of the API. */
 export const KUBELET_NODES = Object.freeze({ namespace: 'kube-system', name: 'kubelet-nodes' });
 /** The user as which peers call upstream kubelets. */
 export const KUBELET_CLIENT_USER = 'skein:kubelet-client';
 /** Every peer's certificate has this name. On a node with an upstream kubelet, /etc/hosts resolves it to all peers. */
 export const API_HOST_NAME = 'kubernetes';
 
-/** A peer has a certificate of its own: one under its name would give the Secrets of its pods to somebody else. */
+/** A peer has its own certificate. Another one issued in its name would expose the Secrets of its pods. */
 export const isPeerNode = (node: Node | undefined): boolean =>
   node !== undefined &&
   node.metadata.labels?.[KUBELET_LABEL] === undefined &&

@@ -1,5 +1,5 @@
 /**
- * How a Node says which link (LAN) its machine is on. Agents write this only in a cluster that spans several links.
+ * How a Node records which link (LAN) its machine is on. Agents write this only in a cluster that spans several links.
  * Pure.
  */
 import { parseNetwork, type IpNetwork } from '../base/ip-address.js';

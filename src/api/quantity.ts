@@ -127,10 +127,10 @@ function scaleOf(suffix: string): { base: 2 | 10; exponent: number; format: Quan
   );
 }
 
-/** What was parsed before: a cluster's objects name few different amounts, and each is looked at often. */
+/** A cache of parsed quantities: a cluster's objects use few different amounts, and each is read often. */
 const parsed = new Map<string, Quantity>();
 const MAX_PARSED = 1_000;
-/** Longer texts are rare, and somebody else's. */
+/** Longer texts are rare and come from outside, so they are not cached. */
 const MAX_PARSED_CHARS = 16;
 
 /** Parses a quantity. Throws {@link QuantityError} with upstream's message. */

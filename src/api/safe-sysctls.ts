@@ -1,6 +1,6 @@
 /** The sysctls that every kubelet lets a pod set. */
 
-/** Those that concern nobody but the pod, as of Kubernetes 1.32. */
+/** The sysctls that affect only the pod, as of Kubernetes 1.32. */
 export const SAFE_SYSCTLS = [
   'kernel.shm_rmid_forced',
   'net.ipv4.ip_local_port_range',

@@ -1,7 +1,7 @@
 /**
- * How deep a YAML text nests and how many tokens it has, told from its tokens before anything recursive looks at it:
- * the parser of the `yaml` package calls itself for every level, and a regular expression that V8 compiles at the end
- * of the stack ends the whole process.
+ * Measures a YAML text's nesting depth and token count from its tokens, before any recursive code reads it. The parser
+ * of the `yaml` package recurses for every level, and a regular expression that V8 compiles at the end of the stack
+ * crashes the whole process.
  */
 import { Lexer } from 'yaml';
 

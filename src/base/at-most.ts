@@ -1,8 +1,8 @@
 import type { Clock } from './clock.js';
 
 /**
- * Waits for something that is not worth more than this many milliseconds; it goes on afterwards. Rejects as it does
- * until then.
+ * Waits for `work` for at most `ms` milliseconds; the work continues afterwards. Rejects if the work rejects in that
+ * time.
  */
 export function waitAtMost(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
   return new Promise((resolve, reject) => {

@@ -8,7 +8,7 @@ const MOST_SHARED_BYTES = BLOCK_BYTES / 4;
 let block = new ArrayBuffer(0);
 let used = 0;
 
-/** This many zero bytes that nobody else gets. Whoever keeps them keeps the block that they are part of. */
+/** Returns `length` zeroed bytes for the caller alone. Retaining them retains the whole block that they are part of. */
 export function pooledBuffer(length: number): Uint8Array {
   if (length > MOST_SHARED_BYTES) return new Uint8Array(length);
   if (used + length > block.byteLength) {

@@ -25,15 +25,15 @@ export interface Clock {
    */
   interval(ms: number, fn: () => void): Cancel;
   /**
-   * Calls `fn` soon after the wall clock was set, or went on while the machine slept: whoever waits for a time of day
-   * has to look at it again. Does not keep the process alive by itself.
+   * Calls `fn` soon after the wall clock was set, or advanced while the machine slept, so that code that waits for a
+   * time of day can check it again. Does not keep the process alive by itself.
    */
   onStep(fn: () => void): Cancel;
 }
 
 /** Node's timers hold 31 bits of milliseconds, and fire at once beyond. */
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;
-/** How often the machine's clock is looked at for a step, and the least that is one, in milliseconds. */
+/** The interval between checks for a clock step, and the smallest change that counts as one, in milliseconds. */
 const STEP_LOOK_MS = 1_000;
 const LEAST_STEP_MS = 500;
 
@@ -133,8 +133,8 @@ const LARGEST_SKEW_MS = 60_000;
 export const isTakenBack = (thenMs: number, nowMs: number): boolean => thenMs - nowMs > LARGEST_SKEW_MS;
 
 /**
- * The milliseconds that are left of `delayMs` counted from `sinceMs`: none from a time that was taken back, for nobody
- * waits for it again.
+ * The milliseconds left of `delayMs`, counted from `sinceMs`. Returns 0 if the clock has since been set back far before
+ * that time, so that the caller does not wait for it again.
  */
 export function remainingMs(sinceMs: number, delayMs: number, nowMs: number): number {
   return isTakenBack(sinceMs, nowMs) ? 0 : Math.max(0, sinceMs + delayMs - nowMs);
@@ -160,7 +160,7 @@ export function abortReason(signal: AbortSignal): Error {
   return signal.reason instanceof Error ? signal.reason : new Error('aborted', { cause: signal.reason });
 }
 
-/** What was asked for last: a write carries the same second several times, and so do those around it. */
+/** A cache of the last result: a write carries the same second several times, and so do the writes around it. */
 let lastSecond = NaN;
 let lastText = '';
 

@@ -7,7 +7,7 @@
 
 /** Where even the most frequent one is rarer than this, each is called when it is due. */
 const SLOW_MS = 250;
-/** By this share of its period a beat moves towards the round time at most, so that it stays even. */
+/** The largest fraction of its period by which a tick shifts towards the round time, so that ticks stay even. */
 const SHIFT = 1 / 16;
 
 interface Rider {
@@ -54,12 +54,12 @@ export class CoalescedIntervals {
     const untilMs = now + Math.min(this.leader?.everyMs ?? 0, SLOW_MS) / 2;
     for (const rider of this.riders) {
       if (rider.dueMs > untilMs) continue;
-      // After a pause it goes on from now: nothing is made up for.
+      // After a pause the interval continues from now; missed ticks are skipped.
       rider.dueMs = Math.max(rider.dueMs, now - rider.everyMs / 2) + rider.everyMs;
       try {
         rider.fn();
       } catch (error) {
-        // As from a timer of its own: the others go on.
+        // The error is thrown as if from a separate timer, so the other callbacks still run.
         setImmediate(() => {
           throw error;
         });
@@ -71,7 +71,7 @@ export class CoalescedIntervals {
   }
 }
 
-/** From when it is due towards the nearest multiple of its period, counted by the time of day. */
+/** The shift from the due time towards the nearest multiple of the period, by the time of day. */
 function shiftOf({ dueMs, everyMs }: Rider, timeOfDayMs: number): number {
   const afterMs = (dueMs + timeOfDayMs) % everyMs;
   const shiftMs = afterMs < everyMs / 2 ? -afterMs : everyMs - afterMs;

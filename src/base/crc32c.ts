@@ -4,7 +4,7 @@ const POLYNOMIAL = 0x82f63b78;
 const STEP = 8;
 const TABLE = makeTable();
 
-/** For each place in a step, 256 entries. */
+/** The table has 256 entries for each position in a step. */
 function makeTable(): Int32Array {
   const table = new Int32Array(STEP * 256);
   const at = (index: number) => table[index] as number;

@@ -1,6 +1,6 @@
 /**
- * A node behind a closed firewall does not answer at all: whoever asked learns it in half a minute, as upstream, not
- * when the kernel gives up.
+ * A node behind a closed firewall does not respond at all. As upstream, the caller gets a timeout after half a minute
+ * instead of waiting for the kernel's.
  */
 import type { ClientRequest } from 'node:http';
 

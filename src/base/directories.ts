@@ -13,10 +13,7 @@ export async function makeDirectories(path: string, mode = 0o777): Promise<void>
   throw Object.assign(new Error(`no directory can be made in ${dirname(path)}`), { code: 'ENOTSUP', path });
 }
 
-/**
- * Renames within a directory, so that a power failure does not undo it. What the name stands for must be on the disk
- * before.
- */
+/** Renames within a directory, so that a power failure does not undo it. The contents must already be on disk. */
 export async function renameForGood(from: string, to: string): Promise<void> {
   await rename(from, to);
   await syncDirectory(dirname(to));
@@ -43,7 +40,7 @@ async function madeOne(path: string, mode: number): Promise<boolean> {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT') return false;
-    // On a file system that can only be read, the kernel may say so before it looks whether the directory is there.
+    // On a read-only file system, the kernel may report that error before it checks whether the directory exists.
     const found = await stat(path).catch(() => undefined);
     if (found?.isDirectory()) return true;
     throw error;

@@ -9,7 +9,7 @@ import { contains, formatCidr, parseCidr, parseIp } from './ipv4.js';
 import { contains6, formatCidr6, formatIp6, parseCidr6, parseIp6 } from './ipv6.js';
 
 export type IpAddress = string & { readonly parsed: 'IpAddress' };
-/** In CIDR notation, without host bits. */
+/** A network in CIDR notation, without host bits. */
 export type IpNetwork = string & { readonly parsed: 'IpNetwork' };
 export type IpFamily = 'IPv4' | 'IPv6';
 
@@ -33,14 +33,14 @@ export function parseNetwork(text: string | undefined): IpNetwork | undefined {
   return six && (formatCidr6(six) as IpNetwork);
 }
 
-/** For settings and computed values, where a malformed one is a bug. */
+/** Parses an address from settings or a computed value, where a malformed one is a bug. */
 export function requireAddress(text: string): IpAddress {
   const address = parseAddress(text);
   if (address === undefined) throw new Error(`${quoted(text)} is not an IP address`);
   return address;
 }
 
-/** For settings and computed values, where a malformed one is a bug. */
+/** Parses a network from settings or a computed value, where a malformed one is a bug. */
 export function requireNetwork(text: string): IpNetwork {
   const network = parseNetwork(text);
   if (network === undefined) throw new Error(`${quoted(text)} is not an IP network`);

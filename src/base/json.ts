@@ -19,9 +19,7 @@ export function jsonInteger(value: bigint): number | bigint {
   return BigInt.asIntN(64, value) !== value || String(rounded) === String(value) ? rounded : value;
 }
 
-/**
- * The integer that a parsed value stands for: beyond 2^53 that is the digits it is written with, not its binary value.
- */
+/** The integer that a parsed value represents: beyond 2^53 that is its decimal digits, not its binary value. */
 export const exactInteger = (value: number | bigint): bigint =>
   typeof value === 'number' && !Number.isSafeInteger(value) && Math.abs(value) < 1e21
     ? BigInt(String(value))
@@ -31,7 +29,7 @@ export const exactInteger = (value: number | bigint): bigint =>
 const LONG_DIGITS = 16;
 const isDigit = (code: number) => code >= 0x30 && code <= 0x39;
 
-/** Whether the text may hold a long integer. Any run of 16 digits covers one of the characters that this looks at. */
+/** Whether the text may hold a long integer. Any run of 16 digits covers one of the characters that this samples. */
 function mayHaveLongInteger(text: string): boolean {
   for (let at = LONG_DIGITS - 1; at < text.length; at += LONG_DIGITS) {
     if (!isDigit(text.charCodeAt(at))) continue;

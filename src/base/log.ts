@@ -10,7 +10,7 @@ export interface Logger {
   child(fields: LogFields): Logger;
 }
 
-/** Drops everything. For tests that look at behaviour, not at logs. */
+/** Discards everything, for tests that check behaviour rather than logs. */
 export const silentLogger: Logger = {
   debug: () => undefined,
   info: () => undefined,

@@ -1,6 +1,6 @@
 /** Bounds for maps whose entries go in the order in which they came. */
 
-/** This much of the limit is given up at once. */
+/** The fraction of the limit that is evicted at once. */
 const SHARE_AT_ONCE = 1 / 64;
 
 /**

@@ -1,7 +1,7 @@
 /**
- * Long pure work as a generator that yields between its steps. The same code then runs at once where that is simplest,
- * and with pauses for the event loop in an agent. What a step yields says something about the next one, such as whose
- * work it is.
+ * Long pure work as a generator that yields between its steps. The same code can then run synchronously where that is
+ * simplest, and with pauses for the event loop in an agent. The value that a step yields describes the next step, such
+ * as whose work it is.
  */
 import type { Clock } from './clock.js';
 

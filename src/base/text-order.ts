@@ -1,5 +1,5 @@
 /**
- * For sorting, by code units. `localeCompare` sorts as each machine's language does, and keeps the tables for that in
+ * Compares by code units, for sorting. `localeCompare` depends on each machine's locale, and keeps its tables in
  * memory.
  */
 export const compareText = (a = '', b = ''): number => Number(a > b) - Number(a < b);

@@ -7,7 +7,7 @@
  */
 import { readFileSync } from 'node:fs';
 
-/** What is no text in an encoding that can be told. The message says where, and the way out. */
+/** The input is not text in a detectable encoding. The message gives the location and the remedy. */
 export class TextEncodingError extends Error {
   readonly code = 'ERR_TEXT_ENCODING';
 }
@@ -23,7 +23,9 @@ const MARKS: readonly (readonly [encoding: Encoding, mark: readonly number[]])[]
   ['utf-16be', [0xfe, 0xff]],
 ];
 
-/** Without a mark the first character tells, which is ASCII in YAML, JSON and PEM (YAML 1.2, 5.2). */
+/**
+ * Without a byte order mark, the first character shows the encoding: it is ASCII in YAML, JSON and PEM (YAML 1.2, 5.2).
+ */
 const ZEROS: Readonly<Record<string, Encoding>> = {
   '1000': 'utf-32le',
   '0001': 'utf-32be',
@@ -94,5 +96,5 @@ export function decodeText(bytes: Uint8Array): string {
   return text.includes('\r') ? text.replaceAll(/\r\n?/g, '\n') : text;
 }
 
-/** A file's text. Throws a {@link TextEncodingError}, or what the system says of the file. */
+/** Reads a file's text. Throws a {@link TextEncodingError}, or the file system's error. */
 export const readTextFile = (path: string): string => decodeText(readFileSync(path));

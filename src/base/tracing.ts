@@ -1,37 +1,36 @@
 /**
- * What the time of a request goes into, as components tell it. Whatever is awaited within a span finds it by itself;
- * ids, sampling and sending are in `observability/`. Where nothing is traced, all of this costs a look at an empty
- * place.
+ * The spans with which components report where a request spends its time. Code awaited within a span finds it
+ * implicitly; ids, sampling and export are in `observability/`. When nothing is traced, the cost is one empty lookup.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
 export type SpanAttributes = Readonly<Record<string, string | number | boolean>>;
 
-/** Who answers, who asks somebody else, or neither. */
+/** Whether the span serves a request, makes one, or neither. */
 export type SpanKind = 'server' | 'client' | 'internal';
 
 export interface SpanOptions {
   readonly kind?: SpanKind;
   readonly attributes?: SpanAttributes;
-  /** On the monotonic clock; now by default. */
+  /** The start time on the monotonic clock; now by default. */
   readonly beganMs?: number;
 }
 
 export interface Span {
-  /** The header `traceparent` (W3C Trace Context) for whoever is asked because of this span. */
+  /** The `traceparent` header (W3C Trace Context) for requests made on behalf of this span. */
   readonly traceparent: string;
-  /** What goes on from here after that (a timer, a connection that is kept) is no part of it. */
+  /** Work that continues after the span has ended (a timer, a kept-alive connection) is not part of it. */
   readonly ended: boolean;
   set(attributes: SpanAttributes): void;
   child(name: string, options?: SpanOptions): Span;
-  /** To be called once; `failure` says what went wrong. */
+  /** Call this once; `failure` describes what went wrong. */
   end(failure?: string): void;
 }
 
 export interface RootOptions extends SpanOptions {
-  /** The header of who asked. */
+  /** The caller's header. */
   readonly traceparent?: string | undefined;
-  /** Whether who asked decides what is traced, and as part of what; others' traces are only linked. */
+  /** Whether the caller decides what is traced, and under which parent. Other callers' traces are only linked. */
   readonly trusted: boolean;
 }
 
@@ -52,7 +51,7 @@ export function currentSpan(): Span | undefined {
   return span?.ended === false ? span : undefined;
 }
 
-/** Does one step of what is being traced, and tells how long it took. */
+/** Runs one step of the current trace, and records how long it took. */
 export async function traced<T>(name: string, work: () => Promise<T>, options?: SpanOptions): Promise<T> {
   const span = currentSpan()?.child(name, options);
   if (!span) return work();

@@ -17,7 +17,7 @@ export function commonVersion(a: VersionRange, b: VersionRange): number | undefi
 export const rangeText = ({ oldest, newest }: VersionRange): string =>
   oldest === newest ? `${newest}` : `${oldest}–${newest}`;
 
-/** A range out of somebody else's JSON, `[oldest, newest]`; undefined when it is none. */
+/** Parses a range `[oldest, newest]` from external JSON; undefined if the value is not a range. */
 export function parseRange(value: unknown): VersionRange | undefined {
   if (!Array.isArray(value)) return undefined;
   const [oldest, newest] = value as unknown[];

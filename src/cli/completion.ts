@@ -2,7 +2,9 @@
 import type { Command } from 'commander';
 import { UsageError } from './failure.js';
 
-/** What the last word may become, by the commands and options there are. Empty leaves it to the shell: files. */
+/**
+ * The completions of the last word, from the commands and options. An empty result lets the shell complete file names.
+ */
 export function candidates(program: Command, words: readonly string[]): string[] {
   const typed = words.at(-1) ?? '';
   let command = program;

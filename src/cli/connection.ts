@@ -49,7 +49,7 @@ export const dataDirOf = ({ dataDir }: { readonly dataDir?: string }, { env }: C
 export function kubeconfigFiles(flags: ConnectionFlags, context: CliContext): string[] {
   if (flags.kubeconfig !== undefined) return [flags.kubeconfig];
   const local = join(dataDirOf(flags, context), ADMIN_KUBECONFIG);
-  // A data directory that is named says which cluster is meant.
+  // An explicit data directory selects the cluster.
   if (flags.dataDir !== undefined) {
     const found = look(local);
     if (found === 'readable') return [local];
@@ -80,13 +80,13 @@ const WORKER_TEXT =
   "a worker has no administrator's credentials: run this on a peer, or name a kubeconfig with --kubeconfig";
 const isWorker = (flags: ConnectionFlags, context: CliContext) => existsSync(join(dataDirOf(flags, context), 'worker'));
 
-/** To whom a file of the agent is closed. */
+/** The message for a user who may not read one of the agent's files. */
 export const forbiddenText = (file: string) => `this user may not read ${file}: use sudo, or a kubeconfig of your own`;
 
 /** A file in a directory that this user may not enter is forbidden, not absent. */
 function look(file: string): 'readable' | 'forbidden' | 'absent' {
   try {
-    // Not access(), which asks for the user who started the process.
+    // This avoids access(), which checks the rights of the user who started the process.
     closeSync(openSync(file, 'r'));
     return 'readable';
   } catch (error) {

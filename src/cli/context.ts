@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import type { Clock } from '../base/clock.js';
 
 export interface TextSink {
-  /** False when the reader is behind: whoever writes much waits for `drain` then. */
+  /** Returns false when the reader is behind; a caller that writes much then waits for `drain`. */
   write(text: string): boolean;
   once(event: 'drain', listener: () => void): unknown;
 }

@@ -49,7 +49,7 @@ export function withContext(content: Content, name: string, { server, ca, cert, 
   });
 }
 
-/** As {@link withContext}, for any credential. */
+/** Like {@link withContext}, but for any credential. */
 export function withEntries(content: Content, name: string, values: Record<keyof typeof LISTS, object>): Content {
   const changed = withoutContext(content, name);
   for (const [list, kind] of Object.entries(LISTS)) {

@@ -9,7 +9,7 @@ import type { ExecPlugin } from './exec-plugin.js';
 import { CliError, systemText } from './failure.js';
 import { isRecord } from '../base/is-record.js';
 
-/** What is needed to talk to a cluster as somebody. PEM texts are decoded, files are read. */
+/** What a client needs to connect to a cluster as a user. PEM texts are decoded, and files are read. */
 export interface Credentials {
   readonly server: string;
   readonly namespace: string;

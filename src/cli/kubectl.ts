@@ -17,7 +17,7 @@ export async function runKubectl(args: readonly string[], context: CliContext, o
   return code ?? 1;
 }
 
-/** Much of kubectl needs no cluster; what does says so itself. */
+/** Many kubectl commands need no cluster; those that do report the error themselves. */
 function kubeconfigOf(context: CliContext): { readonly KUBECONFIG?: string } {
   try {
     return { KUBECONFIG: kubeconfigFiles({}, context).join(delimiter) };

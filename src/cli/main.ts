@@ -5,7 +5,8 @@ if (major < 20 || (major === 20 && minor < 19)) {
   process.stderr.write(`error: skein needs Node.js 20.19 or later; ${process.execPath} is ${process.version}\n`);
   process.exit(1);
 }
-// Before anything else takes memory; the agent does it too when its file says what it is.
+// This runs before anything else allocates memory. The agent does the same if its configuration file makes it a
+// witness.
 if (process.argv.includes('--witness')) {
   const { restartFrugal, saveMemory } = await import('../host/frugal-memory.js');
   restartFrugal();

@@ -1,4 +1,4 @@
-/** From a manifest to the resource and namespace it is about. */
+/** Maps a manifest to its resource and namespace. */
 import { CliError } from './failure.js';
 import type { Manifest } from './manifests.js';
 import { ServedResources, type ServedResource } from './resources.js';

@@ -22,7 +22,7 @@ export async function printMerged(
     const text = lines.map((line) => shown(line, timestamps, context)).join('');
     if (!context.stdout.write(text)) await new Promise<void>((resolve) => context.stdout.once('drain', resolve));
   }
-  // As kubectl: a mistyped label should not look like silence.
+  // As in kubectl, a mistyped label should not look like empty logs.
   if (isEmpty) context.stderr.write('No logs found.\n');
 }
 

@@ -1,6 +1,6 @@
 /**
- * Volumes whose machine is gone for good get a home on another one, which has to be told: their data comes from a
- * backup then. Where a volume is cannot be changed, so its PersistentVolume is recreated under the same name; the claim
+ * Moves volumes whose machine is permanently gone to another one, which must be specified; their data then comes from a
+ * backup. A volume's location is immutable, so its PersistentVolume is recreated under the same name, and the claim
  * finds it again.
  */
 import { isNotFound } from '../api/errors.js';
@@ -11,7 +11,7 @@ import type { Client } from '../client/client.js';
 import { CliError, UsageError } from './failure.js';
 import { isReady } from '../api/readiness.js';
 
-/** From `OLD=NEW`, given once for each machine. */
+/** Parses `OLD=NEW`, given once for each machine. */
 export function movesOf(texts: readonly string[]): ReadonlyMap<string, string> {
   return new Map(
     texts.map((text) => {

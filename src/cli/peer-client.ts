@@ -52,9 +52,9 @@ export const connectDirectly = (peer: PeerAddress, flags: ConnectionFlags, conte
   findPeer(peer, [urlOf(peer)], flags, context, {});
 
 /**
- * At the peer's own address if it answers there; otherwise at, or through, the server that the flags mean. The client
- * serves only for the status, upgrade and chaos routes. When nothing works it is one for the peer's own address, whose
- * errors say why.
+ * Connects to the peer's own address if it responds there; otherwise to, or through, the server that the flags select.
+ * The client is only for the status, upgrade and chaos routes. If nothing works, it is a client for the peer's own
+ * address, whose errors explain why.
  */
 export async function connectToPeer(
   peer: PeerAddress,
@@ -73,7 +73,7 @@ export async function connectToPeer(
   return found ?? (await connect({ ...flags, server: urlOf(peer) }, context, options)).client;
 }
 
-/** For the upgrade and role routes of a worker, which the server that the flags mean forwards. */
+/** Returns a client for a worker's upgrade and role routes, which the server that the flags select forwards. */
 export async function connectToWorker(name: string, flags: ConnectionFlags, context: CliContext): Promise<HttpClient> {
   return (await connect({ ...flags, server: forwardedTo(name, flags, context) }, context)).client;
 }

@@ -1,6 +1,6 @@
 /**
- * The command line. A command's module is loaded only when it is the one asked for, so that `skein get` does not pay
- * for the agent.
+ * The command line. A command's module is loaded only when that command runs, so that `skein get` does not load the
+ * agent.
  */
 import { Command, CommanderError } from 'commander';
 import { candidates } from './completion.js';

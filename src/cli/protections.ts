@@ -28,7 +28,7 @@ export async function requireProtection(client: Client, namespace: string): Prom
   return protection;
 }
 
-/** To a cluster that cannot be told, a removed link looks like the death of this one. */
+/** To a cluster that cannot be notified, a removed link looks like the failure of this cluster. */
 export async function refuseIfProtecting(client: Client, link: string): Promise<void> {
   const list = await client.list<Protection>(PROTECTIONS).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;

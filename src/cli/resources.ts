@@ -45,14 +45,14 @@ export class ServedResources {
     return new ServedResources(lists.flatMap(resourcesOf));
   }
 
-  /** By kind and `apiVersion`, as manifests name it. */
+  /** Finds a resource by kind and `apiVersion`, as manifests name it. */
   byKind(apiVersion: string, kind: string): ServedResource | undefined {
     return this.all.find((info) => info.kind === kind && apiVersionOf(info) === apiVersion);
   }
 
   /**
-   * By what a person typed: `deploy`, `Deployments`, `deployments.apps`, `deployments.v1.apps`. The preferred version
-   * of the first group that has it.
+   * Finds a resource by what a user typed: `deploy`, `Deployments`, `deployments.apps`, `deployments.v1.apps`. Returns
+   * the preferred version of the first group that has it.
    */
   find(typed: string): ServedResource | undefined {
     const [name = '', ...suffix] = typed.toLowerCase().split('.');
@@ -63,7 +63,7 @@ export class ServedResources {
     return (
       named.find((info) => info.group === group) ??
       named.find((info) => info.version === version && info.group === rest.join('.')) ??
-      // As kubectl: a unique beginning of the group is enough.
+      // As in kubectl, a unique prefix of the group is enough.
       named.find((info) => info.group.startsWith(`${group}.`))
     );
   }
@@ -89,7 +89,7 @@ const names = ({ resource, singular, shortNames, kind }: ServedResource) => [
   ...shortNames,
 ];
 
-/** One version of each resource: the first. */
+/** Keeps the first version of each resource. */
 function preferred(infos: readonly ServedResource[]): ServedResource[] {
   const seen = new Set<string>();
   return infos.filter(({ group, resource }) => {

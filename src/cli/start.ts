@@ -3,7 +3,7 @@ import { homedir } from 'node:os';
 import { systemClock } from '../base/clock.js';
 import { run } from './program.js';
 
-// A reader that goes away (`skein get pods | head`) is no fault.
+// A reader that closes the pipe (`skein get pods | head`) is not an error.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   process.exit(error.code === 'EPIPE' ? 0 : 1);
 });

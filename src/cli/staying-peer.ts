@@ -10,7 +10,7 @@ import { connectDirectly } from './peer-client.js';
 
 type Known = Pick<ClusterStatus, 'self' | 'peers'>;
 
-/** The peers to ask instead; none when the one that was asked stays. Pure. */
+/** The peers to query instead; none if the queried peer stays. Pure. */
 export function stayingPeers({ self, peers }: Known, leaving: string): Known['peers'] {
   if (self.name !== leaving && self.id !== leaving) return [];
   return peers.filter(
@@ -18,7 +18,7 @@ export function stayingPeers({ self, peers }: Known, leaving: string): Known['pe
   );
 }
 
-/** This many are tried; those behind a NAT do not answer. */
+/** The maximum number of peers to try; those behind a NAT do not respond. */
 const MAX_TRIED = 8;
 
 export async function connectToStaying(

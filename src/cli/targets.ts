@@ -2,7 +2,7 @@
 import { CliError, UsageError } from './failure.js';
 import type { ServedResource, ServedResources } from './resources.js';
 
-/** A resource and the names asked for; no names: all of it. */
+/** A resource and the requested names; no names means all of its objects. */
 export interface Target {
   readonly resource: ServedResource;
   readonly names: readonly string[];

@@ -18,7 +18,7 @@ export interface UncopiedVolume {
   readonly outdated: readonly string[];
 }
 
-/** From the asked peer's own state, which it has without a majority too. */
+/** Reads the queried peer's own state, which is available even without a majority. */
 export async function uncopiedVolumes(client: Pick<Client, 'list'>): Promise<UncopiedVolume[]> {
   const known = { resourceVersion: '0' };
   const { items } = await client.list<PersistentVolume>(PERSISTENTVOLUMES, known);

@@ -91,7 +91,7 @@ async function listNode(client: HttpClient, node: string): Promise<Found[]> {
   return answer.items.filter(isTrashRecord).map((record) => ({ ...record, node }));
 }
 
-/** `silent` are the nodes that could not be asked. */
+/** `silent` lists the nodes that could not be queried. */
 async function listAll(client: HttpClient, flags: ListFlags, context: CliContext) {
   const nodes =
     flags.node === undefined ? (await client.list<Node>(NODES)).items : [await client.get<Node>(NODES, '', flags.node)];
@@ -170,7 +170,7 @@ function claimFor(entry: Found, flags: RestoreFlags, ownNamespace: string): Pers
   };
 }
 
-/** The claim comes first and waits for its data, so a run that was interrupted can be repeated. */
+/** The claim is created first and waits for its data, so an interrupted run can be repeated. */
 async function restore(client: HttpClient, entry: Found, wanted: PersistentVolumeClaim, context: CliContext) {
   const { namespace = '', name = '' } = wanted.metadata;
   const read = () => client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name);

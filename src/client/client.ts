@@ -56,8 +56,8 @@ export interface DeleteOptions {
 }
 
 /**
- * Whether the cluster serves a feature now; it does not while a peer has an older build. True where the client cannot
- * tell.
+ * Whether the cluster serves a feature now; it does not while a peer has an older build. True if the client cannot
+ * determine it.
  */
 export const servesFeature = (client: Pick<Client, 'features'>, feature: FeatureName): boolean =>
   client.features?.has(feature) ?? true;

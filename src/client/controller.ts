@@ -114,7 +114,7 @@ export class Controller implements Service {
           return 'retry';
         }
         total.inc({ controller: this.name, result: 'error' });
-        // A conflict only says that our cache was behind: ordinary, and cured by trying again.
+        // A conflict only means that our cache was stale. That is normal, and a retry resolves it.
         const level = isConflict(error) ? 'debug' : 'warn';
         log[level]('reconcile failed, will retry', { controller: this.name, key, error: errorText(error) });
         return 'retry';

@@ -1,17 +1,17 @@
 /**
- * When Events that only tell of progress are written. They are half of the writes that a start of pods causes, every
- * peer stores them, and nothing waits for them. So they go together, and the more there are the later: what is told of
- * one pod is there in a moment, what is told of many comes when those have had the CPUs.
+ * Batches the writes of progress Events. They are half of the writes that starting pods causes, every peer stores them,
+ * and nothing waits for them. So they are written together, and the more there are, the later: one pod's Events appear
+ * in a moment, and those of many pods after the pods have had the CPUs.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 
-/** The first waits this many milliseconds for each that waits, itself included … */
+/** The first event's delay for each waiting event, including itself, in milliseconds. */
 export const EVENT_WAIT_MS = 250;
-/** … and this many at most. */
+/** The maximum of that delay, in milliseconds. */
 export const MAX_EVENT_WAIT_MS = 5_000;
-/** This many are worth their write, whatever else happens. */
+/** The number of waiting events that triggers a write regardless of the delay. */
 export const MAX_GATHERED = 100;
-/** How long who stops waits for the last ones to be written, in milliseconds. */
+/** How long shutdown waits for the last events to be written, in milliseconds. */
 export const LAST_EVENTS_MS = 1_000;
 
 export class EventGathering<Event> {
@@ -33,7 +33,7 @@ export class EventGathering<Event> {
     else if (!this.cancel) this.waitAfter(0);
   }
 
-  /** Those that wait are due now. */
+  /** Makes the waiting events due now. */
   release(): void {
     const { events } = this;
     this.events = [];

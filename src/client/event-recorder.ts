@@ -28,13 +28,13 @@ export interface EventRecorderDeps {
 }
 
 export interface EventRecorderOptions {
-  /** Who reports: `kubelet`. */
+  /** The reporting component, such as `kubelet`. */
   readonly component: string;
   /** The node it reports from, if it is tied to one. */
   readonly host?: string;
   /** Events waiting to be written; 1 000 by default. */
   readonly queueLimit?: number;
-  /** For who tells of each pod: events wait for others ({@link EventGathering}), unless a warning comes. */
+  /** For components that report on each pod: events are batched ({@link EventGathering}) unless a warning arrives. */
   readonly gathers?: boolean;
   /** Event series and objects remembered; 4 096 by default. */
   readonly memoryLimit?: number;
@@ -65,7 +65,7 @@ interface Pending {
   readonly atMs: number;
 }
 
-/** Events that waited together and are told by one Event. */
+/** Batched events that are reported as one Event. */
 interface Folded {
   readonly key: string;
   readonly first: Pending;
@@ -137,7 +137,7 @@ class BackgroundRecorder implements EventRecorder {
     this.draining = undefined;
   }
 
-  /** One write for all that go into the same Event. */
+  /** Combines the events that go into the same Event into one write. */
   private fold(events: readonly Pending[]): Folded[] {
     const folded = new Map<string, Folded>();
     for (const last of events) {
@@ -233,7 +233,7 @@ class BackgroundRecorder implements EventRecorder {
 const seriesOf = ({ object, type, reason, fieldPath }: Pending) =>
   [object.kind, object.metadata.uid, object.metadata.name, fieldPath, type, reason].join('\n');
 
-/** Puts the entry last; the one untouched for longest goes when there are too many. */
+/** Moves the entry to the end, and evicts the least recently used one if there are too many. */
 function remember<V>(map: Map<string, V>, key: string, value: V, limit: number): void {
   map.delete(key);
   map.set(key, value);

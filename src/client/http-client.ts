@@ -26,8 +26,8 @@ export interface HttpClientOptions extends HttpConnectionOptions {
   /** Bytes of one watch event; 16 MiB by default. */
   readonly maxLineBytes?: number;
   /**
-   * A watch that brought nothing, no bookmark either, for this many milliseconds is taken for dead; 180 000 by default
-   * (bookmarks come once a minute).
+   * A watch that delivers nothing, not even a bookmark, for this many milliseconds is considered dead; 180,000 by
+   * default (bookmarks come once a minute).
    */
   readonly watchIdleMs?: number;
   /** Least time between two connections of one watch, in milliseconds; 1 000 by default. */
@@ -71,7 +71,7 @@ export const withTypeMeta = <T extends KubeObject>(resource: ResourceRef, object
 });
 
 export class HttpClient implements Client {
-  /** For what is not an object: logs, tables, images, discovery. */
+  /** The connection for anything that is not an object: logs, tables, images, discovery. */
   readonly connection: HttpConnection;
   private readonly maxLineBytes: number;
   private readonly watchIdleMs: number;
@@ -102,7 +102,7 @@ export class HttpClient implements Client {
       path: pathOf(resource, namespace),
       query: { labelSelector, fieldSelector, resourceVersion },
     });
-    // Items of a list do not repeat what the list says; everyone here expects whole objects.
+    // List items omit the type that the list states, but callers expect whole objects.
     const items = (list.items ?? []).map((item) => withTypeMeta(resource, item)) as T[];
     return { items, resourceVersion: list.metadata?.resourceVersion ?? '' };
   }
@@ -110,7 +110,7 @@ export class HttpClient implements Client {
   async *watch<T extends KubeObject>(resource: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent<T>> {
     const { clock } = this.deps;
     let revision = options.resourceVersion;
-    // Until the first bookmark, a watch from "now" brings the present objects in no order that could be resumed.
+    // Until the first bookmark, a watch from "now" delivers the existing objects in an order that cannot be resumed.
     let resumable = revision !== undefined && revision !== '0' && revision !== '';
     while (!options.signal.aborted) {
       const began = clock.monotonicMs();

@@ -30,9 +30,9 @@ export interface HttpConnectionOptions {
   readonly serverName?: string | undefined;
   /** Takes any certificate. For tests by hand only. */
   readonly insecureSkipTlsVerify?: boolean | undefined;
-  /** Until the connection stands, in milliseconds; 10 000 by default. */
+  /** The connect timeout in milliseconds; 10,000 by default. */
   readonly connectTimeoutMs?: number;
-  /** For a whole answer, in milliseconds; 60 000 by default. Streams only have it until their headers. */
+  /** The timeout for a whole response in milliseconds; 60,000 by default. For streams it covers only the headers. */
   readonly requestTimeoutMs?: number;
   /** Bytes of one answer; 256 MiB by default. Streams are not counted. */
   readonly maxResponseBytes?: number;
@@ -120,7 +120,7 @@ export class HttpConnection {
   private readonly stale = new WeakSet<UnreachableError>();
   private closings = 0;
   private running = 0;
-  /** Not in the agent's own queue, whose requests would connect again after {@link close}. */
+  /** Requests wait here and not in the HTTP agent's own queue, whose requests would reconnect after {@link close}. */
   private readonly waiting: Deferred<void>[] = [];
 
   /** Throws a `TypeError` for a server that is no http(s) URL. Opens nothing. */
@@ -181,8 +181,8 @@ export class HttpConnection {
   }
 
   /**
-   * Sends, and hands over the answer as it comes. The deadline covers the headers only. Destroy the stream to give it
-   * up; the signal does so too.
+   * Sends the request and returns the response as a stream. The deadline covers the headers only. To cancel, destroy
+   * the stream or abort the signal.
    */
   async stream(call: HttpCall): Promise<IncomingMessage> {
     const whole = new AbortController();
@@ -301,7 +301,7 @@ export class HttpConnection {
       let answered = false;
       request.once('response', (response) => {
         answered = true;
-        // A break after this point reaches whoever reads; unheard it must not end the process.
+        // A later error reaches the stream's reader; without a listener it must not end the process.
         response.on('error', () => undefined);
         resolve(response);
       });
@@ -385,7 +385,7 @@ function errorOf(code: number, body: Buffer, { method = 'GET', path }: HttpCall)
     const status = JSON.parse(text) as Partial<Status>;
     if (status !== null && status.kind === 'Status') return ApiError.fromStatus({ code, ...status });
   } catch {
-    // Not of this API: a proxy's page, or plain text.
+    // The body is not from this API: it is a proxy's page, or plain text.
   }
   const detail = text.trim().split('\n')[0]?.slice(0, 200);
   return new ApiError(code, REASONS[code] ?? '', detail || `the server answered ${code} to ${method} ${path}`);

@@ -29,7 +29,7 @@ export interface InformerHandler<T> {
 
 export interface Lister<T> {
   get(namespace: string, name: string): T | undefined;
-  /** In no particular order; of one namespace when given. */
+  /** Lists the objects in no particular order, only those of `namespace` if it is given. */
   list(namespace?: string): T[];
   /** Objects for which the index function of that name returned `value`. */
   byIndex(index: string, value: string): T[];
@@ -136,8 +136,8 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     let revision: string | undefined;
     while (!signal.aborted) {
       let watchingSinceMs: number | undefined;
-      // Until an event, or time, proves otherwise: also a watch that ends well at once must not be asked in a tight
-      // loop.
+      // The attempt counts as a failure until an event, or time, proves otherwise: even a watch that ends cleanly at
+      // once must not be retried in a tight loop.
       failures += 1;
       try {
         revision ??= await this.relist();

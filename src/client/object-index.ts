@@ -1,6 +1,6 @@
 /**
- * Objects found by what a function says of them. Made when it is first asked, current from then on: of the indexes that
- * shared informers offer, most are never used.
+ * An index of objects by the result of a function. It is built on first use and kept current from then on, because most
+ * indexes that shared informers offer are never used.
  */
 export class ObjectIndex<T> {
   private buckets: Map<string, Map<string, T>> | undefined;

@@ -16,7 +16,7 @@ export interface Problem {
 export interface ProblemReporterDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  /** Without it, problems are only logged. */
+  /** Without a recorder, problems are only logged. */
   readonly recorder?: Pick<EventRecorder, 'event'> | undefined;
 }
 

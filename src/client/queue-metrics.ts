@@ -1,11 +1,11 @@
-/** What work queues tell, by the names of client-go's. */
+/** The metrics of work queues, named as in client-go. */
 import type { Metrics } from '../base/metrics.js';
 import type { QueueObserver } from './work-queue.js';
 
 const BUCKETS = [0.0001, 0.001, 0.01, 0.1, 1, 10, 100, 1000];
 
 export interface QueueMetrics extends QueueObserver {
-  /** One key has been worked on. */
+  /** Records that one key has been processed. */
   worked(seconds: number): void;
 }
 

@@ -7,10 +7,10 @@ import type { WorkQueue } from './work-queue.js';
 type AfterFailure = 'retry' | 'drop';
 
 export interface QueueWork {
-  /** What the key stands for now. */
+  /** Describes what the key currently refers to. */
   describe(key: string): WorkItem;
   process(key: string): Promise<void>;
-  /** Hears of a failure, and says whether to try again with back-off. Must not throw. */
+  /** Is called on a failure, and returns whether to retry with back-off. Must not throw. */
   failed(key: string, error: unknown): AfterFailure | Promise<AfterFailure>;
   /** Runs in place of `process` while the key is quarantined. */
   skipped?(key: string): Promise<void>;

@@ -55,13 +55,13 @@ export class Admission {
     this.ledger = new Ledger(budget);
   }
 
-  /** One for each namespace. */
+  /** The costliest object of each namespace. */
   get largest(): Suspect[] {
     const shareOf = (namespace: string) => this.ledger.spentBy(namespace) / this.budget.limit;
     return [...this.costliest].map(([namespace, { subject }]) => ({ subject, share: shareOf(namespace) }));
   }
 
-  /** Whom to blame if the work that all admitted objects share runs away. */
+  /** The object to suspect if the work that all admitted objects share runs away. */
   get suspect(): Suspect | undefined {
     return mainSuspect(this.largest);
   }
@@ -101,7 +101,8 @@ export class SharedWork {
   };
 
   /**
-   * `wantedMs`, or less if an object was skipped since this was last asked: no event tells of the end of a quarantine.
+   * Returns `wantedMs`, or less if an object was skipped since the last call, because no event signals the end of a
+   * quarantine.
    */
   nextPassInMs(wantedMs: number): number {
     const { hasSkipped } = this;

@@ -15,15 +15,15 @@ export interface Subject {
 }
 
 export interface WorkItem {
-  /** Who does the work, under the same name on every peer: `deployment`, `scheduler`, `kubelet`. */
+  /** The component that does the work, named the same on every peer: `deployment`, `scheduler`, `kubelet`. */
   readonly component: string;
   /** The key in the component's queue. */
   readonly key: string;
   /** Undefined for work that is not about one object. Such work can only be paused for a while. */
   readonly subject: Subject | undefined;
   /**
-   * For work whose result is withdrawn while it is skipped, as a Service's rules are: another peer's suspicion is not
-   * enough for that.
+   * Set for work whose result is withdrawn while it is skipped, such as a Service's rules. Another peer's suspicion is
+   * not enough to skip it.
    */
   readonly ignoresSuspicion?: boolean;
 }
@@ -44,7 +44,7 @@ export interface Supervisor {
 /** How often a skipped item is checked again, in milliseconds. */
 export const QUARANTINE_RECHECK_MS = 5_000;
 
-/** For the command line, the simulator and tests: nothing is watched and nothing is skipped. */
+/** The supervisor for the command line, the simulator and tests: it monitors nothing and skips nothing. */
 export const unsupervised: Supervisor = {
   scope: '',
   isQuarantined: () => false,

@@ -52,7 +52,7 @@ export class WatchQueue<T extends KubeObject> {
     }
   }
 
-  /** All that waits; undefined once the watch has ended. Throws what it ended with. */
+  /** Returns all queued events, or undefined once the watch has ended. Throws the error that ended it. */
   private async take(): Promise<WatchEvent<T>[] | undefined> {
     while (this.events.length === 0) {
       if (this.error) throw this.error;

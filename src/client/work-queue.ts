@@ -19,7 +19,7 @@ export interface QueueObserver {
 const MANY_TAKEN = 1_024;
 
 export class WorkQueue {
-  /** With the time since which they wait. */
+  /** The waiting keys, each with the time at which it began to wait. */
   private readonly waiting = new Map<string, number>();
   /**
    * The keys above in their order, from `next` on: the first key of a Map is found slowly once many before it are gone.

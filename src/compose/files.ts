@@ -1,4 +1,4 @@
-/** All that the translation needs of the disk. Paths are absolute. */
+/** The file system access that the translation needs. Paths are absolute. */
 
 export interface FileFacts {
   readonly kind: 'file' | 'directory' | 'other';
@@ -11,7 +11,7 @@ export interface FileFacts {
 export interface Files {
   /** Follows symbolic links; undefined when nothing is there. */
   stat(path: string): FileFacts | undefined;
-  /** At most `maxBytes` of the file. */
+  /** Reads at most `maxBytes` of the file. */
   read(path: string, maxBytes: number): Uint8Array;
   list(path: string): readonly string[];
 }

@@ -1,9 +1,9 @@
 /** Errors and warnings about a Compose project, each with the file and line that caused it. */
 
 export interface Place {
-  /** As messages show it. */
+  /** The file name as shown in messages. */
   readonly file: string;
-  /** From 1; 0 for the whole file. */
+  /** The line number, starting at 1; 0 for the whole file. */
   readonly line: number;
 }
 
@@ -12,7 +12,7 @@ export const located = ({ file, line }: Place, text: string): string =>
 
 export class ComposeError extends Error {
   readonly code = 'ERR_COMPOSE';
-  /** They quote the user's text, so one may contain line breaks and other control characters. */
+  /** The problems quote the user's text, so they may contain line breaks and other control characters. */
   readonly problems: readonly string[];
 
   constructor(...problems: readonly string[]) {

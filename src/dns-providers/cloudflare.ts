@@ -37,7 +37,7 @@ interface StoredRecord {
 /** What all users of one provider share. */
 export interface CloudflareState {
   zoneId?: string;
-  /** On the monotonic clock. */
+  /** The end of the pause, on the monotonic clock. */
   pausedUntilMs?: number;
 }
 
@@ -68,7 +68,7 @@ function caller(clock: Clock, { url, token, ca }: CloudflareAccess, state: Cloud
   };
 }
 
-/** For one round of work, whose calls do not overlap. */
+/** Creates a zone for one round of work, whose calls do not overlap. */
 export function cloudflareZone(
   clock: Clock,
   { zone, ttlSeconds }: DnsProvider,

@@ -6,14 +6,14 @@ import type { DnsProvider } from './settings.js';
 import type { DnsZone } from './zone.js';
 
 export interface DnsNetwork {
-  /** For one round of work: it may answer from what it read a few seconds ago. */
+  /** Returns a zone for one round of work. It may answer from data that it read a few seconds ago. */
   zone(provider: DnsProvider): Promise<DnsZone>;
   /** Whether every name server of the zone that answers has these TXT values. Rejects if none is found or answers. */
   isPublished(provider: DnsProvider, name: string, values: readonly string[]): Promise<boolean>;
 }
 
 export function dnsNetwork(deps: { readonly clock: Clock; readonly random: Random }): DnsNetwork {
-  /** By the provider's Secret, so a changed one starts afresh. */
+  /** The states are keyed by the provider's Secret, so a changed Secret gets a new state. */
   const states = new WeakMap<object, CloudflareState>();
   return {
     async zone(provider) {

@@ -47,7 +47,7 @@ export interface DnsProvider {
   readonly zone: string;
   /** The names that may be changed, with their subdomains. */
   readonly domains: readonly string[];
-  /** Whose hosts may be changed; `*` stands for all namespaces. */
+  /** The namespaces whose hosts may be changed; `*` means all namespaces. */
   readonly namespaces: readonly string[];
   readonly purposes: readonly Purpose[];
   readonly ttlSeconds: number;

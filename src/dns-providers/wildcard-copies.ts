@@ -11,7 +11,7 @@ import { isWithin, type DnsProvider } from './settings.js';
 import { ANSWER_TYPES, markerOf, type DnsZone, type RecordChange } from './zone.js';
 
 const NOTE = 'skein-copy';
-/** Names that are looked at, from the host upwards. */
+/** The maximum number of names to check, from the host upwards. */
 const MAX_LEVELS = 8;
 
 const ancestorOf = (host: string, level: number) => host.split('.').slice(level).join('.');

@@ -42,7 +42,7 @@ export class DnsProviderError extends Error {
 export const aliasError = (names: readonly string[]) =>
   new DnsProviderError(`${names.join(' or ')} has a CNAME record, which skein does not replace or follow`);
 
-/** The name of the TXT record that says which cluster wrote a host's addresses. */
+/** The name of the TXT record that identifies the cluster that wrote a host's addresses. */
 export const markerOf = (host: string) =>
   host.startsWith('*.') ? `_skein-wildcard${host.slice(1)}` : `_skein.${host}`;
 

@@ -27,7 +27,7 @@ export function followRenewals(server: Server, firstCa: string, renewals: TlsRen
   let remaining: readonly X509Certificate[] | undefined;
   const check = (socket: TLSSocket) => {
     if (!remaining) return;
-    // By signature, not by the issuer's name: the old CA can sign an intermediate with any name.
+    // The check uses the signature, not the issuer's name, because the old CA can sign an intermediate with any name.
     const { raw } = (socket.getPeerCertificate() as { readonly raw?: Buffer } | null) ?? {};
     const certificate = raw && new X509Certificate(raw);
     if (!remaining.some(({ publicKey }) => certificate?.verify(publicKey))) socket.destroy();
@@ -36,8 +36,8 @@ export function followRenewals(server: Server, firstCa: string, renewals: TlsRen
     if (!socket.authorized) return;
     verified.add(socket);
     socket.once('close', () => verified.delete(socket));
-    // Its handshake may have begun before the CA was dropped. After this turn, so that the server has set the socket
-    // up.
+    // The handshake may have begun before the CA was dropped. The check waits for the next tick, so that the server has
+    // set the socket up.
     if (remaining) process.nextTick(check, socket);
   });
   const renew = (next: TlsMaterial) => {

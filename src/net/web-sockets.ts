@@ -1,13 +1,13 @@
-/** The library of WebSockets, loaded when somebody first opens one: on most agents nobody does. */
+/** The WebSocket library, loaded when the first WebSocket is opened; most agents never open one. */
 import { createRequire } from 'node:module';
 import type * as Ws from 'ws';
 
 export const webSockets = (): typeof Ws => createRequire(import.meta.url)('ws') as typeof Ws;
 
 /**
- * For a server made with `autoPong: false`. The library would queue a pong for every ping of a client that reads
- * nothing. Here one is under way at a time, and of the pings that come meanwhile only the last is answered (RFC 6455,
- * 5.5.3).
+ * Answers pings for a server created with `autoPong: false`. The library would queue a pong for every ping of a client
+ * that reads nothing. Here one pong is in flight at a time, and only the last ping that arrives meanwhile is answered
+ * (RFC 6455, 5.5.3).
  */
 export function answerPings(client: Ws.WebSocket): void {
   let sending = false;

@@ -1,18 +1,19 @@
 /**
- * How long what is due has to wait for its turn, by the names that prom-client gives these figures. Its own way to
- * measure wakes the process a hundred times a second; this one looks when it is awake anyway.
+ * Event loop lag, under prom-client's metric names. prom-client's own measurement wakes the process a hundred times a
+ * second; this one samples when the process is awake anyway.
  */
 import { createHistogram } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
 import type { Clock } from '../base/clock.js';
 
 /**
- * As heartbeats: the most frequent interval of a process sets the beat of all others (`base/coalesced-intervals.ts`).
+ * The sampling interval. It equals that of heartbeats, because a process's shortest interval paces all others
+ * (`base/coalesced-intervals.ts`).
  */
 const LOOK_MS = 250;
-/** Looks come a little early or late by themselves. */
+/** The tolerance for samples, which normally run a little early or late. */
 const INEXACT_MS = 25;
-/** For how long a wait is told. */
+/** The window after which the measured lags are reset. */
 const TOLD_MS = 60_000;
 
 export function measureEventLoop(registry: Registry, clock: Clock): void {

@@ -44,7 +44,7 @@ function wrap(logger: Pino): Logger {
 /** The line's own keys, which a field must not repeat. */
 const OWN_KEYS = new Set(['level', 'time', 'message']);
 
-/** JSON knows nothing of errors, and a key that comes twice is read differently by every reader. */
+/** JSON has no representation for errors, and parsers differ in how they read a duplicate key. */
 function readable(fields: LogFields): LogFields {
   return Object.fromEntries(
     Object.entries(fields).map(([key, value]) => [

@@ -110,7 +110,7 @@ export class OtlpTracer implements Tracer, Service {
     return this.span(name, options, this.id(16), undefined, links);
   }
 
-  /** The next batch goes as soon as this one is through. */
+  /** The next batch is sent as soon as this one completes. */
   private send(): Promise<void> {
     this.sending ??= this.sendWaiting().finally(() => (this.sending = undefined));
     return this.sending;
@@ -153,7 +153,7 @@ export class OtlpTracer implements Tracer, Service {
     }
   }
 
-  /** Once until it works again. */
+  /** Logs one warning until sending works again. */
   private complain(why: string): void {
     if (!this.complained) this.deps.log.warn('the collector takes no traces', { endpoint: this.url, error: why });
     this.complained = true;
@@ -174,7 +174,7 @@ export class OtlpTracer implements Tracer, Service {
     const spanId = this.id(8);
     const nowMs = clock.monotonicMs();
     const fromMs = beganMs ?? nowMs;
-    // The day's clock says when, the monotonic one how long.
+    // The wall clock gives the start time, and the monotonic clock the duration.
     const startMs = clock.nowMs() - (nowMs - fromMs);
     let all = attributes;
     let ended = false;

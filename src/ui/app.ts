@@ -17,7 +17,7 @@ import { Usage } from './net/usage.js';
 import { Dialogue } from './dialogue.js';
 import { Router } from './router.js';
 
-/** Collections are followed this long after their last view has gone. */
+/** How long a collection is still watched after its last view has closed. */
 const LINGER_MS = 60_000;
 
 /** Where the chosen namespace is kept while the tab is open. */

@@ -1,11 +1,11 @@
-/** What the page asks before it does something, and tells after it. */
+/** The confirmations that the page shows before an action, and the notices after it. */
 import { signal } from '@preact/signals';
 import type { PageClock } from './page-clock.js';
 
 export interface Question {
   readonly title: string;
   readonly text: readonly string[];
-  /** What the button says that does it. */
+  /** The label of the confirm button. */
   readonly yes: string;
   readonly answer: (yes: boolean) => void;
 }
@@ -46,7 +46,7 @@ export class Dialogue {
     this.notices.value = this.notices.value.filter((one) => one.id !== id);
   }
 
-  /** Does something and tells how it went. Resolves with whether it worked. */
+  /** Runs an action and shows its result. Resolves with whether it succeeded. */
   async act(done: string, run: () => Promise<unknown>): Promise<boolean> {
     try {
       await run();

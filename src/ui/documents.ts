@@ -9,7 +9,7 @@ export interface DiffLine {
   readonly text: string;
 }
 
-/** Without what every write moves, and what is for programs. */
+/** The object as YAML, without the fields that change on every write or are meant for programs. */
 export function yamlOf({ apiVersion, kind, metadata, ...rest }: KubeObject): string {
   const { managedFields: _, resourceVersion: __, generation: ___, annotations, ...shown } = metadata;
   const { [LAST_APPLIED]: ____, ...notes } = annotations ?? {};
@@ -17,7 +17,7 @@ export function yamlOf({ apiVersion, kind, metadata, ...rest }: KubeObject): str
   return yamlText({ apiVersion, kind, metadata: metadataShown, ...rest });
 }
 
-/** What people write of an object: its controllers' word on it is left out. */
+/** The object as users write it, without the status that its controllers report. */
 export const draftOf = (object: KubeObject): string => yamlOf({ ...object, status: undefined } as KubeObject);
 
 export const yamlText = (value: unknown): string => stringify(value, { lineWidth: 0, version: '1.1' });
@@ -31,7 +31,7 @@ export function differences(before: string, after: string): DiffLine[] {
   );
 }
 
-/** With this many unchanged lines around each change; `undefined` stands for those that are left out. */
+/** Keeps `around` unchanged lines around each change; `undefined` marks omitted lines. */
 export function shortened(lines: readonly DiffLine[], around = 3): (DiffLine | undefined)[] {
   const near = lines.map(() => false);
   for (const [i, { sign }] of lines.entries()) {

@@ -94,7 +94,7 @@ function Namespaces(): JSX.Element {
   const { namespace, api } = useApp();
   const found = useObjects(NAMESPACES);
   const names = found.all.value.map(({ metadata }) => metadata.name ?? '').toSorted();
-  // Who may not list them has to know the name; a ServiceAccount mostly sees its own.
+  // A user who may not list namespaces has to know the name; a ServiceAccount mostly sees its own.
   const forbidden = found.failure.value?.code === 403 && names.length === 0;
   useEffect(() => {
     if (forbidden && namespace.value === '') namespace.value = homeOf(api.token.value) ?? '';
@@ -147,7 +147,8 @@ function PeerInUse(): JSX.Element {
 }
 
 /**
- * The browser may refuse other peers' certificates until somebody has looked at them: a page of their own is the way.
+ * The browser may reject other peers' certificates until the user has reviewed them, which takes opening each peer's
+ * own page.
  */
 function Silence(): JSX.Element | null {
   const { link, api, router } = useApp();

@@ -1,4 +1,4 @@
-/** Keys that work everywhere but where somebody writes. */
+/** Keyboard shortcuts that work everywhere except in text inputs. */
 import type { App } from './app.js';
 
 const PLACES: Readonly<Record<string, string>> = {
@@ -28,7 +28,7 @@ export function listenToKeys({ router, clock }: Pick<App, 'router' | 'clock'>): 
   let goneMs = 0;
   /** Returns whether the key was for this. */
   const take = ({ key, target }: { readonly key: string; readonly target: HTMLElement }): boolean => {
-    // From the filter into the list; there the keys go from row to row.
+    // These keys move the focus from the filter into the list, and there from row to row.
     if (target.matches('[data-filter]')) return (key === 'ArrowDown' || key === 'Enter') && firstRow();
     if (target.matches('input:not([type=checkbox]), textarea, select') || target.closest('.screen, dialog'))
       return false;

@@ -30,7 +30,7 @@ const DOORS: readonly Door[] = [
   { path: 'apply', title: 'Apply' },
 ];
 
-/** What the first view does not need comes after it. */
+/** The delay before loading what the first view does not need. */
 const LOAD_ALL_MS = 3_000;
 
 function viewOf([door = '', ...at]: readonly string[]): JSX.Element {

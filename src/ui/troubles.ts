@@ -6,7 +6,7 @@ import { CLAIMS, DEPLOYMENTS, EVENTS, JOBS, NODES, PODS, SERVICES } from './kind
 import type { Trouble } from './model/trouble.js';
 import { troubles } from './model/troubles.js';
 
-/** What takes too long is looked for this often. */
+/** The interval between checks for things that take too long. */
 const EVERY_MS = 5_000;
 
 export function useTroubles(): { readonly found: readonly Trouble[]; readonly complete: boolean } {

@@ -53,7 +53,7 @@ export const scale = ({ api }: App, object: WorkloadObject, replicas: number): P
     body: { spec: { replicas } },
   });
 
-/** As `kubectl rollout restart`. */
+/** Restarts a workload as `kubectl rollout restart` does. */
 export const restart = ({ api, clock }: App, object: WorkloadObject): Promise<unknown> => {
   const annotations = { 'kubectl.kubernetes.io/restartedAt': rfc3339(clock.nowMs()) };
   return api.json(pathTo(object), {

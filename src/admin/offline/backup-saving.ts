@@ -1,4 +1,4 @@
-/** Saves a backup as it comes from a peer, and reads it again from disk. */
+/** Saves a backup as it arrives from a peer, and reads it back from disk. */
 import { createReadStream } from 'node:fs';
 import { link, open, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -30,7 +30,7 @@ export async function saveBackup(
   try {
     const summary = await summaryOf((count) => copied(source, handle, sealer, count));
     await handle.sync();
-    // Unlike a rename, this fails when somebody else made the file meanwhile.
+    // Unlike a rename, this fails if another process created the file in the meantime.
     await link(partial, file);
     await syncDirectory(dirname(file));
     return summary;

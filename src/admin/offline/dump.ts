@@ -6,7 +6,7 @@ import { REGISTRY_OBJECT } from '../../store/replication/peer-registry.js';
 import { objectsIn, type StoredObject, type StoreProblem } from './store-files.js';
 
 export interface DumpSelection {
-  /** As people write it: `deploy`, `deployments.apps`, `Deployment`; all types by default. */
+  /** The type as users write it: `deploy`, `deployments.apps`, `Deployment`; all types by default. */
   readonly type?: string;
   readonly name?: string;
   readonly namespace?: string;
@@ -15,13 +15,13 @@ export interface DumpSelection {
 
 export interface DumpEvents {
   onProblem(problem: StoreProblem): void;
-  /** A Secret that was not asked for. */
+  /** Called for a Secret that was not requested. */
   onSecret(): void;
 }
 
 const DEFINITIONS = 'customresourcedefinitions';
 
-/** With `apiVersion` and `kind`, and without the bookkeeping of who manages which field. */
+/** Yields the objects with `apiVersion` and `kind`, and without `managedFields`. */
 export async function* dumpObjects(
   path: string,
   selection: DumpSelection,
@@ -48,7 +48,7 @@ interface Kind {
 
 const apiVersionOf = (group: string, version: string) => (group === '' ? version : `${group}/${version}`);
 
-/** By resource and group, the version that is stored: built-in kinds, and those that definitions in the store make. */
+/** The stored version by resource and group, for built-in kinds and for those of the definitions in the store. */
 async function kindsOf(path: string): Promise<Map<string, Kind>> {
   const kinds = new Map<string, Kind>();
   for (const info of KindRegistry.load().all()) {

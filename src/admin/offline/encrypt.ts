@@ -34,7 +34,7 @@ export async function encryptStore(dataDir: string): Promise<number | undefined>
       batch.push({ type: 'put', key, value });
       if (batch.length >= BATCH) await flush();
     }
-    // Last: it says that all is done.
+    // This record is written last, because it marks the work as complete.
     if (note) batch.push({ type: 'put', key: META, value: note });
     await flush();
     await level.compact();

@@ -33,7 +33,7 @@ export const isContext = (stored: StoredObject): boolean =>
   isOf(stored, PERSISTENTVOLUMES) || isOf(stored, VOLUMESNAPSHOTCONTENTS);
 
 export class NewMachines {
-  /** Those that get data, and those whose data the backup lacks; filled by {@link rewrite}. */
+  /** The claims that get data, and those whose data the backup lacks; filled by {@link rewrite}. */
   readonly claims: RestoredClaim[] = [];
   readonly missing: string[] = [];
   readonly schedules: string[] = [];

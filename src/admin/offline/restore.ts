@@ -62,8 +62,8 @@ export function checkVacant(dataDir: string, replace: boolean): string[] {
 }
 
 /**
- * Nothing is changed unless the whole backup is good. With `replace` what the directory holds of a cluster is put aside
- * and kept. Throws `BackupUnreadable`, {@link NotEmpty}, or what the file system says.
+ * Changes nothing unless the whole backup is valid. With `replace`, the directory's existing cluster data is moved
+ * aside and kept. Throws `BackupUnreadable`, {@link NotEmpty}, or the file system's error.
  */
 export async function restore(
   file: string,

@@ -35,12 +35,12 @@ export interface StoreReport {
   readonly objects: number;
   readonly tombstones: number;
   readonly frames: number;
-  /** Undefined when nothing tells. */
+  /** Undefined if the format cannot be determined. */
   readonly format: number | undefined;
   readonly revision: number | undefined;
 }
 
-/** With Secrets readable where the key is beside the store. What cannot be opened stays as it is. */
+/** Opens the store, and decrypts Secrets if the key is beside it. Values that cannot be decrypted stay as they are. */
 async function openView(path: string, repair = false): Promise<StoreView> {
   const key = await readStoreKey(dirname(path));
   const view = await viewStore(path, { repair });
@@ -60,7 +60,7 @@ export function storePathOf(dataDir: string): string {
 }
 
 /**
- * Checks every file, every checksum, every record and that the log has no gap. Problems are told as they are found.
+ * Checks every file, every checksum, every record and that the log has no gap. Reports problems as they are found.
  * Rejects when an agent is using the store.
  */
 export async function verifyStore(path: string, onProblem: (problem: StoreProblem) => void): Promise<StoreReport> {
@@ -161,8 +161,8 @@ export interface StoredObject {
 }
 
 /**
- * The objects of a store in key order, as they are stored; what the log has beyond them is in place already. Values
- * that cannot be read are told and left out. Rejects when an agent is using the store.
+ * The objects of a store in key order, as they are stored, with newer changes from the log applied. Unreadable values
+ * are reported and skipped. Rejects when an agent is using the store.
  */
 export async function* objectsIn(
   path: string,

@@ -52,7 +52,7 @@ class Collector {
   }
 }
 
-/** Every path of a value that stands on one side only, itself included. */
+/** Every path of a value that exists on one side only, including its own path. */
 function everything(type: OwnedType, value: unknown): FieldSet {
   const known = resolved(type, value);
   switch (known.kind) {
@@ -98,7 +98,7 @@ function everyItem(type: KeyedListType | SetType, list: readonly unknown[]): Fie
   return nodeOf(true, children) ?? EMPTY_SET;
 }
 
-/** The items by their elements; undefined when one cannot be told from others. */
+/** The items by their path elements; undefined if an item cannot be distinguished from the others. */
 function indexItems(type: KeyedListType | SetType, list: readonly unknown[]): Map<string, unknown[]> | undefined {
   const index = new Map<string, unknown[]>();
   try {
@@ -239,7 +239,7 @@ function compareItems(
   return { changed: everything(type.items, after[0]), removed: undefined };
 }
 
-/** Compares two objects. Fields of the root that `isIgnored` names are not looked at. */
+/** Compares two objects, skipping the root fields that `isIgnored` names. */
 export function compareObjects(
   type: OwnedType,
   before: object,

@@ -23,7 +23,7 @@ export const NO_MANAGERS: Managers = Object.freeze([]);
 /** Upstream's limit of Update entries; what is older is merged per version. */
 export const MAX_UPDATE_MANAGERS = 10;
 export const MERGED_MANAGER = 'ancient-changes';
-/** Owns what an object had before its first apply, when nobody's ownership was known. */
+/** The manager that owns what an object had before its first apply, when no ownership was known. */
 export const BEFORE_APPLY_MANAGER = 'before-first-apply';
 
 /** The entry's paths. Entries that came through {@link parseManagers} or were made here hold canonical sets. */

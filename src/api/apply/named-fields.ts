@@ -45,9 +45,9 @@ export function withNamedFields(type: OwnedType | undefined, set: FieldSet): Fie
 }
 
 /**
- * A set that was made under another schema: paths inside what is one value now become that value. Identical when
- * nothing changed. (Of what was one value and is taken apart now, only the value itself stays owned: a bare path cannot
- * be told from an owned empty map, and claiming what others own would make conflicts.)
+ * Adapts a set that was made under another schema: paths inside what is now atomic become the path of that value.
+ * Returns the same set if nothing changed. (If an atomic value has become granular, only the value itself stays owned:
+ * a bare path cannot be distinguished from an owned empty map, and claiming what others own would cause conflicts.)
  */
 export function fittedTo(type: OwnedType | undefined, set: FieldSet): FieldSet {
   let changed: Children | undefined;

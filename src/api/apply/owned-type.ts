@@ -18,8 +18,8 @@ export interface StructField {
   readonly element: string;
   readonly type: OwnedType;
   /**
-   * What Go has where JSON shows nothing (an empty struct, a zero, null): such a field is never absent, so nobody comes
-   * to own it by filling it in. Undefined: the field can be absent.
+   * Go's value for a field that the JSON omits (an empty struct, a zero, null). Such a field is never absent, so no
+   * manager gains ownership by filling it in. Undefined if the field can be absent.
    */
   readonly absent: unknown;
 }
@@ -42,7 +42,7 @@ export interface KeyedListType {
   readonly kind: 'keyed';
   /** Sorted. */
   readonly keys: readonly string[];
-  /** What stands before each key's value in a path element. */
+  /** The text before each key's value in a path element. */
   readonly prefixes: readonly string[];
   readonly defaults: readonly unknown[];
   readonly items: OwnedType;
@@ -160,7 +160,7 @@ export function put(map: Record<string, unknown>, name: string, value: unknown):
 export const resolved = (type: OwnedType, value: unknown): Exclude<OwnedType, DeducedType> =>
   type.kind !== 'deduced' ? type : isRecord(value) ? DEDUCED_MAP : ANY_LEAF;
 
-/** An item that cannot be told from others: why. */
+/** The reason why an item cannot be distinguished from the others. */
 export class ItemError extends Error {}
 
 /** The path element of a list's item. Throws {@link ItemError}. */

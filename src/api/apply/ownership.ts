@@ -24,10 +24,10 @@ import { fittedTo, withNamedFields } from './named-fields.js';
 import type { OwnedType } from './owned-type.js';
 import { fieldElement } from './path-element.js';
 
-/** Which paths a (sub)resource writes at all: what it resets or ignores is owned by nobody through it. */
+/** The paths that a (sub)resource can write. No manager owns through it the paths that it resets or ignores. */
 export type WrittenPaths = { readonly allBut: FieldSet } | { readonly only: FieldSet };
 
-/** Never owned: identity and bookkeeping. */
+/** Identity and bookkeeping fields, which are never owned. */
 const NEVER_OWNED: FieldSet = Object.freeze({
   'f:apiVersion': EMPTY_SET,
   'f:kind': EMPTY_SET,
@@ -45,7 +45,7 @@ const NEVER_OWNED: FieldSet = Object.freeze({
   }),
 });
 
-/** How the other versions of a resource look at an object. Entries of unknown versions are dropped. */
+/** How an object appears in the other versions of its resource. Entries of unknown versions are dropped. */
 export interface Versions {
   /** Undefined: there is no such version (any more). */
   typeOf(apiVersion: string): OwnedType | undefined;
@@ -113,8 +113,8 @@ const fitted = (managers: Managers, versions: Versions): Managers =>
     : managers;
 
 /**
- * The entries after `by` changed `before` into `after`. Identical to `managers` when nobody's ownership changes and
- * `by` changed nothing; its time moves with every change of a value it makes.
+ * The entries after `by` changed `before` into `after`. Returns `managers` itself if no ownership changes and `by`
+ * changed nothing. The time of `by` is updated whenever it changes a value.
  */
 export function trackUpdate(
   managers: Managers,
@@ -196,15 +196,15 @@ export function applyConfiguration<T extends object>(
   const mine = difference(set, NEVER_OWNED);
   const same = last !== undefined && last.apiVersion === by.apiVersion && sameSet(setOf(last), mine);
   const { changed, removed } = comparisons.at(by.apiVersion) ?? NO_CHANGES;
-  // The time is that of the last change of a value: an apply that only comes to share fields has none.
+  // The time is that of the last change of a value: an apply that only starts sharing fields does not set it.
   const still = isEmptySet(changed) && isEmptySet(removed);
   if (!isEmptySet(mine)) entries.push(still && same ? last : entryOf(by, mine, still ? last?.time : now));
   return { ok: true, object, managers: sortEntries(entries) };
 }
 
 /**
- * Takes out what the applier applied last time, does not apply now and nobody else owns. What it never owned stays,
- * unless it is inside an item or struct that goes.
+ * Removes the fields that the applier applied last time, does not apply now and no other manager owns. Fields that it
+ * never owned stay, unless they are inside a removed item or struct.
  */
 function prune<T extends object>(
   merged: T,
@@ -243,7 +243,7 @@ function prune<T extends object>(
   return at((removePaths(type, whole, gone, 'nothing') ?? {}) as T, lastVersion, by.apiVersion);
 }
 
-/** The paths of a configuration that are still as it says in `live`: what client-side apply may be taken to own. */
+/** The paths of a configuration whose values are unchanged in `live`. Client-side apply can be assumed to own these. */
 export function unchangedSince(type: OwnedType, config: object, live: object): FieldSet {
   const { changed, removed } = compareObjects(type, config, live);
   return difference(difference(presentFields(type, config), changed), removed);

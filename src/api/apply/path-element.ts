@@ -6,7 +6,7 @@ import { isRecord } from '../../base/is-record.js';
 export const fieldElement = (name: string): string => `f:${name}`;
 export const valueElement = (value: unknown): string => `v:${stringifyJson(value)}`;
 
-/** What comes before each value in the element of an associative list's item. `keys` must be sorted. */
+/** The text before each value in the path element of an associative list's item. `keys` must be sorted. */
 export const keyPrefixes = (keys: readonly string[]): readonly string[] =>
   keys.map((key, i) => `${i === 0 ? 'k:{' : ','}${JSON.stringify(key)}:`);
 

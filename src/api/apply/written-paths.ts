@@ -39,7 +39,7 @@ export function writtenThrough(info: ResourceInfo, subresource: string): Written
     if (subresource === 'status') return info.custom ? ONLY_STATUS : ALL_BUT_SPEC;
     return subresource === 'scale' ? EVERYTHING : ALL_BUT_STATUS;
   }
-  // Its spec never changes after creation, so nobody owns it.
+  // The spec never changes after creation, so no manager owns it.
   if (groupResourceOf(info) === 'certificatesigningrequests.certificates.k8s.io') return allBut('spec', 'status');
   return info.subresources.has('status') ? ALL_BUT_STATUS : EVERYTHING;
 }

@@ -1,4 +1,4 @@
-/** Where OIDC sign-in is configured, and what a peer tells `skein login` and the dashboard about it. */
+/** Where OIDC sign-in is configured, and what a peer reports about it to `skein login` and the dashboard. */
 
 export const AUTHENTICATION_NAMESPACE = 'kube-system';
 /** The ConfigMap that administrators write. */
@@ -6,7 +6,7 @@ export const AUTHENTICATION_NAME = 'skein-authentication';
 /** The ConfigMap in which peers keep the issuers' public keys. */
 export const ISSUER_KEYS_NAME = 'skein-authentication-keys';
 
-/** GET answers {@link LoginSettings}, or 404 when nobody signs in interactively. */
+/** GET returns {@link LoginSettings}, or 404 if there is no interactive sign-in. */
 export const LOGIN_PATH = '/skein/v1/login';
 /** POST of a {@link Grant} answers {@link GrantedTokens}. */
 export const LOGIN_TOKEN_PATH = `${LOGIN_PATH}/token`;

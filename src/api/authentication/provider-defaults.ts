@@ -3,16 +3,16 @@ import type { LoginSettings } from './login.js';
 
 export type ConfiguredLogin = Omit<LoginSettings, 'scopes'> & { readonly scopes?: readonly string[] | undefined };
 
-/** From the discovery document. */
+/** Facts from the provider's discovery document. */
 export interface ProviderFacts {
   readonly scopesSupported?: readonly unknown[] | undefined;
-  /** It has the fields that Entra ID adds. */
+  /** Whether the document has the fields that Entra ID adds. */
   readonly isEntra?: boolean;
 }
 
 const BASIC_SCOPES = ['openid', 'email', 'profile'];
 const OFFLINE = 'offline_access';
-/** These two are also known while the peer cannot fetch the discovery document. */
+/** These two providers are recognized even while the peer cannot fetch the discovery document. */
 const GOOGLE = 'https://accounts.google.com';
 const ENTRA = 'https://login.microsoftonline.com/';
 

@@ -10,11 +10,11 @@ import { compareText } from '../../base/text-order.js';
 import { BackupError, type ListedBackup, type Part } from './resources.js';
 
 export const MANIFEST_FILE = 'backup.json';
-/** As `skein backup` writes it. */
+/** The file in the format that `skein backup` writes. */
 export const STORE_FILE = 'cluster.backup';
 export const OBJECTS_FILE = 'objects.json';
 export const IMAGES_FILE = 'images.tar';
-/** As `skein volume save` names it. */
+/** The file name that `skein volume save` uses. */
 export const volumeFile = (namespace: string, claim: string): string => `${namespace}.${claim}.tar`;
 
 export interface BackupName {
@@ -60,7 +60,7 @@ export interface StoredBackup extends BackupName {
   /** The snapshot with the manifest; undefined while the backup runs, and if it was interrupted. */
   readonly manifest: string | undefined;
   readonly parts: readonly string[];
-  /** The names of the parts' files. Only the manifest says which of them are whole. */
+  /** The file names of the parts. Only the manifest records which of them are complete. */
   readonly files: readonly string[];
   readonly complete: boolean;
   /** The namespaces that had a problem, if the backup has all of every other one. */
@@ -152,7 +152,7 @@ export function candidates(backups: readonly StoredBackup[], id: string | undefi
 export const problemText = ({ namespace, claim, message }: Problem): string =>
   claim === undefined ? message : `claim ${namespace}/${claim}: ${message}`;
 
-/** For whoever restores from the backup. */
+/** The warning for a user who restores from the backup. */
 export const restoreWarning = (problem: Problem): string =>
   `${problem.isWarning ? 'when the backup was taken' : 'the backup is incomplete'}: ${problemText(problem)}`;
 

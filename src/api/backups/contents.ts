@@ -20,14 +20,14 @@ export const objectsOf = <T extends KubeObject>(all: readonly StoredObject[], re
 
 export type ClaimData =
   | 'saved'
-  /** By its annotation. It is restored empty. */
+  /** The claim is skipped by its annotation, and is restored empty. */
   | 'skipped'
-  /** It goes with its pod. */
+  /** The claim is deleted with its pod. */
   | 'transient'
-  /** Somebody else keeps the data: a CSI driver, an NFS server. */
+  /** An external system keeps the data: a CSI driver, an NFS server. */
   | 'foreign'
   | 'restoring'
-  /** It was bound, but its PersistentVolume is gone or belongs to another claim. */
+  /** The claim was bound, but its PersistentVolume is gone or belongs to another claim. */
   | 'lost'
   | 'unbound';
 

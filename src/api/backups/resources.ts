@@ -45,7 +45,7 @@ export const hasBackupCode = (error: unknown, code: BackupError['code']): boolea
   error instanceof BackupError && error.code === code;
 
 export interface BackupTarget {
-  /** As restic's `--repo`; that of an S3 target may end with `?bucket-lookup=dns` or `path`. */
+  /** The URL as for restic's `--repo`. An S3 target's URL may end with `?bucket-lookup=dns` or `path`. */
   readonly url: string;
   readonly secretName: string;
   readonly region?: string;
@@ -59,7 +59,7 @@ export const RETENTION_PERIODS = ['last', 'hourly', 'daily', 'weekly', 'monthly'
 export type Retention = { readonly [period in (typeof RETENTION_PERIODS)[number]]?: number };
 export const DEFAULT_RETENTION: Retention = { last: 3, daily: 7, weekly: 4, monthly: 6 };
 export const DEFAULT_TRIAL_SCHEDULE = '@weekly';
-/** As `trialSchedule`. */
+/** A value for `trialSchedule`. */
 export const NEVER = 'never';
 
 export interface BackupScheduleSpec {
@@ -83,7 +83,7 @@ export interface Run {
   readonly endTime?: string;
   /** Runs in a row that did not succeed, this one included. */
   readonly failures?: number;
-  /** Of a run that succeeded: how many claims had a problem, which `message` tells. */
+  /** For a successful run, the number of claims that had a problem; `message` describes it. */
   readonly warnings?: number;
 }
 
@@ -128,7 +128,7 @@ export interface Part {
 export interface RestoredClaim {
   readonly namespace: string;
   readonly name: string;
-  /** Only this very claim gets the data. */
+  /** Only the claim with this uid gets the data. */
   readonly uid: string;
   /** Where the volume was. */
   readonly node: string;

@@ -1,6 +1,6 @@
 /**
  * A claim that is restored names its BackupRestore as `dataSourceRef`, and stays Pending until its data is on its node.
- * Anybody can write that reference, so it grants nothing: the restore's status says which claims get data. Pure.
+ * Any user can write that reference, so it grants nothing: the restore's status lists the claims that get data. Pure.
  */
 import { grantedOf, requestOf } from '../storage/claims.js';
 import type { PersistentVolumeClaim } from '../types/core-v1.js';

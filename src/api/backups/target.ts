@@ -28,8 +28,8 @@ export type Location =
 const MAX_URL_LENGTH = 1024;
 const S3 = /^s3:(?:https?:\/\/)?(?:[a-z\d][a-z\d.-]*|\[[\da-f:]+\])(?::(\d{1,5}))?\/(\w[\w./-]*)$/i;
 /**
- * Whether the bucket's name goes into the host name or the path. In the URL, it needs no new field in existing
- * clusters.
+ * Whether the bucket's name goes into the host name or the path. The option is part of the URL, so that existing
+ * clusters need no new field.
  */
 const [LOOKUP_OPTION, BUCKET_LOOKUPS] = ['?bucket-lookup=', ['dns', 'path']] as const;
 const SFTP_URL = /^sftp:\/\/(\w[\w.-]*)@([a-z\d][a-z\d.-]*|\[[\da-f:]+\])(?::(\d{1,5}))?\/([\w./][\w./-]*)$/i;
@@ -71,8 +71,8 @@ export function hostKeyIn(text: string): string {
 }
 
 /**
- * Throws {@link BackupError}. Without keys of its own, restic would look for the machine's, at its cloud's metadata
- * server too.
+ * Throws {@link BackupError}. Without keys of its own, restic would search for the machine's credentials, including at
+ * the cloud's metadata server.
  */
 export function checkCredentials(location: Location, credentials: Credentials): void {
   const needed = location.type === 's3' ? (['accessKeyId', 'secretAccessKey'] as const) : (['sshKey'] as const);

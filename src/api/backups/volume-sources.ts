@@ -10,14 +10,14 @@ export const OUTDATED_COPY_HEADER = 'skein-outdated-copy';
 
 export interface VolumeSource {
   readonly node: string;
-  /** Set if its copy may lack the last writes, and says why that is the best there is. */
+  /** Set if the copy may lack the last writes; explains why no better source exists. */
   readonly warning?: string;
 }
 
 /**
- * In the order to try them: the node that wrote last, then the final copies of a volume that nobody holds. Other copies
- * count only if that node was removed, because pods would then start from them too. Throws {@link BackupError} if there
- * is none.
+ * Returns the sources in the order to try them: the node that wrote last, then the final copies of a volume that no
+ * node holds. Other copies count only if that node was removed, because pods would then start from them too. Throws
+ * {@link BackupError} if there is none.
  */
 export function sourcesOf(volume: PersistentVolume, lease: Lease | undefined, nodes: readonly Node[]): VolumeSource[] {
   const nodeNamed = (name: string) => nodes.find(({ metadata }) => metadata.name === name);

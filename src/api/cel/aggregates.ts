@@ -25,7 +25,7 @@ function buildElement(compiler: Builder, { value, optional }: Element, scope: Sc
   return { at, type: type.kind === 'optional' ? type.element : DYN, code: unwrapped };
 }
 
-/** The one type of all parts: lists and maps may not mix, unless `mixed` says so. */
+/** The common type of all parts. Lists and maps may not mix types unless `mixed` allows it. */
 function commonType(compiler: Builder, parts: readonly Part[], mixed: boolean): CelType {
   let type: CelType | undefined;
   for (const part of parts) {

@@ -34,5 +34,5 @@ export function fieldOf(container: Value, field: string): Value {
   throw new CelError('no such overload');
 }
 
-/** Running out of steps, and bugs, end the evaluation whatever the other side says. */
+/** Running out of steps, or a bug, ends the evaluation regardless of the other operand. */
 export const isSwallowable = (error: unknown): boolean => error instanceof CelError && error.constructor === CelError;

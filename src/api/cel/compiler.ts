@@ -190,7 +190,7 @@ export class Compiler implements Builder {
     return { type, code: run };
   }
 
-  /** Also for `has()`. */
+  /** `has()` uses this too. */
   fieldType(type: CelType, field: string, at: number): CelType {
     if (type.kind === 'dyn' || type.kind === 'error' || type.kind === 'param') return DYN;
     if (type.kind === 'map') return type.value;
@@ -312,7 +312,7 @@ export class Compiler implements Builder {
     if (wrong) this.fail(at, `invalid ${name} argument`);
   }
 
-  /** Whether the expression may be a truth value; tells of it otherwise. */
+  /** Reports an error unless the expression can be a boolean. */
   requireBool(expr: Expr, { type }: Typed): void {
     if (['bool', 'dyn', 'error', 'param'].includes(type.kind)) return;
     this.fail(expr.at, `expected type 'bool' but found '${formatType(type)}'`);

@@ -39,7 +39,10 @@ const LIST = 10;
 const MAP = 30;
 const STRUCT = 40;
 
-/** By macro; the accumulator is read in every step, and `@not_strictly_false` is asked where the loop may end early. */
+/**
+ * Loop costs by macro. The accumulator is read in every step, and `@not_strictly_false` is called where the loop may
+ * end early.
+ */
 const LOOPS: Readonly<Record<string, Loop>> = {
   all: { init: 0, step: 3, result: 1 },
   exists: { init: 0, step: 4, result: 1 },
@@ -150,7 +153,7 @@ class CostEstimator {
     if ((name === 'optMap' || name === 'optFlatMap') && second) {
       const operand = this.visit(target, scope);
       const body = this.visit(second, { name: first.name, value: { place: this.root ?? null }, outer: scope });
-      // The operand is asked whether it has a value, and then for it.
+      // The operand is evaluated twice: to check that it has a value, and to get the value.
       return { cost: bounded(2 * operand.cost + body.cost + LIST + (name === 'optMap' ? 3 : 2)), type };
     }
     if (name === 'sortBy') {
@@ -181,7 +184,7 @@ class CostEstimator {
   private call(expr: Call, type: CelType, scope: Scope | undefined): Estimate {
     const { args: exprs, name } = expr;
     const args = exprs.map((arg) => this.visit(arg, scope));
-    // What stands before the dot of `ip.isCanonical(…)` is part of the name, and has no type.
+    // The text before the dot of `ip.isCanonical(…)` is part of the name, and has no type.
     const receiver = expr.target !== undefined && this.types.has(expr.target) ? expr.target : undefined;
     const full = expr.target !== undefined && receiver === undefined ? `${qualifier(expr.target)}.${name}` : name;
     const target = receiver && this.visit(receiver, scope);

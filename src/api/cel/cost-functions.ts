@@ -23,7 +23,7 @@ export interface Estimate {
   /** Steps at most, of it and all below. */
   readonly cost: number;
   readonly type: CelType;
-  /** The size of its value, where its form tells. */
+  /** The size of the value, if it follows from the expression's form. */
   readonly size?: Size | undefined;
   readonly place?: Place;
 }
@@ -32,7 +32,7 @@ export interface EstimatedCall {
   readonly target: Estimate | undefined;
   readonly args: readonly Estimate[];
   readonly exprs: readonly Expr[];
-  /** Those that the arguments' types allow. */
+  /** The overloads that the arguments' types allow. */
   readonly overloads: readonly Overload[];
 }
 
@@ -65,11 +65,11 @@ const ONE: CallEstimate = { cost: 1 };
 const knownSize = ({ size, place }: Estimate): Size | undefined =>
   size ?? (place ? { min: 0, max: place.max } : undefined);
 
-/** As operators see it, for which a scalar has the length 1. */
+/** The size for operators, which give a scalar the length 1. */
 export const sizeOf = (of: Estimate): Size =>
   knownSize(of) ?? (SCALARS.has(of.type.kind) ? { min: 1, max: 1 } : UNKNOWN);
 
-/** As library functions see it. */
+/** The size for library functions. */
 const lengthOf = (of: Estimate | undefined): Size => (of && knownSize(of)) ?? UNKNOWN;
 
 const walk = (of: Estimate | undefined, factor = PER_BYTE): CallEstimate => ({ cost: steps(lengthOf(of).max, factor) });
@@ -85,7 +85,7 @@ function itemOf({ type, place }: Estimate): Estimate | undefined {
 
 const isText = ({ type: { kind } }: Estimate) => kind === 'string' || kind === 'bytes';
 
-/** Each item is looked at once, its text with it. */
+/** Each item is visited once, including its text. */
 const perItem: Rule = ({ target }) => {
   const item = target && itemOf(target);
   if (item === undefined) return walk(target);

@@ -35,7 +35,7 @@ export interface SizedType {
   readonly max: number;
   /** Bytes of the shortest JSON. */
   readonly min: number;
-  /** By the name that expressions use. */
+  /** The fields by the name that expressions use. */
   readonly fields?: ReadonlyMap<string, SizedType>;
   readonly item?: SizedType;
   readonly key?: SizedType;

@@ -9,7 +9,7 @@ import { parseExpression, type Expr, type Issue } from './syntax.js';
 import { assignable, formatType, type CelType, type ObjectType } from './types.js';
 import { CelError, type Value } from './values.js';
 
-/** A value, or why there is none. `costExceeded` tells a run that was cut off. */
+/** A value, or the reason why there is none. `costExceeded` marks an evaluation that was cut off. */
 export type EvaluationResult =
   | { readonly ok: true; readonly value: Value }
   | { readonly ok: false; readonly message: string; readonly costExceeded: boolean };
@@ -101,7 +101,7 @@ export function maxCost(
     new Compiler(functions, variables, types).build(parsed.expr, undefined);
     return estimateCost(parsed.expr, types, functions, size);
   } catch (error) {
-    // As `compile` takes what is nested too deep.
+    // Like `compile`, this catches an expression that is nested too deeply.
     if (error instanceof RangeError) return 0;
     throw error;
   }

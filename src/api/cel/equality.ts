@@ -21,7 +21,7 @@ export function numeric(value: Value): number | bigint | undefined {
   return value instanceof CelUint ? value.value : undefined;
 }
 
-/** Is told of every step of a comparison; throws to end it. */
+/** Is notified of every step of a comparison, and throws to end it. */
 export interface Meter {
   spend(cost: number): void;
 }
@@ -92,7 +92,7 @@ function unorderedEqual(a: CelList, b: CelList, meter: Meter | undefined): boole
   return true;
 }
 
-/** What tells items of a set or of a list of type map apart, as text. */
+/** The key that identifies an item in a set or a list of type map, as text. */
 export function itemKey(list: CelList): (item: Value) => string {
   const keys = list.type?.mapKeys;
   if (list.type?.listType !== 'map' || keys === undefined) return (item) => scalarKey(item);

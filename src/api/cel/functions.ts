@@ -64,7 +64,7 @@ export class FunctionRegistry {
   }
 }
 
-/** Whether the value may be an argument for the parameter. Elements are not looked at. */
+/** Whether the value may be an argument for the parameter. Elements are not checked. */
 export function accepts(type: CelType, value: Value): boolean {
   switch (type.kind) {
     case 'dyn':

@@ -1,4 +1,6 @@
-/** Kinds' schemas as CEL types, made as far as an expression goes into them: some schemas contain themselves. */
+/**
+ * Kinds' schemas as CEL types, built only as deep as an expression accesses them, because some schemas are recursive.
+ */
 import type { SchemaNode, ScalarType } from '../schema/schema.js';
 import {
   BOOL,

@@ -10,7 +10,7 @@ const PATTERN_FUNCTIONS = new Set(['matches', 'find', 'findAll']);
 /** Counted repetitions, Unicode classes, and ranges that end beyond ASCII. */
 const EXPENSIVE = /\{(?:\d+,)?(\d+),?\}|\\[pP]|-(?:\\x|\P{ASCII})/gu;
 const UNICODE_CLASS = 100;
-/** Ignoring case goes through every character of a range. */
+/** Case folding iterates over every character of a range. */
 const WIDE_RANGE = 2_000;
 const STEPS = { compile: 20, perCharacter: 0.25 };
 

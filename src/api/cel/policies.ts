@@ -89,7 +89,7 @@ export function compilePolicyExpression(
   available: PolicyVariables,
   results?: readonly CelType[],
 ): CompileResult {
-  // Its dot makes `authorizer.requestResource` look like a field; it is a variable of its own.
+  // The dot makes `authorizer.requestResource` look like a field, but it is a separate variable.
   const types = declared(available);
   const { text, used } = withRequestResource(expression);
   if (used) types.set(REQUEST_RESOURCE, { kind: 'opaque', name: 'kubernetes.authorization.ResourceCheck' });

@@ -89,7 +89,10 @@ export function hasPart(source: string, test: (part: Expr) => boolean): boolean 
   return false;
 }
 
-/** `a.b.c` of plain selections. It is asked at each link of a chain, so a long one is not followed to its end. */
+/**
+ * The name `a.b.c` of a chain of plain selections. This is called at each link, so it does not follow a long chain to
+ * its end.
+ */
 export function qualifiedName(expr: Expr): string | undefined {
   const fields: string[] = [];
   let part = expr;
@@ -253,7 +256,7 @@ class Parser {
       return this.node({ kind: 'list', at, items: this.sequence(']', LIMITS.elements, () => this.element()) });
     }
     if (this.isAt('{')) return this.map();
-    // A leading dot says that the name is not relative to a container, and there are none.
+    // A leading dot means that the name is not relative to a container; there are no containers here.
     const expected = this.accept('.') ? 'IDENTIFIER' : OPERAND;
     if (this.token.kind !== 'name') throw this.unexpected(expected);
     const name = this.fieldName();
@@ -287,7 +290,7 @@ class Parser {
     return this.node({ kind: 'struct', at, name, fields });
   }
 
-  /** From the opening bracket to the closing one; a comma may follow the last item. */
+  /** Parses from the opening bracket to the closing one. A trailing comma is allowed. */
   private sequence<T>(closing: string, limit: number, item: () => T): T[] {
     const items: T[] = [];
     this.next++;

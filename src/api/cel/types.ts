@@ -6,7 +6,7 @@
 export interface ObjectType {
   readonly kind: 'object';
   readonly name: string;
-  /** By the name that expressions use (escaped). */
+  /** The fields by the (escaped) name that expressions use. */
   readonly fields: ReadonlyMap<string, ObjectField>;
   /** Takes any field, of the type dyn. */
   readonly open?: true;
@@ -49,7 +49,7 @@ export const NULL = simple('null');
 export const TYPE = simple('type');
 export const TIMESTAMP = simple('timestamp');
 export const DURATION = simple('duration');
-/** What a wrong subexpression has: it fits everywhere, so that one mistake is told once. */
+/** The type of an invalid subexpression. It is assignable everywhere, so that each mistake is reported once. */
 export const ERROR = simple('error');
 export const listOf = (element: CelType): CelType => ({ kind: 'list', element });
 export const mapOf = (key: CelType, value: CelType): CelType => ({ kind: 'map', key, value });
@@ -145,7 +145,7 @@ export function substitute(type: CelType, bindings: Bindings): CelType {
 
 const NULLABLE = new Set(['timestamp', 'duration', 'object', 'opaque', 'optional', 'null']);
 
-/** Whether a value of type `actual` may be where `expected` is asked for; binds parameters of `expected`. */
+/** Whether a value of type `actual` is allowed where `expected` is required; binds parameters of `expected`. */
 export function assignable(expected: CelType, actual: CelType, bindings: Bindings): boolean {
   if (expected.kind === 'param') {
     const bound = bindings.get(expected.name);

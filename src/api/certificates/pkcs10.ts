@@ -1,4 +1,4 @@
-/** Certificate signing requests (PKCS #10, RFC 2986) as far as Kubernetes' rules look into them. */
+/** Certificate signing requests (PKCS #10, RFC 2986), as far as Kubernetes' rules inspect them. */
 import 'reflect-metadata';
 import { Pkcs10CertificateRequest, SubjectAlternativeNameExtension, X509Certificate } from '@peculiar/x509';
 

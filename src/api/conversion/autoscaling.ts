@@ -154,7 +154,7 @@ function toOldStatus({ type, resource, containerResource, pods, object, external
   });
 }
 
-/** What an autoscaler without any metric goes by. */
+/** The CPU target of an autoscaler without any metric. */
 const DEFAULT_CPU_PERCENT = 80;
 
 /** What an annotation holds; undefined for what is no JSON, which upstream drops as well. */

@@ -10,8 +10,8 @@ import { BUILT_IN_VIEWS, type Conversion } from './views.js';
 
 export interface StorageView extends Conversion {
   /**
-   * Set where converting needs somebody else's answer (a conversion webhook). The synchronous functions then take only
-   * what is in the wanted version already, and throw for anything else.
+   * Set if conversion needs a remote call (a conversion webhook). The synchronous functions then accept only objects
+   * that are already in the wanted version, and throw for others.
    */
   readonly remote?: RemoteConversion;
 }

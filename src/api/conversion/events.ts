@@ -29,7 +29,7 @@ export function eventToCore(object: KubeObject): KubeObject {
 
 export function eventFromCore(stored: KubeObject): KubeObject {
   const event = renamed(stored, 'events.k8s.io/v1', FROM_CORE) as KubeObject & { eventTime?: string | null };
-  // Not optional in this API: an Event without says so.
+  // The field is not optional in this API, so an Event without it has null.
   event.eventTime ??= null;
   return event;
 }

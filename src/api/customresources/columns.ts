@@ -15,7 +15,7 @@ const AGE: CustomResourceColumnDefinition = {
     'CreationTimestamp is a timestamp representing the server time when this object was created. It is not guaranteed to be set in happens-before order across separate operations. Clients may not set this value. It is represented in RFC3339 form and is in UTC.\n\nPopulated by the system. Read-only. Null for lists. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#metadata',
 };
 
-/** Without columns of its own a definition's objects show their age. */
+/** A definition without its own columns shows the age of its objects. */
 export function printerColumns(columns: readonly CustomResourceColumnDefinition[] | undefined): PrinterColumn[] {
   return (columns === undefined || columns.length === 0 ? [AGE] : columns).map(columnOf);
 }

@@ -80,7 +80,7 @@ function checkSpec(
   if (spec === undefined || isDeepStrictEqual(spec, old?.spec)) return;
   const { group, names } = spec;
   const required = `${names?.plural ?? ''}.${group ?? ''}`;
-  // Its parts are immutable.
+  // The name is checked only on creation, because its parts are immutable.
   if (old === undefined && metadata.name && metadata.name !== required) {
     errors.invalid('metadata.name', metadata.name ?? '', 'must be spec.names.plural+"."+spec.group');
   }
@@ -207,7 +207,7 @@ function checkVersion(errors: FieldErrors, version: CustomResourceDefinitionVers
   complain(`must only contain printable UTF-8 characters; non-printable character found at index ${index}`);
 }
 
-/** As Go sees it: of all spaces only the common one can be printed. */
+/** As in Go, the ASCII space is the only printable space. */
 const UNPRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;
 
 /** Plain fields only: a path that can be found in a schema. */

@@ -17,7 +17,7 @@ const HINT =
 
 function overBudget(what: string, cost: number, limit: number): string {
   const factor = cost / limit;
-  // Beyond that the estimate says no more than that something is not bounded.
+  // Beyond that factor, the estimate only shows that something is unbounded.
   const shown = factor > 100 ? 'more than 100x' : factor < 1.5 ? `${factor.toFixed(6)}x` : `${factor.toFixed(1)}x`;
   return `${what} exceeds budget by factor of ${shown} (${HINT})`;
 }
@@ -51,7 +51,7 @@ export class SchemaCost {
     this.expensive.splice(NAMED);
   }
 
-  /** To be called after the last expression. */
+  /** Call this after the last expression. */
   check(path: string): void {
     if (this.total <= SCHEMA_LIMIT) return;
     for (const { path: at } of this.expensive) {

@@ -20,7 +20,7 @@ interface Compiled {
 
 const compiled = new WeakMap<ValidationRule, Compiled>();
 
-/** Never throws; `isRoot` tells that the schema is a whole resource's. */
+/** Never throws. `isRoot` means that the schema is that of a whole resource. */
 export function compiledRule(rule: ValidationRule, schema: Structural, isRoot: boolean): Compiled {
   let known = compiled.get(rule);
   if (known === undefined) {
@@ -54,7 +54,10 @@ const NOT_CHECKED =
   'Invalid value: null: some validation rules were not checked because the object was invalid; ' +
   'correct the existing errors to complete validation';
 
-/** The errors with those of the rules that the object breaks. Rules are not asked about objects of the wrong shape. */
+/**
+ * Returns the errors plus those of the rules that the object violates. Rules are not evaluated for objects of the wrong
+ * shape.
+ */
 export function validateRules(
   object: KubeObject,
   schema: Structural,

@@ -79,7 +79,7 @@ const isbn13: Check = (text) => {
   return Array.from(digits).reduce((total, char, i) => total + Number(char) * (i % 2 === 1 ? 3 : 1), 0) % 10 === 0;
 };
 
-/** By name without dashes. */
+/** The checks by format name, without dashes. */
 const FORMATS: Readonly<Record<string, Check>> = {
   bsonobjectid: matching(/^[0-9a-fA-F]{24}$/),
   uri: isUri,

@@ -1,6 +1,6 @@
 /**
- * The kinds of a CustomResourceDefinition: one for each served version, with the rules for its objects. Made once for
- * each state of a definition and cheap to make: schemas are looked into when the first object comes.
+ * The kinds of a CustomResourceDefinition: one for each served version, with the rules for its objects. They are built
+ * once for each state of a definition, and cheaply: schemas are processed when the first object arrives.
  */
 import { rememberingView, type StorageView } from '../conversion/conversion.js';
 import { internalError, type FieldError } from '../errors.js';
@@ -107,8 +107,8 @@ function makeKinds(registry: KindRegistry, definition: CustomResourceDefinition)
 }
 
 /**
- * By the strategy `None` the version's name changes; by `Webhook` the objects are converted elsewhere. Each version's
- * schema prunes and defaults what is shown.
+ * The strategy `None` changes only the version's name; with `Webhook` the objects are converted remotely. Each
+ * version's schema prunes and defaults what is returned.
  */
 function viewOfVersion(
   ref: ResourceRef,
@@ -145,7 +145,7 @@ function viewOfVersion(
   );
 }
 
-/** Only labels and annotations are the webhook's to change. */
+/** The webhook may change only the labels and annotations in the metadata. */
 function withMetadataOf({ metadata }: KubeObject, converted: KubeObject): KubeObject {
   const { labels, annotations } = (converted.metadata as KubeObject['metadata'] | undefined) ?? {};
   const { labels: _labels, annotations: _annotations, ...kept } = metadata;

@@ -23,7 +23,7 @@ const uses = (schema: JSONSchemaProps, name: (typeof UNSUPPORTED)[number]) =>
     ? schema[name] !== undefined
     : Object.keys(schema[name] ?? {}).length > 0;
 
-/** Whether a schema has what nothing more can be said about. */
+/** Whether a schema uses an unsupported construct, which rules out further checks. */
 export const hasUnsupported = (schema: JSONSchemaProps): boolean =>
   UNSUPPORTED.some((name) => uses(schema, name)) ||
   Array.isArray(schema.items) ||
@@ -188,7 +188,7 @@ const hasLineBreak = (text: string) => /[\n\r]/.test(text);
 
 const REASONS = ['FieldValueDuplicate', 'FieldValueForbidden', 'FieldValueInvalid', 'FieldValueRequired'];
 
-/** What a rule says beside its expressions, which are compiled when everything else is right. */
+/** Checks a rule apart from its expressions, which are compiled once everything else is valid. */
 function checkRule(errors: FieldErrors, rule: ValidationRule, schema: JSONSchemaProps, path: string): void {
   const { message = '', messageExpression = '', reason, fieldPath = '' } = rule;
   const text = (rule.rule ?? '').trim();

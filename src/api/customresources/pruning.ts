@@ -11,7 +11,7 @@ const ENVELOPE = new Set(['apiVersion', 'kind', 'metadata']);
 
 export const joined = (path: string, name: string) => (path === '' ? name : `${path}.${name}`);
 
-/** `dropped` is told the path of each field that goes, e.g. `spec.list[0].x`. */
+/** `dropped` is called with the path of each pruned field, e.g. `spec.list[0].x`. */
 export function prune<T>(value: T, schema: Structural, dropped: Dropped = () => undefined): T {
   return pruned(value, schema, '', true, schema.preserveUnknown, dropped) as T;
 }

@@ -1,6 +1,6 @@
 /**
- * A definition's schema as it is published for clients (OpenAPI v2 and v3): the metadata has its real type, and where
- * unknown fields are kept nothing is said, so that clients do not refuse what the server takes.
+ * A definition's schema as published for clients (OpenAPI v2 and v3). The metadata has its real type, and parts that
+ * preserve unknown fields are left unspecified, so that clients do not reject what the server accepts.
  */
 import type { ResourceRef } from '../resource.js';
 import type { JSONSchemaProps } from '../types/apiextensions-v1.js';
@@ -71,7 +71,7 @@ export function v2Schema(schema: Schema): Schema {
   }
   const open = schema['x-kubernetes-preserve-unknown-fields'] === true;
   const kinds = schema['x-kubernetes-group-version-kind'];
-  // With any field named, kubectl would take the others for unknown.
+  // If any field were listed, kubectl would treat the others as unknown.
   if (open && kinds !== undefined) return { type: 'object', 'x-kubernetes-group-version-kind': kinds };
   const out: Schema = {};
   for (const [key, value] of Object.entries(schema)) {

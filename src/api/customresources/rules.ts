@@ -1,5 +1,6 @@
 /**
- * What a CustomResourceDefinition says about the objects of one of its versions: the seam to the generic write path.
+ * What a CustomResourceDefinition specifies for the objects of one of its versions: the interface to the generic write
+ * path.
  */
 import type { FieldError } from '../errors.js';
 import type { KubeObject } from '../object.js';
@@ -17,7 +18,7 @@ export interface PrinterColumn {
 }
 
 export interface CustomResourceRules {
-  /** As `decodeObject`, without types: those are the validation's. Throws a 400. */
+  /** Like `decodeObject`, but leaves type checks to validation. Throws a 400. */
   decode(input: unknown, mode: FieldValidation, duplicates: readonly string[]): Decoded;
   /** Fills in defaults in place. */
   applyDefaults(object: KubeObject): void;
@@ -30,7 +31,7 @@ export interface CustomResourceRules {
   readonly columns: readonly PrinterColumn[];
   /** Field paths besides name and namespace that selectors may use, without the leading dot. */
   readonly selectableFields: readonly string[];
-  /** For the `Warning:` header of every request; undefined unless the version is deprecated. */
+  /** The text for the `Warning:` header of every request; undefined unless the version is deprecated. */
   readonly deprecation: string | undefined;
   /** Whether clients may use the version; the storage version is known even if not. */
   readonly served: boolean;

@@ -55,7 +55,7 @@ function checkForm(errors: FieldErrors, schema: JSONSchemaProps, path: string, d
   return supported;
 }
 
-/** By the names of Go's fields, as the message has them. */
+/** Go's field names, as they appear in the message. */
 const BESIDE_STATUS = [
   'Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength Pattern MaxItems MinItems',
   'UniqueItems MultipleOf Required Items Properties ExternalDocs Example XPreserveUnknownFields XValidations',
@@ -101,7 +101,7 @@ function checkDefault(errors: FieldErrors, schema: JSONSchemaProps, value: unkno
     prune({ value }, structuralOf({ type: 'object', properties: { value: schema } }), () => (unknown = true));
   }
   if (unknown) errors.invalidText(at, goValue(value), 'must not have unknown fields');
-  // Messages speak of the value alone, the field says where it is.
+  // The messages refer only to the value; the error's field gives its location.
   const found = [...validateValue(value, structural, ''), ...validateUniqueLists(value, structural)];
   if (found.length === 0 && structural.hasRules) found.push(...brokenRules(value, structural, ''));
   for (const { field = '', ...error } of found) {

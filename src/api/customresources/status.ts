@@ -51,7 +51,7 @@ export interface Approval {
   readonly message: string;
 }
 
-/** What the approval annotation of a definition in a protected group says. */
+/** Interprets the approval annotation of a definition in a protected group. */
 export function approvalOf(annotation: string | undefined): Approval {
   if (annotation === undefined || annotation === '') {
     return { ok: false, reason: 'MissingAnnotation', message: APPROVAL_TEXT };

@@ -1,6 +1,6 @@
 /**
- * What makes a schema structural (KEP 1693): every value has its type where it stands, and alternatives (`anyOf`,
- * `not`, …) only narrow what is described around them. Upstream's rules, texts and field paths.
+ * What makes a schema structural (KEP 1693): every value's type is declared in place, and alternatives (`anyOf`, `not`,
+ * …) only narrow what is described around them. The rules, messages and field paths are upstream's.
  */
 import { compilePattern } from '../patterns.js';
 import type { JSONSchemaProps } from '../types/apiextensions-v1.js';
@@ -12,7 +12,7 @@ type Level = 'root' | 'items' | 'field';
 /** Checks a schema whose keywords hold what they should. */
 export function checkStructural(errors: FieldErrors, schema: JSONSchemaProps, path: string): void {
   checkNode(errors, schema, path, 'root');
-  // Only what the root's alternatives speak of has to be there.
+  // Only the fields that the root's alternatives mention must exist in the schema.
   checkAlternatives(errors, schema, path, schema, path);
 }
 
@@ -91,7 +91,7 @@ function checkEnvelope(errors: FieldErrors, { properties = {} }: JSONSchemaProps
 }
 
 const INT_OR_STRING = JSON.stringify([{ type: 'integer' }, { type: 'string' }]);
-/** The one alternative that may tell types. */
+/** The only alternative that may declare types. */
 const isIntOrString = ({ anyOf }: JSONSchemaProps) => JSON.stringify(anyOf) === INT_OR_STRING;
 
 /** @param allowed Whether alternatives may be those of an integer or text, here or first in `allOf`. */

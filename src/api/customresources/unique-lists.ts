@@ -7,7 +7,7 @@ import type { Structural } from './structural.js';
 import { ABSENT, keyOfItem, oldField, oldItems, unchanged } from './value-validation.js';
 import { isRecord } from '../../base/is-record.js';
 
-/** One error for each repetition. Unchanged parts are not judged again. */
+/** Reports one error for each duplicate. Unchanged parts are not validated again. */
 export function validateUniqueLists(value: unknown, schema: Structural, old: unknown = ABSENT): FieldError[] {
   const errors: FieldError[] = [];
   walk(errors, value, schema, '', old);

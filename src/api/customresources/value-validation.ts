@@ -18,10 +18,10 @@ import { isRecord } from '../../base/is-record.js';
 export const ABSENT = Symbol('absent');
 type Old = unknown;
 
-/** Problems of one object that are reported; more help nobody. */
+/** The maximum number of errors reported for one object; more would not help. */
 const MAX_ERRORS = 100;
 
-/** What a composite says has no field of its own. */
+/** The field path of a composite schema's errors, which have no field of their own. */
 const NOWHERE = '<nil>';
 
 class Findings {
@@ -152,7 +152,10 @@ function checkNumber(findings: Findings, value: number | bigint, raw: JSONSchema
 
 const tooMany = (actual: number, limit: number | bigint) => `Too many: ${actual}: must have at most ${limit} items`;
 
-/** Finds the old item that an item stands for: in lists of maps only; in others places mean nothing. */
+/**
+ * Finds the old item that corresponds to an item. This works only in lists of maps; in others, positions have no
+ * meaning.
+ */
 export function oldItems(schema: Structural, old: Old): (item: unknown, index: number) => Old {
   if (!Array.isArray(old) || schema.listType !== 'map') return () => ABSENT;
   const byKey = new Map<string, unknown>();

@@ -235,7 +235,7 @@ export function defaultApiService({ spec }: APIService): void {
   if (spec?.service !== undefined) spec.service.port ??= 443;
 }
 
-/** What must be given and is not counts as empty, so that validation and all that comes after it finds it there. */
+/** Missing required fields default to empty values, so that validation and all later steps find them present. */
 export function defaultCustomResourceDefinition(definition: Partial<CustomResourceDefinition>): void {
   const spec: Partial<CustomResourceDefinition['spec']> = (definition.spec ??= {} as CustomResourceDefinition['spec']);
   spec.versions ??= [];

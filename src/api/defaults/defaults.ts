@@ -14,7 +14,7 @@ type Defaulter = (object: KubeObject) => void;
 /** Narrowing is safe: the table's key is the kind that was decoded. */
 const of = <T>(fill: (object: T) => void): Defaulter => fill as unknown as Defaulter;
 
-/** For a kind whose defaults apply even if `spec` is left out. */
+/** Wraps the defaults of a kind so that they apply even if `spec` is omitted. */
 const withSpec =
   <T>(fill: (object: T) => void): Defaulter =>
   (object) => {

@@ -3,7 +3,7 @@ import { containersTotal } from '../quota/pod-resources.js';
 import { hasPodLevelResources } from '../node-features.js';
 import type { PodSpec } from '../types/core-v1.js';
 
-/** After the containers' defaults. A pod with limits requests what its containers request, or else its limits. */
+/** Runs after the containers' defaults. A pod with limits requests what its containers request, or else its limits. */
 export function defaultPodResources(spec: PodSpec): void {
   const { resources } = spec;
   if (!resources || !hasPodLevelResources(spec)) return;

@@ -19,17 +19,17 @@ export const CLAIM_FINALIZER = 'resource.kubernetes.io/delete-protection';
 export const POD_CLAIM_ANNOTATION = 'resource.kubernetes.io/pod-claim-name';
 /** On the claim that the scheduler makes for a pod's extended resources. */
 export const EXTENDED_CLAIM_ANNOTATION = 'resource.kubernetes.io/extended-resource-claim';
-/** With the name of a DeviceClass, an extended resource that every class provides. */
+/** This prefix and the name of a DeviceClass form an extended resource that every class provides. */
 export const CLASS_RESOURCE_PREFIX = 'deviceclass.resource.kubernetes.io/';
 export const MAX_ALLOCATED_DEVICES = 32;
 export const MAX_RESERVATIONS = 256;
 
 export interface PodClaim {
-  /** Its name in the pod; empty for the claim of extended resources. */
+  /** The claim's name in the pod; empty for the claim of extended resources. */
   readonly reference: string;
   /** Undefined until it has been made from its template. */
   readonly name: string | undefined;
-  /** It must be owned by the pod. */
+  /** Whether the claim is generated, and must therefore be owned by the pod. */
   readonly isGenerated: boolean;
 }
 
@@ -49,7 +49,7 @@ export interface ContainerClaimName {
   readonly name: string;
   /** Undefined: all of the claim. */
   readonly request: string | undefined;
-  /** As `allocatedResourcesStatus` names it. */
+  /** The claim's name in `allocatedResourcesStatus`. */
   readonly statusName: string;
 }
 

@@ -1,4 +1,4 @@
-/** What `/version` says. */
+/** The response of `/version`. */
 import { NEWEST_MINOR, OLDEST_MINOR } from './gates.js';
 import { gitVersionOf } from './version.js';
 

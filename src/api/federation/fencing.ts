@@ -27,7 +27,7 @@ export const PERMIT_REQUEST = 'federation.skein.dev/request';
 export const PERMIT_ANSWER = 'federation.skein.dev/answer';
 
 export const SITE_RENEW_MS = 5_000;
-/** After the last renewal was sent: the home's pods are stopped. */
+/** The time from sending the last renewal until the home's pods are stopped. */
 export const SITE_FENCE_MS = 20_000;
-/** After the last renewal was seen: the standby may start. */
+/** The time from seeing the last renewal until the standby may start. */
 export const SITE_TAKEOVER_MS = 30_000;

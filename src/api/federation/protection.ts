@@ -22,7 +22,7 @@ export const DEFAULT_MAX_DATA_AGE_SECONDS = 300;
 
 /** Applied in the cluster that did not create the protection, and undone in what it sends back. */
 export interface Overrides {
-  /** By `deployment/NAME` or `statefulset/NAME`. */
+  /** Replica counts by `deployment/NAME` or `statefulset/NAME`. */
   readonly replicas?: Readonly<Record<string, number>>;
   readonly storageClasses?: Readonly<Record<string, string>>;
   /** Host names of Ingresses, Gateways and routes. */

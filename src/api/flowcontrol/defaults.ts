@@ -157,5 +157,5 @@ export const DEFAULT_FLOW_SCHEMAS: readonly FlowSchema[] = Object.freeze([
   flow('catch-all', 10_000, 'catch-all', 'ByUser', everything([ALL_UNAUTHENTICATED, ALL_AUTHENTICATED])),
 ]);
 
-/** These two the server keeps whatever users do to them. */
+/** The server keeps these two objects regardless of what users do to them. */
 export const isMandatory = (name: string): boolean => name === 'exempt' || name === 'catch-all';

@@ -1,17 +1,17 @@
 /**
- * Addresses of pools that Gateways have for themselves: who gives them out writes them here, who serves and tells reads
- * them. Pure.
+ * The pool addresses that are dedicated to Gateways. The allocator writes them here; the components that serve and
+ * report them read them. Pure.
  */
 import type { ConfigMap } from '../types/core-v1.js';
 import type { Gateway } from '../types/gateway-v1.js';
 
-/** One key a Gateway, its uid. */
+/** The ConfigMap has one key per Gateway: its uid. */
 export const GATEWAY_ADDRESSES = { namespace: 'kube-system', name: 'skein-gateway-addresses' } as const;
 
 /** The value of a Gateway that is reached at the addresses of the nodes. */
 export const ON_NODES = 'nodes';
 
-/** Undefined as long as nobody has decided; {@link ON_NODES} or an address. */
+/** Returns {@link ON_NODES} or an address; undefined until that is decided. */
 export const placeOf = (map: ConfigMap | undefined, { metadata }: Gateway): string | undefined =>
   map?.data?.[metadata.uid ?? ''];
 

@@ -60,7 +60,7 @@ export interface Attachments {
 const OK: Resolution = { ok: true };
 const LEFT_OUT: Resolution = { ok: false, reason: OVER_BUDGET, message: overBudgetText(ROUTING_BUDGET) };
 
-/** Those of our classes that are not being deleted. */
+/** The Gateways of our classes that are not being deleted. */
 export function ourGateways({ classes, gateways }: Pick<GatewayObjects, 'classes' | 'gateways'>): Gateway[] {
   const ours = new Set(
     classes.filter(({ spec }) => spec.controllerName === GATEWAY_CONTROLLER).map(({ metadata }) => metadata.name ?? ''),

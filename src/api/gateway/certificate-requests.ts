@@ -1,4 +1,4 @@
-/** Annotations by which Ingresses and Gateways ask somebody for the certificates that they name. */
+/** Annotations with which Ingresses and Gateways request the certificates that they name. */
 import type { KubeObject } from '../object.js';
 
 const ASKS = 'kubernetes.io/tls-acme';

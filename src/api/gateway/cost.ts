@@ -5,10 +5,10 @@ import type { AnyRoute, BackendReference, Gateway, ParentReference } from '../ty
 import { commonHosts } from './hostnames.js';
 import { GATEWAY_GROUP } from './references.js';
 
-/** For Ingresses and the objects of Gateway API together. */
+/** One budget for Ingresses and Gateway API objects together. */
 export const ROUTING_BUDGET: Budget = { name: 'Ingresses and Gateway routes', limit: 50_000 };
 
-/** One entry of the routing table. */
+/** The cost of one routing table entry. */
 export const ROUTE_COST = 2;
 /** This many comparisons of host names, or bytes of an object's rules, count as one unit. */
 const COMPARISONS_PER_UNIT = 64;
@@ -38,8 +38,8 @@ export const rulesOf = ({ spec }: AnyRoute) => (spec.rules ?? [{}]) as readonly 
 const known = new WeakMap<AnyRoute, { readonly parents: readonly (Gateway | undefined)[]; readonly cost: number }>();
 
 /**
- * Its listeners times its hosts times its matches. API objects are frozen and shared, so it is computed once for the
- * same parents.
+ * The route's listeners times its hosts times its matches. API objects are frozen and shared, so the cost is computed
+ * once for the same parents.
  */
 export function routeCost(route: AnyRoute, parentOf: ParentOf): number {
   const { parentRefs = [], hostnames = [] } = route.spec;

@@ -1,5 +1,5 @@
 /**
- * Every node answers challenges for every host, so the ACME server cannot tell namespaces apart. A namespace therefore
+ * Every node answers challenges for every host, so the ACME server cannot distinguish namespaces. A namespace therefore
  * gets a certificate only for a host that no older object of another namespace serves. Pure.
  */
 import { keyOf, type KubeObject } from '../object.js';

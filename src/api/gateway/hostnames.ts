@@ -3,7 +3,7 @@
  * Pure.
  */
 
-/** True when every name that `narrow` stands for is one of `wide`. */
+/** True if `wide` matches every name that `narrow` matches. */
 export function covers(wide: string | undefined, narrow: string): boolean {
   if (wide === undefined || wide === narrow) return true;
   return wide.startsWith('*.') && narrow.replace(/^\*/, '').endsWith(wide.slice(1)) && narrow !== wide.slice(2);

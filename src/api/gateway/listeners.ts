@@ -124,7 +124,7 @@ function certificatesOf({ metadata }: Gateway, { protocol, tls }: Listener, { gr
   return { certificates, resolved };
 }
 
-/** Its two parts look like PEM; the proxy's own check is thorough. */
+/** Whether the Secret's two parts look like PEM; the proxy does the thorough check. */
 function isTls(secret: Secret | undefined): boolean {
   const holds = (key: string, text: string) =>
     Buffer.from(secret?.data?.[key] ?? '', 'base64')

@@ -19,7 +19,7 @@ function matchAt(expression: RegExp, text: string, at: number): RegExpExecArray 
 
 interface Group {
   readonly lookaround: boolean;
-  /** It contains a lookaround with a repetition. */
+  /** Whether the pattern contains a lookaround with a repetition. */
   costly: boolean;
   readonly repetitionsBefore: number;
 }

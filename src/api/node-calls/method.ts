@@ -6,7 +6,8 @@ import type { Fields, Shape } from './shapes.js';
 export const TRANSFER_GROUP = 'transfer.skein.dev';
 
 /**
- * What the authorizer is asked about a worker's call. Workers send these names to their peers, so they must not change.
+ * The attributes with which a worker's call is authorized. Workers send these names to their peers, so they must not
+ * change.
  */
 export interface WorkerRight {
   readonly verb: 'get' | 'create' | 'update';
@@ -17,7 +18,7 @@ export interface WorkerRight {
   readonly object?: string;
 }
 
-/** Who the client certificate names. A caller with a token has none of these. */
+/** The identity in the client certificate. A caller with a token has none of these. */
 export interface Caller {
   readonly user?: string | undefined;
   readonly worker?: WorkerName | undefined;
@@ -64,7 +65,7 @@ export interface NodeMethod {
     /** The longest wait for the answer to begin, and for the first byte of its body. */
     readonly answerMs?: number;
     readonly firstByteMs?: number;
-    /** While the handler works, the server sends a newline this often. */
+    /** The interval at which the server sends a newline while the handler runs. */
     readonly heartbeatMs?: number;
   };
   /** The call neither reuses a connection nor leaves one open. */

@@ -1,4 +1,7 @@
-/** Converts between calls of node methods and HTTP request lines, and says what a worker needs for one. Pure. */
+/**
+ * Converts between calls of node methods and HTTP request lines, and determines the right that a worker needs for a
+ * call. Pure.
+ */
 import { TRANSFER_GROUP, type NodeMethod } from './method.js';
 import { NODE_METHODS, type MethodName } from './methods.js';
 

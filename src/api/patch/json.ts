@@ -130,8 +130,7 @@ type Place =
 const isContainer = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
 /**
- * Only what the document itself holds is followed, never what objects inherit. `isGap`: a last index is where to
- * insert.
+ * Follows only the document's own properties, never inherited ones. With `isGap`, a final index is an insert position.
  */
 function placeOf(whole: { value: unknown }, pointer: string, isGap = false): Place {
   const tokens = pointer.split('/').slice(1);

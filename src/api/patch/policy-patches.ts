@@ -43,11 +43,11 @@ export function patchedByPolicy(
   }
 }
 
-/** As server-side apply merges, without owners. */
+/** Merges as server-side apply does, without tracking owners. */
 function merged(kind: KindInfo, object: KubeObject, configuration: unknown): unknown {
   if (!isRecord(configuration)) throw new MutationError('an ApplyConfiguration must evaluate to an Object');
   const type = typeOfNode(kind.schema);
-  // For its checks of types, keys and duplicates.
+  // This is called for its checks of types, keys and duplicates.
   appliedFields(type, configuration);
   const atomics = atomicsIn(type, configuration, '');
   if (atomics.length > 0) {

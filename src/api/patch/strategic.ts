@@ -18,7 +18,7 @@ export const MAX_MERGE_STEPS = 1_000_000;
 
 type Fields = Record<string, unknown>;
 
-/** Counts the fields and list items that merging goes through. */
+/** Counts the fields and list items that a merge visits. */
 class Budget {
   private steps = 0;
 
@@ -32,7 +32,7 @@ class Budget {
 const isDirective = (key: string) =>
   key === DIRECTIVE || key === RETAIN_KEYS || key.startsWith(ELEMENT_ORDER) || key.startsWith(DELETE_PRIMITIVES);
 
-/** The schema of one field of a struct or map; undefined where the schema says nothing. */
+/** The schema of one field of a struct or map; undefined if the schema does not describe it. */
 export interface Target {
   readonly node: SchemaNode | undefined;
   readonly field: FieldNode | undefined;

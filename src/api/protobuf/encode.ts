@@ -119,7 +119,7 @@ class Encoder {
     if (write === undefined) {
       const type = this.messages.typeOf(apiVersion, kind);
       write = type === undefined ? null : this.messageWriter(type);
-      // Only kinds that exist are kept, of which there are only so many.
+      // Only existing kinds are cached, so the cache is bounded.
       if (write !== null) this.kinds.set(key, write);
     }
     return write ?? undefined;
@@ -238,7 +238,7 @@ export function delimited(id: number, size: number): Buffer {
   return writer.take();
 }
 
-/** What comes before the `size` bytes of an object in a `WatchEvent`. */
+/** The bytes that precede the `size` bytes of an object in a `WatchEvent`. */
 export function eventHead(type: string, size: number): Buffer {
   writer.varint(size);
   writer.byte(headOf(1, DELIMITED));
@@ -248,7 +248,7 @@ export function eventHead(type: string, size: number): Buffer {
   return writer.take();
 }
 
-/** What comes before an enveloped message of this many bytes: `k8s\0` and the beginning of a `runtime.Unknown`. */
+/** The bytes that precede an enveloped message of `size` bytes: `k8s\0` and the beginning of a `runtime.Unknown`. */
 export function envelopeHead(apiVersion: string, kind: string, size: number): Buffer {
   writer.varint(size);
   writer.byte(headOf(2, DELIMITED));
@@ -261,7 +261,7 @@ export function envelopeHead(apiVersion: string, kind: string, size: number): Bu
   return writer.take();
 }
 
-/** What comes after it: no content encoding and no content type. */
+/** The bytes that follow the message: an empty content encoding and content type. */
 export const ENVELOPE_TAIL: Buffer = Buffer.from([headOf(3, DELIMITED), 0, headOf(4, DELIMITED), 0]);
 
 /**

@@ -194,7 +194,7 @@ const METRICS: Messages = {
   ContainerMetrics: { name: [1, 'string'], usage: [2, QUANTITY, '{}'] },
 };
 
-/** Beside the packages of `k8s.io/api`, where messages are looked for by group and version. */
+/** Packages in addition to those of `k8s.io/api`, in which messages are looked up by group and version. */
 export const EXTENSION_PACKAGES: readonly { readonly name: string; readonly messages: Messages }[] = [
   { name: 'k8s.io.api.apiextensions.v1', messages: APIEXTENSIONS },
   { name: 'k8s.io.api.apiregistration.v1', messages: APIREGISTRATION },

@@ -1,4 +1,4 @@
-/** Messages of other programs' interfaces, told by tables: no files are read, and what is not listed is ignored. */
+/** Messages of other programs' interfaces, defined by tables: no files are read, and unlisted fields are ignored. */
 import type protobuf from 'protobufjs';
 import { protobufLibrary } from './library.js';
 
@@ -18,7 +18,7 @@ export class MessageTable<Name extends string> {
     return Buffer.from(type.encode(type.fromObject(content)).finish());
   }
 
-  /** With defaults where nothing was said; numbers of 64 bits as numbers. */
+  /** Decodes a message, with defaults for absent fields and 64-bit integers as numbers. */
   decode<T>(name: Name, bytes: Uint8Array): T {
     const type = this.typeOf(name);
     return type.toObject(type.decode(bytes), { longs: Number, defaults: true, arrays: true, objects: true }) as T;

@@ -49,7 +49,7 @@ export function increase(after: Amounts, before: Amounts): Amounts {
 
 export const sortedNames = (amounts: Iterable<string>): string[] => [...amounts].toSorted();
 
-/** As the API shows it, by name. */
+/** The amounts by name, in the API's format. */
 export const toQuantityMap = (amounts: Amounts): Record<string, string> =>
   Object.fromEntries(
     sortedNames(amounts.keys()).map((name) => [name, (amounts.get(name) ?? Quantity.ZERO).toString()]),

@@ -51,7 +51,7 @@ function charge(out: Map<string, Quantity>, which: 'requests' | 'limits', amount
   for (const [name, amount] of amounts) for (const charged of chargedNames(which, name)) out.set(charged, amount);
 }
 
-/** When the pod's time to end is up, in milliseconds of the wall clock; undefined while nobody wants it to end. */
+/** The deadline for the pod to terminate, in wall-clock milliseconds; undefined unless the pod is being deleted. */
 export function podDeadlineMs({ metadata }: DeepReadonly<Pod>): number | undefined {
   const { deletionTimestamp, deletionGracePeriodSeconds } = metadata;
   if (deletionTimestamp === undefined || deletionGracePeriodSeconds === undefined) return undefined;
@@ -115,7 +115,7 @@ export const storageClassOf = ({ metadata, spec }: DeepReadonly<PersistentVolume
 export const namesStorageClass = ({ metadata, spec }: DeepReadonly<PersistentVolumeClaim>): boolean =>
   metadata.annotations?.[BETA_STORAGE_CLASS] !== undefined || spec?.storageClassName !== undefined;
 
-/** What is asked for, or what is being allocated where that is more: a shrunk request gives nothing back at once. */
+/** The requested size, or the allocated size if that is larger: shrinking a request frees nothing at once. */
 function storageOf({ spec, status }: PersistentVolumeClaim): Quantity | undefined {
   const asked = amountsOf(spec?.resources?.requests as QuantityMap).get('storage');
   const allocated = amountsOf(status?.allocatedResources as QuantityMap).get('storage');
@@ -160,7 +160,7 @@ const OWN_EVALUATORS: Readonly<Record<string, QuotaEvaluator>> = {
   persistentvolumeclaims: CLAIM_EVALUATOR,
 };
 
-/** Never counted: what is not stored, and Events. */
+/** Resources that are never counted: those that are not stored, and Events. */
 const IGNORED = new Set([
   'bindings',
   'events',

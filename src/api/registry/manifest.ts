@@ -36,7 +36,7 @@ function descriptors(values: unknown): Descriptor[] {
   if (values.length > MAX_REFERENCES) throw invalid(`it refers to more than ${MAX_REFERENCES} blobs`);
   return values.map((value: unknown) => {
     if (!isDescriptor(value)) throw invalid('each reference needs a sha256 digest and a size');
-    // A runtime would fetch such a layer from wherever the manifest says.
+    // A runtime would fetch such a layer from any URL in the manifest.
     if ('urls' in value) throw invalid('layers at other URLs are not supported');
     return { digest: value.digest, size: value.size };
   });

@@ -4,7 +4,8 @@
  */
 
 /**
- * What pods call the registry. The top-level domain is reserved, so the name never resolves to somebody else's server.
+ * The registry's host name for pods. The top-level domain is reserved, so the name never resolves to a third party's
+ * server.
  */
 export const CLUSTER_REGISTRY = 'skein.internal';
 /** Pods of every namespace may use its images. */
@@ -22,7 +23,7 @@ export const isTag = (text: string): boolean => /^\w[\w.-]{0,127}$/.test(text);
 
 export interface Repository {
   readonly namespace: string;
-  /** With the namespace: `team/web`. */
+  /** The path including the namespace: `team/web`. */
   readonly path: string;
 }
 

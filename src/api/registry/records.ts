@@ -32,7 +32,10 @@ export type ImageRecord = ManifestRecord | TagRecord;
 export const recordName = ({ path }: Repository, reference: string): string =>
   `image-${createHash('sha256').update(`${path} ${reference}`).digest('hex').slice(0, 40)}`;
 
-/** The namespace owns the record in all but name: `namespaceUid` tells a later namespace of the same name apart. */
+/**
+ * The namespace is the record's effective owner: `namespaceUid` distinguishes it from a later namespace of the same
+ * name.
+ */
 export function toConfigMap(record: ImageRecord, namespaceUid: string): ConfigMap {
   const { repository, digest } = record;
   const details =

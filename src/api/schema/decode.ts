@@ -35,7 +35,7 @@ interface Path {
 
 /** A value of the wrong type, described as Go's decoder does. */
 export class DecodeError extends Error {
-  /** @param restoring What upstream says where it does not decode a text but fills an object from maps and lists. */
+  /** @param restoring Upstream's message when it fills an object from maps and lists instead of decoding text. */
   constructor(
     message: string,
     readonly restoring: string = message,
@@ -228,7 +228,7 @@ function zeroOf(node: SchemaNode): unknown {
   }
 }
 
-/** A text where one belongs, as most values are: nobody needs to know the way to it. */
+/** A string where the schema expects one, as most values are. Its path does not need to be tracked. */
 const isPlainText = (value: unknown, node: SchemaNode): boolean =>
   typeof value === 'string' && node.kind === 'scalar' && node.type === 'string';
 

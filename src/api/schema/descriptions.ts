@@ -58,7 +58,7 @@ export function loadDescriptions(): DescriptionEntry[] {
 
 interface Rule {
   readonly entry: DescriptionEntry;
-  /** For an asterisk: what the name begins and ends with. */
+  /** For a name with an asterisk, its prefix and suffix. */
   readonly pattern: readonly [string, string] | undefined;
   readonly rank: number;
 }

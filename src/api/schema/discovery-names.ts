@@ -1,6 +1,6 @@
 /** Short names, singulars and categories of the built-in resources, as `kubectl api-resources` shows them. */
 
-/** By `group/resource`. */
+/** Short names by `group/resource`. */
 export const SHORT_NAMES: Readonly<Record<string, readonly string[]>> = {
   '/componentstatuses': ['cs'],
   '/configmaps': ['cm'],
@@ -37,7 +37,7 @@ export const SHORT_NAMES: Readonly<Record<string, readonly string[]>> = {
 const ALL = ['all'];
 const API_EXTENSIONS = ['api-extensions'];
 
-/** By `group/resource`. */
+/** Categories by `group/resource`. */
 export const CATEGORIES: Readonly<Record<string, readonly string[]>> = {
   '/pods': ALL,
   '/replicationcontrollers': ALL,

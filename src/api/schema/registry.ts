@@ -33,7 +33,7 @@ export interface ResourceInfo extends ResourceRef, KindInfo {
   readonly singular: string;
   readonly shortNames: readonly string[];
   readonly categories: readonly string[];
-  /** By name: `status`, `scale`, `log`, … */
+  /** The subresources by name: `status`, `scale`, `log`, … */
   readonly subresources: ReadonlyMap<string, SubresourceInfo>;
   /** The name in the OpenAPI document: `io.k8s.api.core.v1.Pod`. */
   readonly schemaName: string;
@@ -43,7 +43,7 @@ export interface ResourceInfo extends ResourceRef, KindInfo {
   readonly listKind: string;
   /** How stored objects are shown in this version; undefined for a resource that is stored as it is. */
   readonly view: StorageView | undefined;
-  /** What the definition of a custom resource says about its objects; undefined for built-in kinds. */
+  /** The rules that a custom resource's definition sets for its objects; undefined for built-in kinds. */
   readonly rules: CustomResourceRules | undefined;
   /** The feature gates of the registry that it is in. */
   readonly features: Features;
@@ -253,7 +253,7 @@ export class KindRegistry {
     return this.registerInfo(this.customInfo(kind));
   }
 
-  /** As `register`, with what `customInfo` made. */
+  /** Like `register`, but takes the result of `customInfo`. */
   registerInfo(info: ResourceInfo): ResourceInfo | undefined {
     const present = this.find(info.group, info.version, info.resource);
     if (present === info) return info;

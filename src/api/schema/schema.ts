@@ -47,11 +47,12 @@ export interface ScalarNode {
   readonly type: ScalarType;
 }
 
-/** Anything goes through unchanged: RawExtension, FieldsV1, JSON. */
+/** Any value passes through unchanged: RawExtension, FieldsV1, JSON. */
 export interface AnyNode {
   readonly kind: 'any';
   /**
-   * Server-side apply goes into maps of it (custom resources that preserve unknown fields); otherwise it is one value.
+   * Whether server-side apply descends into its maps (custom resources that preserve unknown fields); otherwise it is
+   * atomic.
    */
   readonly deduced?: boolean;
 }
@@ -59,7 +60,7 @@ export interface AnyNode {
 export interface ListNode {
   readonly kind: 'list';
   readonly items: SchemaNode;
-  /** As `FieldNode.listType`, also for lists that are no field: items of lists, values of maps. */
+  /** Like `FieldNode.listType`, but also for lists that are not fields: items of lists, values of maps. */
   readonly listType?: FieldNode['listType'];
   readonly listMapKeys?: readonly string[];
 }
@@ -132,7 +133,7 @@ const scalar = (type: ScalarType): ScalarNode => {
   return node;
 };
 
-/** Types whose JSON form is not what their schema says. */
+/** Types whose JSON form differs from their schema. */
 const SPECIAL: Readonly<Record<string, SchemaNode>> = {
   'io.k8s.apimachinery.pkg.api.resource.Quantity': scalar('quantity'),
   'io.k8s.apimachinery.pkg.util.intstr.IntOrString': scalar('intOrString'),

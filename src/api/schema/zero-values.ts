@@ -1,7 +1,7 @@
 /**
- * Go cannot tell a field that is no pointer from its zero value, and writes most such fields even when nobody set them.
- * Clients rely on that. Stored objects have only what was sent, as they do in earlier releases, so the zero values are
- * added to what clients are shown and are ignored when they come back.
+ * Go cannot distinguish an unset non-pointer field from its zero value, and writes most such fields even when they were
+ * never set. Clients rely on that. Stored objects have only what was sent, as in earlier releases, so the zero values
+ * are added to responses and are ignored when they come back.
  */
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';

@@ -12,9 +12,9 @@ export interface FieldMatcher {
   matches(object: KubeObject): boolean;
   /** Whether it matches everything. */
   readonly empty: boolean;
-  /** The name that `metadata.name=…` demands, so that a list can become a look-up. */
+  /** The name that `metadata.name=…` requires, so that a list can become a lookup. */
   readonly name?: string;
-  /** The value that it demands of a field by which much can be told apart, so that a watch need not see all changes. */
+  /** The value required of a highly selective field, so that a watch need not see all changes. */
   readonly only?: { readonly field: string; readonly value: string; readonly of: Getter };
 }
 
@@ -84,7 +84,7 @@ const NEW_EVENT: Record<string, Getter> = {
   reportingController: either(at('reportingController'), at('deprecatedSource.component')),
 };
 
-/** By `group/resource`. */
+/** The selectable fields by `group/resource`. */
 const BY_RESOURCE: Readonly<Record<string, Record<string, Getter>>> = {
   '/pods': {
     ...fields(
@@ -116,7 +116,7 @@ const BY_RESOURCE: Readonly<Record<string, Record<string, Getter>>> = {
   'resource.k8s.io/resourceslices': fields('spec.nodeName', 'spec.driver'),
 };
 
-/** Those that upstream's cache finds watchers by. */
+/** The fields by which upstream's cache indexes watchers. */
 const TELLING = ['metadata.name', 'spec.nodeName'];
 
 interface Term {

@@ -11,7 +11,7 @@ interface Requirement {
   readonly values?: readonly string[] | undefined;
 }
 
-/** What node selectors look at. */
+/** The parts of a node that node selectors read. */
 export interface SelectableNode {
   readonly name: string;
   readonly labels: LabelMap;

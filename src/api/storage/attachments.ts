@@ -18,7 +18,10 @@ export const attachmentName = (handle: string, driver: string, node: string): st
 /** Upstream's name for a volume in `volumesInUse` of a Node's status. */
 export const inUseName = (driver: string, handle: string): string => `kubernetes.io/csi/${driver}^${handle}`;
 
-/** Whether a volume has to be attached before a node can use it. A driver that says nothing wants that. */
+/**
+ * Whether a volume has to be attached before a node can use it. This is the default for a driver that does not specify
+ * it.
+ */
 export const needsAttachment = (
   volume: DeepReadonly<PersistentVolume>,
   driver: DeepReadonly<CSIDriver> | undefined,
@@ -27,13 +30,13 @@ export const needsAttachment = (
   return name !== undefined && name !== SKEIN_DRIVER && driver?.spec.attachRequired !== false;
 };
 
-/** One node at a time may have it. */
+/** Whether only one node at a time may use the volume. */
 export const isForOneNode = ({ spec }: DeepReadonly<PersistentVolume>): boolean =>
   (spec?.accessModes ?? []).length > 0 &&
   (spec?.accessModes ?? []).every((mode) => mode === 'ReadWriteOnce' || mode === 'ReadWriteOncePod');
 
 /**
- * Whether a Lease says which node may write to the volume, so that an old writer has stopped before there is another.
+ * Whether a Lease determines which node may write to the volume, so that an old writer stops before a new one starts.
  */
 export const hasWriteLease = (volume: DeepReadonly<PersistentVolume>): boolean => {
   const driver = volume.spec?.csi?.driver;

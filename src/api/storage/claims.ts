@@ -56,7 +56,7 @@ export const annotationOf = (
   name: string,
 ): string | undefined => metadata.annotations?.[name];
 
-/** The Lease in kube-system that says which node may write to a volume. */
+/** The Lease in kube-system that determines which node may write to a volume. */
 export const writeLeaseName = (volume: string): string => `volume-${volume}`;
 
 /** The class a volume belongs to: the annotation that came before the field wins. */
@@ -78,7 +78,7 @@ export function allowsNode(
   return matches || allowedTopologies.length === 0;
 }
 
-/** Whether the claim says that it is bound. Not proof that it is: see {@link boundVolumeOf}. */
+/** Whether the claim reports that it is bound. This is not proof: see {@link boundVolumeOf}. */
 export const isFullyBound = (claim: DeepReadonly<PersistentVolumeClaim>): boolean =>
   Boolean(claim.spec?.volumeName) && annotationOf(claim, ANNOTATION.bindCompleted) !== undefined;
 
@@ -104,7 +104,7 @@ export function boundVolumeOf<V extends DeepReadonly<PersistentVolume>>(
   return volume && isReservedFor(volume, claim) ? volume : undefined;
 }
 
-/** The claim that a volume of a pod stands for; undefined for other kinds of volumes. */
+/** The claim that a pod's volume refers to; undefined for other kinds of volumes. */
 export function claimNameOf(pod: DeepReadonly<Pod>, volume: DeepReadonly<Volume>): string | undefined {
   if (volume.persistentVolumeClaim) return volume.persistentVolumeClaim.claimName;
   return volume.ephemeral ? `${pod.metadata.name ?? ''}-${volume.name}` : undefined;
@@ -140,9 +140,9 @@ export function fitsNode(
   );
 }
 
-/** On a volume with copies: the nodes that have one. It changes, where node affinity cannot. */
+/** On a volume with copies: the nodes that have one. Unlike node affinity, it can change. */
 export const COPIES = 'volumes.skein.dev/copies';
-/** Those of them at which the last copy did not arrive: a pod there might have to wait for it. */
+/** The nodes among them that did not receive the last copy. A pod there might have to wait for it. */
 export const BEHIND = 'volumes.skein.dev/behind';
 
 /** The nodes, by host name, that a volume is tied to; none when it is not tied to any. */

@@ -1,4 +1,4 @@
-/** Which machines have the current data of one of skein's volumes, as the API tells it. Pure. */
+/** Which machines have the current data of one of skein's volumes, according to the API. Pure. */
 import type { DeepReadonly } from '../object.js';
 import type { Lease } from '../types/coordination-v1.js';
 import type { PersistentVolume } from '../types/core-v1.js';

@@ -10,7 +10,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '../types/core-v1.j
 import { capacityOf, classOfVolume, fitsNode, isReservedFor, requestOf } from './claims.js';
 
 export interface MatchOptions {
-  /** Only volumes that this node reaches; the scheduler asks so. */
+  /** Restricts the match to volumes that this node can reach; the scheduler sets it. */
   readonly node?: { readonly name: string; readonly labels: LabelMap };
   /** The claim waits for its first consumer: without a node, only a volume that is meant for it will do. */
   readonly delayed?: boolean;

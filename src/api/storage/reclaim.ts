@@ -24,7 +24,7 @@ export function isClaimDeleted({ metadata, spec }: DeepReadonly<PersistentVolume
 export const isDeletionRecorded = ({ metadata }: Pick<DeepReadonly<KubeObject>, 'metadata'>): boolean =>
   metadata.uid !== undefined && metadata.annotations?.[DELETION_RECORDED] === metadata.uid;
 
-/** Whether deleting the claim gives up this volume. A claim that names another volume says nothing about this one. */
+/** Whether deleting the claim releases this volume. A claim that names another volume has no effect on this one. */
 export function isGivenUpBy(
   volume: DeepReadonly<PersistentVolume>,
   { metadata, spec }: DeepReadonly<PersistentVolumeClaim>,

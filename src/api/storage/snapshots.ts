@@ -68,8 +68,8 @@ export interface VolumeSnapshotContent extends KubeObject {
 }
 
 /**
- * Whether the content is bound, or meant, for this very snapshot. What the snapshot says is no proof: its users can
- * write that.
+ * Whether the content is bound to, or meant for, this exact snapshot. The snapshot's own fields are no proof, because
+ * its users can write them.
  */
 export function isContentOf({ spec }: VolumeSnapshotContent, { metadata }: VolumeSnapshot): boolean {
   const { namespace, name, uid } = spec.volumeSnapshotRef;
@@ -82,6 +82,6 @@ export const CONTENT_FINALIZER = 'snapshot.storage.kubernetes.io/volumesnapshotc
 export const SNAPSHOT_FINALIZER = 'snapshot.storage.kubernetes.io/volumesnapshot-bound-protection';
 /** Holds a claim while a snapshot of it is taken. */
 export const SOURCE_FINALIZER = 'snapshot.storage.kubernetes.io/pvc-as-source-protection';
-/** On a content whose snapshot leaves: a driver's sidecar lets go of no content without it. */
+/** On a content whose snapshot is being deleted: a driver's sidecar releases no content without it. */
 export const BEING_DELETED = 'snapshot.storage.kubernetes.io/volumesnapshot-being-deleted';
 export const DEFAULT_SNAPSHOT_CLASS = 'snapshot.storage.kubernetes.io/is-default-class';

@@ -32,7 +32,7 @@ export interface TrashRecord {
   readonly reason: string;
   readonly note?: string;
   readonly claim?: TrashOrigin;
-  /** By the node's wall clock. It is only shown, and decides nothing. */
+  /** The time by the node's wall clock. It is for display only. */
   readonly trashedAt: string;
   /** How long agents have run since then, by their monotonic clocks. */
   readonly agedMs: number;
@@ -46,7 +46,7 @@ export interface ListedTrash extends TrashRecord {
   readonly expiresInMs?: number;
 }
 
-/** On the node server. */
+/** The path on the node server. */
 export const TRASH_PATH = '/skein/v1/volume-trash';
 
 /**

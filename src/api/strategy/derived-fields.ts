@@ -29,12 +29,14 @@ function datePhase(volume: PersistentVolume, old: PersistentVolume | undefined, 
   } else if ((status.lastPhaseTransitionTime ?? before) === before) status.lastPhaseTransitionTime = rfc3339(nowMs);
 }
 
-/** After the strategy has decided which parts of the request count. Parts that it took from `old` are left alone. */
+/**
+ * Runs after the strategy has decided which parts of the request count. Parts that it took from `old` are left alone.
+ */
 export function deriveFields(info: ResourceInfo, object: KubeObject, old: KubeObject | undefined, nowMs: number): void {
   if (info.custom) return;
   switch (info.kind) {
     case 'Pod':
-      // That of scheduling gates.
+      // This sets the time of the condition for scheduling gates.
       if (old === undefined)
         for (const one of (object as Pod).status?.conditions ?? []) one.lastTransitionTime ??= rfc3339(nowMs);
       return;

@@ -10,7 +10,9 @@ export const generatedJobLabels = (uid: string, name: string): Record<string, st
   'batch.kubernetes.io/job-name': name,
 });
 
-/** A Job's pods are told from others' by a label with the Job's uid, unless the user chose a selector. In place. */
+/**
+ * Identifies a Job's pods by a label with the Job's uid, unless the user chose a selector. Modifies the Job in place.
+ */
 export function selectOwnPods(job: Job, uid: string, name: string): void {
   if (job.spec?.manualSelector === true) return;
   const spec = (job.spec ??= { template: {} });

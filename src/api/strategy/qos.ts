@@ -8,7 +8,10 @@ export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
 
 const COUNTED = ['cpu', 'memory'] as const;
 
-/** Guaranteed: every container limits CPU and memory and requests the same. BestEffort: nobody asks for anything. */
+/**
+ * Guaranteed: every container limits CPU and memory and requests the same. BestEffort: no container has requests or
+ * limits.
+ */
 export function qosClassOf(spec: DeepReadonly<PodSpec> | undefined): QosClass {
   // Pod-level resources alone decide, where there are any.
   const containers: DeepReadonly<Pick<Container, 'resources'>>[] =

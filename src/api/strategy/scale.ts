@@ -30,7 +30,7 @@ export function scaleWith(object: KubeObject, wanted: number, current: number, s
   };
 }
 
-/** The Scale that stands for a Deployment, ReplicaSet, StatefulSet or ReplicationController. */
+/** The Scale of a Deployment, ReplicaSet, StatefulSet or ReplicationController. */
 export function toScale(info: Scaled, object: KubeObject, absent?: number): Scale & KubeObject {
   if (info.rules !== undefined) return info.rules.toScale(object, absent);
   const { spec, status } = object as Scalable;

@@ -234,7 +234,7 @@ function desired(object: KubeObject): Record<string, unknown> {
 }
 
 function asksForMore(info: ResourceInfo, object: KubeObject, old: KubeObject): boolean {
-  // Nothing that may change in one is asked for.
+  // None of a PriorityClass's mutable fields is desired state.
   if (keyOf(info) === 'scheduling.k8s.io/PriorityClass') return false;
   const [now, before] = [desired(object), desired(old)];
   if (!(info.custom ? semanticEqual(now, before) : sameInGo(info.schema, now, before))) return true;

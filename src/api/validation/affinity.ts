@@ -29,7 +29,7 @@ function validateTerm(errors: FieldErrors, at: string, term: Sent<PodAffinityTer
   for (const name of term.namespaces ?? []) errors.check(`${at}.namespace`, name, dns1123Label);
   validateMatchKeys(errors, `${at}.matchLabelKeys`, term.matchLabelKeys, term.labelSelector);
   validateMatchKeys(errors, `${at}.mismatchLabelKeys`, term.mismatchLabelKeys, term.labelSelector);
-  // Upstream says both of an empty one.
+  // Upstream reports both errors for an empty key.
   errors.present(`${at}.topologyKey`, term.topologyKey, 'can not be empty');
   errors.check(`${at}.topologyKey`, term.topologyKey ?? '', qualifiedName);
 }

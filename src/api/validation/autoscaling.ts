@@ -184,7 +184,7 @@ export function validateAutoscaler(errors: FieldErrors, { spec = {} }: Sent<Hori
   }
   validateScaleTarget(errors, spec.scaleTargetRef);
   if (minReplicas === 0 && !spec.metrics?.some(({ type }) => type === 'Object' || type === 'External')) {
-    // Without any pod, only something else can tell that there is work.
+    // With no pods, only an Object or External metric can show that there is work.
     errors.forbidden(
       'spec.metrics',
       'must specify at least one Object or External metric to support scaling to zero replicas',

@@ -102,7 +102,7 @@ function validateJobSpec(errors: FieldErrors, at: string, spec: Spec = { templat
   validateRestart(errors, at, spec);
 }
 
-/** The server's own labels tell the pods of a Job, unless the user manages the selector. */
+/** The server's own labels identify the pods of a Job, unless the user manages the selector. */
 function validateGeneratedSelector(errors: FieldErrors, { metadata, spec }: DeepReadonly<Job>): void {
   if (spec?.manualSelector === true || spec?.selector === undefined) return;
   const labels: Readonly<Record<string, string>> = spec.template?.metadata?.labels ?? {};

@@ -1,4 +1,4 @@
-/** CertificateSigningRequests. Conditions tell who decided what, so they are only ever added to. */
+/** CertificateSigningRequests. Conditions record who decided what, so they are append-only. */
 import { CertificateRequestError, certificateProblem, parseRequest } from '../certificates/pkcs10.js';
 import { LEGACY_SIGNER } from '../certificates/signers.js';
 import type { CertificateSigningRequest, CertificateSigningRequestCondition } from '../types/certificates-v1.js';

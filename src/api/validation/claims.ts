@@ -37,7 +37,7 @@ function validateDataSource(errors: FieldErrors, at: string, source: Source): vo
   if (source.apiGroup) errors.check(`${at}.apiGroup`, source.apiGroup, dns1123Subdomain);
 }
 
-/** Also the rule of claim templates: of StatefulSets and ephemeral volumes. */
+/** This also validates the claim templates of StatefulSets and ephemeral volumes. */
 export function validateClaimSpec(errors: FieldErrors, at: string, spec: Sent<PersistentVolumeClaimSpec>): void {
   const { accessModes = [] } = spec;
   if (accessModes.length === 0) errors.required(`${at}.accessModes`, 'at least 1 access mode is required');

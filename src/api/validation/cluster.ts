@@ -15,7 +15,7 @@ import { hasOwnProviderId } from '../cloud-nodes.js';
 const MAX_DATA_BYTES = 1024 * 1024;
 const IMMUTABLE_DATA = 'field is immutable when `immutable` is set';
 
-/** The bytes a base64 text stands for. */
+/** The decoded size of a base64 text, in bytes. */
 const decodedBytes = (text: string) =>
   Math.floor((text.length * 3) / 4) - (text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0);
 
@@ -118,7 +118,7 @@ export function validateNamespaceStatus(errors: FieldErrors, { metadata, status 
 function validateTaints(errors: FieldErrors, node: DeepReadonly<Node>): void {
   const seen = new Set<string>();
   (node.spec?.taints ?? []).forEach(({ key, value, effect }, index) => {
-    // Not where they are, but what upstream says.
+    // Taints are in the spec, but upstream reports this path.
     const at = `metadata.taints[${index}]`;
     errors.check(`${at}.key`, key ?? '', qualifiedName);
     if (value) errors.check(`${at}.value`, value, labelValue);

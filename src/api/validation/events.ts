@@ -73,7 +73,7 @@ const FROZEN = [
   'related',
 ] as const;
 
-/** All but the series (and metadata) stays, when the change comes through `events.k8s.io/v1`. */
+/** Through `events.k8s.io/v1`, only the series (and metadata) may change. */
 export function validateStrictEventUpdate(errors: FieldErrors, event: Sent<Event>, old: Sent<Event>): void {
   if (!strictEqual(event.series, old.series) || !event.series !== !old.series) validateSeries(errors, event);
   for (const field of FROZEN) {

@@ -107,7 +107,7 @@ export class FieldErrors {
     }
   }
 
-  /** Complains about a text that is absent or empty; tells whether there is one. */
+  /** Reports an error for an absent or empty string; returns whether the string is present. */
   present(field: string, value: string | undefined, detail = ''): value is string {
     if (value) return true;
     this.required(field, detail);

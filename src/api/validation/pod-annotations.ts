@@ -51,7 +51,7 @@ export function validatePodAnnotations(
   }
 }
 
-/** Those that say how a pod runs are as fixed as its spec. */
+/** Annotations that control how a pod runs are as immutable as its spec. */
 export function validatePodAnnotationsUpdate(errors: FieldErrors, now: Annotations, before: Annotations): void {
   for (const key of Object.keys({ ...now, ...before })) {
     if (now?.[key] === before?.[key] || (key !== MIRROR && !key.startsWith(APPARMOR_ANNOTATION))) continue;

@@ -36,7 +36,7 @@ function withOldMutable(spec: ReadSpec, old: ReadSpec): Record<string, unknown> 
     keep('terminationGracePeriodSeconds');
   }
   if ((old.schedulingGates ?? []).length === 0) return compared;
-  // What may change while gates hold a pod back has been looked at by itself.
+  // The fields that may change while a pod has scheduling gates were validated separately.
   keep('nodeSelector');
   if (spec.affinity?.nodeAffinity !== undefined || old.affinity?.nodeAffinity !== undefined) {
     const { nodeAffinity: _now, ...affinity } = spec.affinity ?? {};
@@ -54,7 +54,7 @@ const policyOf = (affinity: Required) =>
 const requirementKey = ({ key, operator, values }: DeepReadonly<NodeSelectorRequirement>) =>
   JSON.stringify([key, operator, values ?? []]);
 
-/** While gates hold a pod back, where it may go can be narrowed down, never widened. */
+/** While a pod has scheduling gates, its placement can be narrowed, never widened. */
 function validateGated(errors: FieldErrors, spec: ReadSpec, old: ReadSpec): void {
   for (const [key, value] of Object.entries(old.nodeSelector ?? {})) {
     if (spec.nodeSelector?.[key] === value) continue;
@@ -84,7 +84,7 @@ function validateGated(errors: FieldErrors, spec: ReadSpec, old: ReadSpec): void
   });
 }
 
-/** All but `tolerationSeconds`. */
+/** The key covers all fields except `tolerationSeconds`. */
 const tolerationKey = ({ key, operator, value, effect }: DeepReadonly<Toleration>) =>
   JSON.stringify([key, operator, value, effect]);
 

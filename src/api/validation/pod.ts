@@ -82,7 +82,7 @@ function validateNames(errors: FieldErrors, at: string, spec: ReadSpec): void {
   });
 }
 
-/** Upstream's limits of what a resolver is told. */
+/** Upstream's limits on the resolver configuration. */
 const MAX_NAMESERVERS = 3;
 const MAX_SEARCHES = 32;
 const MAX_SEARCH_CHARACTERS = 2048;

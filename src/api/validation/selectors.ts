@@ -125,7 +125,7 @@ export function validateResources(
   if (pages && !computes) errors.forbidden(field, 'HugePages require cpu or memory');
 }
 
-/** `acme.io/foo`: names of controllers, finalizers and the like that belong to somebody. */
+/** Validates a domain-prefixed name such as `acme.io/foo`, as used for controllers, finalizers and the like. */
 export function domainPrefixedPath(errors: FieldErrors, field: string, path: string): void {
   if (!errors.present(field, path)) return;
   const slash = path.indexOf('/');

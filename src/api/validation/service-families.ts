@@ -55,7 +55,7 @@ export function validateServiceFamilies(errors: FieldErrors, spec: Spec): void {
   }
 }
 
-/** The first of each stays for good; a second one comes and goes with the policy. */
+/** The first family and IP are immutable; the second ones are added and removed with the policy. */
 export function validateFamiliesUpdate(errors: FieldErrors, spec: Spec, old: Spec): void {
   if (spec.type === 'ExternalName' || old.type === 'ExternalName') return;
   const isHeadless = (one: Spec) => one.clusterIP === 'None';

@@ -1,6 +1,6 @@
 /**
- * Validation: every field error of an object, worded as upstream. Kinds have rules of their own in `rules.ts`; all
- * others get the metadata rules and what the schema says.
+ * Validation: every field error of an object, worded as upstream. Kinds have their own rules in `rules.ts`; all others
+ * get the metadata rules and the schema's constraints.
  */
 import type { FieldError } from '../errors.js';
 import type { KubeObject } from '../object.js';
@@ -11,14 +11,14 @@ import { validateMetadata, validateMetadataUpdate } from './metadata.js';
 import { RULES } from './rules.js';
 import { validateBySchema } from './schema-rules.js';
 
-/** The rules of the kind. If they find nothing, the schema's, which catch values that no rule looks at. */
+/** Applies the kind's rules. If they find nothing, applies the schema's, which catch values that no rule checks. */
 function validateSpec(errors: FieldErrors, info: ResourceInfo, object: KubeObject): void {
   const rules = RULES[`${info.group}/${info.kind}`];
   if (!errors.passes(() => rules?.rule?.(errors, object)) || rules?.isExhaustive) return;
   validateBySchema(errors, info.schema, object, rules === undefined);
 }
 
-/** Without positions in lists, so that an entry may move. */
+/** The key omits list indexes, so that an entry may move. */
 const keyOf = ({ field, message }: FieldError) => `${field.replace(/\[\d+\]/g, '[]')}\n${message}`;
 
 /**

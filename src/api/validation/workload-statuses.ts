@@ -9,7 +9,7 @@ interface Counted {
   readonly status?: object | undefined;
 }
 
-/** For kinds whose status has no number that may be negative. */
+/** Validates kinds whose status has no number that may be negative. */
 export function validateCounters(errors: FieldErrors, { status = {} }: Counted): void {
   for (const [name, value] of Object.entries(status)) {
     if (typeof value === 'number' || typeof value === 'bigint') errors.nonNegative(`status.${name}`, value);

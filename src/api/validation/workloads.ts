@@ -87,7 +87,7 @@ export function validateReplicationController(
   validateEndlessTemplate(errors, 'spec.template', spec.template, 'ReplicationController');
 }
 
-/** The immutable parts, of which an update says only that they changed. */
+/** Validates the immutable fields, for which an update reports only that they changed. */
 export function validateNewStatefulSet(errors: FieldErrors, { spec }: DeepReadonly<StatefulSet>): void {
   errors.optionalName('spec.serviceName', spec?.serviceName, dns1123Label);
   spec?.volumeClaimTemplates?.forEach((claim, index) =>

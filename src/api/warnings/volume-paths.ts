@@ -30,7 +30,7 @@ function overlaps(files: readonly Placed[]): string[] {
     .sort((a, b) => compareText(a.folder, b.folder));
   type Entry = (typeof sorted)[number];
   const pairs: (readonly [later: Entry, earlier: Entry])[] = [];
-  // In this order, all that is in a folder comes right after it.
+  // In this order, a folder's contents come right after the folder.
   const enclosing: Entry[] = [];
   for (const entry of sorted) {
     if (pairs.length >= MAX_OVERLAPS) break;

@@ -1,6 +1,5 @@
 /**
- * What the server says about an object that it accepts: the `Warning:` headers that kubectl prints. Texts are
- * upstream's.
+ * Warnings about an object that the server accepts: the `Warning:` headers that kubectl prints. Texts are upstream's.
  */
 import type { Features } from '../features/gates.js';
 import { dns1123Label } from '../names.js';

@@ -27,7 +27,7 @@ export const MESH_ANNOTATION = 'skein.dev/worker-mesh';
 export const CA_ANNOTATION = 'skein.dev/ca-hash';
 
 export const WORKERS_GROUP = 'skein:workers';
-/** In no certificate: a peer adds it to the one write that registers a worker. */
+/** No certificate has this group: a peer adds it to the one write that registers a worker. */
 export const JOINING_GROUP = 'skein:joining-worker';
 const ID_GROUP_PREFIX = 'skein:worker:';
 const NODE_USER_PREFIX = 'system:node:';

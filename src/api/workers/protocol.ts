@@ -13,7 +13,7 @@ import { isRecord } from '../../base/is-record.js';
 export const WORKER_JOIN_PATH = '/skein/v1/worker/join';
 export const WORKER_FEED_PATH = '/skein/v1/worker/feed';
 export const WORKER_CERTIFICATES_PATH = '/skein/v1/worker/certificates';
-/** On a peer's API port and a worker's kubelet port: change between the two. */
+/** The path that switches between peer and worker, on a peer's API port and a worker's kubelet port. */
 export const ROLE_PATH = '/skein/v1/role';
 export const BEAT_MS = 500;
 
@@ -117,12 +117,12 @@ export interface WorkerJoinRequest {
   readonly publicKey: string;
   /** The Node to register, with the labels and taints of the worker's settings. */
   readonly node: KubeObject;
-  /** Of a worker that joins again: its cluster, and its earlier key with that key's signature of the new one. */
+  /** For a worker that rejoins: its cluster, and its earlier key with that key's signature of the new one. */
   readonly clusterId?: string;
   readonly previous?: { readonly publicKey: string; readonly signature: string };
 }
 
-/** Both are for one key; PEM. */
+/** Both certificates are for the same key, in PEM. */
 export interface WorkerCertificates {
   readonly client: string;
   readonly serving: string;

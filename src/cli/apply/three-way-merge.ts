@@ -26,7 +26,7 @@ export function threeWayMerge(
 function mergeFields(last: Fields, wanted: Fields, live: Fields, node: SchemaNode | undefined): Patch {
   const patch: Patch = {};
   for (const [key, value] of Object.entries(wanted)) {
-    // A null says that the manifest has no opinion, or wants the field gone.
+    // A null means that the manifest leaves the field unspecified, or wants it removed.
     if (value === null) {
       if (live[key] !== undefined && live[key] !== null) patch[key] = null;
       continue;
@@ -88,7 +88,7 @@ function mergePrimitives(patch: Patch, key: string, { last, wanted, live }: List
   patch[`$setElementOrder/${key}`] = wanted;
 }
 
-/** Items by the value of their merge key; undefined where that does not tell them apart. */
+/** Items by the value of their merge key; undefined if a key is missing or repeated. */
 function indexed(list: readonly unknown[], mergeKey: string): Map<unknown, Fields> | undefined {
   const items = new Map<unknown, Fields>();
   for (const item of list) {
@@ -109,7 +109,8 @@ function mergeByKey(
   const wantedItems = indexed(wanted, mergeKey);
   const liveItems = indexed(live, mergeKey);
   if (!wantedItems || !liveItems) {
-    // One port for TCP and UDP, say: the key is ambiguous and a merge would lose one. The manifest's list stands.
+    // The key is ambiguous (one port for TCP and UDP, for example), and a merge would lose an item. The manifest's list
+    // wins.
     if (!covers(live, wanted)) patch[key] = [...wanted, { $patch: 'replace' }];
     return;
   }
@@ -132,7 +133,7 @@ function mergeByKey(
   patch[`$setElementOrder/${key}`] = [...wantedItems.keys()].map((id) => ({ [mergeKey]: id }));
 }
 
-/** Whether what both lists have comes in the same order. */
+/** Whether the items that both lists have are in the same order. */
 function sameOrder(wanted: readonly unknown[], live: readonly unknown[]): boolean {
   const common = live.filter((item) => wanted.includes(item));
   return isDeepStrictEqual(
@@ -141,7 +142,7 @@ function sameOrder(wanted: readonly unknown[], live: readonly unknown[]): boolea
   );
 }
 
-/** Whether `live` says all that `wanted` says, item by item; defaults may have added fields. */
+/** Whether `live` contains everything in `wanted`, item by item; defaults may have added fields. */
 function covers(live: unknown, wanted: unknown): boolean {
   if (Array.isArray(wanted)) {
     return Array.isArray(live) && live.length === wanted.length && wanted.every((item, i) => covers(live[i], item));

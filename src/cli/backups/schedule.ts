@@ -189,7 +189,7 @@ async function saveSecret(client: Client, secret: Secret, isSameRepository: bool
     .get<Secret>(SECRETS, BACKUP_NAMESPACE, secret.metadata.name ?? '')
     .catch(unless(isNotFound));
   if (!present) return void (await client.create(SECRETS, secret));
-  // It may be the only copy of the passphrase that opens the repository.
+  // This may be the only copy of the passphrase that opens the repository.
   const previous = present.data?.['passphrase'];
   const isReplaced = isSameRepository && previous !== undefined && previous !== secret.data?.['passphrase'];
   if (isReplaced) {

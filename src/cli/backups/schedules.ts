@@ -10,7 +10,7 @@ import { CliError, UsageError } from '../failure.js';
 import { printable } from '../printers/printable.js';
 
 const POLL_MS = 250;
-/** An agent that restarts is waited for this long. */
+/** How long to wait for an agent that restarts. */
 const MAX_UNREACHABLE_MS = 60_000;
 
 export async function allSchedules(client: Client): Promise<readonly BackupSchedule[]> {
@@ -53,7 +53,7 @@ export async function follow<T extends KubeObject, R>(
   }
 }
 
-/** Waits for the run that answers `request`, and says how it went. */
+/** Waits for the run that answers `request`, and reports its result. */
 export async function awaitRun(
   client: Client,
   context: CliContext,

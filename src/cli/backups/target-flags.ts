@@ -118,7 +118,7 @@ export function targetOf(
   }
 }
 
-/** For commander. */
+/** An option parser for commander. */
 export const wholeNumber = (flag: string) => (text: string) => {
   if (!/^\d{1,4}$/.test(text)) throw new UsageError(`${flag} takes a whole number below 10000, not ${text}`);
   return Number(text);

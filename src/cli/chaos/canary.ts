@@ -132,10 +132,7 @@ export class Canary {
   }
 }
 
-/**
- * A connection that was never made, or a refusal by the API, says that nothing was done; so does a peer that answers
- * with 503.
- */
+/** A connection that was never made, a refusal by the API or a 503 from a peer means that nothing was done. */
 function outcomeOf(error: unknown): Outcome {
   if (isUnreachable(error)) return error.socketCode === 'ECONNREFUSED' ? 'refused' : 'unknown';
   return error instanceof ApiError && (error.code < 500 || error.code === 503) ? 'refused' : 'unknown';

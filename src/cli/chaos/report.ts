@@ -11,14 +11,17 @@ export interface Blow {
   readonly gapMs: number;
   /** Writes through other peers that failed. */
   readonly failed: number;
-  /** From the blow (of a cut or a pause: from its end) until all peers answered as one again; null: never. */
+  /**
+   * The time from the fault (for a cut or a pause, from its end) until all peers answered as one cluster again; null if
+   * they never did.
+   */
   readonly wholeMs: number | null;
 }
 
 export interface ChaosReport {
   readonly blows: readonly Blow[];
   readonly writes: { readonly acknowledged: number; readonly failed: number };
-  /** In words. */
+  /** Descriptions of what was lost. */
   readonly lost: readonly string[];
   /** Why the peers are not whole at the end; null when they are. */
   readonly notWhole: string | null;

@@ -1,7 +1,7 @@
 /**
- * One run of `skein chaos`: a canary is written steadily through all peers; every so often one of them is struck. A
- * second one is not struck before the first is back: this is to show how a cluster takes the loss of a machine, not to
- * take it apart.
+ * One run of `skein chaos`: a canary is written steadily through all peers, and a fault is periodically injected into
+ * one of them. The next fault waits until that peer is back: the aim is to show how a cluster handles the loss of a
+ * machine, not to break it.
  */
 import { rfc3339, type Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
@@ -16,7 +16,7 @@ export interface ChaosOptions {
   readonly forMs: number;
   /** How long a cut or a pause lasts. */
   readonly downSeconds: number;
-  /** Only this one is struck. */
+  /** The only peer to inject faults into. */
   readonly only?: string | undefined;
   readonly evenLast: boolean;
   /** Timeout for all peers to recover, in milliseconds. */
@@ -43,7 +43,7 @@ interface Struck {
   readonly wholeMs: number | null;
 }
 
-/** Runs until the time is over or the signal aborts; then says what was found. The canary must have been started. */
+/** Runs until the time is over or the signal aborts, then returns the findings. The canary must have been started. */
 export async function runChaos(
   deps: Deps,
   targets: readonly Target[],
@@ -87,7 +87,7 @@ async function blow(
   const fromMs = clock.monotonicMs();
   say(`${time} ${action} ${victim.name}${action === 'kill' ? '' : ` for ${downSeconds} s`}`);
   await strike(victim, action, { seconds: downSeconds, evenLast });
-  // What is over before it was noticed would look whole at once.
+  // Without this wait, the cluster would appear recovered before the fault was noticed.
   if (action === 'kill') await gone(clock, victim);
   else await clock.sleep(downSeconds * 1000, signal).catch(() => undefined);
   const healedMs = action === 'kill' ? fromMs : clock.monotonicMs();

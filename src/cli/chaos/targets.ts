@@ -1,4 +1,6 @@
-/** The peers of a cluster, each asked by itself: where they are, whether they take part, and whether they are whole. */
+/**
+ * Queries each peer of a cluster separately: its address, whether it takes part, and whether the cluster has recovered.
+ */
 
 import type { HttpClient, HttpClientOptions } from '../../client/http-client.js';
 import type { Random } from '../../base/random.js';
@@ -17,7 +19,7 @@ export type Action = 'kill' | 'cut' | 'pause';
 
 const STATUS_PATH = '/skein/v1/status';
 const CHAOS_PATH = '/skein/v1/chaos';
-/** For questions to peers that may be down, in milliseconds. */
+/** The timeout of requests to peers that may be down, in milliseconds. */
 const ASK_MS = 3_000;
 
 /** All living peers with a client each. Throws unless each of them takes part. */

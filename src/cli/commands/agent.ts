@@ -13,7 +13,7 @@ import { systemCommand } from '../../host/command.js';
 import { SystemdNotifier } from '../../host/systemd-notifier.js';
 import { takeRole } from '../../workers/role.js';
 
-/** What stands for the value in help texts, where the type does not say it. */
+/** The placeholder for the value in help texts, if the type does not imply one. */
 const PLACEHOLDERS: Readonly<Record<string, string>> = {
   name: 'name',
   dataDir: 'dir',
@@ -109,7 +109,7 @@ async function runUntilStopped(
   context: CliContext,
 ): Promise<void> {
   const given = readConfig(flags, file, context);
-  // Before the agent is loaded: that takes longest when the machine is busy.
+  // The priority is raised before the agent is loaded, because loading takes longest when the machine is busy.
   if (runsPods(given)) raisePriority(given.niceness);
   hideToken(flags['join']);
   const { isWorker, config } = await takeRole(given, (text) => void context.stderr.write(`warning: ${text}\n`)).catch(
@@ -155,7 +155,7 @@ async function runUntilStopped(
   }
 }
 
-/** The agent says anticipated faults in one line; SKEIN_DEBUG shows where it came from. */
+/** The agent reports an expected error in one line; SKEIN_DEBUG shows where it came from. */
 function oneLine(error: unknown): CliError {
   const text = error instanceof Error ? error.message : String(error);
   return new CliError(text.split('\n')[0] ?? text, 1, { cause: error });

@@ -17,7 +17,7 @@ import { singularOf } from '../targets.js';
 
 /** kubectl's, so that both own the same fields. */
 const FIELD_MANAGER = 'kubectl-client-side-apply';
-/** Others may write between our read and our patch this many times. */
+/** The maximum number of attempts when other clients write between our read and our patch. */
 const MAX_ATTEMPTS = 5;
 
 interface Flags extends ConnectionFlags {
@@ -60,7 +60,7 @@ async function apply(flags: Flags, context: CliContext): Promise<void> {
       const outcome = await applier.apply(target, name);
       context.stdout.write(`${singularOf(target.resource)}/${name} ${outcome}${isDry ? ' (server dry run)' : ''}\n`);
     } catch (error) {
-      // One bad object does not keep the others from being applied; a server that is gone does.
+      // One bad object does not stop the others from being applied; an unreachable server does.
       if (!(error instanceof CliError) && !(error instanceof ApiError && error.code < 500)) throw error;
       context.stderr.write(`${describeFailure(error).text}\n`);
       failed = true;
@@ -85,7 +85,7 @@ class Applier {
         const live = await this.find(target, name);
         return live ? await this.change(target, name, wanted, live) : await this.create(target, wanted);
       } catch (error) {
-        // Somebody made or changed it in between: look again.
+        // Another client created or changed the object in between, so read it again.
         if (attempt === MAX_ATTEMPTS || !(isConflict(error) || isAlreadyExists(error))) throw error;
       }
     }

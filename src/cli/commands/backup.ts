@@ -44,7 +44,7 @@ export function configure(command: Command, context: CliContext): void {
   configureRestore(command.command('restore'), context);
 }
 
-/** commander gives an option to the first command that knows it, wherever it stands. */
+/** commander gives an option to the first command that knows it, regardless of its position. */
 function passOptionsOn(parent: Command, subcommand: Command): void {
   if (subcommand === parent) return;
   for (const option of parent.options) {

@@ -1,4 +1,7 @@
-/** `skein chaos`: strikes the peers of a cluster of yours, one at a time, and says how it took that. */
+/**
+ * `skein chaos`: injects faults into the peers of your cluster, one at a time, and reports how the cluster handled
+ * them.
+ */
 import { Option, type Command } from 'commander';
 import { seededRandom, systemRandom, safeSuffix } from '../../base/random.js';
 import { Canary } from '../chaos/canary.js';

@@ -120,7 +120,7 @@ function deleteOptions(flags: Flags): DeleteOptions {
   if (flags.force && grace < 0) grace = 0;
   if (flags.force && grace > 0)
     throw new UsageError('--force and --grace-period greater than 0 cannot be specified together');
-  // Without --force nothing is torn out of its node's hands.
+  // Without --force, an object is never deleted without waiting for its node.
   if (grace === 0 && !flags.force) grace = 1;
   const propagationPolicy = ({ background: 'Background', foreground: 'Foreground', orphan: 'Orphan' } as const)[
     flags.cascade
@@ -189,7 +189,7 @@ async function victimsOfManifests(
   return victims;
 }
 
-/** Returns the uid of what is being deleted, where the server tells it. */
+/** Returns the uid of the object being deleted, if the server reports it. */
 async function deleteOne(
   client: HttpClient,
   { resource, namespace, name }: Victim,

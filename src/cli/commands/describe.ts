@@ -79,7 +79,7 @@ async function objectsOf(
       objects.push(await client.get(resource, namespace, name));
     } catch (error) {
       if (!isNotFound(error) || !(error instanceof ApiError)) throw error;
-      // As kubectl: no such name, so perhaps the beginning of some.
+      // As in kubectl, a name that is not found is tried as a prefix.
       const similar = (await all()).filter(({ metadata }) => metadata.name?.startsWith(name));
       if (similar.length === 0) missing.push(error);
       objects.push(...similar);

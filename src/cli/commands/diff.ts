@@ -1,4 +1,4 @@
-/** `skein diff`: what of an object changed between two moments, as far as the peer that is asked remembers. */
+/** `skein diff`: how an object changed between two moments, as far as the queried peer's history goes. */
 import { Option, type Command } from 'commander';
 import { addConnectionOptions, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';

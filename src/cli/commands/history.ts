@@ -1,4 +1,4 @@
-/** `skein history`: who changed which fields of an object, and when, as far as the peer that is asked remembers. */
+/** `skein history`: who changed which fields of an object, and when, as far as the queried peer's history goes. */
 import { Option, type Command } from 'commander';
 import { addConnectionOptions, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';

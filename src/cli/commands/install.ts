@@ -45,7 +45,7 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
   requireRoot('installing');
   const say = progress(context);
   const { withDocker, image = [], start, join, ...settings } = flags;
-  // Before anything is touched: is there something to install, and does it make sense?
+  // Before changing anything, check that there is something to install and that it is valid.
   await buildOf(OWN_ROOT).catch((cause: Error) => {
     throw new CliError(cause.message, 1, { cause });
   });
@@ -102,7 +102,7 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
 `);
 }
 
-/** Finds what is missing; installs it when asked to, else says how. */
+/** Finds what is missing, and installs it if requested; otherwise prints how to install it. */
 async function prepareMachine(place: AgentConfig, withDocker: boolean, context: CliContext): Promise<void> {
   const say = progress(context);
   let findings = await examine(place, context);
@@ -145,7 +145,7 @@ async function installPackages(packages: readonly string[]): Promise<void> {
   const apt = ['DEBIAN_FRONTEND=noninteractive', 'apt-get', '-q', '-y', '-o', 'DPkg::Lock::Timeout=600'];
   const install = [...apt, 'install', '--no-install-recommends', ...packages];
   if ((await systemCommand.run('env', install, options)).code === 0) return;
-  // Only now: without a network that takes minutes, and the packages may be here all the same.
+  // The update runs only now: without a network it takes minutes, and the packages may be available anyway.
   await runOrThrow(systemCommand, 'env', [...apt, 'update'], options);
   await runOrThrow(systemCommand, 'env', install, options);
 }

@@ -39,11 +39,11 @@ export function configure(command: Command, context: CliContext): void {
     });
 }
 
-/** Whoever reads it is the cluster's administrator. */
+/** Anyone who can read the kubeconfig is the cluster's administrator. */
 function writePrivate(file: string, text: string): void {
   try {
     writeFileSync(file, text, { mode: 0o600 });
-    // One that was there keeps its mode otherwise.
+    // An existing file would otherwise keep its mode.
     chmodSync(file, 0o600);
   } catch (cause) {
     throw new CliError(`cannot write the kubeconfig: ${systemText(cause)}`, 1, { cause });

@@ -51,7 +51,7 @@ async function list(flags: ConnectionFlags, context: CliContext): Promise<void> 
   const { registered = [], view, peers } = await client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
   const rows = registered.map(({ id, name, newest = 1, witness }) => {
     const formats = peers.find((peer) => peer.id === id)?.formats;
-    // For a peer that is away, this is its last report.
+    // For an unreachable peer, this is its last report.
     return [
       witness ? `${name} (witness)` : name,
       view?.voters.includes(id) ? 'present' : 'missing',

@@ -74,7 +74,7 @@ async function find(args: readonly string[], flags: Flags, context: CliContext) 
 
 async function restart(args: readonly string[], flags: Flags, context: CliContext): Promise<void> {
   const { client, found } = await find(args, flags, context);
-  // kubectl's annotation: what both restart looks the same.
+  // This is kubectl's annotation, so a restart looks the same from either tool.
   const annotations = { 'kubectl.kubernetes.io/restartedAt': rfc3339(context.clock.nowMs()) };
   const body = JSON.stringify({ spec: { template: { metadata: { annotations } } } });
   for (const { resource, name, path } of found) {

@@ -1,4 +1,6 @@
-/** `skein rotate`: starts a key rotation and follows it. The peers carry it out, so it goes on without this command. */
+/**
+ * `skein rotate`: starts a key rotation and follows it. The peers carry it out, so it continues without this command.
+ */
 import type { Command } from 'commander';
 import { ApiError, isNotFound } from '../../api/errors.js';
 import {
@@ -27,7 +29,7 @@ interface Flags extends ConnectionFlags {
 const POLL_MS = 500;
 /** What a phase waits for is shown once it has lasted this long, in milliseconds. */
 const NOTICE_MS = 3_000;
-/** How long the peer that is asked may be away, in milliseconds. */
+/** How long the queried peer may be unreachable, in milliseconds. */
 const PATIENCE_MS = 120_000;
 /** The agent rewrites `admin.kubeconfig` a moment after it starts or switches. */
 const REFUSED_MS = 5_000;

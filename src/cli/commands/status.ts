@@ -1,4 +1,4 @@
-/** `skein status`: how the cluster looks from the peer that is asked. */
+/** `skein status`: the cluster's state as the queried peer sees it. */
 import { Option, type Command } from 'commander';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -70,7 +70,7 @@ interface PeerStatus {
   readonly address?: string;
   readonly apiPort?: number;
   readonly liveness: string;
-  /** It only votes. */
+  /** Whether the peer only votes. */
   readonly witness?: boolean;
   /** How long it has been so. */
   readonly sinceMs?: number;

@@ -54,7 +54,7 @@ async function encrypt(flags: Flags, context: CliContext): Promise<void> {
   );
 }
 
-/** What goes wrong here is about a directory, and said in one line. */
+/** Errors here concern a directory, and are reported in one line. */
 async function plainly(work: () => Promise<void>): Promise<void> {
   try {
     await work();
@@ -133,7 +133,7 @@ async function writeYaml(objects: AsyncIterable<KubeObject>, sink: TextSink): Pr
   }
 }
 
-/** One `List`, an item at a time. */
+/** Writes one `List`, an item at a time. */
 async function writeJson(objects: AsyncIterable<KubeObject>, sink: TextSink): Promise<void> {
   await write(sink, '{"apiVersion":"v1","kind":"List","items":[');
   let separator = '\n';

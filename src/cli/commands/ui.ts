@@ -30,8 +30,8 @@ async function addressOf(flags: Flags, context: CliContext): Promise<string> {
   const { client } = await connect(flags, context);
   const { token: own, server } = credentialsFor(flags, context);
   const { connection } = client;
-  // The address at which others reach the peer, unless one was asked for: on the peer's own machine the kubeconfig
-  // names the loopback.
+  // Unless a server was specified, use the address at which others reach the peer: on the peer's own machine the
+  // kubeconfig names the loopback address.
   const { self, peers } = await connection.json<Peers>({ path: '/ui/peers' });
   const announced = peers.find(({ name }) => name === self)?.url;
   const base = flags.server ?? announced ?? server;

@@ -92,7 +92,7 @@ function forgetCluster(): void {
   if (settings.delete('join')) writeFileSync(CONFIG, settings.toString(), { mode: 0o600 });
 }
 
-/** As the service has it, without the token, whose file may be gone. */
+/** Loads the service's configuration without the token, whose file may be gone. */
 function placeOf({ dataDir, dockerHost }: RemovalFlags, { env }: CliContext) {
   const flags = { dataDir, dockerHost, join: 'none' };
   try {

@@ -77,7 +77,7 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   const project = loadProject(flags, context, warnings.add);
   const namespace = namespaceOf(flags, project.name);
   const common = { namespace, storageClass: flags.storageClass, isDryRun: flags.dryRun !== undefined };
-  // Only the last translation knows enough to warn.
+  // Only the last translation has enough information to warn.
   const translated = (options: Partial<TranslateOptions>, warn: Warn = () => undefined) =>
     explained(() => translate(project, diskFiles, { ...common, ...options }, warn));
   if (flags.dryRun === 'client') {

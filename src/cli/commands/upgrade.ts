@@ -115,14 +115,14 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
   else if (workers.length > 0) say('all workers run the new build');
 }
 
-/** The first goes alone, so that a build that fails on workers reaches only one. Pure. */
+/** The first worker is upgraded alone, so that a build that fails on workers reaches only one. Pure. */
 export function batchesOf<T>(workers: readonly T[]): T[][] {
   const batches = workers.length > 0 ? [workers.slice(0, 1)] : [];
   for (let at = 1; at < workers.length; at += WORKERS_AT_ONCE) batches.push(workers.slice(at, at + WORKERS_AT_ONCE));
   return batches;
 }
 
-/** The one that orders the writes comes last: its office changes hands once. Witnesses take no orders. Pure. */
+/** The sequencer is upgraded last, so that leadership changes only once. Witnesses accept no upgrade requests. Pure. */
 export function orderOf({ peers, leader }: Pick<Status, 'peers' | 'leader'>): readonly Peer[] {
   const rank = ({ id }: Peer) => Number(id === leader);
   return peers.filter(({ witness }) => !witness).toSorted((a, b) => rank(a) - rank(b) || (a.name < b.name ? -1 : 1));
@@ -203,7 +203,7 @@ async function send({ connection }: HttpClient, { file, hash }: Archive, source:
   return build;
 }
 
-/** Until the peer runs the build for good and sees all the others. Throws when it went back, or takes too long. */
+/** Waits until the peer runs the build permanently and sees all the others. Throws if it rolled back, or on timeout. */
 async function untilWhole({ name, client, size }: Target, build: string, { clock }: CliContext): Promise<void> {
   const deadlineMs = clock.monotonicMs() + PEER_LIMIT_MS;
   for (;;) {

@@ -1,4 +1,4 @@
-/** What `up` would change, as the server says after a dry run of every object. */
+/** What `up` would change, according to a server-side dry run of every object. */
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
 import { FILE_PART } from '../../api/docker-annotations.js';
@@ -22,7 +22,7 @@ export interface Change {
 }
 
 export interface Changes {
-  /** By identity; unchanged objects are absent. */
+  /** The changes by object identity; unchanged objects are absent. */
   readonly changed: ReadonlyMap<string, Change>;
   /** Objects of the project that are no longer in its files. Claims are never among them. */
   readonly obsolete: readonly KubeObject[];

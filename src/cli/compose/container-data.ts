@@ -37,7 +37,7 @@ function unreadContainers(workload: KubeObject): Container[] {
   );
 }
 
-/** Those of `paths` at which the containers have no mount, or one that ends with the pod and is not meant to. */
+/** The `paths` at which the containers have no mount, or one whose data is unintentionally lost with the pod. */
 function unkept(paths: readonly string[], workload: KubeObject, containers = containersOf(workload)): string[] {
   const volumes = templateOf(workload)?.spec?.volumes ?? [];
   const kept = containers
@@ -82,7 +82,7 @@ export const heldText = ({ paths, isChanged }: Held): string =>
   `what it wrote to ${paths.join(', ')} is only in its container, so it ${isChanged ? 'cannot be updated' : 'is left as it is'}. ` +
   'Save that data, run skein up --discard-container-data to give it a volume, and put the data back';
 
-/** Without these services, and without the claims that only they would use. */
+/** Returns the translation without these services, and without the claims that only they would use. */
 export function withoutHeld(translation: Translation, held: readonly Held[]): Translation {
   const names = new Set(held.map(({ service }) => service.name));
   const services = translation.services

@@ -22,7 +22,7 @@ async function dockerBuild(build: Build, context: CliContext): Promise<void> {
   await once(docker, 'spawn').catch((cause: unknown) => {
     throw new CliError(`${service} has build, which needs Docker on this machine: ${systemText(cause)}`, 1, { cause });
   });
-  // Docker may fail before it reads; its exit code says so.
+  // Docker may fail before it reads its input; its exit code reports that.
   docker.stdin.on('error', () => undefined).end(input);
   for (const output of [docker.stdout, docker.stderr])
     output.setEncoding('utf8').on('data', (text: string) => context.stderr.write(text));

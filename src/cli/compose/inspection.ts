@@ -23,7 +23,9 @@ import { POLL_MS, type ProjectClient } from './project-client.js';
 
 /** A pod that an interrupted `up` left behind ends after this, and the next `up` or `down` deletes it. */
 const DEADLINE_SECONDS = 3_600;
-/** For a pod to get a machine. If it gets none, the service will not either, and the rollout says why. */
+/**
+ * The timeout for scheduling a pod. If it gets no machine, the service will not either, and the rollout reports why.
+ */
 const SCHEDULING_MS = 10_000;
 
 export interface Inspection {
@@ -50,7 +52,7 @@ export function inspectionSpec(
     imagePullPolicy,
     // An earlier kubelet does not know the annotation, and must not run the image's program.
     command: ['/skein-never-runs'],
-    // For the namespace's Pod Security level and quota.
+    // These fields satisfy the namespace's Pod Security level and quota.
     securityContext: own?.securityContext ?? {},
     resources: { limits: present({ cpu, memory }), requests: { cpu: '0', memory: '0' } },
   };
@@ -64,7 +66,7 @@ export function inspectionSpec(
   };
 }
 
-/** Those of images that are new, or whose tags are to be looked up again. */
+/** Plans inspections of the images that are new, or whose tags are to be resolved again. */
 export function planInspections(
   { services }: Translation,
   known: ReadonlyMap<string, KnownImage>,

@@ -22,7 +22,9 @@ function restorable(live: KubeObject): KubeObject {
 }
 
 export class Journal {
-  /** By identity, in the order of the first write: the object before it, if there was one. */
+  /**
+   * The writes by object identity, in the order of the first write, each with the object before it, if there was one.
+   */
   private readonly writes = new Map<string, { readonly object: KubeObject; readonly before: KubeObject | undefined }>();
 
   constructor(

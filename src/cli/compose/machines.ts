@@ -54,7 +54,7 @@ export async function recordHomes(client: ProjectClient, before: readonly Home[]
   if (!sameJson(homes, before)) await writeHomes(client, homes);
 }
 
-/** For a rollback, which returns the services to the machines that have their data. */
+/** A rollback calls this to return the services to the machines that have their data. */
 export async function restoreHomes(client: ProjectClient, homes: readonly Home[]): Promise<void> {
   if (await client.find(recordOf(client))) await writeHomes(client, homes);
 }

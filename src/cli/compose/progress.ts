@@ -36,10 +36,10 @@ const statusesOf = ({ status }: Pod) => [
   ...(status?.initContainerStatuses ?? []),
   ...(status?.containerStatuses ?? []),
 ];
-/** Of the container that holds the pod up. */
+/** The status of the container that blocks the pod. */
 export const statusOf = (pod: Pod) => statusesOf(pod).find(({ ready }) => !ready) ?? statusesOf(pod)[0];
 export const restartsOf = (pod: Pod): number => Math.max(0, ...statusesOf(pod).map(({ restartCount }) => restartCount));
-/** It has exited with 0, and the kubelet leaves it so. */
+/** Whether the pod has exited with 0, and the kubelet does not restart it. */
 export const isStopped = (pod: Pod): boolean =>
   pod.metadata.annotations?.[RESTART] !== undefined && statusOf(pod)?.state?.terminated?.exitCode === 0;
 const exitOf = (pod: Pod) => statusOf(pod)?.state?.terminated ?? statusOf(pod)?.lastState?.terminated;

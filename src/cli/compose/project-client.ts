@@ -51,7 +51,10 @@ export class ProjectClient {
     this.labelSelector = `${PROJECT_LABEL}=${objectName(project)}`;
   }
 
-  /** In an order in which they can be deleted. Throws if another project in the namespace has the same label. */
+  /**
+   * Returns the objects in an order in which they can be deleted. Throws if another project in the namespace has the
+   * same label.
+   */
   async objects(kinds = KINDS): Promise<KubeObject[]> {
     const lists = await Promise.all(kinds.map((kind) => this.list<KubeObject>(kind)));
     const objects = lists.flat().filter(({ metadata }) => !metadata.ownerReferences?.length);
@@ -104,7 +107,7 @@ export class ProjectClient {
     }
   }
 
-  /** A user who may not read the namespace works in one that somebody made for them. */
+  /** A user who may not read the namespace is assumed to work in one that was created for them. */
   async hasNamespace(): Promise<boolean> {
     try {
       await this.client.get(resources.NAMESPACES, '', this.namespace);

@@ -22,7 +22,7 @@ const SATISFIED: Readonly<Record<Condition, readonly Stage[]>> = {
 };
 /** A new service may fail until its database has been initialized; an update has no such reason. */
 const MAX_RESTARTS = { new: 5, updated: 2 };
-/** For a load balancer to get its address. */
+/** How long to wait for a load balancer to get its address. */
 const ADDRESS_MS = 10_000;
 
 export interface RolloutPlan {
@@ -186,7 +186,7 @@ export class Rollout {
       // A service whose turn has passed would not be created again otherwise.
       if (successor && this.judges.has(successor.name)) await this.apply([successor.workload]);
     }
-    // As in Docker, up starts a service again that has stopped.
+    // As in Docker, `up` restarts a service that has stopped.
     const stopped = change
       ? []
       : (await this.client.pods()).filter((pod) => serviceOf(pod) === serviceOf(workload) && isStopped(pod));
@@ -241,7 +241,7 @@ export class Rollout {
     return isSettled;
   }
 
-  /** With what the cluster and the container said: a rollback is about to delete the pod. */
+  /** The failure includes the cluster's and the container's messages, because a rollback is about to delete the pod. */
   private async failure(name: string, workload: KubeObject, { text, pod }: Progress): Promise<CliError> {
     const claims = storageOf(workload);
     const events = (await this.client.warnings())

@@ -1,4 +1,4 @@
-/** What `up` says of a project that runs: its addresses and volumes. */
+/** What `up` prints about a running project: its addresses and volumes. */
 import type { KubeObject } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
 import { objectName, SERVICE_LABEL } from '../../compose/translate/names.js';

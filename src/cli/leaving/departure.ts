@@ -61,7 +61,7 @@ function obstacleOf(cluster: ClusterVolumes, node: string, status: ClusterStatus
 }
 
 export class Departure {
-  /** @param source absent if the cluster cannot be asked, or the machine has no node. */
+  /** @param source absent if the cluster cannot be queried, or the machine has no node. */
   constructor(
     private readonly plan: DeparturePlan,
     private readonly source: { readonly client: Client; readonly leaving: Leaving } | undefined,
@@ -123,7 +123,7 @@ async function cordon(client: Client, { nodes }: ClusterVolumes, node: string, c
   return node;
 }
 
-/** Only warns, so that it hides no earlier error. */
+/** A failure here is only a warning, so that it hides no earlier error. */
 export async function uncordon(client: Client, node: string, { stderr }: CliContext): Promise<void> {
   await client.patch(NODES, '', node, 'merge', { spec: { unschedulable: null } }).catch((error: unknown) => {
     if (!isNotFound(error)) stderr.write(`Warning: node ${node} stays cordoned: ${systemText(error)}\n`);
@@ -145,8 +145,8 @@ async function stopUsers(client: Client, node: string, volumes: readonly Persist
 }
 
 /**
- * For `reset` and `uninstall`, which erase the disk. If the cluster cannot be asked, all data on the disk counts as
- * lost.
+ * The departure for `reset` and `uninstall`, which erase the disk. If the cluster cannot be queried, all data on the
+ * disk counts as lost.
  */
 export async function departureOfThisMachine(
   node: string | undefined,
@@ -182,7 +182,7 @@ export async function departureOfThisMachine(
   return new Departure(plan, { client, leaving }, flags, context);
 }
 
-/** For `peer remove`. `target` is the name of a node, or a peer id. */
+/** The departure for `peer remove`. `target` is the name of a node, or a peer id. */
 export async function departureOfPeer(
   client: HttpClient,
   status: ClusterStatus,
@@ -193,7 +193,7 @@ export async function departureOfPeer(
   timeoutOf(flags);
   const { registered = [], workers = [] } = status;
   const node = registered.find(({ id }) => id === target)?.name ?? target;
-  // Of two peers with one name, the other keeps the node and its volumes.
+  // If two peers have the same name, the remaining one keeps the node and its volumes.
   const holders = registered.filter(({ name }) => name === node).length;
   if (holders > 1 || (holders === 0 && !workers.some(({ name }) => name === node)))
     return new Departure(NOTHING, undefined, flags, context);

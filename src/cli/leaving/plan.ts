@@ -11,7 +11,7 @@ import type { StoredVolumes } from './stored-volumes.js';
 export interface ClusterVolumes {
   readonly nodes: readonly Node[];
   readonly volumes: readonly PersistentVolume[];
-  /** Those in kube-system. */
+  /** The Leases in kube-system. */
   readonly leases: readonly Lease[];
   readonly snapshots: readonly VolumeSnapshotContent[];
 }
@@ -20,14 +20,14 @@ export interface Leaving {
   readonly node: string;
   /** Why no volume can be moved now, if that is so. */
   readonly obstacle: string | undefined;
-  /** Its disk is erased, so even the last seconds that a copy lacks are a loss. */
+  /** Whether the machine's disk is erased, so that even the last seconds that a copy lacks are a loss. */
   readonly isErased: boolean;
 }
 
 export interface DeparturePlan {
   /** Replicated volumes whose newest data must reach another node first. */
   readonly moving: readonly PersistentVolume[];
-  /** One sentence each. */
+  /** One sentence for each loss. */
   readonly losses: readonly string[];
 }
 

@@ -16,7 +16,7 @@ export interface Loopback {
   close(): void;
 }
 
-/** Requests without the state are from somebody else, and end nothing. */
+/** Requests without the state come from another sender, and do not end the wait. */
 export async function listenOnLoopback(clock: Clock, port: number, state: string): Promise<Loopback> {
   const came = deferred<URLSearchParams | undefined>();
   const server = createServer(({ url = '' }, response) => {

@@ -21,7 +21,7 @@ const POLL_SECONDS = 5;
 const isRefusal = (error: unknown) =>
   error instanceof oauth.ResponseBodyError || error instanceof oauth.AuthorizationResponseError;
 
-/** What to tell the user of an error from this module. */
+/** Converts an error from this module to one for the user. */
 export function loginFailure(error: unknown): unknown {
   if (!isRefusal(error)) return error;
   const why = [error.error, error.error_description].filter(Boolean).join(': ');
@@ -57,7 +57,7 @@ export class Provider {
     }
   }
 
-  /** Without a terminal only a browser that opens by itself can help: nobody would read an address. */
+  /** Without a terminal, sign-in needs a browser that opens automatically, because no user would read a printed URL. */
   async signIn(flow: Flow, hasTerminal: boolean): Promise<GrantedTokens> {
     const tokens = flow === 'device' ? undefined : await this.byCode(flow, hasTerminal);
     if (tokens) return tokens;

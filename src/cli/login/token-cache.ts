@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { GrantedTokens, LoginSettings } from '../../api/authentication/login.js';
 import type { CliContext } from '../context.js';
 
-/** The settings are kept with the tokens, so that a refresh token only ever goes to the provider that made it. */
+/** The settings are kept with the tokens, so that a refresh token is only ever sent to the provider that issued it. */
 export interface Session extends GrantedTokens {
   readonly settings: LoginSettings;
 }

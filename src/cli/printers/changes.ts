@@ -1,7 +1,7 @@
 /** Changes of fields as lines of text. */
 import { stringifyJson } from '../../base/json.js';
 
-/** A field that changed, as the history endpoint tells of it: without a value where there was, or is, no such field. */
+/** A changed field as the history endpoint reports it. A value is absent if the field did not, or does not, exist. */
 export interface ShownField {
   readonly path: string;
   readonly old?: unknown;

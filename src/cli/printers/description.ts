@@ -38,7 +38,7 @@ export function describeObject(object: KubeObject, events: readonly Event[] | un
   return `${linesText(lines)}${events === undefined ? '' : eventsText(events, nowMs)}`;
 }
 
-/** What is in a Secret is not for whoever looks over the shoulder: only its size is shown, as by kubectl. */
+/** As in kubectl, only the size of a Secret's data is shown, to hide it from onlookers. */
 function withoutSecrets(fields: Fields): Fields {
   const data = (fields['data'] ?? {}) as Readonly<Record<string, string>>;
   const sizes = Object.entries(data).map(([key, value]) => [key, `${Buffer.from(value, 'base64').length} bytes`]);

@@ -10,7 +10,7 @@ import {
 import type { Finding } from '../../installation/checks.js';
 import { columns } from './columns.js';
 
-/** Beyond so many pairs (ten nodes), the table has only those of the asked peer and those that are not in order. */
+/** With more pairs than this (ten nodes), the table shows only the queried peer's pairs and the unhealthy ones. */
 const MAX_PAIRS = 45;
 
 const namesOf = ({ nodes }: NodePair) => nodes.join(' - ');

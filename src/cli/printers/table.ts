@@ -17,12 +17,12 @@ export interface TableRow {
 export const TABLE_ACCEPT = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
 
 export interface TableStyle {
-  /** Also the columns of priority 1 and more. */
+  /** Whether to include the columns of priority 1 and higher. */
   readonly wide: boolean;
   readonly withHeader: boolean;
   readonly withNamespace: boolean;
   readonly withLabels: boolean;
-  /** Before each name: `deployment.apps/`. */
+  /** The text before each name: `deployment.apps/`. */
   readonly prefix: string;
 }
 

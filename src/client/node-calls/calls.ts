@@ -21,7 +21,7 @@ export type ResultOf<Name extends MethodName> = Decoded<Method<Name>['result']>;
 export interface CallOptions {
   /** The stream to send. It is destroyed when the call has ended, also if that could not begin. */
   readonly data?: Readable | undefined;
-  /** Is told the size of each chunk of the data. */
+  /** Called with the size of each chunk of the data. */
   readonly onSent?: (bytes: number) => void;
   readonly signal?: AbortSignal | undefined;
 }

@@ -40,7 +40,7 @@ function valueOf(name: string, at: Place, { lookup, warn }: Scope): string {
   return value ?? '';
 }
 
-/** What stands between the braces. */
+/** Expands the text between the braces. */
 function braced(body: string, at: Place, scope: Scope, depth: number): string {
   const name = nameAt(body, 0);
   if (name !== '' && name === body) return valueOf(name, at, scope);

@@ -61,7 +61,7 @@ const eachItem =
     value: itemsOf(tree, key).flatMap((item) => rewrite(item, `an item of ${key}`, origin)),
   });
 
-/** A scalar stands for a mapping with this one key. */
+/** A scalar is shorthand for a mapping with this one key. */
 const expanded = (tree: Tree, name: string, key: string): Tree =>
   isEntries(tree.value) ? tree : withFields(tree, { [name]: textOf(tree, key) });
 

@@ -57,7 +57,7 @@ export function merge(base: Tree, later: Tree, key = ''): Tree {
   return later;
 }
 
-/** Without what was reset, and without repeated items. */
+/** Removes reset values and duplicate items. */
 export function settle({ at, value }: Tree, key = ''): Tree {
   if (isEntries(value)) {
     const kept = [...value].filter(([, tree]) => tree.tag !== 'reset');

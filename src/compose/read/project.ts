@@ -23,7 +23,7 @@ export interface ProjectOptions {
 export interface Project {
   readonly name: string;
   readonly directory: string;
-  /** In long forms. Its `services` are the enabled ones, with `env_file` folded into `environment`. */
+  /** The model in long syntax. Its `services` are the enabled ones, with `env_file` folded into `environment`. */
   readonly model: Tree;
   /** Services of profiles that are not enabled. */
   readonly disabled: Entries;

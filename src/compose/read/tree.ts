@@ -5,7 +5,7 @@ export type Scalar = string | number | boolean | null;
 export type Entries = ReadonlyMap<string, Tree>;
 
 export interface Tree {
-  /** For the value of a mapping, where its key is. */
+  /** The source location; for a mapping's value, that of its key. */
   readonly at: Place;
   readonly value: Scalar | readonly Tree[] | Entries;
   /** `!reset` and `!override`: how it merges with earlier files. */

@@ -42,7 +42,7 @@ function scalarOf({ source = '', type, tag }: YamlScalar): Scalar {
 }
 
 class Converter {
-  /** Without a tree while the anchored node is still being read. */
+  /** An anchor has no tree while its node is still being read. */
   private readonly anchors = new Map<string, { tree?: Tree }>();
 
   constructor(

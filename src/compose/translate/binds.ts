@@ -11,7 +11,7 @@ import type { Field } from './field.js';
 import { DIRECTORY_ANNOTATION, objectName, shortHash } from './names.js';
 import { hasFiles, projectedFiles, readContent, readDirectory, type ProjectFile } from './project-files.js';
 
-/** Every machine has these, and they hold nobody's data. */
+/** Paths that every machine has, and that hold no user data. */
 const SYSTEM_PATH =
   /^\/(etc\/(localtime|timezone)$|(proc|sys|dev|lib\/modules|usr\/share\/zoneinfo)(\/|$))|\/docker\.sock$/;
 
@@ -33,7 +33,7 @@ const isOutside = ({ project }: Context, mount: Field) =>
 
 /** The volume that has a project directory. */
 interface Location {
-  /** The directory that the claim stands for. */
+  /** The directory that the claim represents. */
   readonly root: string;
   readonly claimName: string;
   readonly subPath?: string;
@@ -46,7 +46,7 @@ export class ProjectDirectories {
 
   constructor(private readonly context: Context) {}
 
-  /** For the mounts of all services, before any is translated. */
+  /** Call this for the mounts of all services before any is translated. */
   note(mount: Field): void {
     if (mount.get('type').text() !== 'bind' || isOutside(this.context, mount)) return;
     const path = mount.get('source').required();
@@ -78,7 +78,10 @@ export class ProjectDirectories {
     return this.mounted.has(path);
   }
 
-  /** An unused claim that may be of a directory inside `path`. 400d1ee9 recorded none, so only its name tells. */
+  /**
+   * An unused claim that may belong to a directory inside `path`. 400d1ee9 recorded no directory, so only the claim's
+   * name indicates it.
+   */
   unrecordedBelow(path: string): string | undefined {
     const prefix = `${objectName(posix.relative(this.context.project.directory, path))}-`.slice(0, 31);
     return [...this.context.claims.withData].find(

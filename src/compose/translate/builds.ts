@@ -8,7 +8,7 @@ export interface Build {
   readonly service: string;
   /** The image's name in the user's Docker, as Docker Compose would give it. */
   readonly tag: string;
-  /** After `docker build`. */
+  /** The arguments after `docker build`. */
   readonly args: readonly string[];
   /** `build.args`, which are often credentials: see {@link invocationOf}. */
   readonly variables: ReadonlyMap<string, string>;
@@ -97,7 +97,7 @@ const fitsEnvironment = (name: string) =>
 type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface Invocation {
-  /** After `docker`. */
+  /** The arguments after `docker`. */
   readonly args: readonly string[];
   readonly env: Environment;
   /** The build arguments whose values are in `args`. */

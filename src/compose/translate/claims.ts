@@ -22,7 +22,7 @@ const KEEPS_PODS_TOGETHER = new Set([DEFAULT_STORAGE_CLASS, LOCAL_STORAGE_CLASS]
 const DEFAULT_BYTES = 10 * 1024 ** 3;
 
 interface Claim {
-  /** The volume or directory that it stands for. */
+  /** The volume or directory that the claim represents. */
   readonly origin: string;
   readonly bytes: number | undefined;
   readonly storageClass: string | undefined;
@@ -50,7 +50,7 @@ const isImageVolume = (value: unknown): value is ImageVolume =>
 export const requestedBytes = ({ spec }: PersistentVolumeClaim): number =>
   parseQuantity(spec?.resources?.requests?.['storage'] ?? 0).value;
 
-/** It has no volume and waits for no data, so it can be made again with another size or class. */
+/** Whether the claim has no volume and waits for no data, so that it can be recreated with another size or class. */
 export const isBlank = ({ spec, status }: PersistentVolumeClaim): boolean =>
   !spec?.volumeName && !spec?.dataSource && !spec?.dataSourceRef && (status?.phase ?? 'Pending') === 'Pending';
 
@@ -58,9 +58,9 @@ export class Claims {
   private readonly claims = new Map<string, Claim>();
   private readonly directories = new Map<string, Set<string>>();
   private readonly imageVolumes = new Map<string, readonly ImageVolume[]>();
-  /** Those that have a volume, and are not being deleted. */
+  /** The claims that have a volume and are not being deleted. */
   readonly withData: ReadonlyMap<string, PersistentVolumeClaim>;
-  /** Those that earlier runs created. */
+  /** The claims that earlier runs created. */
   readonly existing: ReadonlyMap<string, PersistentVolumeClaim>;
 
   constructor(
@@ -99,7 +99,7 @@ export class Claims {
     });
   }
 
-  /** For a claim that another service has asked for. */
+  /** Shares a claim that another service has requested. */
   share(name: string, service: string): void {
     this.claims.get(name)?.services.add(service);
   }

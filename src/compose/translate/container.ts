@@ -72,9 +72,9 @@ function awaitPorts(draft: Draft, { awaited, isNamed }: Listening): void {
 }
 
 /**
- * What `healthcheck` leaves out comes from the image. Its check is not run for a service that nothing reaches or waits
- * for: a worker often has the image of a web server, and Docker only displays the result. Returns the seconds after
- * which Docker would call a running container unhealthy.
+ * Settings that `healthcheck` omits come from the image. The image's check is not run for a service that nothing
+ * reaches or waits for: a worker often has the image of a web server, and Docker only displays the result. Returns the
+ * seconds after which Docker would consider a running container unhealthy.
  */
 export function addProbes(draft: Draft, listening: Listening, isAwaitedHealthy: boolean): number | undefined {
   const { service, container, run } = draft;

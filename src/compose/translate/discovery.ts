@@ -43,7 +43,7 @@ const labelsOf = (service: Field) =>
       .filter(([key]) => key.startsWith('traefik.')),
   );
 
-/** For alternatives of the form Host(`a`, `b`) && PathPrefix(`/c`); undefined for any other rule. */
+/** Parses alternatives of the form Host(`a`, `b`) && PathPrefix(`/c`); undefined for any other rule. */
 function matchesOf(rule: string): { host: string; path: string }[] | undefined {
   if (rule.length > MAX_RULE_LENGTH) return undefined;
   const found = rule.split('||').map((alternative) => {
@@ -58,7 +58,10 @@ function matchesOf(rule: string): { host: string; path: string }[] | undefined {
   return found.some(({ length }) => length === 0) ? undefined : found.flat();
 }
 
-/** `all` has the labels of the whole project, where middlewares may be defined. A text says why there are no routes. */
+/**
+ * `all` has the labels of the whole project, where middlewares may be defined. A string result explains why there are
+ * no routes.
+ */
 function routerRoutes(
   router: string,
   labels: ReadonlyMap<string, Field>,

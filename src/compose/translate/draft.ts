@@ -30,19 +30,20 @@ export class Draft {
   readonly podAnnotations: Record<string, string> = {};
   readonly objects: KubeObject[] = [];
   /**
-   * It writes to something that outlives it, or holds a device or the machine's ports: two versions must not overlap.
+   * Whether the service writes to something that outlives it, or holds a device or the machine's ports, so that two
+   * versions must not overlap.
    */
   isExclusive = false;
   /** Extended resources that a node must offer, each with how to offer it. */
   readonly devices = new Map<string, string>();
-  /** It has a port of the machines. */
+  /** Whether the service publishes a port on the machines. */
   isPublished = false;
   image: KnownImage | undefined;
   /** Paths of the machine that hold its data, each with its mount. */
   readonly hostPaths = new Map<string, Field>();
   /** Paths in the container that have a volume although the file names none. */
   readonly unnamedPaths: string[] = [];
-  /** Its placement constraints. */
+  /** The service's placement constraints. */
   readonly constraints: NodeSelectorRequirement[] = [];
   /** The services that run in its pod, in the order in which they start. */
   readonly guests: Draft[] = [];
@@ -107,7 +108,7 @@ export class Draft {
   }
 }
 
-/** Without the keys whose value is undefined or an empty list. */
+/** Omits the keys whose value is undefined or an empty list. */
 export const present = <T extends object>(fields: T) =>
   Object.fromEntries(
     Object.entries(fields).filter(([, value]) => value !== undefined && !(Array.isArray(value) && value.length === 0)),

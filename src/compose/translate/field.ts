@@ -1,7 +1,4 @@
-/**
- * Typed access to a project's tree that remembers which keys were asked for, so that none can be left out without a
- * word.
- */
+/** Typed access to a project's tree that records which keys were read, so that none is silently ignored. */
 import { durationNanos } from '../../api/duration.js';
 import { errorAt, quote, type ComposeError, type Place, type Warn } from '../problems.js';
 import { child, entriesOf, isEntries, isItems, itemsOf, textOf, type Tree } from '../read/tree.js';
@@ -132,7 +129,7 @@ export class Field {
     return errorAt(this.at, `${this.name}: ${text}`);
   }
 
-  /** The keys that nobody asked for, except extensions of other tools. */
+  /** The keys that were never read, except extensions of other tools. */
   unread(): Field[] {
     const { value } = this.tree;
     if (this.isSkipped || !(isEntries(value) || isItems(value))) return [];
@@ -166,7 +163,7 @@ export function bytesOf(text: string): number | undefined {
   return Number.isSafeInteger(bytes) ? bytes : undefined;
 }
 
-/** As a Kubernetes quantity. */
+/** Formats a size as a Kubernetes quantity. */
 export function sizeText(bytes: number): string {
   const power = [4, 3, 2, 1].find((one) => bytes > 0 && bytes % 1024 ** one === 0);
   return power === undefined ? String(bytes) : `${bytes / 1024 ** power}${'KMGT'[power - 1]}i`;

@@ -1,6 +1,6 @@
 /**
- * The image of a service, and what `up` has found out about it. That is recorded on the workload, so that it is asked
- * once.
+ * The image of a service, and what `up` has found out about it. The result is recorded on the workload, so that the
+ * image is inspected once.
  */
 import { parseImageReport } from '../../api/image-settings.js';
 import type { KubeObject } from '../../api/object.js';
@@ -11,7 +11,7 @@ import type { Draft } from './draft.js';
 import { IMAGES_ANNOTATION, objectName, parseNote } from './names.js';
 import type { KnownImage } from './options.js';
 
-/** By service. */
+/** Returns the recorded images by service. */
 export function recordedImages(objects: readonly KubeObject[]): Map<string, KnownImage> {
   const notes = objects.map(({ metadata }) => parseNote(metadata.annotations?.[IMAGES_ANNOTATION])).filter(isRecord);
   return new Map(

@@ -145,7 +145,7 @@ export function addMounts(draft: Draft, directories: ProjectDirectories, drafts:
   for (const section of ['secrets', 'configs'] as const)
     for (const item of service.get(section).items()) grant(draft, section, item);
   for (const [mount, placement] of binds) addInnerVolumes(draft, mount, directories, placement);
-  // Of several with the same path, Docker takes the last.
+  // If several mounts have the same path, Docker uses the last.
   for (const { name, field } of donorsOf(service, draft.context).toReversed()) {
     const donor = drafts.get(name);
     if (donor) inherit(draft, donor, field);

@@ -5,14 +5,14 @@ export const PROJECT_LABEL = 'compose.skein.dev/project';
 /** On every object: the project's name as written. The label is the same for `my_app` and `my-app`. */
 export const PROJECT_ANNOTATION = 'compose.skein.dev/project-name';
 export const SERVICE_LABEL = 'compose.skein.dev/service';
-/** On a pod: tells the pods of one template from those of another, whatever the kind of workload. */
+/** On a pod: distinguishes the pods of one template from those of another, whatever the kind of workload. */
 export const VERSION_ANNOTATION = 'compose.skein.dev/version';
 
 /** On a workload: what `up` found out about the images of its services. */
 export const IMAGES_ANNOTATION = 'compose.skein.dev/images';
 /** On a claim: the project directories below its own that are mounted from it, as a JSON list. */
 export const DIRECTORIES_ANNOTATION = 'compose.skein.dev/directories';
-/** On a claim: the project directory that it stands for, such as `./data`. */
+/** On a claim: the project directory that it represents, such as `./data`. */
 export const DIRECTORY_ANNOTATION = 'compose.skein.dev/directory';
 /** On a claim: the images' `VOLUME`s that it holds, as a JSON list. */
 export const IMAGE_VOLUMES_ANNOTATION = 'compose.skein.dev/image-volumes';

@@ -12,7 +12,7 @@ import type { Port } from './ports.js';
 
 export interface Membership {
   readonly networks: ReadonlySet<string>;
-  /** One of them is shared with other projects. */
+  /** Whether one of the networks is shared with other projects. */
   readonly isExternal: boolean;
   /** None of them leads outside. */
   readonly isInternal: boolean;

@@ -1,10 +1,10 @@
-/** What the translation is told besides the project's files: the command line, and what the cluster has. */
+/** The translation's inputs besides the project's files: the command line, and the cluster's state. */
 import type { ImageReport } from '../../api/image-settings.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import type { DataNames } from './data-names.js';
 
 export interface KnownImage extends ImageReport {
-  /** As the service names it. */
+  /** The image reference as written in the service. */
   readonly reference: string;
   /**
    * `id` is a registry's digest, and pods name that: they keep this image when the tag moves, and a rollback returns to
@@ -23,7 +23,7 @@ export interface Home {
 export interface Machines {
   /** The best one for a new service first. Undefined for a user who may not list them. */
   readonly nodes: readonly Node[] | undefined;
-  /** Of the project. */
+  /** The project's pods. */
   readonly pods: readonly Pod[];
   readonly homes: readonly Home[];
 }
@@ -36,13 +36,13 @@ export interface TranslateOptions {
    * registry.
    */
   readonly images?: ReadonlyMap<string, string> | undefined;
-  /** By service. One that is missing gets a warning. */
+  /** The known images by service. A service that is missing gets a warning. */
   readonly knownImages?: ReadonlyMap<string, KnownImage> | undefined;
   /** Claims that the project already has in the cluster. */
   readonly claims?: readonly PersistentVolumeClaim[] | undefined;
-  /** Without it, no service is tied to a machine. */
+  /** If absent, no service is tied to a machine. */
   readonly machines?: Machines | undefined;
-  /** Without it, ConfigMaps and Secrets are numbered, and mutable. */
+  /** If absent, ConfigMaps and Secrets are numbered, and mutable. */
   readonly dataNames?: DataNames | undefined;
   readonly isDryRun?: boolean;
 }

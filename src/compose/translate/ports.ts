@@ -21,7 +21,7 @@ interface Published {
   readonly port: number | undefined;
   /** Empty for all addresses. */
   readonly ip: string;
-  /** Only on the machines that run the service. */
+  /** Whether the port is published only on the machines that run the service. */
   readonly isOfHost: boolean;
   readonly item: Field;
 }
@@ -29,7 +29,7 @@ interface Published {
 export interface Listening {
   /** TCP ports that say that the service is up. */
   readonly awaited: readonly number[];
-  /** The user has said that it listens there. */
+  /** Whether the user has declared that the service listens there. */
   readonly isNamed: boolean;
 }
 
@@ -39,7 +39,7 @@ export interface Reach extends Listening {
   readonly urls: readonly string[];
 }
 
-/** A Service must have a port; this one (discard) stands in when none is declared. */
+/** A Service must have a port; this one (discard) is used when none is declared. */
 const PLACEHOLDER: Port = { port: 9, protocol: 'TCP' };
 
 const PROTOCOLS = { tcp: 'TCP', udp: 'UDP', sctp: 'SCTP' } as const;
@@ -58,7 +58,7 @@ function publishedOf(item: Field): Published {
   const ip = item.get('host_ip').text() ?? '';
   if (ip !== '' && !isIP(ip)) throw item.get('host_ip').error(`${quote(ip)} is not an IP address`);
   const isOfHost = item.get('mode').choice('ingress', 'host') === 'host';
-  // Both only describe the port.
+  // These two keys only describe the port.
   item.get('name').text();
   item.get('app_protocol').text();
   return { target, port: port || undefined, ip: ip === '0.0.0.0' || ip === '::' ? '' : ip, isOfHost, item };
@@ -86,7 +86,7 @@ function routesOf(options: Field, declared: readonly Port[]): Route[] {
   });
 }
 
-/** Without a port, the proxies take the only one that the container exposes; of several, 80 or the lowest. */
+/** Without a port, the proxies use the only one that the container exposes; if there are several, 80 or the lowest. */
 function discoveredRoutes({ image }: Draft, found: readonly FoundRoute[], declared: readonly Port[]): Route[] {
   const exposed = (image?.settings?.ExposedPorts ?? []).filter((one) => /^\d{1,5}(\/tcp)?$/.test(one));
   const ports = [
@@ -97,7 +97,7 @@ function discoveredRoutes({ image }: Draft, found: readonly FoundRoute[], declar
   return found.map((route) => ({ ...route, port: route.port ?? usual }));
 }
 
-/** As in Docker, such a port is one of the machine that runs the container. */
+/** As in Docker, such a port is opened on the machine that runs the container. */
 function addLoopback(draft: Draft, { target, port, ip, item }: Published): void {
   const { name, run, container } = draft;
   if (port === undefined || ip === '::1' || run.replicas > 1) {

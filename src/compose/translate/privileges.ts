@@ -1,4 +1,4 @@
-/** Who a service runs as, and what it may use of its machine: capabilities, devices, CPU and memory. */
+/** The user that a service runs as, and what it may use of its machine: capabilities, devices, CPU and memory. */
 import { posix } from 'node:path';
 import {
   IMAGE_USER,

@@ -16,7 +16,7 @@ const TOO_MUCH = 'put the files into the image, or use a named volume';
 const LEFT_OUT = new Set(['.git', '.gitkeep', '.keep', '.DS_Store']);
 
 export interface ProjectFile {
-  /** In the volume. */
+  /** The path within the volume. */
   readonly path: string;
   readonly content: Buffer;
   readonly mode: number;

@@ -75,8 +75,8 @@ export function joinGuests(host: Draft, dependencies: Dependencies): void {
 }
 
 /**
- * Between pods. A guest's dependency that needs the guest's own pod first is dropped. `drafts` are in their start
- * order.
+ * Returns the dependencies between pods. A guest's dependency that needs the guest's own pod first is dropped. `drafts`
+ * are in their start order.
  */
 export function podDependencies(drafts: readonly Draft[], dependencies: Dependencies): Map<string, Dependency[]> {
   const podOf = new Map(drafts.map(({ key, host }) => [key, host?.key ?? key]));

@@ -36,10 +36,10 @@ const MAX_ERRORS = 20;
 export type { TranslateOptions };
 
 export interface ServicePlan {
-  /** As in the file. The plan includes the services that share its network. */
+  /** The service's name in the file. The plan includes the services that share its network. */
   readonly name: string;
   readonly workload: KubeObject;
-  /** Its ConfigMaps, Secrets, Services, Ingress and NetworkPolicy. */
+  /** The service's ConfigMaps, Secrets, Services, Ingress and NetworkPolicy. */
   readonly objects: readonly KubeObject[];
   readonly dependencies: readonly Dependency[];
   /** Docker would leave it stopped after an exit with 0. */
@@ -54,7 +54,7 @@ export interface ServicePlan {
   readonly images: readonly ImageWish[];
   /** Paths in its containers that have a volume although the file names none. */
   readonly unnamedPaths: readonly string[];
-  /** Without one, Docker would leave it stopped after a failure. */
+  /** Without a restart policy, Docker would leave the service stopped after a failure. */
   readonly hasRestartPolicy: boolean;
 }
 

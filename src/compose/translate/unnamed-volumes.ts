@@ -123,7 +123,7 @@ function refuseUnmounted(draft: Draft): void {
     throw refusal(own, 'data of this service', 'list its paths in volumes, or delete the claim');
 }
 
-/** After all other mounts: they take the place of a `VOLUME` at the same path. */
+/** Runs after all other mounts are added, because they replace a `VOLUME` at the same path. */
 export function addImageVolumes(draft: Draft): void {
   const declared = draft.image?.settings?.Volumes;
   if (!declared) return refuseUnmounted(draft);

@@ -30,7 +30,7 @@ export class HeaderDecoder {
     () => undefined,
   );
 
-  /** One block at a time. After a rejection the connection cannot be used. */
+  /** Decodes one block at a time. After a rejection the connection cannot be used. */
   async decode(compressed: Buffer): Promise<Headers> {
     const { inflate } = this;
     const parts: Buffer[] = [];

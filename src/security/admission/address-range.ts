@@ -28,7 +28,7 @@ export function addressRange(cidr: string): AddressRange {
   return range4(cidr, network);
 }
 
-/** For a network of any size, also one that has no address to give. */
+/** Accepts a network of any size, even one with no address to allocate. */
 export function rangeOfNetwork(network: IpNetwork): AddressRange {
   if (network.includes(':')) return range6(network);
   return range4(network, { base: parseIp(firstAddress(network)) ?? 0, prefix: prefixLength(network) });

@@ -5,7 +5,7 @@
 import type { KubeObject } from '../../api/object.js';
 import type { ResourceVersion } from './policy/matching.js';
 
-/** Who makes the request, as authentication found out. */
+/** The authenticated user who makes the request. */
 export interface Requester {
   readonly name: string;
   readonly uid?: string;
@@ -17,7 +17,7 @@ export interface Requester {
 export interface AdmissionEffects {
   /** Adds a text for a `Warning:` header of the answer. */
   warn(text: string): void;
-  /** Adds to what the audit log says of the request. */
+  /** Adds an annotation to the request's audit log entry. */
   annotate(key: string, value: string): void;
   /** Writes another object in the same transaction. Only from {@link AdmissionPlugin.committed}. */
   put(group: string, resource: string, object: KubeObject): void;
@@ -37,7 +37,7 @@ export interface AdmissionAttributes {
   readonly name: string;
   readonly user: Requester;
   readonly dryRun: boolean;
-  /** The object has been through mutation once, before webhooks were asked about it. */
+  /** Whether the object has already been through mutation once, before the webhooks were called. */
   readonly isReinvocation?: boolean;
   readonly effects: AdmissionEffects;
   /**
@@ -60,7 +60,7 @@ export interface AdmissionLookups {
 
 export interface AdmissionPlugin {
   readonly name: string;
-  /** Whether the plugin has anything to do; asked first, must be cheap. */
+  /** Whether the plugin has anything to do. This is called first, and must be cheap. */
   handles(attributes: AdmissionAttributes): boolean;
   /**
    * Changes `attributes.object` in place. Throws an `ApiError` to refuse. `reinvokeEarlier` runs the plugins before

@@ -1,7 +1,7 @@
 /**
- * Certificate signing requests: who asked is what authentication found (CertificateSigningRequest's strategy upstream),
- * only those who may `approve` or `sign` for a signer do (CertificateApproval, CertificateSigning), and nobody gets an
- * administrator's certificate this way (CertificateSubjectRestriction).
+ * Certificate signing requests: the requester is the authenticated user (CertificateSigningRequest's strategy
+ * upstream), approving and signing need the right to `approve` or `sign` for the signer (CertificateApproval,
+ * CertificateSigning), and no administrator's certificate is issued this way (CertificateSubjectRestriction).
  */
 import { rfc3339 } from '../../base/clock.js';
 import { CertificateRequestError, parseRequest } from '../../api/certificates/pkcs10.js';
@@ -41,7 +41,7 @@ export const certificateRequestAdmission: AdmissionPlugin = {
   },
 };
 
-/** Decoded objects are ours to change; what the client says about itself does not count. */
+/** Decoded objects may be modified in place. The identity that the client claims is ignored. */
 function setRequester({ spec }: CertificateSigningRequest, { name, uid, groups, extra }: Subject): void {
   spec.username = name;
   if (uid) spec.uid = uid;

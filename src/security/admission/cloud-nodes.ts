@@ -1,6 +1,6 @@
 /**
  * CloudNodes: hands a node to its cloud provider once, and limits what a provider or an autoscaler may delete. They
- * delete every Node that is not ready and that they do not know, and deleting a Node gives up the volume data on its
+ * delete every Node that is not ready and that they do not know, and deleting a Node abandons the volume data on its
  * machine.
  */
 import {

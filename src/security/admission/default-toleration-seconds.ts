@@ -8,7 +8,7 @@ import type { Pod, Toleration } from '../../api/types/core-v1.js';
 import type { AdmissionPlugin } from './admission.js';
 
 export interface DefaultTolerationOptions {
-  /** Seconds a pod stays bound to a node that is not ready or unreachable, unless it says otherwise. */
+  /** Seconds a pod stays bound to a node that is not ready or unreachable, unless the pod specifies otherwise. */
   readonly notReadySeconds: number;
   readonly unreachableSeconds: number;
 }

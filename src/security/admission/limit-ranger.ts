@@ -71,7 +71,7 @@ function fillIn(pod: Pod, { spec }: LimitRange): void {
   if (pod.status?.qosClass !== undefined) pod.status = { ...pod.status, qosClass: qosClassOf(pod.spec) };
 }
 
-/** Fills in one container; tells what was set, as the annotation words it. */
+/** Fills in one container, and returns what was set in the annotation's wording. */
 function fillContainer(
   container: Container,
   what: string,

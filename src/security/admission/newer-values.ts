@@ -1,6 +1,6 @@
 /**
  * While a peer has an older build, refuses new values of old fields that it could not act on once it orders writes or
- * runs the controllers. What is stored already stays storable.
+ * runs the controllers. Values that are already stored remain allowed.
  */
 import { usesNewerCel } from '../../api/cel/newer-features.js';
 import { forbidden } from '../../api/errors.js';
@@ -20,7 +20,7 @@ function newerExpressions(value: unknown): string[] {
   });
 }
 
-/** By `group/resource`. */
+/** The finders by `group/resource`. */
 const FINDERS = new Map<string, (object: KubeObject) => string[]>([
   ['apiextensions.k8s.io/customresourcedefinitions', newerExpressions],
   ['admissionregistration.k8s.io/validatingadmissionpolicies', newerExpressions],

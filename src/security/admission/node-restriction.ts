@@ -120,7 +120,7 @@ function checkPodStatus({ object, oldObject }: AdmissionAttributes, node: string
   if (!same(next?.metadata.labels, old.metadata.labels, {})) {
     throw refuse(`node ${quoted(node)} cannot update labels through pod status`);
   }
-  // They say which ResourceClaims the node may read.
+  // These fields determine which ResourceClaims the node may read.
   for (const field of ['resourceClaimStatuses', 'extendedResourceClaimStatus'] as const) {
     if (semanticEqual(next?.status?.[field], old.status?.[field])) continue;
     throw refuse(`node ${quoted(node)} cannot update resource claim statuses`);
@@ -135,7 +135,7 @@ function checkEviction(attributes: AdmissionAttributes, node: string, lookups: A
   throw refuse(`node ${node} can only evict pods with spec.nodeName set to itself`);
 }
 
-/** All of a claim but what a kubelet reports about its expansion. */
+/** The claim without what a kubelet reports about its expansion. */
 function withoutExpansion(object: KubeObject | undefined): unknown {
   const { metadata, spec, status } = (object ?? { metadata: {} }) as PersistentVolumeClaim;
   const { capacity, conditions, allocatedResources, allocatedResourceStatuses, ...rest } = status ?? {};

@@ -11,7 +11,7 @@ const PODS = { group: '', resource: 'pods' };
 const GROUP = 'scheduling.k8s.io';
 const CLASSES = 'priorityclasses';
 
-/** They hold also where nobody has made the objects. */
+/** These priorities apply even if their PriorityClass objects do not exist. */
 const SYSTEM_PRIORITIES: Readonly<Record<string, number>> = {
   'system-node-critical': 2_000_001_000,
   'system-cluster-critical': 2_000_000_000,

@@ -1,6 +1,6 @@
 /**
- * Who may write what of ResourceClaims. Admin access needs a label on the namespace. In the status, allocating and
- * reserving needs the right `resourceclaims/binding`, and reporting on a driver's devices `resourceclaims/driver`
+ * Write permissions for ResourceClaims. Admin access needs a label on the namespace. In the status, allocating and
+ * reserving needs the right `resourceclaims/binding`, and reporting on a driver's devices needs `resourceclaims/driver`
  * (KEP-4817).
  */
 import { rfc3339 } from '../../base/clock.js';
@@ -59,7 +59,7 @@ function stampTaints({ spec }: Partial<ResourceSlice>, old: ResourceSlice | unde
   }
 }
 
-/** What drivers said of devices goes with their allocation. */
+/** Drivers' reports on devices are removed with the devices' allocation. */
 function dropDeallocated(claim: ResourceClaim, old: ResourceClaim): void {
   const { status } = claim;
   if (!status?.devices) return;
@@ -130,7 +130,7 @@ function onlyNodeOf({ status }: ResourceClaim): string | undefined {
     : undefined;
 }
 
-/** The drivers of the devices that are allocated: the others' reports are dropped by whoever deallocates. */
+/** Only the drivers of allocated devices count: the others' reports are dropped by the client that deallocates. */
 function changedDrivers(claim: ResourceClaim, old: ResourceClaim): Set<string> {
   const reportOf = ({ status }: ResourceClaim, id: string) =>
     status?.devices?.find((device) => shareIdOf(device) === id);

@@ -1,6 +1,6 @@
 /**
- * ServiceAccount: names the `default` account where none is named, requires the account, takes over its image pull
- * secrets, gives each container the account's token, and holds pods to the secrets of an account that says so.
+ * ServiceAccount: sets the `default` account if none is named, requires the account, copies its image pull secrets,
+ * gives each container the account's token, and restricts pods to the account's secrets if the account requires that.
  */
 import { safeSuffix, type Random } from '../../base/random.js';
 import { forbidden } from '../../api/errors.js';
@@ -85,8 +85,8 @@ function accountOf(
   lookups: AdmissionLookups,
 ): ServiceAccount | undefined {
   const account = lookups.get('', 'serviceaccounts', namespace, name) as ServiceAccount | undefined;
-  // A controller makes it a moment after the namespace; upstream refuses pods until it is there, and workload
-  // controllers retry. Until somebody has changed it, `default` says nothing about pods, so they need not wait.
+  // A controller creates the account a moment after the namespace; upstream refuses pods until it exists, and workload
+  // controllers retry. An unmodified `default` account has no effect on pods, so they need not wait.
   if (account || name === DEFAULT_ACCOUNT) return account;
   const why = `error looking up service account ${namespace}/${name}: serviceaccount "${name}" not found`;
   throw forbidden(PODS, podName, why);
@@ -134,7 +134,7 @@ function tokenVolume(name: string): Volume {
   };
 }
 
-/** A mirror pod stands for one that runs without the API: it may not ask the API for anything. */
+/** A mirror pod represents a pod that runs without the API, so it may not request anything from the API. */
 function mirrorProblem(spec: PodSpec): string | undefined {
   if (spec.serviceAccountName) return 'a mirror pod may not reference service accounts';
   if (secretsOf(spec).length > 0) return 'a mirror pod may not reference secrets';

@@ -62,8 +62,8 @@ function claimsOf(object: KubeObject): Claims {
 type Holders = Map<string, Set<string>>;
 
 /**
- * Who may hold what. Changes arrive twice (when they are committed and when they are applied) and not in one order, so
- * an entry is a suspicion with several holders that every hit has to confirm.
+ * The possible holders of each address and port. Changes arrive twice (when they are committed and when they are
+ * applied) and in no fixed order, so an entry lists several candidates, and every hit has to be confirmed.
  */
 class ClaimIndex {
   readonly ips: Holders = new Map();
@@ -183,7 +183,7 @@ export class ServiceAllocation implements AdmissionPlugin {
     if (first !== undefined) spec.clusterIP = first;
   }
 
-  /** By family, the cluster's first one first. */
+  /** The ranges by family, the cluster's primary family first. */
   private ranges(lookups: AdmissionLookups): ReadonlyMap<Family, AddressRange> {
     const map = lookups.get('', 'configmaps', IPV6_NAMESPACE, IPV6_NAME) as ConfigMap | undefined;
     const services = clusterIpv6(map)?.services;
@@ -219,7 +219,7 @@ export class ServiceAllocation implements AdmissionPlugin {
     if (this.isTaken(canonical, id, lookups)) throw refused('provided IP is already allocated');
   }
 
-  /** By another Service, or by an IPAddress that somebody made for something else. */
+  /** Whether the IP is taken by another Service, or by an IPAddress that was created for something else. */
   private isTaken(ip: string, id: string, lookups: AdmissionLookups): boolean {
     if (this.holder(this.index.ips, ip, 'ips', id, lookups) !== undefined) return true;
     const reserved = lookups.get(NETWORKING, 'ipaddresses', '', ip) as IPAddress | undefined;
@@ -259,7 +259,7 @@ export class ServiceAllocation implements AdmissionPlugin {
   ): void {
     if (spec.type !== 'NodePort' && spec.type !== 'LoadBalancer') return;
     const isFree = (port: number) => this.holder(this.index.ports, String(port), 'ports', id, lookups) === undefined;
-    // What is asked for first, so that it is not given to another port of the Service.
+    // Requested node ports are reserved first, so that they are not allocated to another port of the Service.
     const taken = new Set((spec.ports ?? []).flatMap(({ nodePort }) => nodePort || []));
     for (const [index, { nodePort }] of (spec.ports ?? []).entries()) {
       const problem = nodePort ? this.portProblem(nodePort, isFree) : undefined;
@@ -317,7 +317,7 @@ const addedRanges = (own: AddressRange, lookups: AdmissionLookups): AddressRange
 /** Ports at the beginning of the range that are given out last, so that fixed ones are free (KEP-3668). */
 const staticBand = (size: number) => (size < 16 ? 0 : Math.min(128, Math.max(16, Math.floor(size / 32))));
 
-/** One number for the same port over several protocols. */
+/** The same port gets one number across several protocols. */
 function twinOf(port: ServicePort, siblings: readonly ServicePort[]): number | undefined {
   const protocolOf = ({ protocol = 'TCP' }: ServicePort) => protocol;
   const twin = siblings.find(

@@ -1,7 +1,7 @@
 /**
- * Which address families a Service has, by its policy and what the cluster offers; the rules are those of upstream's
- * registry (`core/service`). A Service gets or gives up its second family only when its own fields say so, never
- * because the cluster changed.
+ * Which address families a Service has, given its policy and what the cluster offers; the rules are those of upstream's
+ * registry (`core/service`). A Service gains or loses its second family only through its own fields, never because the
+ * cluster changed.
  */
 import { FieldErrors } from '../../api/validation/field-errors.js';
 import { validateServiceFamilies } from '../../api/validation/service-families.js';
@@ -31,7 +31,7 @@ export function settleFamilies(
   const refuseIfWrong = () => {
     if (errors.list.length > 0) throw invalid({ group: '', kind: 'Service' }, name, errors.list);
   };
-  // Its user makes the endpoints, of whatever families they are.
+  // The user creates such a Service's endpoints, which may be of any family.
   const isOpen = spec.clusterIP === 'None' && Object.keys(spec.selector ?? {}).length === 0;
   spec.ipFamilyPolicy ??= old?.ipFamilyPolicy ?? (isOpen ? 'RequireDualStack' : 'SingleStack');
   validateServiceFamilies(errors, spec);
@@ -79,7 +79,7 @@ function prefersAsBefore(spec: ServiceSpec, old: ServiceSpec): boolean {
   );
 }
 
-/** The policy SingleStack alone says that the second family is to go; without it nobody takes one away. */
+/** Only the policy SingleStack removes the second family; without it, a family cannot be removed. */
 function giveUpSecond(errors: FieldErrors, spec: ServiceSpec, old: ServiceSpec): void {
   if (spec.ipFamilyPolicy === 'SingleStack') {
     if (spec.clusterIPs && isSame(spec.clusterIPs, old.clusterIPs)) spec.clusterIPs = spec.clusterIPs.slice(0, 1);

@@ -11,7 +11,7 @@ import { isWorkerNode, WORKERS_GROUP } from '../../api/workers/nodes.js';
 import { peerIn } from '../ca/peer-uri.js';
 import { ANONYMOUS, AUTHENTICATED_GROUP, type UserInfo } from './user.js';
 
-/** What authenticators look at. */
+/** The credentials that authenticators read. */
 export interface Credentials {
   /** The subject of the client certificate when the TLS layer has verified it against the CA. */
   readonly certificate?: {
@@ -26,8 +26,8 @@ export interface Credentials {
     /** The peer that it was made for, of a peer's own. */
     readonly peer?: string;
     /**
-     * It has several common names. Earlier releases approved such a request by one name and authenticated it by
-     * another.
+     * Set if the certificate has several common names. Earlier releases approved such a request by one name and
+     * authenticated it by another.
      */
     readonly isAmbiguous?: true;
   };
@@ -35,13 +35,13 @@ export interface Credentials {
   readonly bearerToken?: string;
 }
 
-/** Who a bearer token stands for, and for which of the wanted audiences it was made. */
+/** The user that a bearer token identifies, and which of the requested audiences it was issued for. */
 export interface TokenAnswer {
   readonly user: UserInfo;
   readonly audiences: readonly string[];
 }
 
-/** A token of a kind that is known here and does not count; the message says why, for a `TokenReview`. */
+/** A token of a known kind is invalid. The message gives the reason, for a `TokenReview`. */
 export class TokenRefusal extends Error {
   readonly code = 'ERR_TOKEN_REFUSED';
 }
@@ -55,7 +55,7 @@ export interface TokenAuthenticator {
   authenticate(token: string, audiences?: readonly string[]): Promise<TokenAnswer | undefined>;
 }
 
-/** What a `TokenReview` says. */
+/** The result of a `TokenReview`. */
 export type TokenVerdict =
   ({ readonly authenticated: true } & TokenAnswer) | { readonly authenticated: false; readonly error: string };
 
@@ -77,7 +77,10 @@ export class Authenticator {
     private readonly nodeOf: (name: string) => Node | undefined = () => undefined,
   ) {}
 
-  /** Throws a 401 for a token that nobody recognises. The certificate wins over the token, as upstream's union does. */
+  /**
+   * Throws a 401 for a token that no authenticator recognises. The certificate takes precedence over the token, as in
+   * upstream's union.
+   */
   async authenticate({ certificate, bearerToken }: Credentials): Promise<UserInfo> {
     if (certificate?.isAmbiguous) throw unauthorized();
     if (certificate !== undefined && certificate.commonName !== '') {
@@ -109,7 +112,10 @@ export class Authenticator {
     return isPeerNode(node) || isWorkerNode(node);
   }
 
-  /** Who a token stands for, when it is for one of `audiences` (absent: for the API), or why it does not count. */
+  /**
+   * Returns the token's user if the token is for one of `audiences` (if absent, for the API), or the reason why it is
+   * invalid.
+   */
   async review(token: string, audiences?: readonly string[]): Promise<TokenVerdict> {
     const problems: string[] = [];
     for (const authenticator of this.tokens) {

@@ -53,7 +53,8 @@ export class Sessions implements TokenAuthenticator {
       ...(fingerprint === undefined ? {} : { fingerprint }),
       ...(peer === undefined ? {} : { peer }),
     };
-    // With the oldest key, so that a certificate of a CA that is being replaced cannot get a session that outlives it.
+    // The token is signed with the oldest key, so that a certificate of a CA that is being replaced cannot get a
+    // session that outlives it.
     const token = await new SignJWT(claims)
       .setProtectedHeader({ alg: ALGORITHM })
       .setIssuer(ISSUER)
@@ -64,7 +65,7 @@ export class Sessions implements TokenAuthenticator {
     return { token, expiresMs: exp * 1000 };
   }
 
-  /** For the API only: a token that somebody else is shown does not count there. */
+  /** A session is for the API only: its token is not valid for any other audience. */
   async authenticate(token: string, audiences?: readonly string[]): Promise<TokenAnswer | undefined> {
     if (!isSession(token)) return undefined;
     if (audiences !== undefined) throw new TokenRefusal('a session is for the API alone');

@@ -6,7 +6,7 @@ import type { PolicyRule } from '../../api/types/rbac-v1.js';
 
 export const MASTERS_GROUP = 'system:masters';
 
-/** Who asks, as authentication found out. */
+/** The authenticated caller. */
 export interface Subject {
   readonly name: string;
   readonly uid?: string;
@@ -38,7 +38,7 @@ export interface SelectorRequirement {
   readonly values: readonly string[];
 }
 
-/** What a user may do in a namespace, as far as rules can tell. */
+/** What a user may do in a namespace, as far as rules determine it. */
 export interface ResolvedRules {
   readonly rules: readonly PolicyRule[];
   /** What hindered the resolution. */
@@ -56,7 +56,7 @@ export interface AuthorizationDecision {
 export interface Authorizer {
   /** Synchronous and cheap: it runs for every request. */
   authorize(attributes: AuthorizationAttributes): AuthorizationDecision;
-  /** For authorizers whose decisions come from rules. */
+  /** Implemented by authorizers whose decisions come from rules. */
   rulesFor?(user: Subject, namespace: string): ResolvedRules;
 }
 

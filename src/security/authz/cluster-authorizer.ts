@@ -1,6 +1,6 @@
 /**
- * Who may do what in a cluster: administrators, then workers and other nodes, then roles. Each peer decides by itself
- * from its own replica. Another authorizer (a webhook's answers, say) is one more entry of the chain.
+ * The cluster's authorizer chain: administrators, then workers and other nodes, then roles. Each peer decides
+ * independently from its own replica. Another authorizer (a webhook, for example) is one more entry in the chain.
  */
 import { workerOf } from '../../api/workers/nodes.js';
 import {
@@ -17,7 +17,7 @@ import { NodePods } from './node/node-pods.js';
 import { GrantIndex } from './rbac/grant-index.js';
 import { RbacAuthorizer } from './rbac/rbac-authorizer.js';
 
-/** Is asked before the authorizers of nodes and roles, and must allow or deny every request of a worker. */
+/** This authorizer runs before those of nodes and roles, and must allow or deny every request of a worker. */
 export interface WorkerAuthorization extends Authorizer {
   readonly followed: readonly FollowedObjects[];
 }
@@ -38,7 +38,7 @@ export interface ClusterAuthorization {
   readonly workers: WorkerAuthorization;
 }
 
-/** `more` are asked last. */
+/** The authorizers in `more` run last. */
 export function createClusterAuthorization(
   lookup: ObjectLookup,
   forWorkers = refuseWorkers,
@@ -47,8 +47,8 @@ export function createClusterAuthorization(
   const grants = new GrantIndex();
   const pods = new NodePods(lookup);
   const workers = forWorkers(lookup, pods);
-  // A load balancer must be able to tell that a peer lives before the first sequencer has written the roles that say
-  // so, and while a machine that joins has not got them yet. From then on the roles alone decide.
+  // A load balancer must be able to check a peer's health before the first sequencer has written the roles that allow
+  // it, and while a joining machine has not received them yet. From then on the roles alone decide.
   const beforePolicy: Authorizer = {
     authorize: (attributes) => (grants.isEmpty ? publicPathsAuthorizer.authorize(attributes) : NO_OPINION),
   };

@@ -1,6 +1,6 @@
 /**
- * Constrained impersonation (KEP-5284): acting as somebody else for some requests only. It takes two permissions of one
- * mode: `impersonate:MODE` on the identity, and `impersonate-on:MODE:VERB` on what the request is about.
+ * Constrained impersonation (KEP-5284): acting as another identity for some requests only. It takes two permissions of
+ * one mode: `impersonate:MODE` on the identity, and `impersonate-on:MODE:VERB` on the request's target.
  */
 import { MASTERS_GROUP, type AuthorizationAttributes, type Authorizer, type Subject } from './authorizer.js';
 

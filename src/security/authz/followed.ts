@@ -1,6 +1,6 @@
 /**
- * How authorizers keep indexes of the store's objects without knowing the store: whoever composes them does the
- * following.
+ * Lets authorizers keep indexes of the store's objects without depending on the store: the code that composes them
+ * feeds them the changes.
  */
 import type { KubeObject } from '../../api/object.js';
 
@@ -14,7 +14,7 @@ export interface FollowedObjects {
   readonly resource: string;
   /** The complete state; what was known before is void. */
   reset(objects: readonly KubeObject[]): void;
-  /** One change after that, in order. */
+  /** Called for each later change, in order. */
   changed(change: ObjectChange): void;
 }
 

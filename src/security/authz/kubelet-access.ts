@@ -24,7 +24,7 @@ const VERBS: Readonly<Record<string, string>> = {
 const WITHIN_PROXY = new Set(['pods', 'configz', 'healthz']);
 const SERVER_AUTH = '1.3.6.1.5.5.7.3.1';
 
-/** True: go on. False: nobody knows the caller. A text: the caller may not. */
+/** True: allowed. False: the caller is not authenticated. A string: the caller is not authorized. */
 export type KubeletVerdict = boolean | string;
 
 export interface KubeletAccess {
@@ -85,7 +85,7 @@ export function kubeletAuthorization({ authenticator, authorizer }: KubeletAcces
   };
 }
 
-/** Who the connection's client certificate names. */
+/** The identity in the connection's client certificate. */
 export function callerOf(request: IncomingMessage): Caller {
   const socket = request.socket as TLSSocket;
   const subject = socket.authorized ? subjectOf(socket.getPeerCertificate()) : undefined;

@@ -41,8 +41,8 @@ import {
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
 /**
- * Certificates count from well before they are made: clocks differ, and some are hours ahead until somebody sets them
- * right. An authority cannot be recreated, so it counts from a year before.
+ * Certificates are backdated, because clocks differ, and some are hours ahead until they are corrected. An authority
+ * cannot be recreated, so it is backdated by a year.
  */
 const CA_BACKDATE_MS = YEAR_MS;
 const CA_LIFE_MS = 10 * YEAR_MS;
@@ -76,7 +76,7 @@ export interface ClientRequest {
   readonly lifeMs?: number;
 }
 
-/** Whom a certificate is to name, and what it is to be good for. */
+/** The subject and usages of a certificate to be signed. */
 export interface SigningOrder {
   readonly names: CertificateNames;
   /** Kubernetes' names, e.g. `client auth` (`certificates.k8s.io/v1 KeyUsage`). */

@@ -6,7 +6,7 @@ const CURVE_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc
 /** 64 bits more than the order has, so that the remainder is as good as uniform (FIPS 186-5, A.2.1). */
 const SCALAR_BYTES = 40;
 
-/** The P-256 private key of that purpose (HKDF, RFC 5869). Another purpose's key says nothing about it. */
+/** The P-256 private key for that purpose (HKDF, RFC 5869). Another purpose's key reveals nothing about it. */
 export function derivedPrivateKey(secret: Uint8Array, purpose: string): KeyObject {
   const bytes = Buffer.from(hkdfSync('sha256', secret, 'skein', purpose, SCALAR_BYTES));
   const scalar = (BigInt(`0x${bytes.toString('hex')}`) % (CURVE_ORDER - 1n)) + 1n;

@@ -12,7 +12,7 @@ interface Deps {
   readonly random: Random;
 }
 
-/** Who a peer is before it belongs to a cluster. */
+/** A peer's identity before it belongs to a cluster. */
 export interface PeerKeys {
   readonly nodeName: string;
   readonly peerId: string;
@@ -88,8 +88,8 @@ export function joinedIdentity(peer: PeerKeys, result: JoinResult): NodeIdentity
 }
 
 /**
- * Renews the peer's certificate when two thirds of its life are over, or when it lacks a name or address that is asked
- * for. Gives back the identity to use from now on; saved before it is returned.
+ * Renews the peer's certificate when two thirds of its lifetime are over, or when it lacks a requested name or address.
+ * Saves and then returns the identity to use from now on.
  */
 export async function renewCertificate(
   deps: Deps,

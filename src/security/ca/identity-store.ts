@@ -1,5 +1,5 @@
 /**
- * Who this machine is, on disk: `<data>/pki/`, files 0600, folder 0700. `identity.json` is written last, so that a
+ * This machine's identity on disk: `<data>/pki/`, files 0600, folder 0700. `identity.json` is written last, so that a
  * directory either holds a whole identity or none. An identity is replaced through a journal, which the agent's next
  * start replays.
  */

@@ -115,7 +115,8 @@ export async function ask(
   request: object,
   listen: ListenAt | undefined,
 ): Promise<Asked & { readonly token: JoinToken }> {
-  // Whether it has expired is for the cluster to say, whose clock set the time; if nobody answers, that may be why.
+  // The cluster decides whether the token has expired, because its clock set the time. If no peer responds, expiry may
+  // be the reason.
   const token = parseToken(tokenText, 0);
   const body = JSON.stringify({ ...request, tokenId: token.id, tokenSecret: token.secret });
   const post: Post = async (route, ca) => {
@@ -174,7 +175,7 @@ async function atAnyPeer(clock: Clock, token: JoinToken, post: Post): Promise<As
   throw explained(failures);
 }
 
-/** Of several failures the suspicious one is told, or else the first, with what to do. */
+/** Reports the suspicious failure if there is one, or else the first, with advice. */
 function explained(failures: readonly JoinError[]): JoinError {
   const suspicious = failures.find(({ code }) => code === 'hash-mismatch');
   if (suspicious) return suspicious;
@@ -187,7 +188,7 @@ function explained(failures: readonly JoinError[]): JoinError {
   );
 }
 
-/** Anybody may connect meanwhile: who does not prove to be of the cluster is passed over. */
+/** Anyone may connect meanwhile; a connection that does not prove to be from the cluster is ignored. */
 async function whenDialled(clock: Clock, token: JoinToken, listen: ListenAt, post: Post): Promise<Asked> {
   const { withIncoming } = await import('./join-listener.js');
   return withIncoming(clock, listen, async (next) => {

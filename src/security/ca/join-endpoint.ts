@@ -1,6 +1,6 @@
 /**
  * Serves the join protocol, and nothing else of the API, on a connection that did not arrive at the API port: one that
- * a witness forwards, or that this peer opened to a joining machine. TLS ends here, so whoever forwards it learns
+ * a witness forwards, or that this peer opened to a joining machine. TLS terminates here, so the forwarder learns
  * nothing.
  */
 import type { IncomingMessage } from 'node:http';

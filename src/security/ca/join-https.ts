@@ -26,7 +26,7 @@ export interface JoinResponse {
   readonly localAddress: string | undefined;
 }
 
-/** Step one: nothing is sent, and what comes back counts only if the token pins it. */
+/** The first step sends nothing, and trusts the response only if the token pins it. */
 export async function fetchCa(clock: Clock, route: JoinRoute, caHash: string): Promise<string> {
   const { address } = route;
   const { status, body } = await exchange(clock, route, CA_PATH, undefined, { rejectUnauthorized: false });

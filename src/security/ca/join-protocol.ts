@@ -67,7 +67,8 @@ export interface JoinReply extends ClusterFacts {
 }
 
 /**
- * What a peer mixes into its handshakes with others; derived from the cluster's secret, which cannot be told from it.
+ * The keys that a peer mixes into its handshakes with others. They are derived from the cluster's secret, which cannot
+ * be recovered from them.
  */
 export interface HandshakeKeys {
   readonly prologue: Uint8Array;

@@ -33,7 +33,7 @@ export interface JoinServerDeps {
   readonly formerCaHashes?: readonly string[] | undefined;
   /** Why no machine can join now. */
   readonly closed?: string | undefined;
-  /** All that a witness gets to know of it. */
+  /** The keys that a witness receives instead of the cluster's secret. */
   readonly handshakeKeys: () => HandshakeKeys;
   /** The ClusterIP of the Service `kubernetes`. */
   readonly serviceIp: string;
@@ -47,7 +47,7 @@ export interface JoinServerDeps {
   readonly isWorker?: (nodeName: string) => boolean;
   /** Why a build that knows these formats cannot work with the cluster; undefined when it can. */
   readonly unfit: (formats: VersionRange) => string | undefined;
-  /** The same for a full peer whose build has that minor version of Kubernetes, or says none. */
+  /** The same check for a full peer whose build has that minor version of Kubernetes, or reports none. */
   readonly outdated?: (kubernetes: number | undefined) => string | undefined;
   /** Where peers are found, this one first. */
   readonly peers: () => readonly PeerAddress[];
@@ -84,7 +84,7 @@ export async function handleJoin(deps: JoinServerDeps, body: Uint8Array, witness
   }
 }
 
-/** Only a {@link JoinError} is told to the machine. */
+/** Only a {@link JoinError} is reported to the joining machine. */
 export function refuseJoin(log: Logger, error: unknown): JoinAnswer {
   const code = error instanceof JoinError ? error.code : 'failed';
   const message = error instanceof JoinError ? error.message : 'the join failed at the peer; see its log';
@@ -110,7 +110,7 @@ async function check(deps: JoinServerDeps, request: JoinRequest, asWitness: bool
       'unknown-token',
       'this token admits only a witness: add --witness, or create a token without it',
     );
-  // It would take the place of that peer among the registered ones.
+  // The witness would replace that full peer among the registered peers.
   if (token?.witness && holders.some(({ witness }) => !witness)) {
     throw new JoinError('name-in-use', `the name "${request.nodeName}" belongs to a full peer`);
   }

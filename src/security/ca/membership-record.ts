@@ -49,7 +49,7 @@ export function checkMembership(
   }
   if (record.clusterId !== expected.clusterId) return refuse('its membership record is of another cluster');
   if (record.peerId !== expected.peerId) return refuse('its membership record is about another peer');
-  // From when on it counts is not asked: one that is of the future was signed before a clock was set back.
+  // The start of validity is not checked: a record from the future was signed before a clock was set back.
   if (expected.nowMs > record.notAfterMs) return refuse('its membership record has expired');
   return { ok: true, record };
 }

@@ -46,8 +46,8 @@ export function keyMatches(certPem: string, keyPem: string): boolean {
 export const BACKDATE_MS = 24 * 3_600_000;
 
 /**
- * From when on a certificate should be renewed: when less than a third of its life is left (the share that kubelet's
- * certificate manager leaves at the earliest).
+ * The time from which a certificate should be renewed: when less than a third of its lifetime is left (the share that
+ * kubelet's certificate manager leaves at the earliest).
  */
 export function renewalDueMs(certPem: string): number {
   const certificate = new X509Certificate(certPem);
@@ -57,6 +57,6 @@ export function renewalDueMs(certPem: string): number {
   return to - lifeMs / 3;
 }
 
-/** Also when it does not count yet, for the clock has been set back far. */
+/** Renewal is also due if the certificate is not valid yet, because the clock has been set far back. */
 export const renewalDue = (certPem: string, nowMs: number): boolean =>
   nowMs > renewalDueMs(certPem) || nowMs < new X509Certificate(certPem).notBefore.getTime();

@@ -1,5 +1,5 @@
 /**
- * Join tokens: `skein1.` and base64url of JSON. A token says where to join, pins the CA's hash, and carries a secret
+ * Join tokens: `skein1.` and base64url of JSON. A token lists where to join, pins the CA's hash, and carries a secret
  * that the cluster keeps only as a hash, in a Secret of the form of Kubernetes' bootstrap tokens.
  */
 import { rfc3339, type Clock } from '../../base/clock.js';
@@ -39,7 +39,7 @@ export interface JoinToken {
   readonly expiresMs: number;
   /** A peer connects to the joining machine, which cannot reach any. */
   readonly dials?: true;
-  /** Whoever joins with it becomes a worker. */
+  /** A machine that joins with this token becomes a worker. */
   readonly worker?: true;
   /** The id of a cluster whose keys were rotated: a machine that missed this recognizes its cluster by it. */
   readonly clusterId?: string;
@@ -51,11 +51,11 @@ export interface TokenRecord {
   /** `sha256:` and hex. */
   readonly secretHash: string;
   readonly expiresMs: number;
-  /** It admits a witness and no full peer. */
+  /** The token admits a witness and no full peer. */
   readonly witness?: true;
-  /** It admits workers and nothing else. */
+  /** The token admits only workers. */
   readonly worker?: true;
-  /** It admits only this node, which changes its role and keeps its Node. */
+  /** The token admits only this node, which changes its role and keeps its Node. */
   readonly node?: string;
 }
 
@@ -168,7 +168,7 @@ export interface BootstrapTokenSecret {
 }
 
 const PEER_USAGE = 'usage-bootstrap-authentication';
-/** In place of the other, so that earlier releases do not take such a token at all. */
+/** This replaces the peer usage, so that earlier releases reject such a token. */
 const WITNESS_USAGE = 'usage-skein-witness';
 const WORKER_USAGE = 'usage-skein-worker';
 const NODE_FIELD = 'skein-node';

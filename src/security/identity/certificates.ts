@@ -30,7 +30,7 @@ export interface CertificateSettings {
   readonly lifeMs: number;
 }
 
-/** Milliseconds between looks, unless a life is so short that a tenth of it is less. */
+/** The check interval in milliseconds; a tenth of the certificate's lifetime is used if that is shorter. */
 const LOOK_MS = 10 * 60_000;
 
 const withChain = ({ keyPem, certPem }: CertificatePem, chain: readonly string[] | undefined) => ({
@@ -42,12 +42,12 @@ export class Certificates implements Service, TlsRenewals {
   readonly name = 'certificates';
   private readonly listeners = new Set<(tls: TlsMaterial) => void>();
   private admin: { readonly certPem: string; readonly apiUrl: string; readonly caPem: string } | undefined;
-  /** Only in memory, and renewed together with the administrator's. */
+  /** This certificate is kept only in memory, and is renewed together with the administrator's. */
   private kubeletClient: Omit<TlsMaterial, 'ca'> | undefined;
   private looking: Promise<void> = Promise.resolve();
   private waiting = false;
   private cancels: Cancel[] = [];
-  /** One certificate is the kubelet's as a server and as a client. */
+  /** The kubelet uses one certificate as both server and client. */
   private readonly failures;
 
   constructor(
@@ -72,7 +72,9 @@ export class Certificates implements Service, TlsRenewals {
     return { ...withChain(identity, identity.caChain), ca: trustedPem };
   }
 
-  /** For calls to upstream kubelets, which do not take a peer's own certificate for an API server's. */
+  /**
+   * The TLS material for calls to upstream kubelets, which do not accept a peer's own certificate as an API server's.
+   */
   get kubeletClientTls(): TlsMaterial {
     return { ...this.tls, ...this.kubeletClient };
   }
@@ -112,7 +114,7 @@ export class Certificates implements Service, TlsRenewals {
     return this.looking;
   }
 
-  /** Resolves when no look is under way. */
+  /** Resolves when no check is in progress. */
   async settled(): Promise<void> {
     await this.looking;
   }

@@ -1,6 +1,6 @@
 /**
- * This peer's identity and the cluster's keys as they are now. Both change while the agent runs, so users ask at each
- * use. Changes are made one at a time, and are on the disk before anybody sees them.
+ * This peer's current identity and the cluster's current keys. Both change while the agent runs, so callers read them
+ * at each use. Changes are made one at a time, and are on disk before they become visible.
  */
 import type { Clock } from '../../base/clock.js';
 import type { SecretSet } from '../../base/derived-keys.js';

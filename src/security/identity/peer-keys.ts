@@ -22,7 +22,7 @@ export interface PeerKeysDeps {
   readonly random: Random;
   readonly keyring: Keyring;
   readonly dataDir: string;
-  /** For this peer's certificate. */
+  /** Returns the request for this peer's certificate. */
   readonly request: () => Omit<ServingRequest, 'nodeName' | 'peerId'>;
   readonly handshakeKeys: (secret: Uint8Array) => HandshakeKeys;
   /** Resolves when what depends on the keys, such as `admin.kubeconfig`, has followed them. */

@@ -39,7 +39,7 @@ interface Verified {
   readonly user: UserInfo;
   /** Wall clock. */
   readonly untilMs: number;
-  /** Until then a refusal stands without asking others again; monotonic. */
+  /** Until this monotonic time, a refusal is repeated without querying other peers again. */
   refusedUntilMs: number;
 }
 
@@ -140,7 +140,7 @@ export class ServiceAccountAuthenticator implements TokenAuthenticator {
     const problem = this.problem(entry, token);
     if (problem === undefined) return;
     if (clock.monotonicMs() < entry.refusedUntilMs) throw new TokenRefusal(problem);
-    // Nobody to catch up with: what is known here has to do.
+    // If there is no peer to catch up with, the local state has to suffice.
     await lookups.fresh().catch(() => undefined);
     const still = this.problem(entry, token);
     if (still === undefined) return;
@@ -160,8 +160,8 @@ const hashOf = (token: string) => hash('sha256', token, 'base64');
 const quoted = (texts: readonly string[]) => `[${texts.map((text) => JSON.stringify(text)).join(' ')}]`;
 
 /**
- * The time for which a token is judged. One of ours that is not valid yet was signed before a clock was set back:
- * whoever holds it must not wait for that time to come again.
+ * The time at which a token is validated. One of ours that is not valid yet was signed before a clock was set back, and
+ * its holder must not have to wait for that time to come again.
  */
 function judgedAt(token: string, nowMs: number): Date {
   return new Date(Math.max(nowMs, (decodeJwt(token).nbf ?? 0) * 1000));

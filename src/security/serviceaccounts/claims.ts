@@ -1,4 +1,4 @@
-/** What a service account token says (upstream's `pkg/serviceaccount/claims`), and who it stands for. */
+/** The claims of a service account token (upstream's `pkg/serviceaccount/claims`), and the user that it identifies. */
 import type { KubeObject } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { UserInfo } from '../authn/user.js';
@@ -6,7 +6,7 @@ import type { UserInfo } from '../authn/user.js';
 export const SERVICE_ACCOUNT_PREFIX = 'system:serviceaccount:';
 export const ALL_SERVICE_ACCOUNTS_GROUP = 'system:serviceaccounts';
 
-/** An object that a token is bound to, or tells of. */
+/** An object that a token is bound to, or refers to. */
 export interface ObjectClaim {
   readonly name: string;
   /** Absent for a node that a pod names but that is not there. */

@@ -1,6 +1,6 @@
 /**
- * `serviceaccounts/token`: makes tokens that are bound to an account and, if asked, to a pod, a secret or a node.
- * Nothing is stored: any peer issues from its own memory.
+ * `serviceaccounts/token`: issues tokens that are bound to an account and, on request, to a pod, a secret or a node.
+ * Nothing is stored: any peer issues them from its own memory.
  */
 import { rfc3339, type Clock } from '../../base/clock.js';
 import { uuid, type Random } from '../../base/random.js';

@@ -27,7 +27,7 @@ export interface LegacyClaims {
 
 type Payload = Readonly<Record<string, unknown>>;
 
-/** Objects that are being deleted count this long after their `deletionTimestamp`. */
+/** Objects that are being deleted remain valid this long after their `deletionTimestamp`. */
 const DELETION_LEEWAY_MS = 60_000;
 const INVALIDATED = 'service account token has been invalidated';
 
@@ -104,7 +104,7 @@ export function boundProblem(claims: BoundClaims, lookups: ObjectLookups, nowMs:
   };
   if (secret) return bound('secrets', namespace, 'secret', secret);
   if (pod) return bound('pods', namespace, 'pod', pod);
-  // A pod's token tells of its node, but is bound to the pod alone.
+  // A pod's token names its node, but is bound to the pod alone.
   return node ? bound('nodes', '', 'node', node) : undefined;
 }
 
@@ -123,7 +123,8 @@ export function secretProblem(
   const held = Buffer.from(secret.data?.['token'] ?? '', 'base64');
   const given = Buffer.from(token);
   const isHeld = held.length === given.length && timingSafeEqual(held, given);
-  // Its users need time to read the new one. It ends with the key that signed it.
+  // The previous token stays valid, because its users need time to read the new one. It expires with the key that
+  // signed it.
   const wasHeld = held.length > 0 && secret.metadata.annotations?.[PREVIOUS_TOKEN_ANNOTATION] === hash('sha256', token);
   if (!isHeld && !wasHeld) return INVALIDATED;
   return accountProblem(namespace, account, lookups, nowMs);

@@ -1,4 +1,4 @@
-/** What happened between two looks at the cluster, in sentences. */
+/** Describes the changes between two observations of the cluster, in sentences. */
 import type { ClusterState, Part } from './cluster-state.js';
 
 const partText = ({ members }: Part): string => members.join(', ');
@@ -21,7 +21,7 @@ export function changesBetween(before: ClusterState, after: ClusterState): strin
     if (!known.has(name)) texts.push(`${name} has joined`);
     else if (gone.has(name) && !missing.has(name)) texts.push(`${name} is back`);
   }
-  // Each part has all roles: the split says it.
+  // Each partition has all roles, so the message about the split is enough.
   if (!then || !now || split !== before.parts.length > 1) return texts;
   if (then.leader !== now.leader) texts.push(`${now.leader ?? 'Nobody'} orders the writes`);
   for (const [name, roles] of Object.entries(now.roles)) {

@@ -1,4 +1,4 @@
-/** Peers, who has which role, and the parts that the cluster is in, from what the peers that can be asked say. */
+/** The peers, their roles and the cluster's partitions, from the reports of the reachable peers. */
 import type { BackupHealth } from '../../api/backups/summary.js';
 
 export interface Peer {
@@ -39,28 +39,28 @@ export interface Part {
 }
 
 export interface ClusterState {
-  /** More than one: the cluster is split. The one of the peer in use comes first. */
+  /** The partitions, that of the current peer first. More than one means that the cluster is split. */
   readonly parts: readonly Part[];
-  /** In no part that could be asked. */
+  /** The peers that are in no reachable partition. */
   readonly missing: readonly Peer[];
   readonly peers: readonly Peer[];
   readonly warnings: readonly string[];
   readonly backups: readonly BackupHealth[];
 }
 
-/** @param answers what each peer that answered says; the peer in use first */
+/** @param answers the report of each peer that responded, the current peer first */
 export function clusterState(answers: readonly Status[]): ClusterState {
   const names = new Map(answers.flatMap(({ peers }) => peers.map(({ id, name }) => [id, name] as const)));
   const nameOf = (id: string) => names.get(id) ?? id;
   const parts = new Map<string, Part>();
   for (const { view, majority, revision } of answers) {
     if (!view) continue;
-    // A peer that has not heard yet of a change tells of the part as it was: the newest epoch counts.
+    // A peer that has not learned of a change yet reports the old partition, so the newest epoch wins.
     const key = view.epoch.leader;
     const known = parts.get(key);
     if (known && known.epoch >= view.epoch.n) continue;
     const roles: Record<string, string[]> = {};
-    // Who has the role `api` is the leader.
+    // The holder of the role `api` is the leader.
     for (const [role, { holder }] of Object.entries(view.roles))
       if (holder && role !== 'api') (roles[nameOf(holder)] ??= []).push(role);
     parts.set(key, {
@@ -88,7 +88,7 @@ export function clusterState(answers: readonly Status[]): ClusterState {
   };
 }
 
-/** Of parts that claim the same peer, the newer one is right: the other is how it was before. */
+/** If two partitions claim the same peer, the newer one is right and the other is outdated. */
 function disjoint(parts: readonly Part[]): Part[] {
   return parts.filter(
     (part) =>

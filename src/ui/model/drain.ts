@@ -6,9 +6,9 @@ import type { Pod } from '../../api/types/core-v1.js';
 
 export interface DrainPlan {
   readonly evict: readonly Pod[];
-  /** They stay: each node has its own. */
+  /** The number of DaemonSet pods. They stay, because each node has its own. */
   readonly daemons: number;
-  /** Nobody recreates these. */
+  /** The pods that no controller recreates. */
   readonly lost: readonly Pod[];
   /** What these keep in emptyDir volumes is gone. */
   readonly scratch: readonly Pod[];

@@ -1,4 +1,4 @@
-/** What the end of a container says. */
+/** Explains how a container terminated. */
 import type { ContainerStateTerminated } from '../../api/types/core-v1.js';
 
 const CODES: Readonly<Record<number, string>> = {

@@ -6,7 +6,7 @@ export interface KindOf<T = unknown> {
   readonly resource: string;
   readonly kind: string;
   readonly namespaced: boolean;
-  /** Only tells the type. */
+  /** This field only carries the type. */
   readonly shape?: T;
 }
 

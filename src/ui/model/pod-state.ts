@@ -1,4 +1,4 @@
-/** What a pod is doing, in the word that `kubectl get pods` has for it. */
+/** A pod's status, as `kubectl get pods` words it. */
 import type { ContainerStatus, Pod } from '../../api/types/core-v1.js';
 
 export type Tone = 'good' | 'busy' | 'bad' | 'idle';

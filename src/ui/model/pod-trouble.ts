@@ -7,10 +7,10 @@ import { endText, endWayOut } from './exit-code.js';
 import { placementFinding } from './placement.js';
 import { timeOf, type Finding } from './trouble.js';
 
-/** Starting and becoming ready may take this long before somebody should look. */
+/** How long a pod may take to start and become ready before it needs attention. */
 const PATIENCE_MS = 30_000;
 const MANY_RESTARTS = 3;
-/** A container that ended so lately is still worth a word. */
+/** A container that terminated within this time is still reported. */
 const LATELY_MS = 10 * 60_000;
 
 const IMAGE_REASONS = [
@@ -146,7 +146,7 @@ function restarts(
   };
 }
 
-/** Nothing says that it failed, but it takes too long. */
+/** Reports a pod that shows no failure but takes too long. */
 function slow({ metadata, status }: Pod, warnings: readonly Event[], nowMs: number): Finding | undefined {
   const condition = (type: string) => status?.conditions?.find((one) => one.type === type);
   const ready = condition('Ready');

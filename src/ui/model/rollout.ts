@@ -12,7 +12,7 @@ export interface Version {
   readonly template: PodTemplateSpec | undefined;
   readonly at: string | undefined;
   readonly cause: string | undefined;
-  /** Pods that run of it; undefined where nobody counts them. */
+  /** The number of running pods of this revision; undefined if they are not counted. */
   readonly pods: number | undefined;
   /** What has to be sent to the workload to have it back. */
   readonly undo: { readonly type: string; readonly body: unknown };

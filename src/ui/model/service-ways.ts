@@ -4,7 +4,7 @@ import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
 
 export interface Way {
-  /** From where: `in the cluster`, `on every node`, … */
+  /** Where it is reachable from: `in the cluster`, `on every node`, … */
   readonly from: string;
   readonly address: string;
   /** When a browser can follow it. */

@@ -1,4 +1,4 @@
-/** Durations as kubectl tells ages. */
+/** Formats durations as kubectl formats ages. */
 
 const UNITS = [
   ['y', 365 * 86_400],

@@ -1,4 +1,4 @@
-/** What a JWT says of itself, not verified; nothing for other tokens. */
+/** A JWT's claims, not verified; nothing for other tokens. */
 export function claimsOf(token: string | undefined): Readonly<Record<string, unknown>> {
   const claims = token?.split('.')[1] ?? '';
   try {
@@ -8,6 +8,6 @@ export function claimsOf(token: string | undefined): Readonly<Record<string, unk
   }
 }
 
-/** The namespace of the ServiceAccount that a token stands for; undefined for everybody else. */
+/** The namespace of a token's ServiceAccount; undefined for other users. */
 export const homeOf = (token: string | undefined): string | undefined =>
   /^system:serviceaccount:([^:]+):/.exec(String(claimsOf(token)['sub']))?.[1];

@@ -6,10 +6,10 @@ export interface Finding {
   readonly what: string;
   readonly why: string;
   readonly wayOut: string;
-  /** What the machine itself said. */
+  /** The original message from the system. */
   readonly said?: string | undefined;
   readonly sinceMs?: number | undefined;
-  /** The container whose last words may tell why, and whether they are those of the run before. */
+  /** The container whose last log lines may show the cause, and whether they are from its previous run. */
   readonly spoke?: { readonly container: string; readonly before: boolean } | undefined;
   /** `busy`: it may pass by itself. */
   readonly tone: Extract<Tone, 'bad' | 'busy'>;

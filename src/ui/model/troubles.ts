@@ -1,4 +1,4 @@
-/** All that is wrong in what is shown: pods by their workloads, and what has no pod to tell of it. The worst first. */
+/** All problems in what is shown, the worst first: those of pods by workload, and those that no pod reports. */
 import type { Deployment } from '../../api/types/apps-v1.js';
 import type { Job } from '../../api/types/batch-v1.js';
 import type { Event, Node, PersistentVolumeClaim, Pod, Service } from '../../api/types/core-v1.js';
@@ -194,7 +194,7 @@ function serviceTrouble({ metadata, spec, status }: Service, pods: readonly Pod[
       pod.metadata.namespace === metadata.namespace &&
       selector.every(([key, value]) => pod.metadata.labels?.[key] === value),
   );
-  // Why pods are not ready is told by themselves.
+  // Pods that are not ready report the reason themselves.
   if (behind) return undefined;
   return {
     what: 'leads nowhere',

@@ -1,4 +1,4 @@
-/** What a pod's volumes are made of, and how full the claimed ones are by the word of their node. */
+/** The sources of a pod's volumes, and how full the claimed ones are according to their node. */
 import type { Pod } from '../../api/types/core-v1.js';
 
 export interface PodVolume {
@@ -24,7 +24,7 @@ function sourceOf(volume: Volume): Pick<PodVolume, 'text' | 'source'> {
   return { text: Object.keys(volume).find((key) => key !== 'name') ?? '' };
 }
 
-/** Without the one that every pod has its token from. */
+/** Lists a pod's volumes, except the service account token volume that every pod has. */
 export function volumesOf({ spec }: Pod): PodVolume[] {
   const mounts = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].flatMap(
     ({ volumeMounts }) => volumeMounts ?? [],
@@ -43,7 +43,7 @@ export interface Fullness {
   readonly capacityBytes: number;
 }
 
-/** By the name of the claim, from `kubelet_volume_stats_*` in a node's metrics. */
+/** The usage by claim name, from `kubelet_volume_stats_*` in a node's metrics. */
 export function claimsFullness(metrics: string, namespace: string): ReadonlyMap<string, Fullness> {
   const found = new Map<string, Fullness>();
   const line = /^kubelet_volume_stats_(used|capacity)_bytes\{(.*)\} (\S+)/gm;

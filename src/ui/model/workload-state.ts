@@ -27,7 +27,7 @@ interface Counts {
   readonly ready: number;
   readonly updated: number;
   readonly old?: number;
-  /** The status tells of the newest spec. */
+  /** Whether the status reflects the newest spec. */
   readonly seen: boolean;
 }
 

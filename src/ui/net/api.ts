@@ -4,7 +4,7 @@ import { LOGIN_TOKEN_PATH, type GrantedTokens } from '../../api/authentication/l
 import { parseJson, stringifyJson } from '../../base/json.js';
 import type { PeerConnection } from './peer-connection.js';
 
-/** What a `Status` of the API says. */
+/** An error from an API `Status`. */
 export class ApiFailure extends Error {
   constructor(
     readonly code: number,
@@ -30,14 +30,14 @@ export interface Ask {
 const TOKEN = 'skein.token';
 const REFRESH_TOKEN = 'skein.refresh-token';
 
-/** As a browser's storage. */
+/** An interface like a browser's storage. */
 export interface Keep {
   getItem(key: string): string | null;
   setItem(key: string, value: string): void;
   removeItem(key: string): void;
 }
 
-/** Answers are of now, and the token is all that tells who asks. */
+/** Responses are never cached, and only the token identifies the caller. */
 const PLAIN = { cache: 'no-store', credentials: 'omit' } as Pick<RequestInit, 'credentials'>;
 
 export class Api {
@@ -120,7 +120,7 @@ export class Api {
       signal: ended,
       ...PLAIN,
     });
-    // These are polled, so the next one has the new token.
+    // These requests are polled, so the next one has the new token.
     if (response.status === 401 && url === this.link.current.value.url) await this.renewed(token);
     if (!response.ok) throw await failureOf(response);
     return (await response.json()) as T;

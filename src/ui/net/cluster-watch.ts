@@ -1,4 +1,4 @@
-/** Peers, roles and splits as they happen: what every peer that this browser reaches says of the cluster. */
+/** Peers, roles and partitions as they change, as reported by every peer that this browser reaches. */
 import { signal } from '@preact/signals';
 import type { PageClock } from '../page-clock.js';
 import { changesBetween } from '../model/cluster-changes.js';
@@ -7,7 +7,7 @@ import { ApiFailure, type Api } from './api.js';
 
 const EVERY_MS = 2_000;
 const PATIENCE_MS = 2_000;
-/** This many past events are kept. */
+/** The number of past events to keep. */
 const KEPT = 200;
 
 export interface Happening {
@@ -23,7 +23,7 @@ export class ClusterWatch {
   /** Only administrators may see this. */
   readonly failure = signal<ApiFailure | undefined>(undefined);
   private count = 0;
-  /** All peers have been asked once: what differs from now on has happened. */
+  /** Whether all peers have been queried once, so that any later difference is a real change. */
   private settled = false;
 
   constructor(

@@ -9,7 +9,7 @@ import { ApiFailure, type Api } from './api.js';
 import { eachLine } from './json-lines.js';
 
 const PAGE = 500;
-/** What changes within this many milliseconds is shown at once. */
+/** Changes within this many milliseconds are shown together. */
 const TOGETHER_MS = 80;
 const AGAIN_MS = 1_000;
 /** What is refused may be allowed later. */
@@ -51,7 +51,9 @@ export class Collection<T extends KubeObject> {
     private readonly query = '',
   ) {}
 
-  /** Follows the objects until the returned function is called, and `lingerMs` longer, as somebody may come back. */
+  /**
+   * Watches the objects until the returned function is called, and `lingerMs` longer, because the user may come back.
+   */
   open(lingerMs: number): () => void {
     this.readers++;
     this.stopLingering();
@@ -68,7 +70,7 @@ export class Collection<T extends KubeObject> {
     };
   }
 
-  /** Whoever still reads sees no more. */
+  /** Remaining readers get no more updates. */
   end(): void {
     this.stopLingering();
     this.running?.abort();
@@ -149,7 +151,7 @@ export class Collection<T extends KubeObject> {
   }
 
   private put(object: T): void {
-    // Long, and nobody looks at it in lists.
+    // This field is long, and lists do not use it.
     delete object.metadata.managedFields;
     this.items.set(nameOf(object), object);
   }

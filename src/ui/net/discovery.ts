@@ -44,7 +44,7 @@ export class Discovery {
     return this.known.kinds;
   }
 
-  /** Of a kind in a version, or of a resource in whichever. Rejects when there is none. */
+  /** Finds a kind in a given version, or a resource in any version. Rejects if there is none. */
   async find(
     wanted: { readonly group: string; readonly version?: string } & (
       { readonly kind: string } | { readonly resource: string }

@@ -72,7 +72,7 @@ export class LogMerge {
       const query = new URLSearchParams({ container: source.container, timestamps: 'true' });
       if (this.previous) query.set('previous', 'true');
       else query.set('follow', 'true');
-      // From where it broke off; whole seconds are all that can be asked for.
+      // The log resumes where it broke off; the API accepts only whole seconds.
       if (last === '') query.set('tailLines', String(TAIL));
       else query.set('sinceTime', last);
       const from = last;

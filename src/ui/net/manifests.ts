@@ -1,7 +1,6 @@
 /**
- * What a manifest would change, and doing it. A manifest that somebody wrote is applied by the server (what it does not
- * name stays); the whole state of an object, as it comes from the cluster with its uid, takes the place of what is
- * there.
+ * Previews and applies a manifest. A hand-written manifest goes through server-side apply (fields that it omits stay);
+ * a whole object, as read from the cluster with its uid, replaces the existing one.
  */
 import type { KubeObject } from '../../api/object.js';
 import { LAST_APPLIED } from '../model/annotations.js';
@@ -65,7 +64,7 @@ export class Manifests {
     return { steps, conflicts };
   }
 
-  /** One after the other, as they stand in the manifest; ends with the first that fails. */
+  /** Applies the steps in the manifest's order, and stops at the first failure. */
   async apply(steps: readonly Step[], force: boolean): Promise<void> {
     for (const step of steps) {
       try {
@@ -85,7 +84,7 @@ export class Manifests {
     }
   }
 
-  /** Never over what somebody else has changed since; what controllers report in the meantime does no harm. */
+  /** Never overwrites another user's later changes; status updates by controllers in the meantime do no harm. */
   private async replace(path: string, object: KubeObject, seen: KubeObject): Promise<KubeObject> {
     const { api } = this.deps;
     for (let live = seen; ;) {

@@ -1,6 +1,6 @@
 /**
- * Which peer the page talks to. It begins with the one that served the page; when that one does not answer, the first
- * other that does takes its place, and whoever was reading goes on there: all peers show the same revisions.
+ * Selects the peer that the page talks to, starting with the one that served the page. If that peer does not respond,
+ * the first other one that does replaces it, and readers continue there: all peers show the same revisions.
  */
 import { signal } from '@preact/signals';
 import type { PageClock } from '../page-clock.js';
@@ -15,14 +15,11 @@ interface Known {
   readonly peers: readonly Peer[];
 }
 
-/**
- * How often the peer in use is looked at, how long it may take to answer, and how long to wait before all are asked
- * again.
- */
+/** The health check interval for the current peer, its timeout, and the delay before all peers are tried again. */
 const BEAT_MS = 3_000;
 const PATIENCE_MS = 3_000;
 const AGAIN_MS = 700;
-/** Not worth a word before. */
+/** A shorter outage is not reported. */
 const SILENT_MS = 4_000;
 
 /** A request whose peer went away before it answered. */
@@ -35,7 +32,7 @@ export class LostAnswer extends Error {
 export interface PeerConnectionDeps {
   readonly clock: PageClock;
   readonly fetch: typeof fetch;
-  /** Where the page comes from. */
+  /** The origin that served the page. */
   readonly origin: string;
 }
 
@@ -58,8 +55,8 @@ export class PeerConnection {
   }
 
   /**
-   * Rejects with a {@link LostAnswer}, or as `fetch` does when the signal aborts. What only reads is asked of another
-   * peer instead.
+   * Rejects with a {@link LostAnswer}, or as `fetch` does when the signal aborts. A read-only request is retried on
+   * another peer instead.
    */
   async request(path: string, init: RequestInit & { readonly signal?: AbortSignal } = {}): Promise<Response> {
     const { method = 'GET', signal: asked } = init;
@@ -83,7 +80,7 @@ export class PeerConnection {
     return this.deps.fetch(url + path, init);
   }
 
-  /** Where a WebSocket for this path goes. */
+  /** The WebSocket URL for this path. */
   socketUrl(path: string): string {
     return this.current.value.url.replace(/^http/, 'ws') + path;
   }

@@ -1,4 +1,4 @@
-/** How much CPU and memory nodes and pods use, as `kubectl top` tells, with what was seen since the page was opened. */
+/** The CPU and memory usage of nodes and pods, as in `kubectl top`, with its history since the page was opened. */
 import { signal } from '@preact/signals';
 import type { PageClock } from '../page-clock.js';
 import { cpuOf, bytesOf } from '../model/quantities.js';
@@ -79,7 +79,7 @@ export class Usage {
             found.set([kind, ...(namespace === undefined ? [] : [namespace]), name].join('/'), useOf(item));
           }
         } catch {
-          // Not allowed, or not there just now: the page does without.
+          // The metrics are forbidden or currently unavailable, so the page does without them.
         }
       }),
     );

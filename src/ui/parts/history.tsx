@@ -29,14 +29,14 @@ interface Past {
 
 const historyOf = (path: string, query = '') => `/skein/v1/history${path}${query}`;
 
-/** Asked again this often while it is shown: nobody tells of changes of the past. */
+/** The poll interval while the history is shown, because its changes cannot be watched. */
 const EVERY_MS = 5_000;
 
 export function ObjectPast({ path }: { readonly path: string }): JSX.Element {
   const { api, clock } = useApp();
   const [past, setPast] = useState<Past | undefined>(undefined);
   const [failure, setFailure] = useState<unknown>(undefined);
-  /** A revision; undefined: the newest, whatever comes. */
+  /** The selected revision; undefined follows the newest one. */
   const [chosen, setChosen] = useState<number | undefined>(undefined);
   useEffect(() => {
     let gone = false;
@@ -129,7 +129,7 @@ function Moment({
     let gone = false;
     const at = async (one: Change | undefined) =>
       !one || one.kind === 'deleted' ? undefined : api.json<KubeObject>(historyOf(path, `?at=${one.revision}`));
-    // Before the first change that is remembered, the object may be known all the same.
+    // The object's state may be known even before the first recorded change.
     Promise.all([at(before), at(change)]).then(
       (found) => {
         if (gone) return;

@@ -23,7 +23,7 @@ export function LastLogLines({
     const ended = new AbortController();
     api.request(`${pathOf(PODS, namespace, pod, 'log')}?${query}`, { accept: '*/*', signal: ended.signal }).then(
       async (response) => setText((await response.text()).trimEnd()),
-      // Not there any more, or not to be seen: the reason above has to do.
+      // The log is gone or forbidden, so the reason above has to suffice.
       () => undefined,
     );
     return () => ended.abort();

@@ -1,4 +1,4 @@
-/** The logs of containers, merged as they come. Stays at the end unless somebody has scrolled up. */
+/** The logs of containers, merged as they arrive. The view stays at the end unless the user has scrolled up. */
 import type { JSX } from 'preact';
 import { memo } from 'preact/compat';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
@@ -107,11 +107,11 @@ function shortener(names: readonly string[]): (name: string) => string {
   let length = first.length;
   while (length > 0 && !(first[length - 1] === '-' && names.every((name) => name.startsWith(first.slice(0, length)))))
     length--;
-  // A number alone tells nothing.
+  // A number alone is not a useful label.
   return (name) => (/^\d*$/.test(name.slice(length)) ? name : name.slice(length));
 }
 
-/** What tells the sources apart: nothing for a single one. */
+/** The labels that distinguish the sources; none for a single source. */
 function labelsOf(sources: readonly LogSource[]): ReadonlyMap<string, Label> {
   const pods = new Set(sources.map(({ pod }) => pod));
   const short = shortener([...pods]);

@@ -5,7 +5,7 @@ import type { Tone } from '../model/pod-state.js';
 import { durationText } from '../model/time.js';
 import { useApp } from '../app.js';
 
-/** A word with a mark whose form and colour say how good it is. */
+/** A word with an icon whose shape and colour show its health. */
 export const State = ({
   tone,
   children,

@@ -1,6 +1,6 @@
 /**
- * xterm.js in a page whose policy allows no styles but its own files: what it would write into the page goes into
- * sheets of scripts.
+ * xterm.js in a page whose Content Security Policy allows styles only from its own files. The styles that xterm.js
+ * would write into the page go into script-created style sheets.
  */
 import { FitAddon } from '@xterm/addon-fit';
 import { Terminal } from '@xterm/xterm';
@@ -28,7 +28,7 @@ function setAttribute(this: HTMLElement, name: string, value: string): void {
   else Element.prototype.setAttribute.call(this, name, value);
 }
 
-/** xterm.js makes its elements by the page's own document, whatever it is told. */
+/** xterm.js creates its elements through the page's own document, regardless of its options. */
 const createElement = ((tag: string, options?: ElementCreationOptions) => {
   const element = Document.prototype.createElement.call(document, tag === 'style' ? 'template' : tag, options);
   if (tag === 'style') return sheetOf(element);

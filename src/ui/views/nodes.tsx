@@ -35,7 +35,7 @@ interface Row {
 const nameOf = ({ node }: Row) => node.metadata.name ?? '';
 const allocatable = ({ node }: Row, resource: string) => String(node.status?.allocatable?.[resource] ?? '0');
 
-/** What pods have asked for, whether they use it or not. */
+/** What the pods have requested, whether they use it or not. */
 const requested = ({ pods }: Row, resource: string, of: (quantity: string) => number): number =>
   pods
     .filter(({ status }) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed')

@@ -18,7 +18,7 @@ import { Tabs } from '../parts/tabs.js';
 import { NONE, objectHref } from '../places.js';
 import { hrefTo } from '../router.js';
 
-/** Undefined until the API has said; an error when it has no such kind. */
+/** Returns undefined until the API has responded, and an error if discovery fails. */
 function useKinds(): readonly Served[] | Error | undefined {
   const { discovery } = useApp();
   const [kinds, setKinds] = useState<readonly Served[] | Error | undefined>(undefined);

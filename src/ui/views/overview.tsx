@@ -104,7 +104,7 @@ export function TroubleCard({
 
 const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** What stands between backticks is a command. */
+/** Text between backticks is a command. */
 const WithCode = ({ text }: { readonly text: string }): JSX.Element => (
   <>{text.split('`').map((part, i) => (i % 2 === 1 ? <code key={part}>{part}</code> : part))}</>
 );

@@ -121,7 +121,7 @@ export const logSourcesOf = (pod: Pod): LogSource[] =>
     })
     .map(({ name }) => ({ namespace: pod.metadata.namespace ?? '', pod: pod.metadata.name ?? '', container: name }));
 
-/** The same array as long as it says the same. */
+/** Returns the same array as long as its contents are equal. */
 export function useSteady<T>(value: T): T {
   const text = JSON.stringify(value);
   return useMemo(() => value, [text]);

@@ -91,7 +91,7 @@ export function WorkloadPage({ kind, namespace, name }: Named): JSX.Element {
   );
 }
 
-/** Those of a CronJob belong to its Jobs. */
+/** A CronJob's pods belong to its Jobs. */
 function usePodsOf({ kind, namespace, name }: Named) {
   const pods = useObjects(PODS, { namespace }).all.value;
   const jobs = useObjects(JOBS, { namespace }).all.value;

@@ -9,7 +9,7 @@ export interface AuthorizerCheck {
   readonly subresource: string;
   readonly namespace: string;
   readonly name: string;
-  /** As in a query. */
+  /** The selector in the syntax of a query parameter. */
   readonly fieldSelector?: string;
   readonly labelSelector?: string;
   /** Set for a check of a path. */
@@ -49,7 +49,7 @@ class PathCheck extends Part {
 class GroupCheck extends Part {
   readonly typeName = 'kubernetes.authorization.GroupCheck';
 }
-/** Also the variable `authorizer.requestResource`. */
+/** The variable `authorizer.requestResource` is one of these too. */
 export class ResourceCheck extends Part {
   readonly typeName = 'kubernetes.authorization.ResourceCheck';
 }

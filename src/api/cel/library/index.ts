@@ -17,7 +17,7 @@ let registry: FunctionRegistry | undefined;
 /** Built on first use: most peers never meet an expression. */
 export const kubernetesFunctions = (): FunctionRegistry => (registry ??= kubernetesFunctionsWith([]));
 
-/** For an environment with functions of its own. */
+/** Builds the registry for an environment with additional functions. */
 export function kubernetesFunctionsWith(more: readonly FunctionTable[]): FunctionRegistry {
   return new FunctionRegistry([
     ...standardLibrary,

@@ -53,7 +53,7 @@ export const quantityLibrary: FunctionTable = {
   [`quantity(string): ${Q}`]: ([text]) => quantityValue(parse(text as string)),
   'isQuantity(string): bool': ([text]) => isQuantity(text as string),
   [`sign(${Q}): int`]: sign,
-  // As Kubernetes documents it, though it has only the other form.
+  // Kubernetes documents this form, though it implements only the other one.
   [`${Q}.sign(): int`]: sign,
   [`${Q}.isInteger(): bool`]: ([a]) => isInteger(of(a)),
   [`${Q}.asInteger(): int`]: ([a]) => asInteger(of(a)),

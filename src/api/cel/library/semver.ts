@@ -59,7 +59,7 @@ export function semverValue(text: string): CelOpaque | undefined {
   );
 }
 
-/** Without a leading `v` and leading zeros, and with a minor and a patch number. */
+/** Removes a leading `v` and leading zeros, and adds a missing minor and patch number. */
 function normalized(text: string): string {
   const bare = text.replace(/^v/, '');
   const core = /^[\d.]*/.exec(bare)?.[0] ?? '';

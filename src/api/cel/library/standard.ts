@@ -176,7 +176,7 @@ function parseDouble(text: string): number {
   return Number(text);
 }
 
-/** As Go prints it: an exponent from 21 digits on. */
+/** Formats a number as Go does, with an exponent from 21 digits on. */
 export function formatDouble(value: number): string {
   if (Number.isNaN(value)) return 'NaN';
   if (!Number.isFinite(value)) return value > 0 ? '+Inf' : '-Inf';

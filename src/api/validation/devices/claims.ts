@@ -146,7 +146,7 @@ function hasTooLongSelectors(requests: readonly Sent<resource.DeviceRequest>[] =
     .flatMap(({ exactly, firstAvailable = [] }) => [exactly, ...firstAvailable])
     .flatMap((request) => request?.selectors ?? []);
   let left = MAX_CLAIM_EXPRESSION_LENGTH;
-  // One that is too long by itself has its own error, and is not compiled.
+  // An expression that is too long by itself gets its own error, and is not compiled.
   return selectors.some(({ cel: { expression = '' } = {} }) => {
     if (expression.length <= MAX_EXPRESSION_BYTES) left -= expandedLength(expression);
     return !(left >= 0);

@@ -31,7 +31,7 @@ type Placement = Pick<
   'nodeName' | 'nodeSelector' | 'allNodes' | 'perDeviceNodeSelection'
 >;
 
-/** Exactly one field says which nodes reach a device; `rule` says which there are. */
+/** Exactly one field must specify which nodes reach a device; `rule` lists those fields. */
 function validatePlacement(errors: FieldErrors, at: string, placement: Placement, rule: string): void {
   const { nodeName, nodeSelector } = placement;
   if (nodeName === '') errors.invalid(`${at}.nodeName`, nodeName, 'must be either unset or set to a non-empty string');

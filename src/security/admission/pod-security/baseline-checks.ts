@@ -213,7 +213,7 @@ const sysctls = (names: readonly string[]): Check => {
 /** These limits guard the machine's memory, process table and disk. Each ceiling is at most Linux's usual default. */
 const ULIMIT_CEILINGS = { core: 0, memlock: 8 * 1024 * 1024, msgqueue: 819_200, nproc: 4096, sigpending: 4096 };
 
-/** Not in the standard, because Kubernetes gives a pod no way to set them. */
+/** This check is not in the standard, because Kubernetes gives a pod no way to set ulimits. */
 const ulimits: Check = ({ annotations, containers }) => {
   const values = new Set(containers.flatMap(({ name }) => containerAnnotation({ annotations }, ULIMITS, name) ?? []));
   const items = [...values].flatMap((value) => value.split(',', ULIMIT_NAMES.length));
@@ -236,13 +236,13 @@ const windowsHostProcess: Check = (subject) => {
 
 export interface VersionedCheck {
   readonly id: string;
-  /** By the minor version since which it holds, oldest first. */
+  /** Each check with the minor version from which it applies, oldest first. */
   readonly versions: readonly (readonly [sinceMinor: number, check: Check])[];
   /** Baseline checks that this one makes superfluous. */
   readonly overrides?: readonly string[];
 }
 
-/** By id: the order in which findings are reported. */
+/** The checks sorted by id, which is the order in which findings are reported. */
 export const BASELINE: readonly VersionedCheck[] = [
   { id: 'appArmorProfile', versions: [[0, appArmorProfile]] },
   { id: 'capabilities_baseline', versions: [[0, capabilities]] },

@@ -23,7 +23,7 @@ const known = new Map<string, readonly Check[]>();
 
 const minorOf = (version: PolicyVersion) => (version === 'latest' ? LATEST_MINOR : Math.min(version, LATEST_MINOR));
 
-/** All that is wrong with the pod by that policy. */
+/** All of the pod's violations of that policy. */
 export function findings({ level, version }: LevelVersion, subject: Subject): readonly Finding[] {
   if (level === 'privileged') return [];
   const key = `${level}:${minorOf(version)}`;

@@ -17,8 +17,7 @@ export interface Policy {
   readonly audit: LevelVersion;
   readonly warn: LevelVersion;
   /**
-   * Labels that say nothing sensible. What they should have said is taken as the strictest for `enforce`, else as
-   * nothing.
+   * Errors for invalid labels. An invalid label counts as the strictest value for `enforce`, and as unset otherwise.
    */
   readonly errors: readonly FieldError[];
 }
@@ -78,7 +77,7 @@ export function policyOf(labels: Labels): Policy {
   const enforce = parseMode(labels, 'enforce', errors);
   const audit = parseMode(labels, 'audit', errors);
   const asked = parseMode(labels, 'warn', errors);
-  // Who will not get pods of a workload should hear of it when he makes the workload.
+  // A user whose pods will be rejected should be warned when creating the workload.
   const follows = labels[`${PREFIX}warn`] === undefined && compareLevels(enforce.level, asked.level) > 0;
   const version = labels[`${PREFIX}warn-version`] === undefined ? enforce.version : asked.version;
   const warn = follows ? { level: enforce.level, version } : asked;

@@ -96,7 +96,7 @@ const seccompStated: Check = (subject) => {
   };
 };
 
-/** By id: the order in which findings are reported, after those of Baseline. */
+/** The checks sorted by id, which is the order in which findings are reported, after those of Baseline. */
 export const RESTRICTED: readonly VersionedCheck[] = [
   {
     id: 'allowPrivilegeEscalation',

@@ -26,7 +26,7 @@ export function subjectOf(
   return { annotations: metadata?.annotations ?? {}, spec, containers };
 }
 
-/** Since 1.35, what only concerns root is allowed in a user namespace: its root is nobody on the host. */
+/** Since 1.35, what only concerns root is allowed in a user namespace, whose root is unprivileged on the host. */
 export const unlessInUserNamespace =
   (check: Check): Check =>
   (subject) =>
@@ -43,6 +43,6 @@ export const named = (containers: readonly string[]) =>
 export const those = ({ containers }: Subject, test: (container: DeepReadonly<Container>) => boolean): string[] =>
   containers.filter(test).map(({ name }) => name);
 
-/** `pod and containers "a", "b"`; empty when nobody. */
+/** Formats `pod and containers "a", "b"`; empty if there are none. */
 export const setters = (pod: boolean, containers: readonly string[]): string =>
   [...(pod ? ['pod'] : []), ...(containers.length > 0 ? [named(containers)] : [])].join(' and ');

@@ -22,7 +22,7 @@ export function compileConditions(
   });
 }
 
-/** One condition that is false decides, whatever errors the others have. */
+/** A single false condition decides the result, regardless of errors in the others. */
 export type ConditionsResult =
   | { readonly matches: boolean; readonly error?: undefined; readonly failed?: string }
   | { readonly matches: false; readonly error: string };

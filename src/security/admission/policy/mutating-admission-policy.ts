@@ -39,7 +39,7 @@ export interface MutatingPolicyDeps extends PolicyDeps {
   prepare(attributes: AdmissionAttributes, view: KubeObject, nowMs: number): KubeObject;
 }
 
-/** One policy by one binding with one parameter object. */
+/** One policy with one binding and one parameter object. */
 interface Invocation {
   readonly policy: CompiledPolicy;
   readonly binding: CompiledBinding;
@@ -70,7 +70,7 @@ function invocationsOf(subject: Subject, bindings: readonly CompiledBinding[]): 
     const policy = object && policyOf(object);
     const as = policy && matchedVersion(subject, policy, binding);
     if (policy === undefined || as === undefined) return [];
-    // They have had their turn before the webhooks.
+    // These policies already ran before the webhooks.
     if (subject.attributes.isReinvocation && !policy.reinvoked) return [];
     const found = paramsOf(subject, policy, binding);
     if (typeof found !== 'string') return found.map((params) => ({ policy, binding, as, params }));

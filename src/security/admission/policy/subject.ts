@@ -40,7 +40,7 @@ export interface PolicyDeps {
 }
 
 export interface Subject extends MatchedRequest {
-  /** As the request's own version and subresource show them. */
+  /** The objects as represented in the request's own version and subresource. */
   readonly object: KubeObject | undefined;
   readonly oldObject: KubeObject | undefined;
   readonly attributes: AdmissionAttributes;

@@ -1,6 +1,6 @@
 /**
- * ValidatingAdmissionPolicy: policies are read in the write's own transaction, so a write is judged by exactly the
- * policies that were written before it. Without bindings a write pays for one look-up.
+ * ValidatingAdmissionPolicy: policies are read in the write's own transaction, so a write is checked against exactly
+ * the policies that were written before it. Without bindings a write costs one lookup.
  */
 import { CostBudget } from '../../../api/cel/evaluation.js';
 import { policyValues } from '../../../api/cel/policies.js';

@@ -1,4 +1,4 @@
-/** From the verified claims of a token to a user, by one authenticator's mappings and rules. Pure. */
+/** Maps the verified claims of a token to a user, by one authenticator's mappings and rules. Pure. */
 import {
   RESERVED_PREFIX,
   USER_INFO,

@@ -14,7 +14,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import { refusal } from './claims.js';
 
 export const ISSUER_LIMITS = Object.freeze({
-  /** For this long, a key that the provider has withdrawn may still count. */
+  /** How long a key that the provider has withdrawn may still be accepted. */
   maxAgeMs: 10 * 60_000,
   /** Anybody can send a token that fits no key. */
   retryMs: 10_000,

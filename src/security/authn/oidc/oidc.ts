@@ -1,6 +1,6 @@
 /**
- * OIDC sign-in as the API server sees it. Every call reads the configuration from this peer's replica, so a change
- * counts from the next request. Without a configuration it costs one look-up and loads nothing.
+ * The API server's side of OIDC sign-in. Every call reads the configuration from this peer's replica, so a change
+ * applies from the next request. Without a configuration it costs one lookup and loads nothing.
  */
 import { AUTHENTICATION_NAME, type GrantedTokens, type LoginSettings } from '../../../api/authentication/login.js';
 import type { TokenAnswer, TokenAuthenticator } from '../authenticator.js';

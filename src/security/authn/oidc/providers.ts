@@ -27,7 +27,7 @@ import { exchange } from './token-exchange.js';
 export interface ProvidersDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  /** Those of kube-system: read from this peer's replica, written as the cluster itself. */
+  /** The ConfigMaps of kube-system: read from this peer's replica, written as the cluster itself. */
   readonly configMaps: {
     get(name: string): ConfigMap | undefined;
     /** Creates one without a `resourceVersion`, and updates one with it. */
@@ -94,7 +94,7 @@ export class Providers {
     );
   }
 
-  /** Undefined when nobody signs in interactively. */
+  /** Returns undefined if there is no interactive sign-in. */
   async exchange(grant: unknown): Promise<GrantedTokens | undefined> {
     const { login } = this;
     const provider = login && this.byUrl.get(login.issuer);
@@ -128,7 +128,7 @@ export class Providers {
     return { id, authenticator, issuer: new Issuer({ ...this.deps, storedKeys }, authenticator.issuer) };
   }
 
-  /** Also drops the keys of issuers that are gone. After a conflict the next fetch writes again. */
+  /** Stores the keys, and drops those of removed issuers. After a conflict the next fetch writes again. */
   private async storeKeys(id: string, keys: string): Promise<void> {
     const stored = this.deps.configMaps.get(ISSUER_KEYS_NAME);
     if (stored?.data?.[id] === keys) return;

@@ -4,7 +4,9 @@ import type { Subject } from '../authorizer.js';
 export const NODES_GROUP = 'system:nodes';
 const NODE_USER_PREFIX = 'system:node:';
 
-/** Undefined: not a node. An empty name: in the nodes' group, but nobody can tell which one. */
+/**
+ * Returns undefined if the user is not a node, and an empty name if it is in the nodes' group but cannot be identified.
+ */
 export function nodeNameOf({ name, groups }: Subject): string | undefined {
   if (!groups.includes(NODES_GROUP)) return undefined;
   return name.startsWith(NODE_USER_PREFIX) ? name.slice(NODE_USER_PREFIX.length) : '';

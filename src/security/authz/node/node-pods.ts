@@ -64,7 +64,7 @@ export class NodePods {
     const holder = (this.find('persistentvolumes', '', name) as PersistentVolume | undefined)?.spec?.claimRef;
     if (!holder) return false;
     const { namespace = '', name: claimName = '', uid } = holder;
-    // A released volume still names its deleted claim, and somebody else may have that name now.
+    // A released volume still names its deleted claim, and another claim may have that name now.
     if (uid && uid !== this.find('persistentvolumeclaims', namespace, claimName)?.metadata.uid) return false;
     return this.usesClaim(node, namespace, claimName);
   }

@@ -9,7 +9,7 @@ import { RbacAuthorizer, rulesFor } from './rbac-authorizer.js';
 import type { RbacSource } from './grants.js';
 import { RBAC_GROUP } from './rules.js';
 
-/** All there is: what a role that aggregates others needs, as nobody knows what it will hold. */
+/** All permissions. An aggregating role requires them, because its future rules are unknown. */
 export const FULL_AUTHORITY: readonly PolicyRule[] = [
   { verbs: ['*'], apiGroups: ['*'], resources: ['*'] },
   { verbs: ['*'], nonResourceURLs: ['*'] },

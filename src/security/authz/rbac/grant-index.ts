@@ -1,6 +1,6 @@
 /**
- * Roles and bindings by whom they are granted to, so that a decision looks at the caller's own grants only. Fed by the
- * store of this peer (every peer decides for itself): as late as its replica, which is a moment.
+ * Roles and bindings indexed by subject, so that a decision reads only the caller's own grants. This peer's store feeds
+ * the index (every peer decides for itself), so it lags only as much as the replica, which is a moment.
  */
 import { keyOf, type KubeObject } from '../../../api/object.js';
 import type { ClusterRole, RoleRef } from '../../../api/types/rbac-v1.js';
@@ -83,7 +83,7 @@ const namespaceOf = ({ metadata }: KubeObject) => metadata.namespace ?? '';
 
 export class GrantIndex implements RbacSource {
   private readonly clusterRoles = new Map<string, RuleSet>();
-  /** By `namespace/name`. */
+  /** Roles by `namespace/name`. */
   private readonly roles = new Map<string, RuleSet>();
   private cluster = new GrantTable();
   private readonly namespaces = new Map<string, GrantTable>();

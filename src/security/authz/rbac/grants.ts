@@ -15,7 +15,10 @@ export interface Grant {
 
 /** Where the roles and bindings come from: an index of this peer's store, or the newest state inside a write. */
 export interface RbacSource {
-  /** Every grant to the user that counts in the namespace (empty: cluster-wide ones only), until `visit` says false. */
+  /**
+   * Visits every grant to the user that applies in the namespace (if empty, cluster-wide ones only), until `visit`
+   * returns false.
+   */
   visitGrants(user: User, namespace: string, visit: (grant: Grant) => boolean): void;
   /** The rules of a role; undefined when there is none of that name. */
   rulesOf(roleRef: Readonly<RoleRef>, namespace: string): RuleSet | undefined;
@@ -25,7 +28,7 @@ export const serviceAccountUser = (namespace: string, name: string) => `system:s
 
 const quoted = (text: string) => JSON.stringify(text);
 
-/** The user or group that a subject means; undefined for one that can mean nobody. */
+/** The user or group that a subject refers to; undefined if it cannot refer to any. */
 function subjectOf(subject: Subject, bindingNamespace: string): Grant['subject'] | undefined {
   switch (subject.kind) {
     case 'User':

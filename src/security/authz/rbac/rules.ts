@@ -13,9 +13,9 @@ export const RBAC_GROUP = 'rbac.authorization.k8s.io';
 /** A role's rules, and by what they speak of: a decision passes many roles, and most have nothing to say about it. */
 export interface RuleSet {
   readonly rules: readonly PolicyRule[];
-  /** By `group/resource`, as rules write them. */
+  /** The rules by `group/resource`, as written in them. */
   readonly resources: ReadonlyMap<string, readonly PolicyRule[]>;
-  /** A rule names all groups or resources: otherwise the exact key is the only one to look for. */
+  /** Whether a rule names all groups or resources. If none does, only the exact key needs to be looked up. */
   readonly hasWildcards: boolean;
   readonly paths: readonly PolicyRule[];
 }
