@@ -142,7 +142,7 @@ interface Generations {
   readonly old: Pod | undefined;
 }
 
-/** The newest living pod of each kind on a node; undefined where several of a kind wait for the next look. */
+/** The first updated pod and the first old pod on a node that are not being deleted. */
 function generations(input: PlanInput, pods: readonly Pod[]): Generations {
   const living = pods.filter(({ metadata }) => !metadata.deletionTimestamp);
   return {
