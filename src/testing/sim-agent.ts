@@ -35,6 +35,7 @@ import {
 import { createSimRotation, FIRST_CA, KeyFiles, SimKeys } from './sim-keys.js';
 import { SimMachine } from './sim-machine.js';
 import { createSimNode, KUBELET_PORT, type Extension } from './sim-node.js';
+import { createRoleApi, type RoleApi } from './sim-role-api.js';
 import { SimWorker } from './sim-worker.js';
 import { createWorkerApi, type WorkerApi } from './sim-worker-api.js';
 import type { Route } from './sim-worker-connection.js';
@@ -52,6 +53,7 @@ export interface SimAgent extends SimProcess {
   readonly keeper: TrashKeeper;
   readonly workerApi: WorkerApi;
   readonly rotation: ReturnType<typeof createSimRotation> | undefined;
+  readonly roleApi: RoleApi | undefined;
 }
 
 export interface ExtensionParts extends ProcessParts, Pick<SimAgent, 'client' | 'replica'> {
@@ -70,6 +72,8 @@ export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' |
   readonly workers?: number;
   /** The peers take part in key rotations. */
   readonly rotation?: boolean;
+  /** Machines can be promoted and demoted. */
+  readonly roleChanges?: boolean;
   /** Adds parts to each agent. */
   readonly extend?: (parts: ExtensionParts) => Extension;
   /** Asked at each start: another process to run on the peer's disk in place of the agent. */
@@ -83,7 +87,7 @@ function createAgent(
   machine: SimMachine,
   { kubelets, ...surroundings }: Surroundings,
   keys: SimKeys,
-  { settings, extend, rotation: rotates, witnesses }: WholeClusterOptions,
+  { settings, extend, rotation: rotates, roleChanges, witnesses }: WholeClusterOptions,
 ): SimAgent {
   const { id, clock, random, log, transport, disk, mayFound } = parts;
   const base = { clock, random, log, metrics: noMetrics };
@@ -139,21 +143,24 @@ function createAgent(
   const facts = { clusterId: 'simulated', clusterCidr: IDENTITY.clusterCidr, serviceCidr: IDENTITY.serviceCidr };
   const workerApi = createWorkerApi(base, { id, replica, pipeline, keys, facts });
   const rotation = rotates ? createSimRotation(base, { ...parts, membership, replica, client, keys }) : undefined;
+  const roleApi = roleChanges ? createRoleApi(base, { membership, replica, pipeline, facts }) : undefined;
   const services = [
     new PeerAllowlistEnforcer(base, parts.gate, mesh, replica, parts.onRemoved),
     pipeline.followers,
+    ...(roleApi?.services ?? []),
     ...control,
     ...node.services,
     ...(rotation?.services ?? []),
     workerApi.service,
   ];
-  return { membership, replica, services, client, keeper: node.keeper, workerApi, rotation };
+  return { membership, replica, services, client, keeper: node.keeper, workerApi, rotation, roleApi };
 }
 
 export class WholeCluster {
   readonly sim: SimCluster;
   readonly machines = new Map<string, SimMachine>();
   readonly workers: SimWorker[] = [];
+  private workersMade = 0;
   private readonly keyFiles = new Map<string, KeyFiles>();
   private readonly agents = new Map<string, SimAgent>();
   /** Nanoseconds that each pod of a machine has used, which only grow. */
@@ -181,9 +188,28 @@ export class WholeCluster {
       const [id, number] = [`w${i}` as PeerId, this.machines.size];
       const machine = new SimMachine(this.sim.clock, number, options.seed * 977 + number);
       this.machines.set(id, machine);
-      const world = { sim: this.sim, machine, trashMs: TRASH_MS, routeTo: (peer: string) => this.route(id, peer) };
-      this.workers.push(new SimWorker(id, world, options.seed * 389 + i));
+      this.workers.push(this.newWorker(id));
     }
+  }
+
+  /** A worker on that machine, which has not joined and is not among {@link workers}. */
+  newWorker(id: PeerId): SimWorker {
+    const { sim } = this;
+    const routeTo = (peer: string) => this.route(id, peer);
+    const world = { sim, machine: this.machineOf(id), trashMs: TRASH_MS, routeTo };
+    return new SimWorker(id, world, sim.options.seed * 389 + this.workersMade++);
+  }
+
+  /** The worker's machine becomes a peer, which is not started. Its containers and volumes stay. */
+  makePeer(worker: SimWorker): SimPeer {
+    this.workers.splice(this.workers.indexOf(worker), 1);
+    return Object.assign(this.sim.enlistAs(worker.id), { offsetMs: worker.offsetMs });
+  }
+
+  /** The peer's machine loses its store and becomes that worker, which is not started. */
+  makeWorker(peer: SimPeer, worker: SimWorker): void {
+    this.sim.dismiss(peer);
+    this.workers.push(Object.assign(worker, { offsetMs: peer.offsetMs }));
   }
 
   /** The running peers that serve the API, which witnesses do not. */

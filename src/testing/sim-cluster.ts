@@ -201,11 +201,16 @@ export class SimPeer {
   /** Wall clock against true time; survives restarts, as a machine's clock does. */
   offsetMs: number;
 
+  /**
+   * @param id the name of its node and of its machine in the network.
+   * @param peerId differs from `id` only after a promotion, which makes a new identity.
+   */
   constructor(
     readonly id: PeerId,
     private readonly cluster: SimCluster,
     seed: number,
     readonly isWitness = false,
+    readonly peerId = id,
   ) {
     this.random = seededRandom(seed);
     this.disk = new SimDisk(cluster.clock, this.random, { writeMs: 0.2, ...cluster.options.disk });
@@ -232,7 +237,7 @@ export class SimPeer {
     const clock = cluster.clock.skewed(this.offsetMs, 1 + (random.next() - 0.5) / 500);
     const log = cluster.logger(id);
     const gate = new PeerAllowlist(formats);
-    const self = { id, name: id, addresses: [], formats, ...(this.isWitness ? { witness: true } : {}) };
+    const self = { id: this.peerId, name: id, addresses: [], formats, ...(this.isWitness ? { witness: true } : {}) };
     const transport = cluster.network.transport(
       self,
       admissionOf(gate, (other) => cluster.options.distrusts?.(id, other) ?? false),
@@ -279,7 +284,7 @@ export class SimPeer {
     if (!life) return;
     this.life = undefined;
     life.clock.halt();
-    this.cluster.network.crash(this.id, { silent: options.silent ?? options.powerLoss ?? false });
+    this.cluster.network.crash(this.peerId, { silent: options.silent ?? options.powerLoss ?? false });
     this.disk.crash({ powerLoss: options.powerLoss ?? false });
     life.end();
   }
@@ -300,7 +305,7 @@ export class SimPeer {
   /** Stops the process for a while, as SIGSTOP and SIGCONT do. */
   freeze(ms: number): void {
     this.life?.clock.freeze(ms);
-    this.cluster.network.freeze(this.id, ms);
+    this.cluster.network.freeze(this.peerId, ms);
   }
 
   /** Moves the machine's wall clock. */
@@ -337,6 +342,15 @@ export class SimCluster {
     const i = this.made++;
     const isWitness = i < this.options.peers && i >= this.options.peers - (this.options.witnesses ?? 0);
     const peer = new SimPeer(`p${i}` as PeerId, this, this.options.seed * 131 + i + 1, isWitness);
+    this.peers.push(peer);
+    return peer;
+  }
+
+  /** A machine that has a name already becomes a peer, with a new peer id and an empty store. */
+  enlistAs(name: PeerId): SimPeer {
+    const i = this.made++;
+    const peer = new SimPeer(name, this, this.options.seed * 131 + i + 1, false, `${name}.${i}` as PeerId);
+    this.network.place(peer.peerId, name);
     this.peers.push(peer);
     return peer;
   }

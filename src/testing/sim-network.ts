@@ -76,6 +76,7 @@ export class SimNetwork {
   private readonly separated = new Set<string>();
   private readonly slowMs = new Map<PeerId, number>();
   private readonly frozenUntilMs = new Map<PeerId, number>();
+  private readonly machines = new Map<PeerId, PeerId>();
   private readonly base: LinkOptions;
 
   constructor(private readonly options: SimNetworkOptions) {
@@ -90,6 +91,15 @@ export class SimNetwork {
    */
   transport(info: PeerInfo, admission?: Admission): SimTransport {
     return new SimTransport(this, info, admission);
+  }
+
+  /** That peer runs on a machine with another name, and is cut off whenever that machine is. */
+  place(peer: PeerId, machine: PeerId): void {
+    this.machines.set(peer, machine);
+  }
+
+  private machineOf(id: PeerId): PeerId {
+    return this.machines.get(id) ?? id;
   }
 
   /** How messages between two peers travel, in both directions. */
@@ -119,7 +129,7 @@ export class SimNetwork {
    * in no group is alone. Replaces earlier cuts.
    */
   partition(groups: readonly (readonly PeerId[])[]): void {
-    const ids = new Set([...this.live.keys(), ...groups.flat()]);
+    const ids = new Set([...this.live.keys(), ...groups.flat()].map((id) => this.machineOf(id)));
     this.blocked.clear();
     for (const a of ids)
       for (const b of ids)
@@ -150,7 +160,7 @@ export class SimNetwork {
 
   /** True when what `a` sends can reach `b`. */
   reaches(a: PeerId, b: PeerId): boolean {
-    const key = wayKey(a, b);
+    const key = wayKey(this.machineOf(a), this.machineOf(b));
     return !this.blocked.has(key) && !this.separated.has(key);
   }
 

@@ -16,7 +16,7 @@ import { InProcessClient } from '../control/apiserver/client.js';
 import type { ApiPipeline } from '../control/apiserver/pipeline.js';
 import type { UserInfo } from '../security/authn/user.js';
 import type { ClusterFacts } from '../security/ca/join-protocol.js';
-import { createToken, parseToken } from '../security/ca/token.js';
+import { createToken, parseToken, type JoinToken } from '../security/ca/token.js';
 import type { Replica } from '../store/replication/replica.js';
 import type { SimKeys } from './sim-keys.js';
 
@@ -80,10 +80,10 @@ export function createWorkerApi(base: ComponentBase, { id, replica, pipeline, ke
     authorizer: pipeline.authorizer,
     clientOf: deps.clientOf,
     handlers: workerHandlers(deps),
-    /** Creates a worker token for that node name, and joins with it. */
-    async join(name: string, publicKey: Buffer) {
+    /** Joins with the given token, or with a new worker token for that node name. */
+    async join(name: string, publicKey: Buffer, given?: JoinToken) {
       const request = { addresses: [`${id}:6443`], caHash: 'h', ttlMs: TOKEN_MS, worker: true, node: name };
-      const token = parseToken(await createToken({ ...base, store: deps.tokens }, request), 0);
+      const token = given ?? parseToken(await createToken({ ...base, store: deps.tokens }, request), 0);
       const body = {
         tokenId: token.id,
         tokenSecret: token.secret,

@@ -18,6 +18,8 @@ import type { HttpClient } from '../client/http-client.js';
 import { endPods } from '../node/runtime/leftover-pods.js';
 import type { TrashKeeper } from '../node/volumes/trash/keeper.js';
 import type { PeerId } from '../p2p/transport.js';
+import type { JoinAnswer } from '../security/ca/join-server.js';
+import type { JoinToken } from '../security/ca/token.js';
 import { Heartbeat } from '../workers/machine/heartbeat.js';
 import { Mirror, type Put } from '../workers/machine/mirror.js';
 import { PeerConnection } from '../workers/machine/peer-connection.js';
@@ -62,8 +64,9 @@ export class SimWorker {
   life: Life | undefined;
   /** Undefined before it has joined, and after it has learned of its removal. */
   identity: Identity | undefined;
+  /** Its wall clock against true time. */
+  offsetMs = 0;
   private saved: Partial<Record<Layer, Put[]>> = {};
-  private offsetMs = 0;
   private readonly random: Random;
 
   /** @param id its node name, and its name in the simulated network. */
@@ -85,18 +88,19 @@ export class SimWorker {
   }
 
   /**
-   * `skein install --join` with a new token and a new key. The worker is not started, and stays as it is if it is
-   * refused.
+   * `skein install --join` with a new token and a new key, or the join of a demoted peer with its token. The worker
+   * is not started, and stays as it is if it is refused. Returns the peer's answer.
    */
-  async join(peer: string, api: WorkerApi): Promise<void> {
+  async join(peer: string, api: WorkerApi, token?: JoinToken): Promise<JoinAnswer> {
     const key = createECDH('prime256v1');
     key.setPrivateKey(this.random.bytes(31));
     const publicKey = Buffer.concat([P256_PREFIX, key.getPublicKey()]);
-    const { status, body } = await api.join(this.id, publicKey);
-    if (status !== 200) return;
-    const { certificates, servers } = JSON.parse(body) as WorkerJoinReply;
+    const answer = await api.join(this.id, publicKey, token);
+    if (answer.status !== 200) return answer;
+    const { certificates, servers } = JSON.parse(answer.body) as WorkerJoinReply;
     this.crash();
     this.identity = { id: workerIdOfKey(publicKey), joinedAt: peer, issuer: certificates.client, servers };
+    return answer;
   }
 
   /** Resolves when its node runs, or when the process has ended. */

@@ -37,7 +37,7 @@ export interface Workers extends Feature {
 }
 
 /** A peer that is being demoted restarts then at the latest: it may not hear of its removal. */
-const DEMOTION_MS = 20_000;
+export const DEMOTION_MS = 20_000;
 
 const outdatedAmong = (peers: readonly MeshPeer[]) =>
   peers.flatMap(({ name, attributes }) => (lacksCapability(attributes, 'workers') ? [name] : [])).join(', ');

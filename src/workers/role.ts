@@ -9,7 +9,7 @@ import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { errorText } from '../base/log.js';
 import { hasIdentity, nodeOf, WORKER_FILE } from '../security/ca/has-identity.js';
-import { JoinError, parseToken } from '../security/ca/token.js';
+import { JoinError, parseToken, type JoinErrorCode } from '../security/ca/token.js';
 import type { WorkerJoinSettings } from './machine/enrol.js';
 
 const PROMOTION_FILE = 'promotion';
@@ -32,6 +32,9 @@ export const preparePromotion = (dataDir: string, token: string): Promise<void> 
 
 export const prepareDemotion = (dataDir: string, token: string): Promise<void> =>
   save(join(dataDir, DEMOTION_FILE), token);
+
+/** Whether a demoted peer keeps its token for its next start after its join has failed in that way. */
+export const retriesDemotion = (code: JoinErrorCode): boolean => code === 'unreachable' || code === 'failed';
 
 /** The result is valid once the agent has started. */
 export const isWorker = (dataDir: string): boolean => existsSync(join(dataDir, WORKER_FILE));
@@ -78,7 +81,7 @@ export async function takeRole<Config extends RoleSettings>(
     } catch (error) {
       if (!(error instanceof JoinError)) throw error;
       warn(`this machine stays a peer: ${error.message}`);
-      if (error.code !== 'unreachable' && error.code !== 'failed') await rm(join(dataDir, DEMOTION_FILE));
+      if (!retriesDemotion(error.code)) await rm(join(dataDir, DEMOTION_FILE));
     }
   }
 

@@ -1,15 +1,17 @@
 /**
  * No fault or command destroys data: seeded histories of whole agents whose pods write to volumes. `SEED=n` replays one with its
  * logs, `DATA_HISTORIES=n` sets how many run, and `FIRST=n` where they begin. The histories with workers and key rotation have seeds
- * of their own: `SEED=wn` replays one, and `WORKER_HISTORIES=n` sets how many run.
+ * of their own: `SEED=wn` replays one, and `WORKER_HISTORIES=n` sets how many run. So have those with promotions and demotions:
+ * `SEED=rn` and `ROLE_HISTORIES=n`.
  */
 import assert from 'node:assert/strict';
-import { runDataHistory, runWorkerHistory, type DataHistory } from './data/history.js';
+import { runDataHistory, runRoleHistory, runWorkerHistory, type DataHistory } from './data/history.js';
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 const only = process.env['SEED'];
 const count = Number(process.env['DATA_HISTORIES'] ?? 40);
 const workerCount = Number(process.env['WORKER_HISTORIES'] ?? 6);
+const roleCount = Number(process.env['ROLE_HISTORIES'] ?? 2);
 const first = Number(process.env['FIRST'] ?? 1);
 /** The outcomes that a run must reach, each from the number of histories at which it cannot be missing by chance. */
 const COVERAGE = { kept: 20, erased: 20, takeovers: 200, retained: 200, 'kept-with-witness': 100 };
@@ -20,14 +22,15 @@ const WORKER_COVERAGE = {
   'rotation-waits': 40,
   'peers-rejoined': 100,
 };
+const ROLE_COVERAGE = { promoted: 20, demoted: 20, 'promoted-with-data': 40, 'demoted-with-data': 40 };
 
 describe('data histories', function () {
-  this.timeout(Math.max(600_000, Math.max(count, workerCount) * 30_000));
+  this.timeout(Math.max(600_000, Math.max(count, workerCount, roleCount) * 30_000));
 
   if (only !== undefined) {
     it(`seed ${only}`, async () => {
-      const run = only.startsWith('w') ? runWorkerHistory : runDataHistory;
-      const result = await run(Number(only.replace('w', '')), (ms, peer, level, message, fields) =>
+      const run = { w: runWorkerHistory, r: runRoleHistory }[only.charAt(0)] ?? runDataHistory;
+      const result = await run(Number(only.replace(/^[wr]/, '')), (ms, peer, level, message, fields) =>
         say(`${ms.toFixed(1).padStart(9)} ${peer} ${level} ${message} ${fields ? JSON.stringify(fields) : ''}`),
       );
       assert.deepEqual(result.problems, []);
@@ -39,6 +42,9 @@ describe('data histories', function () {
 
   it(`keep them intact on workers and through key rotations in ${workerCount} histories`, () =>
     check(runWorkerHistory, 'w', workerCount, WORKER_COVERAGE));
+
+  it(`keep them intact through promotions and demotions in ${roleCount} histories`, () =>
+    check(runRoleHistory, 'r', roleCount, ROLE_COVERAGE));
 });
 
 async function check(

@@ -1,6 +1,7 @@
 /** Each invariant of the data histories can fail: these tests break one promise each, behind the ledger's back. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { createTokenStore } from '../../src/admin/tokens.js';
 import { JOBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
 import { apply, deleteNamespace, type Project } from './data/commands.js';
@@ -135,6 +136,25 @@ describe('the invariant of key rotations', function () {
     await isolate(world, peer(1));
     await run(world.sleep(5_000));
     assert.match(rotations.unsettled().join(), /^rotation: it stays in the phase /);
+  });
+});
+
+describe('the invariant of role changes', function () {
+  this.timeout(120_000);
+
+  it('finds a demoted peer that is neither a peer nor a worker', async () => {
+    const world = await World.boot(1, 3, undefined, { roleChanges: true });
+    const { sim } = world.cluster;
+    const [staying, , leaving] = sim.peers as [SimPeer, SimPeer, SimPeer];
+    const scenario = async () => {
+      world.roles?.demote(leaving, staying);
+      assert.ok(await world.waitFor(() => !leaving.isUp, 10_000));
+      const tokens = createTokenStore(world.cluster.clientOf(staying));
+      for (const { id } of await tokens.list()) await tokens.revoke(id);
+      await world.roles?.finish();
+    };
+    await sim.until(scenario(), 120_000).finally(() => world.end());
+    assert.match([...world.problems.keys()].join('\n'), /^role: p2 is no peer any more, .* unknown-token$/);
   });
 });
 

@@ -3,13 +3,14 @@ import assert from 'node:assert/strict';
 import { NODES, PODS } from '../../src/api/resource.js';
 import { isReady } from '../../src/api/readiness.js';
 import type { Node, Pod } from '../../src/api/types/core-v1.js';
+import { isReadyWorker } from '../../src/api/workers/nodes.js';
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
 import type { SimWorker } from '../../src/testing/sim-worker.js';
 import { apply } from './data/commands.js';
 import { repair } from './data/faults.js';
 import { addWorkers } from './data/history.js';
 import { findAt, listAt } from './data/ledger.js';
-import { isolateBystander } from './data/workers.js';
+import { isolateBystander, taintPeers } from './data/workers.js';
 import { World } from './data/world.js';
 
 describe('a worker', function () {
@@ -40,6 +41,44 @@ describe('a worker', function () {
         assert.equal(podAt(peer)?.metadata.deletionTimestamp, undefined);
         assert.ok(isReady(findAt<Node>(peer, NODES, '', worker.id)));
       }
+    };
+    await sim.until(scenario(), 300_000).finally(() => world.end());
+  });
+
+  it('keeps its containers and volumes when it is promoted, demoted and promoted again', async () => {
+    const world = await World.boot(1, 2, undefined, { workers: 1, roleChanges: true });
+    const { cluster, roles } = world;
+    const { sim } = cluster;
+    const machine = cluster.machineOf('w0');
+    const first = sim.peers[0] as SimPeer;
+    const state = async () => ({
+      containers: (await machine.runtime.list()).containers.map(({ id, state: is }) => `${id} ${is}`),
+      volumes: [...machine.volumes.contents.keys()],
+      pods: listAt<Pod>(first, PODS).map(({ metadata, status }) => [
+        metadata.uid,
+        metadata.deletionTimestamp,
+        status?.phase,
+      ]),
+      node: findAt(first, NODES, '', 'w0')?.metadata.uid,
+    });
+    const scenario = async () => {
+      await addWorkers(world);
+      await taintPeers(world, first);
+      await apply(world, first, { namespace: 'shop', apps: ['stateful', 'cache'] });
+      await world.sleep(8_000);
+      const before = await state();
+      assert.deepEqual([before.containers.length, before.volumes.length], [2, 2]);
+      for (const peers of [3, 2, 3]) {
+        if (peers === 3) roles?.promote(cluster.workers[0] as SimWorker, first);
+        else roles?.demote(sim.peers[2] as SimPeer, first);
+        assert.ok(await world.waitFor(() => !roles?.isBusy, 30_000));
+        // This outlasts the eviction of the pods of a peer that is gone.
+        await world.sleep(20_000);
+        assert.equal(first.replica.registry?.peers.length, peers);
+        assert.equal(isReadyWorker(findAt<Node>(first, NODES, '', 'w0')), peers === 2);
+        assert.deepEqual(await state(), before);
+      }
+      assert.deepEqual([...world.problems.keys()], []);
     };
     await sim.until(scenario(), 300_000).finally(() => world.end());
   });

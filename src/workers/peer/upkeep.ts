@@ -24,7 +24,14 @@ export const workerAddresses = (directory: WorkerDirectory): string[] =>
     .slice(0, MAX_CERTIFIED_WORKERS)
     .flatMap(({ address }) => address ?? []);
 
-export function workerUpkeep(base: ComponentBase, parts: WorkersParts, nodes: Informer<Node>) {
+interface UpkeepParts extends Pick<WorkersParts, 'replica' | 'directory'> {
+  readonly identity: Pick<WorkersParts['identity'], 'nodeName'>;
+  readonly certificates: Pick<WorkersParts['certificates'], 'refresh'>;
+  readonly mesh: { readonly peerMesh: { readonly selfId: string } };
+  readonly api: Pick<WorkersParts['api'], 'client'>;
+}
+
+export function workerUpkeep(base: ComponentBase, parts: UpkeepParts, nodes: Informer<Node>) {
   const { certificates, replica, api, directory } = parts;
   const { nodeName } = parts.identity;
   const upkeep = new Controller(base, {

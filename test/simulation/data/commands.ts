@@ -131,7 +131,7 @@ const deleteNode: Command = async (world, peer) => {
 };
 
 /** `skein peer remove --force` of a machine that is switched off. The repair switches it on again, with its old disk. */
-const removePeer: Command = async (world, peer) => {
+export const removePeer: Command = async (world, peer) => {
   const { ledger, cluster } = world;
   const gone = world.pick(ledger.members.filter((other) => other !== peer));
   if (!gone || ledger.removed.size + ledger.leftOut.size > 0) return;

@@ -82,7 +82,7 @@ const startAll: Fault = async (world) => {
   for (const peer of world.ledger.voters.filter(({ isUp }) => !isUp)) {
     world.note(`start ${peer.id}`);
     peer.disk.free();
-    await peer.start();
+    await world.startPeer(peer);
   }
   world.startWorkers();
 };
@@ -95,7 +95,9 @@ export async function repair(world: World): Promise<void> {
   for (const peer of cluster.sim.peers) peer.disk.free();
   for (const { volumes } of cluster.machines.values()) volumes.isFull = false;
   world.startWorkers();
-  for (const peer of cluster.sim.peers) if (!peer.isUp && !peer.removed) await peer.start();
+  // A demotion may take a peer off the list meanwhile.
+  const peers = [...cluster.sim.peers];
+  for (const peer of peers) if (!peer.isUp && !peer.removed) await world.startPeer(peer);
   ledger.update();
 }
 
@@ -107,7 +109,7 @@ const oldStore: Fault = async (world, peer) => {
   const { cluster, ledger, oldDisks } = world;
   const isSettled = () => cluster.sim.isSettled(ledger.voters);
   const old = oldDisks.get(peer);
-  if (!old || ledger.members.length < 3) return;
+  if (!old || ledger.members.length < 3 || world.roles?.isBusy) return;
   await repair(world);
   if (!(await world.waitFor(isSettled, 20_000))) return;
   world.note(`old-store ${peer.id}`);

@@ -14,6 +14,7 @@ import {
   applyEverywhere,
   COMMANDS,
   createClaim,
+  removePeer,
   reuseNamespace,
   type Command,
   type Project,
@@ -52,6 +53,10 @@ function swarm<T>({ random }: World, all: Weighted<T>): () => T {
 /** A history with one or two workers. Those with an even seed also rotate the cluster's keys. */
 export const runWorkerHistory = (seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> =>
   runDataHistory(seed, onLog, { workers: seed % 3 === 0 ? 2 : 1, rotation: seed % 2 === 0 });
+
+/** A history with one or two workers, in which machines are promoted and demoted. */
+export const runRoleHistory = (seed: number, onLog?: WholeClusterOptions['onLog']): Promise<DataHistory> =>
+  runDataHistory(seed, onLog, { workers: seed % 3 === 0 ? 2 : 1, roleChanges: true });
 
 export async function runDataHistory(
   seed: number,
@@ -92,6 +97,7 @@ export async function runDataHistory(
       'peers-rejoined': rotations?.rejoined ?? 0,
       'kept-with-witness': witnesses * invariants.count('volume'),
       'rotation-waits': rotations?.waits ?? 0,
+      ...world.roles?.outcomes,
     },
     events: cluster.sim.clock.eventCount,
   };
@@ -109,17 +115,19 @@ const missingWorkers = (world: World, peer: SimPeer) =>
 export async function addWorkers(world: World): Promise<void> {
   const peer = world.ledger.members[0] as SimPeer;
   await joinWorkers(world, peer);
-  await taintPeers(world, peer);
+  // With role changes, the peers need data as much as the workers.
+  if (!world.roles || world.random.int(2) === 0) await taintPeers(world, peer);
   if (!(await world.waitFor(() => missingWorkers(world, peer).length === 0, SETTLE_MS)))
     throw new Error('the workers did not become ready');
 }
 
 async function disturb(world: World, rotations: Rotations | undefined): Promise<void> {
-  const { random, ledger } = world;
+  const { random, ledger, roles } = world;
   const hasWorkers = world.cluster.workers.length > 0;
   const outages = hasWorkers ? [...OUTAGES, ...WORKER_FAULTS] : OUTAGES;
   const commands: Weighted<Command> = [
-    ...COMMANDS,
+    ...COMMANDS.map(([weight, one]) => [weight, roles && one === removePeer ? roles.alone(one) : one] as const),
+    ...(roles ? [[6, roles.change] as const] : []),
     ...(hasWorkers ? [[3, deleteWorker] as const] : []),
     ...(rotations ? [[4, rotations.rotate] as const, [4, rotations.leaveOut] as const] : []),
   ];
@@ -159,6 +167,11 @@ async function disturb(world: World, rotations: Rotations | undefined): Promise<
     await type(random.int(3) === 0 ? rotations.leaveOut : rotations.rotate, running);
     await world.sleep(random.int(3_000));
   }
+  if (roles) {
+    // An undisturbed change takes about four seconds, so the first fault strikes in any of its steps, or after it.
+    await type(roles.change, running);
+    await world.sleep(random.int(random.int(2) === 0 ? 4_000 : 10_000));
+  }
   const rounds = world.pick([1, 1, 2, 2, 3]) ?? 1;
   for (let round = 1; round <= rounds; round++) {
     const fault = round === 1 ? swarm(world, outages)() : nextFault();
@@ -174,7 +187,9 @@ async function disturb(world: World, rotations: Rotations | undefined): Promise<
     await Promise.all([work(running, change), work(planned, creation), lasting, interrupt()]);
     await world.sleep(random.int(2_000));
     if (round < rounds && random.int(3) === 0) await repair(world);
+    if (roles && round < rounds) await type(roles.change, running);
   }
+  await roles?.finish();
 }
 
 /** Repairs everything, lets the trash time pass, and checks the final state. */

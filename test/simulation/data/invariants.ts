@@ -11,6 +11,7 @@
  * | `job` | a Job is not Failed, on any peer, if its pods ran undisturbed |
  * | `lock` | at most one candidate leads at a time; checked in `locks.ts` |
  * | `rotation` | a key rotation locks nobody out, and finishes or says what it waits for; checked in `rotation.ts` |
+ * | `role` | a promotion or demotion leaves the machine in a role that works; checked in `roles.ts` |
  */
 import { JOBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { nodesOfVolume } from '../../../src/api/storage/claims.js';

@@ -62,6 +62,10 @@ export class Ledger {
   readonly removed = new Set<SimPeer>();
   /** Peers that an administrator left out of a key rotation, or tried to. */
   readonly leftOut = new Set<SimPeer>();
+  /** A peer that is being promoted or demoted, so that a majority may be counted with it or without it. */
+  changing: SimPeer | undefined;
+  /** A machine whose agent restarts in order to change its role. That gives nobody the right to evict its pods. */
+  restarting: string | undefined;
   /** By the uid of an object, or by the name of a volume. */
   private readonly deletions = new Map<string, Set<Deletion>>();
   private readonly evictable = new Set<string>();
@@ -94,6 +98,11 @@ export class Ledger {
   noteAbsence(machine: string, forMs: number): void {
     const untilMs = this.cluster.sim.clock.monotonicMs() + forMs + AFTERMATH_MS;
     this.absentUntilMs.set(machine, Math.max(untilMs, this.absentUntilMs.get(machine) ?? 0));
+  }
+
+  /** A demoted peer has joined as a worker, and has the usual time to renew its Lease. */
+  noteDemotion(machine: string): void {
+    this.attachedMs.set(machine, this.cluster.sim.clock.monotonicMs());
   }
 
   /** Whether a user deleted the machine's Node, or tried to. */
@@ -135,8 +144,12 @@ export class Ledger {
     const partitions = this.partitions();
     this.spreadDeletions(partitions);
     const majority = partitions.find((partition) => this.isMajority(partition));
-    for (const peer of this.cluster.sim.peers)
-      if (!peer.isUp || peer.disk.isFull || (majority && !majority.includes(peer))) this.noteAbsence(peer.id, 0);
+    const isRestarting = (id: string) => id === this.restarting && this.cluster.machineOf(id).powered;
+    for (const peer of this.cluster.sim.peers) {
+      const isReached = majority?.some(({ id }) => this.cluster.sim.network.reaches(id, peer.id)) ?? true;
+      const isAway = isRestarting(peer.id) ? !isReached : !peer.isUp || (majority && !majority.includes(peer));
+      if (isAway || peer.disk.isFull) this.noteAbsence(peer.id, 0);
+    }
     const nowMs = this.cluster.sim.clock.monotonicMs();
     for (const { id, isUp, server } of this.cluster.workers) {
       const peer = majority?.find((one) => one.id === server);
@@ -144,7 +157,7 @@ export class Ledger {
         peer && !peer.disk.isFull && !this.leftOut.has(peer) && this.cluster.sim.network.reaches(id, peer.id);
       if (isAttached) this.attachedMs.set(id, nowMs);
       const isOverdue = majority !== undefined && nowMs - (this.attachedMs.get(id) ?? 0) > WORKER_GRACE_MS;
-      if (isOverdue || (!isUp && this.attachedMs.has(id))) this.noteAbsence(id, 0);
+      if (isOverdue || (!isUp && this.attachedMs.has(id) && !isRestarting(id))) this.noteAbsence(id, 0);
     }
     for (const peer of this.cluster.serving) {
       for (const resource of TRACKED) for (const object of listAt(peer, resource)) this.see(peer, resource, object);
@@ -180,9 +193,9 @@ export class Ledger {
   }
 
   private isMajority(partition: readonly SimPeer[]): boolean {
-    const { voters } = this;
-    const isOfVoters = partition.filter((peer) => voters.includes(peer)).length * 2 > voters.length;
-    return isOfVoters || partition.length * 2 > this.cluster.sim.peers.length;
+    return [this.voters, this.cluster.sim.peers]
+      .flatMap((peers) => [peers, peers.filter((peer) => peer !== this.changing)])
+      .some((peers) => partition.filter((peer) => peers.includes(peer)).length * 2 > peers.length);
   }
 
   /** The running peers, grouped by who can reach whom, directly or not. */

@@ -13,23 +13,26 @@ const EVICTION_MS = 62_000;
 
 type WorkerFault = (world: World, worker: SimWorker, peer: SimPeer) => void | Promise<void>;
 
-/** Prefers a worker that has data. */
-function pickWorker(world: World): SimWorker {
+/** Prefers a worker that has data. There is none after the last one was promoted. */
+export function pickWorker(world: World): SimWorker | undefined {
   const { cluster } = world;
   const holders = cluster.workers.filter(({ id }) => cluster.machineOf(id).volumes.contents.size > 0);
-  return world.pick(holders.length > 0 ? holders : cluster.workers) as SimWorker;
+  return world.pick(holders.length > 0 ? holders : cluster.workers);
 }
 
 const onWorker =
   (fault: WorkerFault): Fault =>
-  (world, peer) =>
-    fault(world, pickWorker(world), peer);
+  (world, peer) => {
+    const worker = pickWorker(world);
+    return worker ? fault(world, worker, peer) : isolate(world, peer);
+  };
 
 const peerOf = ({ ledger }: World, worker: SimWorker) => ledger.members.find(({ id }) => id === worker.server);
 
 /** Replaces the worker's earlier cuts. */
 function reachOnly({ cluster }: World, worker: SimWorker, isReached: (peer: SimPeer) => boolean): void {
   const { peers, network } = cluster.sim;
+  if (!cluster.workers.includes(worker)) return;
   for (const peer of peers) {
     if (isReached(peer)) network.heal(worker.id, peer.id);
     else network.cut(worker.id, peer.id);
@@ -127,7 +130,8 @@ export const WORKER_FAULTS: typeof OUTAGES = [
 
 /** `kubectl delete node`, which is also what `skein peer remove` does to a worker. The worker joins again in the end. */
 export const deleteWorker: Command = async (world, peer) => {
-  const { id } = pickWorker(world);
+  const id = pickWorker(world)?.id;
+  if (id === undefined) return;
   world.ledger.noteAbsence(id, Infinity);
   if (peer.isUp) await remove(world, peer, NODES, findAt(peer, NODES, '', id));
 };

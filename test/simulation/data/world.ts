@@ -7,6 +7,7 @@ import { SimClock } from '../../../src/testing/sim-clock.js';
 import type { SimPeer } from '../../../src/testing/sim-cluster.js';
 import { Invariants } from './invariants.js';
 import { Ledger } from './ledger.js';
+import { RoleChanges } from './roles.js';
 import { tracer } from './trace.js';
 
 const INSPECT_MS = 250;
@@ -17,7 +18,7 @@ const SETTINGS = { ingress: false, loadBalancer: false };
 
 export type DiskImage = ReadonlyMap<string, Uint8Array>;
 
-export type Extras = Pick<WholeClusterOptions, 'workers' | 'rotation' | 'witnesses'>;
+export type Extras = Pick<WholeClusterOptions, 'workers' | 'rotation' | 'roleChanges' | 'witnesses'>;
 
 /** By the number of peers and witnesses. Founding a cluster costs more than a whole history, so histories boot from these disks. */
 const founded = new Map<string, Promise<DiskImage[]>>();
@@ -42,10 +43,16 @@ export class World {
   /** An earlier state of each peer's store. */
   readonly oldDisks = new Map<SimPeer, DiskImage>();
 
-  private constructor(readonly cluster: WholeCluster) {
+  readonly roles: RoleChanges | undefined;
+
+  private constructor(
+    readonly cluster: WholeCluster,
+    extras: Extras,
+  ) {
     this.random = seededRandom(cluster.sim.options.seed * 6_151 + 3);
     this.ledger = new Ledger(cluster);
     this.invariants = new Invariants(cluster, this.ledger, (text) => this.problem(text));
+    this.roles = extras.roleChanges ? new RoleChanges(this) : undefined;
   }
 
   /** Resolves when all peers are connected and the controllers run. */
@@ -61,6 +68,7 @@ export class World {
     const disks = (await founded.get(shape)) ?? [];
     const world = new World(
       new WholeCluster({ seed, peers, settings: SETTINGS, ...extras, ...(onLog ? { onLog } : {}) }),
+      extras,
     );
     const { sim } = world.cluster;
     for (const [i, disk] of disks.entries()) sim.peers[i]?.disk.restore(disk);
@@ -80,7 +88,12 @@ export class World {
   /** Does not wait for them: a worker may need a peer to finish its start. */
   startWorkers(): void {
     for (const worker of this.cluster.workers)
-      if (!worker.isUp) worker.start().catch((error: unknown) => this.problem(`start: ${String(error)}`));
+      if (!worker.isUp && !this.roles?.takesStart(worker))
+        worker.start().catch((error: unknown) => this.problem(`start: ${String(error)}`));
+  }
+
+  startPeer(peer: SimPeer): Promise<void> {
+    return this.roles?.takesStart(peer) ? Promise.resolve() : peer.start();
   }
 
   sleep(ms: number): Promise<void> {
