@@ -167,7 +167,7 @@ export class PeerAllowlistEnforcer implements Service {
 }
 
 export const removedText = (dataDir: string) =>
-  `this machine was removed from the cluster; to bring it back, empty ${dataDir} and join with a new token`;
+  `this machine was removed from the cluster; to bring it back, copy what you need from ${dataDir}/volumes, run "skein reset" and join with a new token`;
 
 /** A machine that knows of its removal from an earlier run starts nothing more: its pods run elsewhere by now. */
 export function unlessRemoved(isRemoved: () => boolean, dataDir: string): Service {

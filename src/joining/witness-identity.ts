@@ -55,7 +55,9 @@ export async function enrolWitness(
   addresses: readonly string[],
 ): Promise<MeshEnrolment & { readonly identity: WitnessIdentity }> {
   if (await hasIdentity(dataDir)) {
-    throw new Error(`${dataDir} belongs to a full peer, not a witness: empty it, or name another with --data-dir`);
+    throw new Error(
+      `${dataDir} belongs to a full peer, not a witness: run "skein reset", or name another with --data-dir`,
+    );
   }
   const present = await load(dataDir);
   if (present && !isNewer(present, token)) return { identity: present, peers: [] };

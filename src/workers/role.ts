@@ -33,8 +33,11 @@ export const preparePromotion = (dataDir: string, token: string): Promise<void> 
 export const prepareDemotion = (dataDir: string, token: string): Promise<void> =>
   save(join(dataDir, DEMOTION_FILE), token);
 
-/** Whether a demoted peer keeps its token for its next start after its join has failed in that way. */
-export const retriesDemotion = (code: JoinErrorCode): boolean => code === 'unreachable' || code === 'failed';
+/**
+ * Whether a demoted peer keeps its token for its next start after its join has failed in that way. A refusal is not
+ * final: the peer that answered may not know of the token or of the removal yet.
+ */
+export const retriesDemotion = (code: JoinErrorCode): boolean => code !== 'expired-token' && code !== 'malformed-token';
 
 /** The result is valid once the agent has started. */
 export const isWorker = (dataDir: string): boolean => existsSync(join(dataDir, WORKER_FILE));

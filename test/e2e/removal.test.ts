@@ -79,7 +79,10 @@ describe('a removed peer', function () {
     await seesItsNode();
     assert.equal(await agent(1).skein(MAIN, 'peer', 'remove', 'peer-3'), 'peer "peer-3" removed; 2 registered');
     await eventually('the removed agent to end', WAIT_MS, () => Promise.resolve(!agent(3).running));
-    assert.match(await agent(3).log, /this machine was removed from the cluster; to bring it back, empty .* new token/);
+    assert.match(
+      await agent(3).log,
+      /this machine was removed from the cluster; to bring it back, copy .*\/volumes, run "skein reset" .* new token/,
+    );
     assert.doesNotMatch(await agent(3).log, /no sequencer answered in time/, 'it waited for what cannot come');
     for (const one of [agent(1), agent(2)]) {
       await eventually(`${one.name} to forget it`, WAIT_MS, async () => {

@@ -147,7 +147,9 @@ describe('the invariant of role changes', function () {
     const { sim } = world.cluster;
     const [staying, , leaving] = sim.peers as [SimPeer, SimPeer, SimPeer];
     const scenario = async () => {
-      world.roles?.demote(leaving, staying);
+      assert.ok(world.roles);
+      world.roles.retries = () => false;
+      world.roles.demote(leaving, staying);
       assert.ok(await world.waitFor(() => !leaving.isUp, 10_000));
       const tokens = createTokenStore(world.cluster.clientOf(staying));
       for (const { id } of await tokens.list()) await tokens.revoke(id);

@@ -7,7 +7,7 @@ import { isReadyWorker } from '../../src/api/workers/nodes.js';
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
 import type { SimWorker } from '../../src/testing/sim-worker.js';
 import { apply } from './data/commands.js';
-import { repair } from './data/faults.js';
+import { isolate, repair } from './data/faults.js';
 import { addWorkers } from './data/history.js';
 import { findAt, listAt } from './data/ledger.js';
 import { isolateBystander, taintPeers } from './data/workers.js';
@@ -43,6 +43,27 @@ describe('a worker', function () {
       }
     };
     await sim.until(scenario(), 300_000).finally(() => world.end());
+  });
+
+  it('completes its demotion although a lagging peer has refused its join', async () => {
+    const world = await World.boot(1, 4, undefined, { roleChanges: true });
+    const { sim } = world.cluster;
+    const [lagging, asked, other, leaving] = sim.peers as [SimPeer, SimPeer, SimPeer, SimPeer];
+    const scenario = async () => {
+      await isolate(world, lagging);
+      await world.sleep(5_000);
+      world.roles?.demote(leaving, asked);
+      assert.ok(await world.waitFor(() => !leaving.isUp, 30_000));
+      sim.network.partition([
+        [lagging.id, leaving.id],
+        [asked.id, other.id],
+      ]);
+      await world.sleep(5_000);
+      await world.roles?.finish();
+    };
+    await sim.until(scenario(), 300_000).finally(() => world.end());
+    assert.match(world.steps.join('\n'), /role-join-failed p3 at p0: unknown-token\n(.*\n)*role-joined p3/);
+    assert.deepEqual([...world.problems.keys()], []);
   });
 
   it('keeps its containers and volumes when it is promoted, demoted and promoted again', async () => {

@@ -153,7 +153,7 @@ export async function loadIdentity(
     throw new IdentityError(
       'other-cluster',
       `the data directory ${dataDir} belongs to another cluster (${identity.clusterId}); ` +
-        'use another --data-dir, or empty it to join anew',
+        'use another --data-dir, or run "skein reset" first',
     );
   if (expected.nodeName !== undefined && identity.nodeName !== expected.nodeName)
     throw new IdentityError(

@@ -29,6 +29,8 @@ const FINISH_MS = 60_000;
 type Machine = SimPeer | SimWorker;
 
 export class RoleChanges {
+  /** A test replaces this to show that the invariant can fail. */
+  retries = retriesDemotion;
   /** `role-kept` counts joins that failed, and `stranded` the removed peers whose token expired before they could join. */
   readonly outcomes = {
     promoted: 0,
@@ -177,7 +179,7 @@ export class RoleChanges {
       await this.restart(peer);
       const via = await this.join(peer, at, (one) => worker.join(one.id, cluster.agentOf(one).workerApi, token));
       if (typeof via !== 'string') break;
-      const mayRetry = retriesDemotion(via);
+      const mayRetry = this.retries(via);
       if (!mayRetry) this.prepared = undefined;
       peer.removed = false;
       this.start(peer);
