@@ -255,7 +255,9 @@ describe('registries on containerd', function () {
     const before = await runtime.listImages();
     for (const [index, [, reason]] of cases.entries())
       await assert.rejects(runtime.pullImage(`front.test/bad:${index}`), reason);
-    await assert.rejects(runtime.pullImage(`front.test/bad@${config.digest}`), /does not match its digest/);
+    // A blob of the cases above may still be in the content store, and would not be fetched.
+    const unknown = digestOf(Buffer.from('another manifest'));
+    await assert.rejects(runtime.pullImage(`front.test/bad@${unknown}`), /does not match its digest/);
     for (const name of ['../app:1', 'front.test/../app:1', 'front.test/app:1?x']) {
       await assert.rejects(runtime.pullImage(name), /invalid reference format/);
     }
