@@ -5,8 +5,9 @@
 import type { Command } from 'commander';
 import { identityOf } from '../../compose/translate/translate.js';
 import { isData } from '../compose/changes.js';
-import { lossesOf, lossWarning, refuseLosses } from '../compose/container-data.js';
+import { lossesOf, refuseLosses } from '../compose/container-data.js';
 import { isInspection } from '../compose/inspection.js';
+import { readMachines, recordHomes } from '../compose/machines.js';
 import { isClaim, isWorkload, ProjectClient } from '../compose/project-client.js';
 import { addProjectOptions, loadProject, namespaceOf, type ProjectFlags } from '../compose/project.js';
 import { addConnectionOptions, connect } from '../connection.js';
@@ -44,13 +45,9 @@ async function down(flags: Flags, context: CliContext): Promise<void> {
     context.stderr.write(`The namespace ${namespace} has nothing of the project ${printable(name)}.\n`);
     return;
   }
-  if (!flags.volumes && !flags.discardContainerData) {
-    const losses = await lossesOf(client, objects, [], context);
-    // An image that cannot be read may have no VOLUME, and scripts rely on down for such projects.
-    const certain = losses.filter(({ paths }) => paths);
-    refuseLosses(certain, 'down');
-    for (const loss of losses) context.stderr.write(`${lossWarning(loss)}\n`);
-  }
+  if (!flags.volumes && !flags.discardContainerData) refuseLosses(await lossesOf(client, objects, [], context), 'down');
+  // The pods of an earlier release are the only record of where their host paths are.
+  await recordHomes(client, await readMachines(client), []);
   const claims = objects.filter(isClaim);
   // Pods keep their names and files until they have stopped.
   const groups = [

@@ -1,7 +1,5 @@
 /** `skein up`: deploys a Compose project, or brings a deployed one up to date. */
 import { Option, type Command } from 'commander';
-import type { KubeObject } from '../../api/object.js';
-import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import { systemRandom } from '../../base/random.js';
 import { located, type Warn } from '../../compose/problems.js';
 import { child } from '../../compose/read/tree.js';
@@ -9,14 +7,14 @@ import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
 import { dataNames } from '../../compose/translate/data-names.js';
 import { recordedImages } from '../../compose/translate/images.js';
 import { objectName } from '../../compose/translate/names.js';
-import type { Home } from '../../compose/translate/options.js';
 import { objectsOf, translate, type TranslateOptions, type Translation } from '../../compose/translate/translate.js';
 import { Warnings } from '../../compose/warnings.js';
-import { changesText, containersOf, planChanges, serviceOf } from '../compose/changes.js';
+import { changesText, planChanges, serviceOf } from '../compose/changes.js';
 import { heldServices, heldText, lossesOf, refuseLosses, withoutHeld } from '../compose/container-data.js';
+import { deployedImages, rollOut, stateOf } from '../compose/deployment.js';
 import { inspectImages, planInspections } from '../compose/inspection.js';
-import { readMachines, recordHomes, restoreHomes } from '../compose/machines.js';
-import { isClaim, isWorkload, namespaceObject, ProjectClient } from '../compose/project-client.js';
+import { recordHomes } from '../compose/machines.js';
+import { namespaceObject, ProjectClient } from '../compose/project-client.js';
 import {
   addProjectOptions,
   diskFiles,
@@ -27,12 +25,11 @@ import {
   repeated,
   type ProjectFlags,
 } from '../compose/project.js';
-import { Rollout, type RolloutPlan } from '../compose/rollout.js';
 import { summaryOf } from '../compose/summary.js';
 import { addConnectionOptions, connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
-import { CliError, describeFailure, SilentExit, UsageError } from '../failure.js';
+import { CliError, UsageError } from '../failure.js';
 import { jsonText, yamlText } from '../printers/documents.js';
 import { printable } from '../printers/printable.js';
 
@@ -137,28 +134,12 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   });
   context.stdout.write(changesText(changes, existing));
   if (flags.dryRun) return;
-  await recordHomes(client, machines.homes, whole.homes);
+  await recordHomes(client, machines, whole.homes);
   await rollOut(client, { translation, changes, existing, timeoutMs }, machines.homes, flags, context);
   await client.remove(changes.obsolete, timeoutMs);
   context.stdout.write(`Project ${project.name} is up in the namespace ${namespace}.\n`);
   for (const line of summaryOf(whole, await client.running(), await client.pods()))
     context.stdout.write(`    ${printable(line)}\n`);
-}
-
-async function stateOf(client: ProjectClient) {
-  const [existing, machines] = [await client.objects(), await readMachines(client)];
-  return { existing, machines, claims: existing.filter(isClaim) };
-}
-
-/** A dry run builds nothing, so it assumes that the built images are those that run. */
-function deployedImages({ builds }: Translation, existing: readonly KubeObject[]): Map<string, string> {
-  return new Map(
-    builds.flatMap(({ service }) => {
-      const containers = existing.filter(isWorkload).flatMap(containersOf);
-      const image = containers.find(({ name }) => name === objectName(service))?.image;
-      return image?.startsWith(`${CLUSTER_REGISTRY}/`) ? [[service, image]] : [];
-    }),
-  );
 }
 
 async function checkDevices(client: ProjectClient, { services }: Translation): Promise<void> {
@@ -169,33 +150,5 @@ async function checkDevices(client: ProjectClient, { services }: Translation): P
         throw new CliError(printable(`${name} needs the device ${resource}, which no node offers: ${advice}`));
       }
     }
-  }
-}
-
-async function rollOut(
-  client: ProjectClient,
-  plan: RolloutPlan,
-  earlierHomes: readonly Home[],
-  { rollback }: Flags,
-  context: CliContext,
-): Promise<void> {
-  const rollout = new Rollout(client, context, plan);
-  try {
-    await rollout.run();
-  } catch (error) {
-    context.stderr.write(`${describeFailure(error).text}\n`);
-    if (!rollback || !plan.existing.some(isWorkload) || plan.changes.changed.size === 0) {
-      context.stderr.write(`The project is left as it is; see skein get pods -n ${client.namespace}.\n`);
-    } else {
-      context.stdout.write('Rolling back.\n');
-      await restoreHomes(client, earlierHomes);
-      const isHealthy = await rollout.rollBack();
-      context.stderr.write(
-        isHealthy
-          ? 'The update was rolled back.\n'
-          : 'The update was rolled back, but the earlier version is not healthy either.\n',
-      );
-    }
-    throw new SilentExit(1);
   }
 }

@@ -135,14 +135,12 @@ export async function lossesOf(
   });
 }
 
-export function refuseLosses(losses: readonly Loss[], command: 'up' | 'down'): void {
+export function refuseLosses(losses: readonly Loss[], command: string): void {
   const lines = losses.map(
-    ({ service, paths = [UNKNOWN_PATHS] }) =>
-      `${service}: what it wrote to ${paths.join(', ')} is only in its container, which would be deleted. ` +
-      `Save that data, and run skein ${command} --discard-container-data`,
+    ({ service, paths }) =>
+      `${service}: what it wrote to ${paths?.join(', ') ?? UNKNOWN_PATHS} is only in its container, which would be deleted. ` +
+      (paths ? 'Save' : 'The image could not be read: try again when its machine is up and upgraded. Or save') +
+      ` that data, and run skein ${command} --discard-container-data`,
   );
   if (lines.length > 0) throw new CliError(lines.map(printable).join('\nerror: '));
 }
-
-export const lossWarning = ({ service, paths = [UNKNOWN_PATHS] }: Loss): string =>
-  printable(`Warning about data: ${service}: what it wrote to ${paths.join(', ')} is deleted with its container`);

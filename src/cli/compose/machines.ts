@@ -4,12 +4,14 @@
  */
 import { networkInterfaces } from 'node:os';
 import { isReady } from '../../api/readiness.js';
-import type { ConfigMap, Node } from '../../api/types/core-v1.js';
+import type { ConfigMap, Node, Pod, PodSpec } from '../../api/types/core-v1.js';
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
 import { compareText } from '../../base/text-order.js';
+import { mayHoldData } from '../../compose/translate/binds.js';
 import { objectName, parseNote } from '../../compose/translate/names.js';
 import type { Home, Machines } from '../../compose/translate/options.js';
+import { serviceOf } from './changes.js';
 import type { ProjectClient } from './project-client.js';
 
 const MAX_HOMES = 400;
@@ -45,13 +47,39 @@ export async function readMachines(client: ProjectClient): Promise<Machines> {
 const writeHomes = (client: ProjectClient, homes: readonly Home[]) =>
   client.apply({ ...recordOf(client), data: { homes: JSON.stringify(homes) } } as ConfigMap);
 
-/** Services that are gone stay in the record: their paths may come back under another name. */
-export async function recordHomes(client: ProjectClient, before: readonly Home[], now: readonly Home[]): Promise<void> {
+/** The paths of a machine that a pod may have written to. */
+export const dataPathsOf = (spec: PodSpec | undefined): string[] =>
+  (spec?.volumes ?? []).flatMap(({ hostPath }) => hostPath?.path ?? []).filter(mayHoldData);
+
+/** Where the services with host paths are now. The pods of a global service are everywhere, and have no home. */
+export function homesOf(pods: readonly Pod[]): Home[] {
+  const homes = new Map<string, Home>();
+  const joined = (some: readonly string[] = [], others: readonly string[]) => [...new Set([...some, ...others])].sort();
+  for (const pod of pods) {
+    const [service, paths, node] = [serviceOf(pod), dataPathsOf(pod.spec), pod.spec?.nodeName];
+    const isGlobal = pod.metadata.ownerReferences?.some(({ kind }) => kind === 'DaemonSet');
+    if (!service || !node || paths.length === 0 || isGlobal || pod.status?.phase === 'Failed') continue;
+    const known = homes.get(service);
+    homes.set(service, { service, paths: joined(known?.paths, paths), nodes: joined(known?.nodes, [node]) });
+  }
+  return [...homes.values()];
+}
+
+function superseding(newer: readonly Home[], older: readonly Home[]): Home[] {
   const isSuperseded = ({ service, paths }: Home) =>
-    now.some((one) => one.service === service && (one.paths.length > 0 || paths.length === 0));
-  const others = before.filter((home) => !isSuperseded(home));
-  const homes = [...now, ...others].slice(0, MAX_HOMES);
-  if (!sameJson(homes, before)) await writeHomes(client, homes);
+    newer.some(
+      (one) => objectName(one.service) === objectName(service) && (one.paths.length > 0 || paths.length === 0),
+    );
+  return [...newer, ...older.filter((home) => !isSuperseded(home))];
+}
+
+/**
+ * Records the `planned` homes, and those of the other services' pods. Services that are gone stay in the record: their
+ * paths may come back under another name.
+ */
+export async function recordHomes(client: ProjectClient, machines: Machines, planned: readonly Home[]): Promise<void> {
+  const homes = superseding(planned, superseding(homesOf(machines.pods), machines.homes)).slice(0, MAX_HOMES);
+  if (!sameJson(homes, machines.homes)) await writeHomes(client, homes);
 }
 
 /** A rollback calls this to return the services to the machines that have their data. */

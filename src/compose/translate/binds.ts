@@ -15,8 +15,10 @@ import { hasFiles, projectedFiles, readContent, readDirectory, type ProjectFile 
 const SYSTEM_PATH =
   /^\/(etc\/(localtime|timezone)$|(proc|sys|dev|lib\/modules|usr\/share\/zoneinfo)(\/|$))|\/docker\.sock$/;
 
+export const mayHoldData = (hostPath: string): boolean => !SYSTEM_PATH.test(hostPath);
+
 export function noteHostPath(draft: Draft, path: string, mount: Field): void {
-  if (!SYSTEM_PATH.test(path)) draft.hostPaths.set(posix.resolve(path), mount);
+  if (mayHoldData(path)) draft.hostPaths.set(posix.resolve(path), mount);
 }
 
 function hostMount(draft: Draft, mount: Field, path: string, placement: Placement): void {

@@ -15,6 +15,7 @@ export interface KnownImage extends ImageReport {
 
 /** Where a service with paths of a machine was put. It is remembered beyond `down`, as the data is. */
 export interface Home {
+  /** The name in the file, or that of its objects if the home was read from its pods. */
   readonly service: string;
   readonly paths: readonly string[];
   readonly nodes: readonly string[];

@@ -145,7 +145,7 @@ function formerNodes(draft: Draft, { pods, homes }: Machines): readonly string[]
   const writers = pods.filter(({ spec }) =>
     overlap(paths, spec?.volumes?.flatMap(({ hostPath }) => hostPath?.path ?? []) ?? []),
   );
-  const home = homes.find((one) => one.service === draft.key && one.paths.length > 0);
+  const home = homes.find((one) => [draft.key, draft.name].includes(one.service) && one.paths.length > 0);
   const known = firstOf(nodesOf(writers, draft), home?.nodes ?? []);
   return known.length > 0 ? known : nodesBeforeRenaming(draft, pods);
 }

@@ -12,6 +12,7 @@ import {
   NODES,
   PERSISTENTVOLUMECLAIMS,
   PODS,
+  STATEFULSETS,
 } from '../../../src/api/resource.js';
 import type { ConfigMap, Event, Pod } from '../../../src/api/types/core-v1.js';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
@@ -63,9 +64,11 @@ describe('the data of a Compose project on an API server', function () {
 
   /** Stands in for the garbage collector. */
   async function finishDeletions(): Promise<void> {
-    for (const { metadata } of (await cluster.client.list(DEPLOYMENTS, { namespace })).items) {
-      if (!metadata.deletionTimestamp) continue;
-      await cluster.client.patch(DEPLOYMENTS, namespace, metadata.name!, 'merge', { metadata: { finalizers: null } });
+    for (const kind of [DEPLOYMENTS, STATEFULSETS]) {
+      for (const { metadata } of (await cluster.client.list(kind, { namespace })).items) {
+        if (!metadata.deletionTimestamp) continue;
+        await cluster.client.patch(kind, namespace, metadata.name!, 'merge', { metadata: { finalizers: null } });
+      }
     }
   }
 
@@ -86,10 +89,11 @@ describe('the data of a Compose project on an API server', function () {
   }
 
   /** The service `old` as 400d1ee9 left it: running, and without a record of its image. */
-  async function runEarlier(image: string): Promise<void> {
+  async function runEarlier(image: string, services = `{old: {image: ${image}}}`): Promise<void> {
     await cluster.client.create(NODES, { metadata: { name: 'h1' } });
-    const workload = translated(`services: {old: {image: ${image}}}`, {}, { namespace }).workload('old');
-    await cluster.client.create(DEPLOYMENTS, { ...workload, metadata: { ...workload.metadata, annotations: {} } });
+    const workload = translated(`services: ${services}`, {}, { namespace }).workload(services.slice(1).split(':')[0]!);
+    const kind = workload.kind === 'Deployment' ? DEPLOYMENTS : STATEFULSETS;
+    await cluster.client.create(kind, { ...workload, metadata: { ...workload.metadata, annotations: {} } });
     const { metadata, spec } = workload.spec.template;
     const wanted: Json = { metadata: { ...metadata, namespace, name: 'old' }, spec: { ...spec, nodeName: 'h1' } };
     const pod = await cluster.client.create<Pod>(PODS, wanted);
@@ -113,12 +117,35 @@ describe('the data of a Compose project on an API server', function () {
     assert.deepEqual(await cli('down'), { code: 0, out: 'deployment/old deleted\n', err: '' });
   });
 
-  it('gets a warning from down if the image cannot be read', async () => {
-    await runEarlier('unreadable');
-    const { code, err } = await cli('down');
-    assert.match(err, /^Warning about data: old: what it wrote to its image's VOLUMEs, if there are any, is deleted/);
-    assert.deepEqual([code, await deployments()], [0, []]);
-  });
+  for (const [why, image, meanwhile] of [
+    ['its machine cannot read the image', 'unreadable', answerInspections],
+    ['its machine does not answer', 'db', () => Promise.resolve()],
+  ] as const) {
+    it(`is not deleted by down on a guess if ${why}`, async () => {
+      await runEarlier(image);
+      const { code, err } = await cli('down', '', meanwhile);
+      assert.match(err, /^error: old: what it wrote to its image's VOLUMEs, if there are any, .* could not be read/);
+      assert.deepEqual([code, await deployments()], [1, ['old']]);
+      assert.deepEqual(
+        [(await cli('down --discard-container-data', '', meanwhile)).code, await deployments()],
+        [0, []],
+      );
+    });
+  }
+
+  for (const line of ['down', 'down --volumes', 'up --timeout 1ms --no-rollback']) {
+    it(`is found on its machine after ${line} has removed a service of an earlier release`, async () => {
+      const service = '{image: plain, volumes: ["/srv:/srv", "/etc/localtime:/etc/localtime:ro"]}';
+      await cluster.client.create(NODES, { metadata: { name: 'h0' } });
+      await runEarlier('plain', `{my_app: ${service}}`);
+      await cli(line, 'services: {other: {image: plain}}');
+      await cluster.client.delete(PODS, namespace, 'old', { gracePeriodSeconds: 0 });
+      const again = () => cli('up --dry-run=server', `services: {my_app: ${service}}`);
+      assert.match((await again()).err, /\/srv exists only on h1/);
+      await cluster.client.delete(NODES, '', 'h1');
+      assert.match((await again()).err, /its data is on the machine h1, which has left the cluster/);
+    });
+  }
 
   for (const [what, image, services] of [
     ['a renamed service', 'db', '{new: {image: db}}'],

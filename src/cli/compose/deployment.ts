@@ -1,0 +1,57 @@
+/** The steps that all commands share which deploy services of a project: `up`, `run` and `rollback`. */
+import type { KubeObject } from '../../api/object.js';
+import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
+import { objectName } from '../../compose/translate/names.js';
+import type { Home } from '../../compose/translate/options.js';
+import type { Translation } from '../../compose/translate/translate.js';
+import type { CliContext } from '../context.js';
+import { describeFailure, SilentExit } from '../failure.js';
+import { containersOf } from './changes.js';
+import { readMachines, restoreHomes } from './machines.js';
+import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
+import { Rollout, type RolloutPlan } from './rollout.js';
+
+export async function stateOf(client: ProjectClient) {
+  const [existing, machines] = [await client.objects(), await readMachines(client)];
+  return { existing, machines, claims: existing.filter(isClaim) };
+}
+
+/** A dry run builds nothing, so it assumes that the built images are those that run. */
+export function deployedImages({ builds }: Translation, existing: readonly KubeObject[]): Map<string, string> {
+  return new Map(
+    builds.flatMap(({ service }) => {
+      const containers = existing.filter(isWorkload).flatMap(containersOf);
+      const image = containers.find(({ name }) => name === objectName(service))?.image;
+      return image?.startsWith(`${CLUSTER_REGISTRY}/`) ? [[service, image]] : [];
+    }),
+  );
+}
+
+/** Reports a failure, takes the changes back if `rollback` is set, and then throws. */
+export async function rollOut(
+  client: ProjectClient,
+  plan: RolloutPlan,
+  earlierHomes: readonly Home[],
+  { rollback }: { readonly rollback: boolean },
+  context: CliContext,
+): Promise<void> {
+  const rollout = new Rollout(client, context, plan);
+  try {
+    await rollout.run();
+  } catch (error) {
+    context.stderr.write(`${describeFailure(error).text}\n`);
+    if (!rollback || !plan.existing.some(isWorkload) || plan.changes.changed.size === 0) {
+      context.stderr.write(`The project is left as it is; see skein get pods -n ${client.namespace}.\n`);
+    } else {
+      context.stdout.write('Rolling back.\n');
+      await restoreHomes(client, earlierHomes);
+      const isHealthy = await rollout.rollBack();
+      context.stderr.write(
+        isHealthy
+          ? 'The update was rolled back.\n'
+          : 'The update was rolled back, but the earlier version is not healthy either.\n',
+      );
+    }
+    throw new SilentExit(1);
+  }
+}
