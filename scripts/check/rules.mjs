@@ -24,6 +24,7 @@ const rules = JSON.parse(readFileSync('scripts/check/imports.json', 'utf8'));
 const rooms = Object.keys(rules).sort((a, b) => b.length - a.length);
 /** What features do for commands that work on this machine. */
 const FEATURE_COMMANDS = [
+  'shutdown/signals.js',
   'backups/restore-from-target.js',
   'federation/third-site.js',
   'workers/machine/leave.js',

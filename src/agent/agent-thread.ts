@@ -4,11 +4,12 @@ import { parentPort, resourceLimits, workerData } from 'node:worker_threads';
 import { systemClock } from '../base/clock.js';
 import { errorText } from '../base/log.js';
 import { keepCompiledCode } from '../host/compiled-code.js';
+import { MachineShutdown } from '../host/run-options.js';
 import { ownThreadPath, ThreadCpu } from '../host/watchdog/thread-cpu.js';
 import { WorkBoard } from '../host/watchdog/work-board.js';
 import { WorkTracker } from '../host/watchdog/work-tracker.js';
 import type { WatchdogHandle } from '../cluster/quarantine/containment.js';
-import { STOP, type AgentThreadData, type FromAgentThread } from '../cluster/quarantine/thread-protocol.js';
+import { SHUT_DOWN, STOP, type AgentThreadData, type FromAgentThread } from '../cluster/quarantine/thread-protocol.js';
 import type { AgentConfig } from './config.js';
 
 async function run(): Promise<void> {
@@ -18,6 +19,7 @@ async function run(): Promise<void> {
   const { config, board, unpublished, restarts } = workerData as AgentThreadData<AgentConfig>;
   const stop = new AbortController();
   port.on('message', (message) => message === STOP && stop.abort(new Error('the agent was asked to stop')));
+  port.on('message', (message) => message === SHUT_DOWN && stop.abort(new MachineShutdown()));
   keepCompiledCode(config.dataDir);
   const { runAgent } = await import('./agent.js');
 

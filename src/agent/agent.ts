@@ -40,11 +40,11 @@ import { createPeer, type Peer } from './peer.js';
 import { aborted, surviveUncaughtErrors, logOf, plainStartError, type AgentBase } from './process.js';
 import { StoreConditions } from '../cluster/store-damage.js';
 import type { NodeSettings } from './node-settings.js';
-import type { RunOptions } from '../host/run-options.js';
+import { isMachineShutdown, type RunOptions } from '../host/run-options.js';
 
 /**
- * Runs an agent until the signal aborts, then stops it cleanly; containers keep running. Throws with one clear line
- * when it cannot start, or when its disk fails while it runs.
+ * Runs an agent until the signal aborts, then stops it cleanly; containers keep running unless the machine shuts down.
+ * Throws with one clear line when it cannot start, or when its disk fails while it runs.
  */
 export async function runAgent(
   config: AgentConfig,
@@ -72,13 +72,11 @@ export async function runAgent(
   const failure = new AbortController();
   const place = { address, names, kernelEvents };
   const peer = await createPeer(base, config, place, enrolment, watchdog);
-  const agent = new ServiceGroup(
-    'agent',
-    servicesOf(peer, enrolment, (error) => failure.abort(error)),
-    log,
-  );
+  const { services, node } = servicesOf(peer, enrolment, (error) => failure.abort(error));
+  const agent = new ServiceGroup('agent', services, log);
+  const stopped = aborted(signal).then(() => (isMachineShutdown(signal) ? node.shutDown() : undefined));
   // This applies during startup too, because some components send requests to the sequencer to start.
-  const ending = Promise.race([aborted(failure.signal), aborted(signal)]).then(() => peer.replica.windDown());
+  const ending = Promise.race([aborted(failure.signal), stopped]).then(() => peer.replica.windDown());
   onProgress?.();
   await tracing?.start();
   try {
@@ -110,8 +108,8 @@ function createTracing(tools: AgentBase, config: AgentConfig): OtlpTracer | unde
   return new OtlpTracer(tools, { endpoint, samplesPerMillion, resource });
 }
 
-/** Returns the services in start order. `onFailure` ends the agent. */
-function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown) => void): Service[] {
+/** Returns the services in start order, and the node among them. `onFailure` ends the agent. */
+function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown) => void) {
   const { base, config, identity, keyring, certificates, address, gate, mesh, sites, replica, api } = peer;
   const { nodeName, peerId } = identity;
   const { dataDir } = config;
@@ -158,7 +156,7 @@ function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown
     },
     config.p2pPort,
   );
-  return [
+  const services: Service[] = [
     secondInstanceGuard({ ...base, transport: mesh.transport, replica, endPods, onFailure }, nodeName, dataDir),
     peer.kernelEvents,
     address,
@@ -182,6 +180,7 @@ function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown
     ...features.services('afterApi'),
     ...(config.safeMode ? control : [ipv6, ...control, damage, ...features.services('beforeNode'), node]),
   ];
+  return { services, node };
 }
 
 function nodeSettingsOf(peer: Peer, features: PeerFeatures, ipv6: ClusterIpv6Setting): NodeSettings {

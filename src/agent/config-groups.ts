@@ -48,7 +48,15 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'ingressMaxConnections',
     'ingressLoopbackAuth',
   ],
-  'When machines fail': ['tolerationSeconds', 'silentSeconds', 'ack', 'fsync', 'tombstoneRetentionHours', 'safeMode'],
+  'When machines fail': [
+    'tolerationSeconds',
+    'silentSeconds',
+    'shutdownSeconds',
+    'ack',
+    'fsync',
+    'tombstoneRetentionHours',
+    'safeMode',
+  ],
   'Logs and audit': [
     'logLevel',
     'logFormat',

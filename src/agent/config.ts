@@ -404,6 +404,13 @@ export const agentConfigSchema = z.strictObject({
     .describe(
       'How long pods are not evicted from a node whose machine is reachable but whose agent or container runtime does not respond, in seconds',
     ),
+  shutdownSeconds: integer
+    .min(0)
+    .max(1200)
+    .default(90)
+    .describe(
+      'How long a shutdown of the machine may take to stop pods and hand over volumes, in seconds; 0 leaves pods to the init system',
+    ),
 });
 
 export type AgentConfig = Readonly<z.output<typeof agentConfigSchema>>;

@@ -6,6 +6,7 @@ import { createFederation } from '../federation/feature.js';
 import { apiAddresses } from '../joining/joins.js';
 import { createRegistry } from '../registry/feature.js';
 import { createKeyRotation } from '../rotation/feature.js';
+import { createShutdown } from '../shutdown/feature.js';
 import { createWorkers } from '../workers/feature.js';
 import type { Peer } from './peer.js';
 
@@ -48,12 +49,13 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
     hosts: sites.addresses,
     ownNode: () => replica.get({ group: '', resource: 'nodes', namespace: '', name: nodeName }) as Node | undefined,
   });
+  const shutdown = createShutdown(base, { mesh, replica });
 
   return {
-    ...combineFeatures([rotation, workers, registry, backups, federation]),
+    ...combineFeatures([rotation, workers, registry, backups, federation, shutdown]),
     /** What a join depends on. */
     joins: { rotation, workers: { exist: () => directory.size > 0, refusal: () => workers.refusal() } },
     /** What this peer's node depends on. */
-    node: { peerMesh: workers.pathMesh, registry },
+    node: { peerMesh: workers.pathMesh, registry, roles: shutdown.roles },
   };
 }

@@ -9,6 +9,7 @@ import type { MachineAddress } from '../host/machine-address.js';
 import type { Sites } from '../cluster/network/sites.js';
 import type { ClusterImages } from '../node/images/cluster-images.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
+import type { PeerRoles } from '../shutdown/node-feature.js';
 
 export interface NodeSettings {
   readonly config: AgentConfig;
@@ -32,6 +33,8 @@ export interface NodeSettings {
   readonly registry: { readonly images: ClusterImages };
   /** More methods for the kubelet's server. */
   readonly handlers: NodeHandlers;
+  /** Absent on a worker. */
+  readonly roles?: PeerRoles;
   readonly isWorker?: true;
   /** Authenticates and authorizes the kubelet's callers. */
   readonly access: KubeletAccess;

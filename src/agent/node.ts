@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { createNodeFeatures } from '../feature/node-feature.js';
 import { createNodeFederation } from '../federation/node-feature.js';
+import { createNodeShutdown } from '../shutdown/node-feature.js';
 import { launchedCommand } from '../host/launcher.js';
 import { ServiceGroup, type Service, subscription } from '../base/lifecycle.js';
 import { NODES } from '../api/resource.js';
@@ -36,7 +37,7 @@ import { createPodManagement } from './pod-management.js';
 const NODE_FEATURES = [createNodeFederation];
 
 export async function createNode(deps: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
-  const { config, nodeName, registeredPeers = () => undefined } = settings;
+  const { config, nodeName, roles, registeredPeers = () => undefined } = settings;
   const { addresses: hosts, servers } = settings.sites;
   const facts = await readMachineFacts(config.dataDir);
   const nodes = new Informer<Node>(deps, NODES);
@@ -64,6 +65,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
     settings,
   );
   const attached = features.attach({ kubelet, images, volumes });
+  const shutdown = createNodeShutdown(deps, { kubelet, registration, nodes, volumes, roles }, { ...config, nodeName });
   status.on('change', () => registration.refresh());
   const podLogs = createPodLogs(
     { ...deps, runtime },
@@ -111,6 +113,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
       ...(ingress ? [ingress] : []),
       eviction.manager,
       eviction.collector,
+      shutdown,
     ],
     deps.log,
   );
@@ -119,6 +122,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
     start: () => group.start(),
     stop: () => group.stop(),
     importImage: (archive) => images.importArchive(archive),
+    shutDown: () => shutdown.run(),
   };
 }
 

@@ -2,6 +2,7 @@
  * The mark of a node that is away on purpose. Whatever takes the node down sets the mark and removes it afterwards.
  * Alerts and rebalancing only read it. The mark expires, so a machine that does not return counts as failed.
  */
+import { readyCondition } from './readiness.js';
 import type { Node } from './types/core-v1.js';
 
 export const MAINTENANCE = 'skein.dev/maintenance';
@@ -32,4 +33,19 @@ export function maintenanceOf(node: Node): Maintenance | undefined {
 export function inMaintenance(node: Node, now: number): boolean {
   const left = (maintenanceOf(node)?.until ?? now) - now;
   return left > 0 && left <= MAX_MAINTENANCE_MS;
+}
+
+/** The message of a Node's `Ready` condition during its shutdown, as in Kubernetes. */
+export const SHUTTING_DOWN = 'node is shutting down';
+
+/** Whether the node's agent has begun to stop its pods. Once the agent has exited, the condition becomes Unknown. */
+export function isShuttingDown(node: Node | undefined): boolean {
+  const ready = readyCondition(node);
+  return ready?.status === 'False' && ready.message === SHUTTING_DOWN;
+}
+
+/** Whether the machine is shutting down, or is off after an orderly shutdown and expected back. */
+export function isOffOnPurpose(node: Node | undefined, now: number): boolean {
+  if (!node || readyCondition(node)?.status === 'True') return false;
+  return isShuttingDown(node) || (inMaintenance(node, now) && maintenanceOf(node)?.reason !== 'upgrade');
 }

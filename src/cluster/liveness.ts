@@ -29,6 +29,8 @@ export interface PeerAttributes {
   readonly displaced?: boolean;
   /** The peer runs only the store and the API, so it takes no roles and no pods. */
   readonly safeMode?: boolean;
+  /** The peer's machine shuts down, so it takes no roles. */
+  readonly leaving?: boolean;
   /** A neighbour sees it at an address that its machine does not have. */
   readonly behindNat?: boolean;
   /** Silent peers whose machines answer this one. */

@@ -14,6 +14,8 @@ import { holderOf, type PeerRegistry, type RegisteredPeer } from '../store/repli
 
 export interface LocalNode extends Service {
   importImage(archive: Readable): Promise<readonly string[]>;
+  /** Prepares for the machine's shutdown. It takes a limited time, and does not reject. */
+  shutDown(): Promise<void>;
 }
 
 /** Says, in a data directory, that the next start may give this machine another name. */
@@ -78,6 +80,10 @@ export class NodeNameClaim implements LocalNode {
     this.cancel();
     await this.looking;
     await this.node?.stop();
+  }
+
+  async shutDown(): Promise<void> {
+    await this.node?.shutDown();
   }
 
   importImage(archive: Readable): Promise<readonly string[]> {

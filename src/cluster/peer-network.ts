@@ -57,7 +57,11 @@ export function createPeerNetwork(
     self,
     isWitness,
     declinesRoles: (peer) =>
-      membership.members().some(({ id, attributes }) => id === peer && attributes['safeMode'] === true),
+      membership
+        .members()
+        .some(
+          ({ id, attributes }) => id === peer && (attributes['safeMode'] === true || attributes['leaving'] === true),
+        ),
     send(to, content) {
       const toWitness = isWitness(to);
       const message = seal && toWitness ? seal.closed(content) : content;

@@ -1,4 +1,4 @@
-/** Tells systemd how the start of a `Type=notify` service is going (sd_notify(3)). */
+/** Tells systemd how the start or stop of a `Type=notify` service is going (sd_notify(3)). */
 import type { Clock } from '../base/clock.js';
 import type { Command } from './command.js';
 
@@ -25,6 +25,11 @@ export class SystemdNotifier {
     if (nowMs - this.extendedAtMs < MESSAGE_INTERVAL_MS) return;
     this.extendedAtMs = nowMs;
     this.send(`EXTEND_TIMEOUT_USEC=${START_STEP_TIMEOUT_S * 1_000_000}`);
+  }
+
+  /** The stop may take this long from now, whatever the unit's TimeoutStopSec. */
+  extendStop(seconds: number): void {
+    this.send(`EXTEND_TIMEOUT_USEC=${seconds * 1_000_000}`);
   }
 
   ready(): void {

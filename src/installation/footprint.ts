@@ -2,8 +2,10 @@
  * What an agent leaves on its machine, and the steps that remove it. Pure: {@link readFootprint} in observe.ts inspects
  * the machine.
  */
+import { dirname } from 'node:path';
 import type { Action } from './actions.js';
 import { ORIGINAL_STATE, COMMAND, CONFIG_DIR, HOME, NETWORKD, UNIT, UNIT_NAME } from './layout.js';
+import { STOP_ORDER } from './unit.js';
 import { FIREWALLD_FILES, FIREWALLD_RELOAD } from '../node/network/firewalld.js';
 import { PROBE_RULE_PRIORITY, PROBE_TABLES, ROUTE_PROTOCOL } from '../node/network/model.js';
 
@@ -108,6 +110,10 @@ export function planServiceRemoval(
 ): Action[] {
   return [
     { do: 'remove', path: UNIT },
+    ...STOP_ORDER.flatMap(({ path }): Action[] => [
+      { do: 'remove', path },
+      { do: 'run', argv: ['rmdir', dirname(path)], unless: /not empty|No such file/ },
+    ]),
     { do: 'remove', path: NETWORKD },
     ...(before?.networkdDir === false
       ? [{ do: 'run', argv: ['rmdir', '/etc/systemd/networkd.conf.d'], unless: /not empty|No such file/ } as const]

@@ -1,7 +1,7 @@
 /** The systemd unit. */
 import { ALLOCATOR } from '../host/frugal-memory.js';
 import { START_STEP_TIMEOUT_S } from '../host/systemd-notifier.js';
-import { START } from './layout.js';
+import { START, UNIT, UNIT_NAME } from './layout.js';
 
 export const UNIT_TEXT = `[Unit]
 Description=skein, a peer of a Kubernetes-API cluster
@@ -44,3 +44,19 @@ export const NETWORKD_TEXT = `# Written by \`skein install\`: systemd-networkd m
 ManageForeignRoutes=no
 ManageForeignRoutingPolicyRules=no
 `;
+
+const dropIn = (unit: string, comment: string, setting: string) => ({
+  path: `${UNIT.replace(UNIT_NAME, unit)}.d/skein-shutdown.conf`,
+  text: `# Written by skein: ${comment}\n[Unit]\n${setting}\n`,
+});
+
+/**
+ * Drop-ins that keep containers and their NFS mounts alive at a shutdown until the agent has stopped: systemd stops
+ * units in the reverse of their order. A name that ends in a dash applies to every scope that begins with it.
+ */
+export const STOP_ORDER = [
+  dropIn(UNIT_NAME, 'the agent needs these to stop its pods.', 'After=remote-fs.target dbus.service'),
+  ...['docker', 'skein', 'cri-containerd', 'crio'].map((runtime) =>
+    dropIn(`${runtime}-.scope`, 'at a shutdown, containers run until the agent has stopped.', `Before=${UNIT_NAME}`),
+  ),
+];

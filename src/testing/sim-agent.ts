@@ -34,7 +34,7 @@ import {
 } from './sim-cluster.js';
 import { createSimRotation, FIRST_CA, KeyFiles, SimKeys } from './sim-keys.js';
 import { SimMachine } from './sim-machine.js';
-import { createSimNode, KUBELET_PORT, type Extension } from './sim-node.js';
+import { createSimNode, KUBELET_PORT, type Extension, type SimNode } from './sim-node.js';
 import { createRoleApi, type RoleApi } from './sim-role-api.js';
 import { SimWorker } from './sim-worker.js';
 import { createWorkerApi, type WorkerApi } from './sim-worker-api.js';
@@ -51,6 +51,7 @@ export interface SimAgent extends SimProcess {
   /** The API of this peer, as components of its process have it. */
   readonly client: Client;
   readonly keeper: TrashKeeper;
+  readonly node: SimNode['parts'];
   readonly workerApi: WorkerApi;
   readonly rotation: ReturnType<typeof createSimRotation> | undefined;
   readonly roleApi: RoleApi | undefined;
@@ -153,7 +154,7 @@ function createAgent(
     ...(rotation?.services ?? []),
     workerApi.service,
   ];
-  return { membership, replica, services, client, keeper: node.keeper, workerApi, rotation, roleApi };
+  return { membership, replica, services, client, keeper: node.keeper, node: node.parts, workerApi, rotation, roleApi };
 }
 
 export class WholeCluster {

@@ -1,5 +1,5 @@
 /** The node of a simulated peer or worker: the real kubelet, provisioner and trash on a simulated machine. */
-import { createKubelet, type NodeDeps } from '../node/kubelet/node-kubelet.js';
+import { createKubelet, type NodeDeps, type NodeKubelet } from '../node/kubelet/node-kubelet.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../api/resource.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../api/types/core-v1.js';
 import type { Clock } from '../base/clock.js';
@@ -33,6 +33,7 @@ export interface SimNode {
   /** In the order to start them. */
   readonly services: readonly Service[];
   readonly keeper: TrashKeeper;
+  readonly parts: Pick<NodeKubelet, 'kubelet' | 'registration'> & { readonly nodes: Informer<Node> };
 }
 
 /** A clock whose monotonic time includes the time that the machine skipped. */
@@ -106,5 +107,9 @@ export function createSimNode(
     },
   );
   const added = extension?.services ?? [];
-  return { services: [...added, nodes, provisioner, keeper, claims, volumes, kubelet, registration], keeper };
+  return {
+    services: [...added, nodes, provisioner, keeper, claims, volumes, kubelet, registration],
+    keeper,
+    parts: { kubelet, registration, nodes },
+  };
 }

@@ -102,6 +102,10 @@ export class SimFiles implements PodFiles {
     return Promise.resolve();
   }
 
+  releaseClaims(): Promise<void> {
+    return Promise.resolve();
+  }
+
   clean(uid: string): Promise<void> {
     this.files.delete(uid);
     return Promise.resolve();

@@ -11,6 +11,7 @@ import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { systemCommand } from '../../host/command.js';
 import { SystemdNotifier } from '../../host/systemd-notifier.js';
+import { listenForStop } from '../../shutdown/signals.js';
 import { takeRole } from '../../workers/role.js';
 
 /** The placeholder for the value in help texts, if the type does not imply one. */
@@ -112,9 +113,8 @@ async function runUntilStopped(
   // The priority is raised before the agent is loaded, because loading takes longest when the machine is busy.
   if (runsPods(given)) raisePriority(given.niceness);
   hideToken(flags['join']);
-  const { isWorker, config } = await takeRole(given, (text) => void context.stderr.write(`warning: ${text}\n`)).catch(
-    (error: unknown) => Promise.reject(oneLine(error)),
-  );
+  const warn = (text: string) => void context.stderr.write(`warning: ${text}\n`);
+  const { isWorker, config } = await takeRole(given, warn).catch((error: unknown) => Promise.reject(oneLine(error)));
   if (config.witness || isWorker) {
     restartFrugal();
     saveMemory();
@@ -130,14 +130,7 @@ async function runUntilStopped(
       ? (await import('../../agent/worker.js')).runWorker
       : (await import('../../agent/watched-agent.js')).runWatchedAgent;
   systemd.progress();
-  const stop = new AbortController();
-  const onSignal = (name: NodeJS.Signals) => {
-    // The second signal means now.
-    if (stop.signal.aborted) process.exit(name === 'SIGINT' ? 130 : 143);
-    stop.abort(new Error(`stopped by ${name}`));
-  };
-  process.on('SIGINT', onSignal);
-  process.on('SIGTERM', onSignal);
+  const stop = listenForStop({ process, command: systemCommand, systemd, warn }, config.shutdownSeconds);
   try {
     await runAgent(config, {
       signal: stop.signal,
@@ -150,8 +143,7 @@ async function runUntilStopped(
   } catch (error) {
     throw oneLine(error);
   } finally {
-    process.off('SIGINT', onSignal);
-    process.off('SIGTERM', onSignal);
+    stop.close();
   }
 }
 

@@ -22,5 +22,6 @@ export type FromAgentThread =
   /** The agent's state can no longer be trusted. */
   | { readonly type: 'crashed'; readonly reason: string };
 
-/** The only message to the agent thread: stop in good order. */
+/** The messages to the agent thread: stop in good order, and the same because the machine shuts down. */
 export const STOP = 'stop';
+export const SHUT_DOWN = 'shut-down';

@@ -16,8 +16,8 @@ import type { QuarantineRecord } from './record.js';
 import { Judge, type Blame, type Verdict } from '../../host/watchdog/judge.js';
 import { ThreadCpu } from '../../host/watchdog/thread-cpu.js';
 import { WorkBoard } from '../../host/watchdog/work-board.js';
-import type { RunOptions } from '../../host/run-options.js';
-import { STOP, type AgentThreadData, type FromAgentThread } from './thread-protocol.js';
+import { isMachineShutdown, type RunOptions } from '../../host/run-options.js';
+import { SHUT_DOWN, STOP, type AgentThreadData, type FromAgentThread } from './thread-protocol.js';
 
 /** Milliseconds between samples: normally, and while a run has the thread. */
 const SAMPLE_MS = { idle: 100, busy: 20 } as const;
@@ -112,7 +112,7 @@ class WatchedThread {
       workerData,
       resourceLimits: { stackSizeMb: STACK_MB, maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     });
-    const stop = () => worker.postMessage(STOP);
+    const stop = () => worker.postMessage(isMachineShutdown(signal) ? SHUT_DOWN : STOP);
     const exited = deferred();
     signal.addEventListener('abort', stop);
     worker.on('message', (message: FromAgentThread) => this.receive(message));

@@ -62,9 +62,9 @@ export class ContainerKiller {
     const began = clock.monotonicMs();
     const hook = hookOf(state.pod, container.name, container.annotations[NOTE.preStop]);
     const spec = podContainers(state.pod).find((one) => one.spec.name === container.name)?.spec;
-    const deleted = !state.removed && state.pod.metadata.deletionTimestamp !== undefined;
+    const isLeaving = !state.removed && (state.pod.metadata.deletionTimestamp ?? state.suspension) !== undefined;
     const unasked =
-      first && deleted && graceSeconds > 0 ? this.deps.endpointDrain?.of(state.pod, graceSeconds) : undefined;
+      first && isLeaving && graceSeconds > 0 ? this.deps.endpointDrain?.of(state.pod, graceSeconds) : undefined;
     if (hook && first && graceSeconds > 0) {
       const failure = await runHook(hook, {
         runtime,

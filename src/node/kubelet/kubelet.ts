@@ -38,7 +38,7 @@ import { execAnswer, runCommand } from './hooks.js';
 import { KubeletMetrics, type SyncKind } from './kubelet-metrics.js';
 import { isTerminalPhase, sameStatus, changesOnlyStatus, type Observed } from './pod-model.js';
 import type { PodDevices } from './pod-devices.js';
-import type { Verdict } from './plan.js';
+import type { Suspension, Verdict } from './plan.js';
 import { unsupportedFeature } from './node-features.js';
 import { admitSecurity, PLAIN_NODE } from './node-security.js';
 import { newPodState, PodWorker } from './pod-worker.js';
@@ -132,6 +132,7 @@ export class Kubelet implements Service {
   private loops: Promise<void>[] = [];
   private knowsPods = false;
   private stopped = false;
+  private isClosed = false;
 
   constructor(
     private readonly deps: KubeletDeps,
@@ -272,6 +273,25 @@ export class Kubelet implements Service {
     this.queue.add(uid);
   }
 
+  /** From now on, pods that are bound to this node are not started. */
+  close(): void {
+    this.isClosed = true;
+  }
+
+  /** Stops the pod's containers until the next kubelet starts. */
+  suspend({ metadata: { uid = '' } }: Pod, suspension: Suspension): void {
+    const state = this.states.get(uid);
+    if (!state) return;
+    state.suspension = suspension;
+    state.ending.abort(new Error('the pod is suspended'));
+    this.queue.add(uid);
+  }
+
+  /** Whether a pod that was suspended runs nothing and uses no claim. */
+  isAtRest({ metadata: { uid = '' } }: Pod): boolean {
+    return this.states.get(uid)?.isAtRest ?? true;
+  }
+
   private event(pod: Pod, type: EventType, reason: string, message: string, container?: string): void {
     const object = { ...pod, apiVersion: 'v1', kind: 'Pod' };
     const init = pod.spec?.initContainers?.some(({ name }) => name === container);
@@ -285,6 +305,7 @@ export class Kubelet implements Service {
     if (!state || state.removed) this.replaceNamesake(pod);
     if (!state) {
       this.states.set(uid, newPodState(pod, false));
+      if (this.isClosed) this.suspend(pod, { graceSeconds: Infinity });
       if (pod.status?.phase === undefined || pod.status.phase === 'Pending') this.metrics.given(uid);
     } else {
       // Our own status write may be newer than what the informer brings on its way.

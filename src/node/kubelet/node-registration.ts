@@ -7,6 +7,7 @@ import { rfc3339, type Cancel, type Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { isAlreadyExists, isConflict, isNotFound } from '../../api/errors.js';
+import { SHUTTING_DOWN } from '../../api/maintenance.js';
 import { canonicalQuantity } from '../../api/quantity.js';
 import { NODES } from '../../api/resource.js';
 import type { Node, NodeCondition, NodeStatus, NodeSystemInfo } from '../../api/types/core-v1.js';
@@ -67,6 +68,7 @@ export class NodeRegistration implements Service {
   private problem: string | undefined;
   private again = false;
   private stopped = false;
+  private isShuttingDown = false;
 
   constructor(
     private readonly deps: Deps,
@@ -127,6 +129,12 @@ export class NodeRegistration implements Service {
         this.again = false;
         this.refresh();
       });
+  }
+
+  /** The node reports that it is not ready from now on. */
+  reportShutdown(): void {
+    this.isShuttingDown = true;
+    this.refresh();
   }
 
   private async sync(): Promise<void> {
@@ -231,7 +239,7 @@ export class NodeRegistration implements Service {
         ),
         ...Object.fromEntries([...extended, ...devices('allocatable')]),
       },
-      conditions: await this.conditions(present, problem),
+      conditions: await this.conditions(present, this.isShuttingDown ? SHUTTING_DOWN : problem),
       daemonEndpoints: { kubeletEndpoint: { Port: kubeletPort } },
       nodeInfo: this.info(version, present.status?.nodeInfo),
       images: [...images]

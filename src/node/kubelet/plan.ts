@@ -6,6 +6,7 @@
  * | removed from the API         | remove       | kill, remove                                                      |
  * | being deleted                | after them   | kill with the grace left; then final status, then API delete      |
  * | finished (phase or verdict)  | stop         | kill what still runs, then give its volumes back                  |
+ * | suspended                    | stop         | kill, then release its claims; start nothing                      |
  * | wished, no ready sandbox     | recreate    | kill what belongs to the old one                                  |
  * | wished, sandbox ready        | keep         | init in order, then sidecars gate by started, then app containers |
  */
@@ -70,6 +71,12 @@ export interface Verdict {
   readonly disruption?: boolean;
 }
 
+/** The machine shuts down. The pod stops without ending, and the next kubelet starts it again. */
+export interface Suspension {
+  /** Seconds that its containers get at most to stop. */
+  readonly graceSeconds: number;
+}
+
 export interface PlanInput {
   readonly pod: Pod;
   /** The pod is no longer in the API. */
@@ -88,6 +95,7 @@ export interface PlanInput {
   /** See restart-rules.ts. */
   readonly round: number;
   readonly verdict: Verdict | undefined;
+  readonly suspension?: Suspension | undefined;
   /** Whether the pod's volumes have been released. */
   readonly freed: boolean;
   readonly backoff: BackoffRule;
@@ -120,6 +128,8 @@ export type Action =
   | { readonly type: 'note-backoff'; readonly name: string }
   /** Nothing will run again: give volumes back. Logs and last words stay. */
   | { readonly type: 'free' }
+  /** Nothing runs for now: other nodes may have the volumes of its claims. Its `emptyDir` volumes stay. */
+  | { readonly type: 'release-claims' }
   /** Nothing runs any more: remove volumes and files. */
   | { readonly type: 'clean' }
   /** The final status is written: let the API forget the pod. */
@@ -140,6 +150,7 @@ export function planPod(input: PlanInput): Plan {
   const { pod, removed, observed } = input;
   if (removed || pod.metadata.deletionTimestamp !== undefined) return planEnd(input, true);
   if (isTerminalPhase(pod.status?.phase) || input.verdict) return planEnd(input, false);
+  if (input.suspension) return planSuspension(input, input.suspension);
   const sandbox = newestSandbox(observed);
   if (!sandbox || sandbox.state !== 'ready') return planSandbox(input, sandbox);
   return new RunningPlan(input, sandbox).make();
@@ -151,15 +162,11 @@ export function graceOf(pod: Pod): number {
 }
 
 function planEnd(input: PlanInput, leaving: boolean): Plan {
-  const { pod, removed, observed, killing } = input;
-  const actions: Action[] = [];
+  const { pod, removed, observed } = input;
   const own = removed ? Math.min(graceOf(pod), Number(pod.spec?.terminationGracePeriodSeconds ?? 30)) : graceOf(pod);
-  const grace = Math.min(own, input.verdict?.graceSeconds ?? Infinity);
+  const grace = Math.min(own, input.verdict?.graceSeconds ?? Infinity, input.suspension?.graceSeconds ?? Infinity);
   const alive = aliveOf(observed);
-  for (const kill of killAll(pod, alive, grace)) {
-    const given = killing.get(kill.container.id);
-    if (given === undefined || given > grace) actions.push(kill);
-  }
+  const actions: Action[] = killWithin(input, grace);
   if (alive.length > 0) return { actions, wakeAtMs: undefined, finished: false };
   if (!leaving) {
     for (const { id, state } of observed.sandboxes) if (state === 'ready') actions.push({ type: 'stop-sandbox', id });
@@ -174,6 +181,23 @@ function planEnd(input: PlanInput, leaving: boolean): Plan {
   // Cleanup follows at the next sync, when the removals are done.
   if (removed && actions.length === 0) actions.push({ type: 'clean' });
   return { actions, wakeAtMs: undefined, finished: true };
+}
+
+function planSuspension(input: PlanInput, { graceSeconds }: Suspension): Plan {
+  const { pod, observed } = input;
+  const actions: Action[] = killWithin(input, Math.min(graceOf(pod), graceSeconds));
+  if (aliveOf(observed).length === 0) {
+    for (const { id, state } of observed.sandboxes) if (state === 'ready') actions.push({ type: 'stop-sandbox', id });
+    actions.push({ type: 'release-claims' });
+  }
+  return { actions, wakeAtMs: undefined, finished: false };
+}
+
+/** Kills the running containers, except those that are already being killed with no more grace than this. */
+function killWithin({ pod, observed, killing }: PlanInput, graceSeconds: number): Kill[] {
+  return killAll(pod, aliveOf(observed), graceSeconds).filter(
+    ({ container }) => (killing.get(container.id) ?? Infinity) > graceSeconds,
+  );
 }
 
 function planSandbox(input: PlanInput, sandbox: Sandbox | undefined): Plan {

@@ -4,7 +4,7 @@ import type { PodStatus } from '../../api/types/core-v1.js';
 import type { CgroupLimits } from '../runtime/runtime.js';
 import type { Allocation, Granted } from './allocation.js';
 import type { Failure } from './plan.js';
-import type { Verdict } from './plan.js';
+import type { Suspension, Verdict } from './plan.js';
 import type { Observed } from './pod-model.js';
 import type { Refusal } from './resize-plan.js';
 
@@ -42,6 +42,9 @@ export interface PodState {
   removed: boolean;
   admitted: boolean;
   verdict: Verdict | undefined;
+  suspension: Suspension | undefined;
+  /** The pod is suspended, none of its containers runs, and its claims are released. */
+  isAtRest: boolean;
   /** Whether the pod has ended and its volumes have been released. */
   freed: boolean;
   readonly failures: Map<string, Failure>;

@@ -18,7 +18,7 @@ import { NOTE, RESTART_BACKOFF, type BackoffRule } from './container-notes.js';
 import { ContainerKiller } from './container-killer.js';
 import { ContainerStarter, type NodeContext, type StarterDeps } from './container-starter.js';
 import type { EndpointDrain } from './endpoint-drain.js';
-import { planPod, type Action } from './plan.js';
+import { planPod, type Action, type ProbeResults } from './plan.js';
 import { identityOf, isTerminalPhase, podContainers, podText, statusOf, type Observed } from './pod-model.js';
 import type { Resizer } from './resizer.js';
 import { withDetails } from './resource-status.js';
@@ -53,7 +53,7 @@ const LOG_TAIL_LINES = 80;
 const LOG_TAIL_BYTES = 2048;
 
 /** Actions that the next plan would have again, such as those for a deleted pod that a finalizer keeps. */
-const REPEATED: readonly Action['type'][] = ['note-backoff', 'clean', 'release'];
+const REPEATED: readonly Action['type'][] = ['note-backoff', 'clean', 'release', 'release-claims'];
 
 export class PodWorker {
   private readonly starter: ContainerStarter;
@@ -89,11 +89,11 @@ export class PodWorker {
     if (ending && !state.ending.signal.aborted) state.ending.abort(new Error('the pod is ending'));
     this.checkDeadline(state);
     resizer.decide(state);
-    const { pod, resize } = state;
+    const { pod, resize, suspension } = state;
     const resizes = resizer.plan(state);
     const restarts = findRestarts(pod, state.observed, resize.restarting);
     const { observed, round } = restarts;
-    this.watchProbes(state, observed, ending || state.verdict !== undefined);
+    this.watchProbes(state, observed, ending || state.verdict !== undefined || suspension !== undefined);
     const plan = planPod({
       ...state,
       observed,
@@ -107,7 +107,7 @@ export class PodWorker {
       const basic = podStatus({
         pod,
         observed,
-        probes: this.deps.prober,
+        probes: suspension ? neverReady(this.deps.prober) : this.deps.prober,
         nowMs: clock.nowMs(),
         failures: state.failures,
         verdict: state.verdict,
@@ -134,6 +134,7 @@ export class PodWorker {
     await resizer.save(state);
     await resizer.actuate(state, resizes);
     for (const action of plan.actions) await this.act(state, action);
+    state.isAtRest = suspension !== undefined && observed.containers.every((one) => one.state !== 'running');
     for (const known of [this.terminationMessages, this.excused]) {
       for (const id of known.keys()) {
         if (!observed.containers.some((one) => one.id === id) && known.size > 1_000) known.delete(id);
@@ -292,6 +293,8 @@ export class PodWorker {
         await this.deps.devices?.release(state.uid);
         state.freed = true;
         return undefined;
+      case 'release-claims':
+        return this.deps.volumes.releaseClaims(state.uid);
       case 'clean':
         await this.deps.volumes.clean(state.uid);
         return this.deps.devices?.release(state.uid);
@@ -316,6 +319,13 @@ export class PodWorker {
     }
   }
 }
+
+/** Services stop sending requests to a pod that is not ready. */
+const neverReady = (probes: ProbeResults): ProbeResults => ({
+  started: (id) => probes.started(id),
+  ready: () => false,
+  failed: (id) => probes.failed(id),
+});
 
 /** Whether a new status of a pod lets it be dealt with otherwise: it has ended, or its time has begun to run. */
 function changesPlan({ spec, status: before }: Pod, { phase, startTime }: PodStatus): boolean {
@@ -345,6 +355,8 @@ export function newPodState(pod: Pod, removed: boolean): PodState {
     removed,
     admitted: false,
     verdict: undefined,
+    suspension: undefined,
+    isAtRest: false,
     freed: false,
     failures: new Map(),
     killing: new Map(),

@@ -39,6 +39,12 @@ export interface NodeVolumes {
   readonly use: VolumeUsage['of'];
   /** For features that copy the data of volumes. */
   readonly data: PoolParts & { stateOf(volume: string): ReturnType<typeof stateOf> };
+  readonly leases: {
+    /** See {@link ReplicatedVolumes.holders}. */
+    holders(): ReadonlyMap<string, string>;
+    /** Whether this node may still write to the volume, and has therefore not been fenced. */
+    isHeld(volume: string): boolean;
+  };
   /** The services, in start order. */
   readonly services: readonly Service[];
   readonly handlers: NodeHandlers;
@@ -130,6 +136,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       volumes,
     ],
     data: { ...known, stateOf: (volume) => stateOf(replicated, dataDir, volume) },
+    leases: { holders: () => replicated.holders(), isHeld: (volume) => replicated.leases.holding().has(volume) },
     use: (namespace, claim) => usage.of(namespace, claim),
     handlers: {
       ...transferHandlers(replicated, deps.clock),

@@ -71,6 +71,8 @@ export interface PodFiles {
    * Removes the volumes of a pod that has ended, and lets others have what is behind its claims. Its other files stay.
    */
   free(uid: string): Promise<void>;
+  /** Lets others have what is behind the claims of a pod that runs nothing. {@link mount} gets it back. */
+  releaseClaims(uid: string): Promise<void>;
   /** Removes everything of a pod. */
   clean(uid: string): Promise<void>;
   /** Uids of all pods that have files here. */
@@ -204,8 +206,16 @@ export class PodVolumes implements PodFiles {
     return this.remove(uid, join(this.podDirectory(uid), 'volumes'));
   }
 
+  releaseClaims(uid: string): Promise<void> {
+    return this.remove(uid, this.claimsDirectory(uid));
+  }
+
   clean(uid: string): Promise<void> {
     return this.remove(uid, this.podDirectory(uid));
+  }
+
+  private claimsDirectory(uid: string): string {
+    return join(this.podDirectory(uid), 'volumes', 'kubernetes.io~claim');
   }
 
   private async remove(uid: string, directory: string): Promise<void> {
@@ -223,7 +233,7 @@ export class PodVolumes implements PodFiles {
   private async mountOne(pod: Pod, volume: Volume, facts: DownwardFacts): Promise<MountedVolume> {
     const name = pathSegment('volume name', volume.name);
     if (this.deps.claims && (volume.persistentVolumeClaim || volume.ephemeral || volume.csi || volume.nfs)) {
-      const directory = join(this.podDirectory(pod.metadata.uid ?? ''), 'volumes', 'kubernetes.io~claim', name);
+      const directory = join(this.claimsDirectory(pod.metadata.uid ?? ''), name);
       await mkdir(directory, { recursive: true, mode: 0o750 });
       return this.deps.claims.mount(pod, volume, directory);
     }

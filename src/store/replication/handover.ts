@@ -5,7 +5,7 @@
  * any election.
  *
  * Against flapping: the gain must be large and must last, and a peer waits twice as long after each handover before it
- * makes another.
+ * makes another. A peer whose machine shuts down hands over at once, to any peer that stays.
  */
 import type { ReplicaContext } from './context.js';
 import type { ElectionState } from './election-state.js';
@@ -15,6 +15,8 @@ import { closerPeer } from './placement.js';
 /** How long requests wait for the successor to catch up before the handover is given up, in milliseconds. */
 const DRAIN_MS = 1_500;
 const MAX_DOUBLINGS = 6;
+/** The time between the attempts of a peer that leaves, in milliseconds. */
+const LEAVING_PAUSE_MS = 2 * DRAIN_MS;
 
 export class Handover {
   /** Since when some peer has been closer in that term, without a break. */
@@ -22,11 +24,18 @@ export class Handover {
   private draining: { readonly term: LeaderTerm; readonly to: string; readonly untilMs: number } | undefined;
   private notBeforeMs = -Infinity;
   private attempts = 0;
+  private isLeaving = false;
 
   constructor(
     private readonly context: ReplicaContext,
     private readonly electionState: ElectionState,
   ) {}
+
+  /** This peer is about to stop, and should not be the sequencer from now on. */
+  leave(): void {
+    this.isLeaving = true;
+    this.notBeforeMs = -Infinity;
+  }
 
   /** Level-triggered. */
   consider(term: LeaderTerm): void {
@@ -42,8 +51,10 @@ export class Handover {
       return;
     }
     if (this.wanted?.term !== term) this.wanted = { term, sinceMs: nowMs };
-    if (nowMs - this.wanted.sinceMs < options.handoverAfterMs || nowMs < this.notBeforeMs) return;
-    this.notBeforeMs = nowMs + options.handoverPauseMs * 2 ** Math.min(this.attempts++, MAX_DOUBLINGS);
+    const isDue = this.isLeaving || nowMs - this.wanted.sinceMs >= options.handoverAfterMs;
+    if (!isDue || nowMs < this.notBeforeMs) return;
+    const pauseMs = options.handoverPauseMs * 2 ** Math.min(this.attempts++, MAX_DOUBLINGS);
+    this.notBeforeMs = nowMs + (this.isLeaving ? LEAVING_PAUSE_MS : pauseMs);
     this.draining = { term, to, untilMs: nowMs + DRAIN_MS };
     term.paused = true;
     this.proceed(term);
@@ -59,7 +70,8 @@ export class Handover {
     this.draining = undefined;
     this.wanted = undefined;
     if (isReady && context.send(to, { t: 'stand', epoch: term.epoch, handover: true })) {
-      context.log.info('hands over to a peer that is closer to a majority', { to: context.nameOf(to) ?? to });
+      const whom = this.isLeaving ? 'that stays' : 'that is closer to a majority';
+      context.log.info(`hands over to a peer ${whom}`, { to: context.nameOf(to) ?? to });
       electionState.retire();
     } else term.paused = false;
   }
@@ -72,6 +84,8 @@ export class Handover {
       return undefined;
     const { majorityRttMs, peerStates } = this.electionState;
     const candidates = view.voters.filter((peer) => !this.context.isWitness(peer));
+    if (this.isLeaving)
+      return candidates.find((peer) => peer !== this.context.self && !this.context.declinesRoles?.(peer));
     return closerPeer(majorityRttMs, candidates, (peer) => peerStates.get(peer)?.majorityRttMs);
   }
 }

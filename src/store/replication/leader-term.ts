@@ -298,6 +298,18 @@ export class LeaderTerm {
     this.advance();
   }
 
+  /** Takes the roles from holders that have begun to decline them, if another peer can have them. */
+  moveDeclinedRoles(): void {
+    const { roles, voters, members } = this.current;
+    const { context } = this;
+    const isDeclined = context.options.roles.some((role) => context.declinesRoles?.(roles[role]?.holder ?? ''));
+    if (isDeclined && voters.some((peer) => this.takesRoles(peer))) this.change(members);
+  }
+
+  private takesRoles(peer: string): boolean {
+    return !this.context.isWitness(peer) && !this.context.declinesRoles?.(peer);
+  }
+
   onAck(peer: string, position: Position): void {
     const { feeds } = this;
     if (!feeds.has(peer) || !this.context.state.log.has(position)) return;
@@ -383,7 +395,7 @@ export class LeaderTerm {
     const version = this.current.version + 1;
     // This is unique within this sequence of views: the epoch rises with every term, the version within it.
     const roleEpoch = this.epoch.n * 65_536 + version;
-    const able = voters.filter((peer) => !this.context.isWitness(peer) && !this.context.declinesRoles?.(peer));
+    const able = voters.filter((peer) => this.takesRoles(peer));
     const assigned = assignRoles(options.roles, self, able, this.current.roles, roleEpoch);
     const roles = renewRoles
       ? Object.fromEntries(Object.entries(assigned).map(([name, { holder }]) => [name, { holder, epoch: roleEpoch }]))

@@ -69,6 +69,11 @@ export class Leader {
     electionState.broadcastState();
   }
 
+  /** See {@link Handover.leave}. */
+  leave(): void {
+    this.handover.leave();
+  }
+
   /** Gives up the term, if there is one. */
   abdicate(): void {
     const { term } = this.electionState;
@@ -90,6 +95,7 @@ export class Leader {
     }
     const alive = context.alive();
     term.setAlive(alive);
+    term.moveDeclinedRoles();
     for (const peer of alive) {
       if (term.view.members.includes(peer)) continue;
       const state = electionState.peerStates.get(peer);

@@ -169,6 +169,11 @@ export class Replica implements Service, ObjectStore {
     this.evaluate();
   }
 
+  /** From now on this peer passes the sequencer's role to another one that can take it. */
+  leave(): void {
+    this.leading.leave();
+  }
+
   /** Called when this peer is about to stop: see {@link Requests.windDown}. */
   windDown(): void {
     this.requests.windDown();

@@ -5,6 +5,7 @@
 import { asksForProvider, CLOUD_PROVIDER, INTERNAL_IPS } from '../../api/cloud-nodes.js';
 import { forbidden } from '../../api/errors.js';
 import { FENCING_NAMESPACE, PERMIT_REQUEST, permitLeaseName, PERMITS } from '../../api/federation/fencing.js';
+import { MAINTENANCE } from '../../api/maintenance.js';
 import { KUBELET_LABEL } from '../../api/node-kinds.js';
 import { LAN_ANNOTATION, LAN_NETWORKS_ANNOTATION } from '../../api/node-lans.js';
 import type { KubeObject } from '../../api/object.js';
@@ -95,6 +96,7 @@ const OWN_ANNOTATIONS = new Set([
   LAN_NETWORKS_ANNOTATION,
   CLOUD_PROVIDER,
   INTERNAL_IPS,
+  MAINTENANCE,
 ]);
 
 const checkNode: Check = ({ object, oldObject }, { name }, lookups) => {

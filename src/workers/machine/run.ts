@@ -5,7 +5,7 @@ import { NODES } from '../../api/resource.js';
 import { servesIngresses } from '../../api/workers/nodes.js';
 import { waitAtMost } from '../../base/at-most.js';
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
-import type { RunOptions } from '../../host/run-options.js';
+import { isMachineShutdown, type RunOptions } from '../../host/run-options.js';
 import { markSecondInstance, SecondInstanceError } from '../../host/second-instance.js';
 import { TRIAL } from '../../installation/trial.js';
 import { RoleChange } from '../role.js';
@@ -18,19 +18,26 @@ const PATIENCE_MS = 5_000;
 /** How long the agent waits at its end for the answer to an upgrade or promotion. */
 const ANSWER_MS = 3_000;
 
+interface WorkerNode extends Service {
+  shutDown(): Promise<void>;
+}
+
 export interface WorkerMachine {
   readonly config: { readonly dataDir: string; readonly ingress: boolean };
   /** These start first. */
   readonly services: readonly Service[];
   /** These start once the cluster's objects can be read. */
   readonly clusterServices: readonly Service[];
-  createNode(hasIngress: boolean): Promise<Service>;
+  createNode(hasIngress: boolean): Promise<WorkerNode>;
   vacateNode(): Promise<void>;
   /** Puts a service's failure to start into words. */
   startError(error: unknown): unknown;
 }
 
-/** Runs until the signal aborts; containers keep running. Throws with one clear line when it cannot start or go on. */
+/**
+ * Runs until the signal aborts; containers keep running unless the machine shuts down. Throws with one clear line when
+ * it cannot start or go on.
+ */
 export async function runWorkerOn(
   machine: WorkerMachine,
   worker: Worker,
@@ -64,10 +71,12 @@ export async function runWorkerOn(
       if (!isFirst) await running.pop()?.stop();
       const hasIngress = wantsIngress();
       const ingressEnabled = hasIngress ? [] : [once(events, 'ingress').then(() => undefined)];
-      await start(await machine.createNode(hasIngress));
+      const node = await machine.createNode(hasIngress);
+      await start(node);
       if (isFirst) log.info('ready', { worker: nodeName, cluster: clusterId });
       if (isFirst) onReady?.();
       ending = await Promise.race([ended.promise, ...ingressEnabled]);
+      if (isMachineShutdown(signal) && ending === 'stopped') await node.shutDown();
     }
   } finally {
     await waitAtMost(clock, ANSWER_MS, admin.answered());

@@ -86,6 +86,12 @@ export class Agent {
     return this.child?.exitCode ?? null;
   }
 
+  /** SIGPWR, as at a shutdown of the machine, and waits for the clean end; resolves with the exit code. */
+  async shutDown(): Promise<number | null> {
+    await this.end('SIGPWR');
+    return this.child?.exitCode ?? null;
+  }
+
   private async end(signal: NodeJS.Signals): Promise<void> {
     const { child } = this;
     if (!child || !this.running) return;

@@ -49,6 +49,7 @@ describe('two machines of one name', () => {
       name: 'node',
       start: note('starts'),
       stop: note('stops'),
+      shutDown: () => Promise.resolve(),
       importImage: () => Promise.resolve(['x']),
     };
     seat = new NodeNameClaim(

@@ -1,5 +1,6 @@
 /** Which node serves a volume that is shared over NFS, and at which loopback address. Pure. */
 import { createHash } from 'node:crypto';
+import { isShuttingDown } from '../../../api/maintenance.js';
 import { isReady } from '../../../api/readiness.js';
 import { annotationOf, COPIES, nodesOfVolume, usableCopies } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
@@ -42,8 +43,12 @@ export function serverOf({ volume, lease, nodeNamed, self }: Placement): string 
   return candidates.find((name) => nodeNamed(name)?.spec?.unschedulable !== true) ?? candidates[0];
 }
 
-/** Whether this node is cordoned and another can take the volume: then a drain moves it without loss. */
+/**
+ * Whether this node must give the volume up: it shuts down, or it is cordoned and another node can take the volume, so
+ * that a drain moves it without loss.
+ */
 export function shouldHandOver({ volume, nodeNamed, self }: Omit<Placement, 'lease'>): boolean {
+  if (isShuttingDown(nodeNamed(self))) return true;
   if (nodeNamed(self)?.spec?.unschedulable !== true) return false;
   const isAlive = (name: string) => name === self || isReady(nodeNamed(name));
   return usableCopies(volume, isAlive).some((name) => isAlive(name) && nodeNamed(name)?.spec?.unschedulable !== true);

@@ -93,7 +93,7 @@ export class NfsSharing {
     if (!volume || !isSharedOverNfs(volume) || !nodesOfVolume(volume).includes(self))
       return 'it has no such volume that is shared over NFS';
     if (shouldHandOver({ volume, nodeNamed, self }) && !(await volumeUsers(this.dataDir)).has(name))
-      return 'it is cordoned, and hands the volume to another node';
+      return 'it is cordoned or shuts down, and hands the volume to another node';
     return undefined;
   }
 

@@ -24,7 +24,7 @@ import { PoolError } from '../pool/volume-pool.js';
 import type { Disposal } from '../trash/trash.js';
 import { WriterGuard } from '../../../host/writer-guard.js';
 import { durationText, shownSeconds } from './lag.js';
-import { isRolledBack, LEASE_NAMESPACE, leaseNameOf, newestKnownOf, termOf } from './lease-plan.js';
+import { isRolledBack, LEASE_NAMESPACE, leaseNameOf, newestKnownOf, termOf, volumeOfLease } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
 import { receiptFiles } from './receipts.js';
 import { PoolReplicaDisk, type PoolReplicaDiskDeps } from './replica-disk.js';
@@ -139,6 +139,16 @@ export class ReplicatedVolumes implements Receiver {
 
   get leasesSynced(): Promise<void> {
     return this.informer.synced;
+  }
+
+  /** The node that holds each volume's Lease, by volume; empty for a volume that was released. */
+  holders(): ReadonlyMap<string, string> {
+    const holders = new Map<string, string>();
+    for (const { metadata, spec } of this.informer.list()) {
+      const volume = volumeOfLease(metadata.name ?? '');
+      if (volume !== undefined) holders.set(volume, spec?.holderIdentity ?? '');
+    }
+    return holders;
   }
 
   leaseOf(volume: string): Lease | undefined {

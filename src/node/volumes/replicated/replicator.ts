@@ -9,6 +9,7 @@ import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
+import { isOffOnPurpose } from '../../../api/maintenance.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
@@ -148,7 +149,9 @@ export class Replicator implements Service {
         const state = this.stateOf(name, now);
         this.show(volume, state, now);
         void this.tell(volume, state, now);
-        const least = state.tracker.least(term, settingsOf(volume).syncMs, now);
+        const least = this.areCopiesOff(volume)
+          ? { term: term + 1, count: 0 }
+          : state.tracker.least(term, settingsOf(volume).syncMs, now);
         if (least) this.deps.leases.demand(name, least);
         const leaving = used.has(name) ? undefined : { grants };
         if (state.busy || now < state.pausedUntilMs || (!leaving && now < state.nextMs)) continue;
@@ -160,6 +163,16 @@ export class Replicator implements Service {
     } finally {
       this.ticking = false;
     }
+  }
+
+  /**
+   * Copies on machines that were shut down count as outdated at once. If the whole cluster goes down, this node loses
+   * the majority before it can say so, and those machines must not take over when they are the first to boot.
+   */
+  private areCopiesOff(volume: PersistentVolume): boolean {
+    const { clock, nodes } = this.deps;
+    const others = nodesOfVolume(volume).filter((home) => home !== this.node);
+    return others.length > 0 && others.every((home) => isOffOnPurpose(nodes.get('', home), clock.nowMs()));
   }
 
   private deliverAll(): void {

@@ -1,0 +1,214 @@
+/** Orderly shutdowns of whole simulated agents: what becomes of pods, roles and Nodes. */
+import assert from 'node:assert/strict';
+import { formatMaintenance, isShuttingDown, MAINTENANCE, maintenanceOf } from '../../src/api/maintenance.js';
+import type { KubeObject } from '../../src/api/object.js';
+import { isReady } from '../../src/api/readiness.js';
+import { DEPLOYMENTS, NODES, PODS, type ResourceRef } from '../../src/api/resource.js';
+import type { Node, Pod } from '../../src/api/types/core-v1.js';
+import { shutdownWarnings } from '../../src/shutdown/condition.js';
+import { createShutdown } from '../../src/shutdown/feature.js';
+import { createNodeShutdown } from '../../src/shutdown/node-feature.js';
+import * as marks from '../../src/shutdown/node-marks.js';
+import * as sequence from '../../src/shutdown/sequence.js';
+import { WholeCluster } from '../../src/testing/sim-agent.js';
+import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import { deployment, NAMESPACE } from './whole-cluster-users.js';
+
+const REPLICAS = 3;
+const BUDGET_S = 20;
+
+describe('an orderly shutdown', function () {
+  this.timeout(120_000);
+  let cluster: WholeCluster;
+  let records: Map<string, readonly string[]>;
+  /** The holder of each volume's Lease. Simulated machines have no replicated volumes. */
+  let holders: Map<string, string>;
+
+  const list = <T>({ group, resource }: ResourceRef) =>
+    (cluster.sim.leader ?? (cluster.sim.up[0] as SimPeer)).replica.list(group, resource) as unknown as readonly T[];
+  const pods = () => list<Pod>(PODS).filter(({ metadata }) => metadata.namespace === NAMESPACE);
+  const podNamed = (name: string) => pods().find(({ metadata }) => metadata.name === name);
+  const ready = () => pods().filter((pod) => isReady(pod) && !pod.metadata.deletionTimestamp);
+  const uids = () => new Set(pods().map(({ metadata }) => metadata.uid));
+  const nodeOf = ({ id }: SimPeer) => list<Node>(NODES).find(({ metadata }) => metadata.name === id) as Node;
+  const running = async ({ id }: SimPeer) =>
+    (await cluster.sim.until(cluster.machineOf(id).running())).map(({ name }) => name);
+  const wait = (what: string, holds: () => boolean) => cluster.sim.clock.run(holds, { limitMs: 60_000, what });
+  const patch = (peer: SimPeer, change: object) =>
+    cluster.sim.until(cluster.clientOf(peer).patch(NODES, '', peer.id, 'merge', change));
+
+  async function open(peers: number): Promise<void> {
+    cluster = new WholeCluster({ seed: 5, peers });
+    [records, holders] = [new Map(), new Map()];
+    const { sim } = cluster;
+    await sim.found();
+    await wait('the nodes are ready', () => sim.isMeshed() && sim.peers.every((peer) => isReady(nodeOf(peer))));
+    await sim.clock.run(2_000);
+    await sim.until(cluster.clientOf(sim.peers[0] as SimPeer).create(DEPLOYMENTS, deployment('web', REPLICAS)));
+    await wait('the replicas are ready', () => ready().length === REPLICAS);
+  }
+
+  async function addPod(peer: SimPeer, name: string, spec: object = {}): Promise<void> {
+    const containers = [{ name: 'c', image: 'app:1' }];
+    const pod = { metadata: { name, namespace: NAMESPACE }, spec: { nodeName: peer.id, containers, ...spec } };
+    await cluster.sim.until(cluster.clientOf(peer).create(PODS, pod as unknown as KubeObject));
+    await wait(`${name} is ready`, () => isReady(podNamed(name)));
+  }
+
+  function shutdownOf(peer: SimPeer) {
+    const { id, life } = peer;
+    assert.ok(life);
+    const { client, membership, replica, node } = cluster.agentOf(peer);
+    const describe = (change: object) =>
+      membership.setAttributes({
+        ...membership.members().find((one) => one.id === peer.peerId)?.attributes,
+        ...change,
+      });
+    const { roles } = createShutdown(life, { replica, mesh: { describe, transport: { self: { id: peer.peerId } } } });
+    const leases = { holders: () => holders, isHeld: (volume: string) => holders.get(volume) === id };
+    const record = {
+      read: () => Promise.resolve(records.get(id)),
+      write: (problems: readonly string[]) => Promise.resolve(void records.set(id, problems)),
+      remove: () => Promise.resolve(void records.delete(id)),
+    };
+    return createNodeShutdown(
+      { client, clock: life.clock, log: cluster.sim.logger(id) },
+      { ...node, roles, volumes: { leases } },
+      { nodeName: id, shutdownSeconds: BUDGET_S, dataDir: '/' },
+      {
+        record,
+        setUp: () => Promise.resolve(),
+        loadSequence: () => Promise.resolve(sequence),
+        loadMarks: () => Promise.resolve(marks),
+      },
+    );
+  }
+
+  /** Returns how long it took, in milliseconds. */
+  async function prepare(...peers: SimPeer[]): Promise<number> {
+    const { sim } = cluster;
+    const beganMs = sim.clock.monotonicMs();
+    await sim.until(Promise.all(peers.map((peer) => shutdownOf(peer).run())));
+    return sim.clock.monotonicMs() - beganMs;
+  }
+
+  async function powerOff(...peers: SimPeer[]): Promise<void> {
+    await cluster.sim.until(Promise.all(peers.map((peer) => peer.stop())));
+    for (const peer of peers) await cluster.sim.until(cluster.losePower(peer));
+  }
+
+  async function boot(...peers: SimPeer[]): Promise<void> {
+    await cluster.sim.until(Promise.all(peers.map((peer) => peer.start())));
+    for (const peer of peers) await shutdownOf(peer).start();
+    await wait('the nodes are back', () => peers.every((peer) => !records.has(peer.id) && isReady(nodeOf(peer))));
+  }
+
+  afterEach(() => cluster.sim.peers.forEach((peer) => peer.crash()));
+
+  it('moves replicas and roles, keeps the other pods, and takes work again after the boot', async () => {
+    await open(3);
+    const peer = cluster.sim.leader as SimPeer;
+    assert.ok(pods().some(({ spec }) => spec?.nodeName === peer.id));
+    await addPod(peer, 'bare');
+    await addPod(peer, 'once', { restartPolicy: 'Never' });
+    const { uid } = (podNamed('bare') as Pod).metadata;
+
+    assert.ok((await prepare(peer)) < 5_000);
+    assert.deepEqual(records.get(peer.id), []);
+    assert.deepEqual(await running(peer), []);
+    assert.ok(isShuttingDown(nodeOf(peer)));
+    assert.equal(maintenanceOf(nodeOf(peer))?.reason, 'shutdown');
+    const holdersOfRoles = Object.values(peer.replica.view?.roles ?? {}).map(({ holder }) => holder);
+    assert.equal(holdersOfRoles.filter((holder) => holder !== peer.peerId).length, 3);
+    const { phase, reason, conditions } = podNamed('once')?.status ?? {};
+    assert.deepEqual([phase, reason], ['Failed', 'Terminated']);
+    assert.ok(conditions?.some(({ type }) => type === 'DisruptionTarget'));
+    await wait('the replicas run elsewhere', () => ready().length === REPLICAS);
+    assert.ok(ready().every(({ spec }) => spec?.nodeName !== peer.id));
+
+    await powerOff(peer);
+    await cluster.sim.clock.run(20_000);
+    await boot(peer);
+    await wait('the pod runs again', () => isReady(podNamed('bare')) && !nodeOf(peer).spec?.taints?.length);
+    assert.equal(podNamed('bare')?.metadata.uid, uid);
+    assert.equal(maintenanceOf(nodeOf(peer)), undefined);
+    assert.deepEqual(shutdownWarnings(list(NODES), cluster.sim.clock.nowMs()), []);
+  });
+
+  it("is cancelled by a start of the agent, and leaves an administrator's cordon and a reboot's mark", async () => {
+    await open(1);
+    const peer = cluster.sim.peers[0] as SimPeer;
+    const before = uids();
+    const mark = formatMaintenance({ reason: 'reboot', until: cluster.sim.clock.nowMs() + 900_000 });
+    await patch(peer, { metadata: { annotations: { [MAINTENANCE]: mark } }, spec: { unschedulable: true } });
+    assert.ok((await prepare(peer)) < 3_000);
+    assert.deepEqual(await running(peer), []);
+    await cluster.sim.until(peer.stop());
+    await boot(peer);
+    await wait('the replicas run again', () => ready().length === REPLICAS);
+    assert.deepEqual(uids(), before);
+    assert.equal(nodeOf(peer).spec?.unschedulable, true);
+    assert.equal(nodeOf(peer).metadata.annotations?.[MAINTENANCE], mark);
+  });
+
+  it('deletes no pod when all machines go at once, and waits for the one that still holds a volume', async () => {
+    await open(3);
+    const { sim } = cluster;
+    const before = uids();
+    holders.set('data', sim.peers[0]?.id ?? '');
+    const ended: number[] = [];
+    const all = sim.peers.map((peer, at) =>
+      shutdownOf(peer)
+        .run()
+        .then(() => ended.push(at)),
+    );
+    await sim.clock.run(10_000);
+    assert.deepEqual(ended, []);
+    holders.set('data', '');
+    await sim.clock.run(() => ended.length === 3, { limitMs: 1_000, what: 'all have ended' });
+    await Promise.all(all);
+    await powerOff(...sim.peers);
+    await boot(...sim.peers);
+    await wait('the replicas run again', () => ready().length === REPLICAS);
+    assert.deepEqual(uids(), before);
+  });
+
+  it('does not wait for its volumes without a majority', async () => {
+    await open(3);
+    const [peer, ...others] = cluster.sim.peers as [SimPeer, ...SimPeer[]];
+    for (const other of others) await cluster.sim.until(cluster.losePower(other));
+    await cluster.sim.clock.run(30_000);
+    const before = uids();
+    holders.set('data', peer.id);
+    assert.ok((await prepare(peer)) < 3_000);
+    assert.deepEqual(await running(peer), []);
+    await powerOff(peer);
+    await boot(peer);
+    await wait('the replicas run again', () => ready().length === REPLICAS);
+    assert.deepEqual(uids(), before);
+  });
+
+  it('stops critical pods last, keeps to its budget, and reports after the boot what it left undone', async () => {
+    await open(3);
+    const { sim } = cluster;
+    const peer = sim.peers[1] as SimPeer;
+    const containers = [{ name: 'c', image: 'app:1', lifecycle: { preStop: { sleep: { seconds: 500 } } } }];
+    await addPod(peer, 'slow', { containers, terminationGracePeriodSeconds: 600 });
+    await addPod(peer, 'critical', { priorityClassName: 'system-node-critical' });
+    holders.set('data', peer.id);
+    let isOver = false;
+    void shutdownOf(peer)
+      .run()
+      .then(() => (isOver = true));
+    await sim.clock.run(8_000);
+    assert.deepEqual((await running(peer)).toSorted(), ['critical', 'slow']);
+    assert.deepEqual([isReady(podNamed('slow')), isReady(podNamed('critical'))], [false, true]);
+    await sim.clock.run(() => isOver, { limitMs: BUDGET_S * 1000 - 8_000 + 100, what: 'the budget' });
+    assert.deepEqual(await running(peer), []);
+    await powerOff(peer);
+    await boot(peer);
+    assert.deepEqual(shutdownWarnings(list(NODES), sim.clock.nowMs()), [
+      `node ${peer.id}: the last shutdown was incomplete: these volumes were not handed over: data`,
+    ]);
+  });
+});
