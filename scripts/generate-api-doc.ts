@@ -20,6 +20,7 @@ import { PROTECTION_DEFINITION } from '../src/federation/protection/definition.j
 import { linkRoutes } from '../src/federation/routes.js';
 import { DEFINITIONS as SERVICE_DEFINITIONS } from '../src/federation/services/resources.js';
 import { registryRoutes } from '../src/registry/server/routes.js';
+import { rebootRoutes } from '../src/reboots/feature.js';
 import { rotationRoutes } from '../src/rotation/feature.js';
 import { workerRoutes } from '../src/workers/peer/routes.js';
 
@@ -60,6 +61,9 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'POST role': ['prepares that peer to come back as a worker'],
   'GET upgrade': ["that peer's build, and the state of its upgrade"],
   'POST upgrade': ['upgrades that peer'],
+  'GET reboots': ['the state of [reboots](reboots.md)'],
+  'POST reboots': ['starts a round of reboots'],
+  'DELETE reboots': ['cancels the round, and dismisses failed reboots'],
   'GET rotation': ['the state of a [key rotation](rotate-keys.md)'],
   'POST rotation': ['starts or directs a key rotation'],
   'GET chaos': ['what `skein chaos` may do to that peer'],
@@ -120,8 +124,8 @@ function routeRow(route: Route): string[] {
 function routeTable(): string {
   // Only the handlers use the dependencies, and none is called.
   const unused = {} as never;
-  const ofFeatures = [backupRoutes, linkRoutes, registryRoutes, rotationRoutes, workerRoutes].flatMap((routesOf) =>
-    routesOf(unused, unused),
+  const ofFeatures = [backupRoutes, linkRoutes, rebootRoutes, registryRoutes, rotationRoutes, workerRoutes].flatMap(
+    (routesOf) => routesOf(unused, unused),
   );
   const { routes } = createAdminApi(unused, { routes: ofFeatures });
   const stale = Object.keys(ROUTE_TEXTS).filter((key) => !routes.some((route) => keyOf(route) === key));

@@ -57,6 +57,7 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'tombstoneRetentionHours',
     'safeMode',
   ],
+  Reboots: ['rebootCommand', 'rebootWindow', 'rebootRequiredFile', 'rebootAllowDowntime'],
   'Logs and audit': [
     'logLevel',
     'logFormat',

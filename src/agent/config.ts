@@ -11,6 +11,8 @@ import { hasJoined } from '../security/ca/has-identity.js';
 import { parseCidr } from '../base/ipv4.js';
 import { DEFAULT_CLUSTER_CIDR } from '../joining/pod-range.js';
 import { isClusterPrefix } from '../api/cluster-ipv6.js';
+import { parseRebootWindow } from '../api/reboot-window.js';
+import { DEFAULT_REBOOT_COMMAND } from '../api/reboots.js';
 import { canonicalNetwork } from '../node/ingress/emitter.js';
 import { parseOffer } from '../node/devices/offers.js';
 import { parseThresholds } from '../node/kubelet/eviction/thresholds.js';
@@ -394,6 +396,31 @@ export const agentConfigSchema = z.strictObject({
       'Disk usage at which image garbage collection starts, in percent; only images that skein pulled or imported are removed',
     ),
   imageGcLowPercent: percent.default(80).describe('Disk usage at which image garbage collection stops, in percent'),
+  rebootCommand: z
+    .string()
+    .regex(/\S/, 'must name a program')
+    .default(DEFAULT_REBOOT_COMMAND)
+    .describe(
+      'Program and arguments, separated by spaces, with which `skein reboot` reboots this machine. Only the installed service runs the default',
+    ),
+  rebootWindow: z
+    .string()
+    .superRefine((text, context) => {
+      const window = parseRebootWindow(text);
+      if (typeof window === 'string') context.addIssue({ code: 'custom', message: window });
+    })
+    .optional()
+    .describe(
+      'When this machine is drained and rebooted if an update needs it, as [DAYS] HH:MM-HH:MM [ZONE], such as "Sat,Sun 02:00-05:00". Default: never',
+    ),
+  rebootRequiredFile: z
+    .string()
+    .regex(/^\//, 'must be an absolute path')
+    .default('/var/run/reboot-required')
+    .describe('File by which an update asks for a reboot in that window'),
+  rebootAllowDowntime: flag
+    .default(false)
+    .describe('Reboot in that window also if it causes downtime, as `skein reboot --allow-downtime` does'),
   tolerationSeconds: integer
     .min(0)
     .default(5)

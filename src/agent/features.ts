@@ -4,6 +4,7 @@ import { createBackups } from '../backups/feature.js';
 import { combineFeatures } from '../feature/feature.js';
 import { createFederation } from '../federation/feature.js';
 import { apiAddresses } from '../joining/joins.js';
+import { createReboots } from '../reboots/feature.js';
 import { createRegistry } from '../registry/feature.js';
 import { createKeyRotation } from '../rotation/feature.js';
 import { createShutdown } from '../shutdown/feature.js';
@@ -50,9 +51,10 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
     ownNode: () => replica.get({ group: '', resource: 'nodes', namespace: '', name: nodeName }) as Node | undefined,
   });
   const shutdown = createShutdown(base, { mesh, replica });
+  const reboots = createReboots({ ...base, replica, calls: servers.calls });
 
   return {
-    ...combineFeatures([rotation, workers, registry, backups, federation, shutdown]),
+    ...combineFeatures([rotation, workers, registry, backups, federation, shutdown, reboots]),
     /** What a join depends on. */
     joins: { rotation, workers: { exist: () => directory.size > 0, refusal: () => workers.refusal() } },
     /** What this peer's node depends on. */

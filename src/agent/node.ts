@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { createNodeFeatures } from '../feature/node-feature.js';
 import { createNodeFederation } from '../federation/node-feature.js';
 import { createNodeShutdown } from '../shutdown/node-feature.js';
+import { createNodeReboots } from '../reboots/node-feature.js';
 import { launchedCommand } from '../host/launcher.js';
 import { ServiceGroup, type Service, subscription } from '../base/lifecycle.js';
 import { NODES } from '../api/resource.js';
@@ -34,7 +35,7 @@ import { createKubeletServer } from './kubelet-server.js';
 import { createPodManagement } from './pod-management.js';
 
 /** The features that run on every node. They are listed here, so that no kind of node can be wired without them. */
-const NODE_FEATURES = [createNodeFederation];
+const nodeFeatures = ({ config }: NodeSettings) => [createNodeFederation, createNodeReboots(config)];
 
 export async function createNode(deps: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
   const { config, nodeName, roles, registeredPeers = () => undefined } = settings;
@@ -57,7 +58,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   const volumes = createNodeVolumes({ ...deps, nodes, calls: servers.calls, registeredPeers }, { ...config, nodeName });
   // The features are inside the wait for policies, so that a permit to start is checked last.
   const inputs = { ...deps, runtime: engine, claims: volumes.claims };
-  const features = createNodeFeatures(NODE_FEATURES, inputs, { nodeName, dataDir: config.dataDir });
+  const features = createNodeFeatures(nodeFeatures(settings), inputs, { nodeName, dataDir: config.dataDir });
   const runtime = policies ? guarded(features.runtime, policies) : features.runtime;
   const { images, kubelet, registration, eviction, devices } = createPodManagement(
     deps,

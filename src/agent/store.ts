@@ -17,6 +17,7 @@ import { warningExecutor } from '../cluster/partition-warnings.js';
 import { createKindPolicies } from '../cluster/kind-policies.js';
 import { majorityExecutor } from '../cluster/majority.js';
 import { majorityState, readOnlyWarning } from '../cluster/majority-state.js';
+import { rebootExecutor } from '../reboots/record.js';
 import { rotationExecutor } from '../rotation/record.js';
 import { deadNodes } from '../cluster/liveness.js';
 import { createPeerNetwork, type MessageSeal } from '../cluster/peer-network.js';
@@ -59,7 +60,7 @@ export function createStore(
       policies: kinds,
       executor: tracedExecutor(
         fencedExecutor(
-          majorityExecutor(rotationExecutor(warningExecutor(executor, outOfReach, handicap)), {
+          majorityExecutor(rebootExecutor(rotationExecutor(warningExecutor(executor, outOfReach, handicap))), {
             policies: kinds,
             metrics: base.metrics,
             standing: () => replica.standing,

@@ -81,6 +81,7 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       summary: 'Upgrade all peers and workers, with automatic rollback',
       load: () => import('./commands/upgrade.js'),
     },
+    { name: 'reboot', summary: 'Drain and reboot machines, one at a time', load: () => import('./commands/reboot.js') },
     { name: 'rotate', summary: "Replace the cluster's keys", load: () => import('./commands/rotate.js') },
     {
       name: 'kubeconfig',

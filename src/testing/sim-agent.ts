@@ -19,6 +19,7 @@ import { MetricsApis } from '../control/apiserver/resourcemetrics/metrics-apis.j
 import { ResourceMetrics } from '../control/apiserver/resourcemetrics/resource-metrics.js';
 import { UsageSampler, type KubeletReader } from '../control/apiserver/resourcemetrics/sampler.js';
 import type { StatsSummary } from '../control/apiserver/resourcemetrics/usage.js';
+import { combineFeatures, type Feature } from '../feature/feature.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import type { TrashKeeper } from '../node/volumes/trash/keeper.js';
 import { DAY_MS } from '../node/volumes/trash/trash.js';
@@ -57,7 +58,9 @@ export interface SimAgent extends SimProcess {
   readonly roleApi: RoleApi | undefined;
 }
 
-export interface ExtensionParts extends ProcessParts, Pick<SimAgent, 'client' | 'replica'> {
+export type FeatureParts = ProcessParts & Pick<SimAgent, 'client' | 'replica'>;
+
+export interface ExtensionParts extends FeatureParts {
   readonly machine: SimMachine;
   readonly runtime: Runtime;
   readonly clientFor: ReturnType<typeof fencedClients>;
@@ -77,6 +80,8 @@ export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' |
   readonly roleChanges?: boolean;
   /** Adds parts to each agent. */
   readonly extend?: (parts: ExtensionParts) => Extension;
+  /** Adds a feature's controllers, and its services of the stage `beforeNode`, to each agent. */
+  readonly feature?: (parts: FeatureParts) => Feature;
   /** Asked at each start: another process to run on the peer's disk in place of the agent. */
   readonly instead?: (parts: ProcessParts) => SimProcess | undefined;
 }
@@ -88,7 +93,7 @@ function createAgent(
   machine: SimMachine,
   { kubelets, ...surroundings }: Surroundings,
   keys: SimKeys,
-  { settings, extend, rotation: rotates, roleChanges, witnesses }: WholeClusterOptions,
+  { settings, extend, feature, rotation: rotates, roleChanges, witnesses }: WholeClusterOptions,
 ): SimAgent {
   const { id, clock, random, log, transport, disk, mayFound } = parts;
   const base = { clock, random, log, metrics: noMetrics };
@@ -123,7 +128,8 @@ function createAgent(
   const sampler = new UsageSampler({ clock, kubelets });
   const resourceMetrics = new ResourceMetrics({ reads: pipeline.reads, clock, sampler });
   const metricsApis = new MetricsApis({ ...pipeline, registry, resourceMetrics });
-  const api = { ...pipeline, frontProxy, metricsApis, clientFor: fencedClients(replica, pipeline, random) };
+  const features = combineFeatures(feature ? [feature({ ...parts, client: pipeline.client, replica })] : []);
+  const api = { ...pipeline, features, frontProxy, metricsApis, clientFor: fencedClients(replica, pipeline, random) };
   const control = createControlPlane(
     base,
     { ...SETTINGS, ...settings },
@@ -150,6 +156,7 @@ function createAgent(
     pipeline.followers,
     ...(roleApi?.services ?? []),
     ...control,
+    ...features.services('beforeNode'),
     ...node.services,
     ...(rotation?.services ?? []),
     workerApi.service,

@@ -47,6 +47,7 @@ const LINKED = {
   maxBytes: MIB,
   deadline: USUAL,
 } as const;
+const REBOOT_DEADLINE = { answerMs: 5 * SECOND, silenceMs: 5 * SECOND };
 const TRASH = { callers: 'peers', result: { json: anything }, errors: 'Status', deadline: USUAL } as const;
 const WORKER = { ...TRASH, callers: 'administrators' } as const;
 
@@ -240,6 +241,34 @@ export const NODE_METHODS = {
     ...LINKED,
     route: 'POST /skein/v1/linked-images/pull',
     parameters: { namespace: text, reference: text, pullSecrets: listOf(text) },
+  },
+
+  'reboot.state': {
+    callers: 'peers',
+    route: 'GET /skein/v1/reboot',
+    parameters: {},
+    result: {
+      json: record({
+        boot: name,
+        nowMs: number,
+        /** Why the agent must not reboot its machine. */
+        refusal: optional(text),
+        /** The last round for which this agent has run the command. */
+        attempt: optional(record({ round: text, failure: optional(text) })),
+        /** Present while the machine needs a reboot and its window is open. */
+        due: optional(record({ allowDowntime: flag })),
+      }),
+    },
+    deadline: REBOOT_DEADLINE,
+  },
+  /** `answeredMs` is the `nowMs` of a recent answer to `reboot.state`. */
+  'reboot.start': {
+    callers: 'peers',
+    route: 'POST /skein/v1/reboot',
+    parameters: { boot: name, round: name, answeredMs: number },
+    body: 'json',
+    result: { json: anything },
+    deadline: REBOOT_DEADLINE,
   },
 
   // The methods below are called for a user, by an API server that forwards the request.

@@ -33,6 +33,9 @@ const PLACEHOLDERS: Readonly<Record<string, string>> = {
   clusterCidr: 'cidr',
   serviceCidr: 'cidr',
   clusterDomain: 'domain',
+  rebootCommand: 'command',
+  rebootWindow: 'window',
+  rebootRequiredFile: 'file',
 };
 
 /** Defaults that depend on the machine. */

@@ -15,6 +15,7 @@ import type { UpgradeState } from '../../installation/upgrade.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
+import { whileMarked } from '../maintenance-mark.js';
 import { connectToPeer, connectToWorker } from '../peer-client.js';
 import { progress } from '../service.js';
 
@@ -88,9 +89,13 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
   }
   /** Archive to the peer that has it. */
   const sources = new Map<string, string>();
+  const upgradeOne = (target: Target) =>
+    whileMarked(client, { node: target.name, reason: 'upgrade', limitMs: 2 * PEER_LIMIT_MS }, context, () =>
+      upgradePeer(target, archives, sources, context),
+    );
   for (const { name } of peers) {
     const peer = clients.get(name);
-    if (peer) await upgradePeer({ name, client: peer, size: peers.length }, archives, sources, context);
+    if (peer) await upgradeOne({ name, client: peer, size: peers.length });
   }
   const witnesses = status.peers.flatMap(({ name, witness }) => (witness ? [name] : []));
   say(`all peers run the new build${witnesses.length > 0 ? `; install it on ${witnesses.join(', ')} by hand` : ''}`);
@@ -101,7 +106,7 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
         const worker = await connectToWorker(name, flags, context);
         try {
           await checkPeer(name, worker, 'the remaining workers were not upgraded');
-          await upgradePeer({ name, client: worker }, archives, sources, context);
+          await upgradeOne({ name, client: worker });
         } finally {
           worker.close();
         }

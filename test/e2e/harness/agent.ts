@@ -18,7 +18,7 @@ export class Agent {
   toldAddress: boolean;
   readonly dataDir: string;
   /** Variables of its environment beside those of this process. */
-  readonly env: Record<string, string> = {};
+  readonly env: Record<string, string> = { SKEIN_REBOOT_COMMAND: 'false' };
   private child: ChildProcess | undefined;
 
   constructor(

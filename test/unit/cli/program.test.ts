@@ -55,6 +55,7 @@ Manage the cluster:
   token           Create, list and revoke join tokens
   peer            List, remove, promote and demote peers
   upgrade         Upgrade all peers and workers, with automatic rollback
+  reboot          Drain and reboot machines, one at a time
   rotate          Replace the cluster's keys
   kubeconfig      Print the kubeconfig of the administrator
   login           Sign in with an OIDC identity provider

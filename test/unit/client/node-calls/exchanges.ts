@@ -183,6 +183,16 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     request: framed('linked-images/pull', '{"namespace":"shop","reference":"web:1","pullSecrets":["é"]}'),
     ...answers('null'),
   },
+  'reboot.state': {
+    parameters: {},
+    request: { line: 'GET /skein/v1/reboot' },
+    ...answers('{"boot":"b1","nowMs":5,"attempt":{"round":"r1"},"due":{"allowDowntime":false}}'),
+  },
+  'reboot.start': {
+    parameters: { boot: 'b1', round: 'r1', answeredMs: 5 },
+    request: { line: 'POST /skein/v1/reboot', body: '{"boot":"b1","round":"r1","answeredMs":5}' },
+    ...answers('{}'),
+  },
   'trash.list': { parameters: {}, request: { line: 'GET /skein/v1/volume-trash' }, ...answers('{"items":[]}') },
   'trash.restore': {
     parameters: { id: 'data-1', ...CLAIM },

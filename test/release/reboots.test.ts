@@ -1,0 +1,207 @@
+/**
+ * `skein reboot` on real hosts. An agent's reboot command only creates a file, and the test plays the init system: it
+ * shuts that agent down, reboots its host in the lab and starts the agent again.
+ */
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Database } from '../../scripts/chaos.d/database.js';
+import { postgres } from '../../scripts/chaos.d/postgres.js';
+import type { Json } from '../e2e/harness/api.js';
+import { useCluster, type Cluster } from '../e2e/harness/cluster.js';
+import { run } from '../e2e/harness/command.js';
+import { describeGets, HttpLoad, type GetNote } from '../e2e/harness/http-load.js';
+import { commandLine, MAIN } from '../e2e/harness/program.js';
+import { eventually } from '../support/eventually.js';
+
+const site = (name: string, replicas: number) => `
+apiVersion: v1
+kind: Service
+metadata: { name: ${name} }
+spec: { selector: { app: ${name} }, ports: [{ port: 80 }] }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: ${name} }
+spec:
+  replicas: ${replicas}
+  selector: { matchLabels: { app: ${name} } }
+  template:
+    metadata: { labels: { app: ${name} } }
+    spec:
+      terminationGracePeriodSeconds: 4
+      containers:
+        - name: web
+          image: busybox:skein
+          command: [httpd, -f, -p, '80', -h, /www]
+          readinessProbe: { httpGet: { port: 80 }, periodSeconds: 1, timeoutSeconds: 5 }
+`;
+
+const fileOf = (cluster: Cluster, host: number, name: string) => join(cluster.logDir, `h${host}.${name}`);
+
+function giveHarmlessCommands(cluster: Cluster): void {
+  for (const { env, host } of cluster.agents) env['SKEIN_REBOOT_COMMAND'] = `touch ${fileOf(cluster, host, 'reboot')}`;
+}
+
+/** Runs the CLI outside the hosts. It asks the first peer, which reboots too. */
+function skein(cluster: Cluster, ...args: string[]) {
+  const [program, ...rest] = commandLine(MAIN, ...args, '--kubeconfig', cluster.kubeconfig);
+  return run(program, rest, { timeoutMs: 500_000 });
+}
+
+interface Hooks {
+  down?(host: number): Promise<void>;
+  up?(host: number): Promise<void>;
+}
+
+/** Reboots the hosts that ask for it until `work` ends. Resolves with its result and the hosts in their order. */
+async function withInit<T>(cluster: Cluster, work: Promise<T>, hooks: Hooks = {}) {
+  const ended = new AbortController();
+  const end = () => ended.abort();
+  work.then(end, end);
+  const asking = () => cluster.agents.filter(({ host }) => existsSync(fileOf(cluster, host, 'reboot')));
+  const order: number[] = [];
+  while (!ended.signal.aborted) {
+    const [agent] = asking();
+    if (!agent) {
+      await sleep(100);
+      continue;
+    }
+    order.push(agent.host);
+    await hooks.down?.(agent.host);
+    await agent.shutDown();
+    await cluster.lab.run('reboot', agent.host);
+    assert.deepEqual(asking(), [agent], 'one machine at a time');
+    await rm(fileOf(cluster, agent.host, 'reboot'));
+    await agent.start();
+    await hooks.up?.(agent.host);
+  }
+  return { result: await work, order };
+}
+
+const nodesAreClean = (cluster: Cluster) =>
+  eventually('no cordon, mark or failure is left', 30_000, async () => {
+    for (const { metadata, spec, status } of await (await cluster.api(1)).list('/api/v1/nodes')) {
+      const marks = Object.keys(metadata.annotations ?? {}).filter((key) => /reboot|maintenance/.test(key));
+      const conditions = status.conditions.filter(({ type }: Json) => type.startsWith('Reboot'));
+      assert.deepEqual([spec.unschedulable, marks, conditions], [undefined, [], []], metadata.name);
+    }
+    return true;
+  });
+
+describe('three machines that reboot in turn', function () {
+  this.timeout(900_000);
+  const cluster = useCluster(3, { agents: false });
+  const ending = new AbortController();
+  const database = new Database(cluster, postgres);
+  const sites = { web: 3 };
+  const loads = new Map<number, HttpLoad[]>();
+  const notes: GetNote[] = [];
+  const urls: string[] = [];
+  let writing: Promise<void> = Promise.resolve();
+
+  /** Each host is a client of the Services while it is up. */
+  async function startLoad(host: number): Promise<void> {
+    for (const url of urls) {
+      await eventually(`h${host} reaches ${url}`, 120_000, async () => {
+        return (await cluster.lab.exec(host, ['curl', '-sf', '-m', '2', url])).code === 0;
+      });
+    }
+    loads.set(
+      host,
+      urls.map((url) => new HttpLoad(cluster.lab, host, url, { perSecond: 10, timeoutMs: 5_000 })),
+    );
+  }
+
+  async function stopLoad(host: number): Promise<void> {
+    const running = loads.get(host) ?? [];
+    loads.delete(host);
+    notes.push(...(await Promise.all(running.map((load) => load.stop()))).flat());
+  }
+
+  before(async () => {
+    giveHarmlessCommands(cluster);
+    await cluster.startAgents();
+    const api = await cluster.api(1);
+    for (const [name, replicas] of Object.entries(sites)) {
+      await api.applyYaml(site(name, replicas));
+      urls.push(`http://${(await api.get(`/api/v1/namespaces/default/services/${name}`)).spec.clusterIP}/`);
+    }
+    await database.open(180_000);
+    writing = database.run(ending.signal);
+    for (const name of Object.keys(sites)) await cluster.rolledOut(1, 'default', name, 120_000);
+  });
+
+  // This runs before the lab goes down, which an `after` of this suite would not.
+  afterEach(async () => {
+    ending.abort();
+    await Promise.all([writing, ...[1, 2, 3].map(stopLoad)]);
+  });
+
+  it('fail no request to a stateless service and lose no commit', async () => {
+    await Promise.all([1, 2, 3].map(startLoad));
+    const rebooting = skein(cluster, 'reboot', '--all', '--yes');
+    const { result, order } = await withInit(cluster, rebooting, { down: stopLoad, up: startLoad });
+    await Promise.all([1, 2, 3].map(stopLoad));
+    notes.sort((a, b) => a.atMs - b.atMs);
+    console.log(`${result.stderr}${result.stdout}${describeGets(notes)}`);
+    assert.equal(result.code, 0, result.stderr);
+    assert.deepEqual(order.toSorted(), [1, 2, 3]);
+    assert.equal(result.stdout, `rebooted ${order.map((host) => `h${host}`).join(', ')}\n`);
+    assert.deepEqual([...new Set(notes.map(({ status }) => status))], [200], describeGets(notes));
+    cluster.closeConnections();
+    await database.settled(90_000);
+    await database.judge(performance.now(), false, 0);
+    assert.deepEqual(database.broken, []);
+    await nodesAreClean(cluster);
+  });
+});
+
+describe('one peer and a worker', function () {
+  this.timeout(400_000);
+  const cluster = useCluster(2, { agents: false });
+  const WORKER = 2;
+
+  before(async () => {
+    giveHarmlessCommands(cluster);
+    Object.assign(cluster.agent(WORKER).env, {
+      SKEIN_REBOOT_WINDOW: '00:00-24:00',
+      SKEIN_REBOOT_REQUIRED_FILE: fileOf(cluster, WORKER, 'required'),
+    });
+    await cluster.agent(1).start();
+    await cluster.ready(1);
+    await cluster.agent(WORKER).start('--join', await cluster.agent(1).createToken('--worker'));
+    await cluster.ready(WORKER);
+  });
+
+  it('reboots the worker in its window when an update needs it', async () => {
+    const required = fileOf(cluster, WORKER, 'required');
+    await writeFile(required, '');
+    const finished = eventually('the round has finished', 240_000, async () => {
+      return (await (await cluster.api(1)).get('/skein/v1/reboots')).round?.outcome === 'done';
+    });
+    const { order } = await withInit(cluster, finished, { down: () => rm(required) });
+    assert.deepEqual(order, [WORKER]);
+    const { stdout } = await skein(cluster, 'reboot', '--status');
+    assert.match(stdout, /^the automatic round of \S+ has finished\nrebooted: h2\n$/);
+    await nodesAreClean(cluster);
+  });
+
+  it('reboots the only peer only if the downtime is accepted', async () => {
+    const refused = await skein(cluster, 'reboot', 'h1', '--yes');
+    assert.equal(refused.code, 1);
+    assert.match(refused.stderr, /downtime:\n {2}the cluster serves no API while h1 is away\nAdd --allow-downtime/);
+    const { result, order } = await withInit(cluster, skein(cluster, 'reboot', 'h1', '--yes', '--allow-downtime'));
+    assert.deepEqual([result.stdout, order], ['rebooted h1\n', [1]], result.stderr);
+    cluster.closeConnections();
+    await nodesAreClean(cluster);
+  });
+
+  it('lets only an administrator ask', async () => {
+    const asUser = ['--as', 'someone', 'create', '--raw', '/skein/v1/reboots', '-f', '-'];
+    const { stderr } = await cluster.kubectl(1, asUser, { input: '{"nodes":["h2"]}' });
+    assert.match(stderr, /Forbidden/);
+  });
+});

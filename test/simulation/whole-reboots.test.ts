@@ -1,0 +1,68 @@
+/** Rounds of reboots on whole simulated agents, with the real scheduler, controllers and Eviction API. */
+import assert from 'node:assert/strict';
+import { inMaintenance } from '../../src/api/maintenance.js';
+import { REBOOT_FAILED } from '../../src/api/reboots.js';
+import { PODDISRUPTIONBUDGETS } from '../../src/api/resource.js';
+import { RebootWorld } from './reboot-world.js';
+
+describe('a round of reboots', function () {
+  this.timeout(120_000);
+  let world: RebootWorld;
+  const failures = () =>
+    world.nodes().flatMap(({ status }) => status?.conditions?.filter(({ type }) => type === REBOOT_FAILED) ?? []);
+
+  beforeEach(async () => {
+    world = new RebootWorld({ seed: 1, peers: 3 });
+    await world.open();
+  });
+  afterEach(() => {
+    for (const peer of world.sim.peers) peer.crash();
+  });
+
+  it('reboots each machine once while it is marked, and keeps a ready pod of each workload', async () => {
+    await world.deploy('web', 2);
+    const { round } = await world.sim.until(world.request({}));
+    const broken = new Set<string>();
+    world.sim.every(250, () => {
+      if (!world.sim.leader) return;
+      for (const app of ['web']) if (world.serving(app).length === 0) broken.add(`${app} has no ready pod`);
+      for (const node of world.nodes().filter(({ metadata }) => world.away.has(metadata.name ?? '')))
+        if (!inMaintenance(node, world.sim.clock.nowMs())) broken.add(`${node.metadata.name} is not marked`);
+    });
+    await world.untilEnded(300_000);
+    assert.deepEqual(world.rebooted, [round?.current?.node, ...(round?.pending ?? [])]);
+    assert.deepEqual([world.round()?.phase, world.cordoned(), world.problems, [...broken]], ['done', [], [], []]);
+  });
+
+  it('gives up a drain that a budget blocks, and lets no window start a round until that is dismissed', async () => {
+    const { sim } = world;
+    await world.deploy('web', 2);
+    const spec = { minAvailable: 2, selector: { matchLabels: { app: 'web' } } };
+    await sim.until(
+      world.client.create(PODDISRUPTIONBUDGETS, { metadata: { namespace: 'default', name: 'all' }, spec }),
+    );
+    const pods = world.serving('web');
+    const node = pods[0]?.spec?.nodeName ?? '';
+    await sim.until(world.request({ nodes: [node] }));
+    await world.runUntil('the budget is named', 20_000, () =>
+      /needs 2 healthy/.test(`${world.round()?.waitingFor[0]}`),
+    );
+    assert.deepEqual(world.cordoned(), [node]);
+    await assert.rejects(sim.until(world.request({})), /a round of reboots is in progress/);
+
+    world.cluster.skip(10 * 60_000);
+    await world.untilEnded(20_000);
+    await world.runUntil('the failure is reported', 5_000, () => failures().length > 0);
+    assert.deepEqual([failures()[0]?.status, failures()[0]?.reason, world.cordoned()], ['True', 'DrainBlocked', []]);
+    assert.match(failures()[0]?.message ?? '', /disruption budget all needs 2 healthy pods.*skein reboot --cancel/);
+    assert.deepEqual(world.serving('web'), pods);
+
+    const idle = sim.peers.find(({ id }) => pods.every((pod) => pod.spec?.nodeName !== id))?.id ?? '';
+    world.needing.add(idle);
+    await sim.clock.run(75_000);
+    assert.deepEqual(world.rebooted, []);
+    await sim.until(world.cancel());
+    await world.runUntil('the window reboots it', 30_000, () => world.rebooted.length > 0);
+    assert.deepEqual([world.rebooted, failures()], [[idle], []]);
+  });
+});

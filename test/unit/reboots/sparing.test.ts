@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict';
+import { formatMaintenance, MAINTENANCE } from '../../../src/api/maintenance.js';
+import type { ClusterState } from '../../../src/reboots/cluster-state.js';
+import { planDrain } from '../../../src/reboots/drain.js';
+import { sparing } from '../../../src/reboots/sparing.js';
+import { cluster, MINUTE, node, NOW, peers, pod, volume } from './states.js';
+
+const DB = pod('db', 'a', 'StatefulSet/db', { claim: 'data' });
+
+function objections(state: Partial<ClusterState>) {
+  const { blockers, copies, downtime } = sparing(cluster(state), 'a');
+  return [...blockers, ...copies, ...downtime.map((text) => `downtime: ${text}`)];
+}
+
+describe('whether a machine can be spared', () => {
+  for (const [names, expected] of Object.entries({
+    a: ['downtime: the cluster serves no API while a is away'],
+    'a b': ['downtime: the cluster has no majority while a is away'],
+    'a w': ['downtime: the cluster serves no API while a is away'],
+    'a b w': [],
+    'a b -w': ['peer w to return'],
+    'a b -c': ['peer c to return'],
+    'a b c -d': ['peer d to return'],
+    'a b c d -e': [],
+    'b -c': [],
+  }))
+    it(`follows the majority of the peers ${names}`, () =>
+      assert.deepEqual(objections({ peers: peers(names) }), expected));
+
+  it('waits for a node that is away on purpose, until its mark expires', () => {
+    const annotations = { [MAINTENANCE]: formatMaintenance({ reason: 'upgrade', until: NOW + MINUTE }) };
+    const nodes = [node('a'), node('b', { annotations })];
+    assert.deepEqual(objections({ nodes }), ['the upgrade of node b to end']);
+    assert.deepEqual(objections({ nodes, nowMs: NOW + MINUTE }), []);
+  });
+
+  it('calls a volume without copies downtime only while it is in use', () => {
+    assert.deepEqual(objections({ volumes: [volume('a')] }), []);
+    assert.deepEqual(objections({ volumes: [volume('b')], pods: [DB] }), []);
+    assert.deepEqual(objections({ volumes: [volume('a')], pods: [DB] }), [
+      'downtime: claim ns/data is in use, and its volume is only on a',
+    ]);
+  });
+
+  it('waits until another ready node has the data of a replicated volume', () => {
+    const waits = (state: Partial<ClusterState>) => sparing(cluster({ pods: [DB], ...state }), 'a').copies.length > 0;
+    const written = [volume('a', { copies: 'a,b' })];
+    assert.equal(waits({ volumes: written }), false);
+    assert.equal(waits({ volumes: [volume('a', { copies: 'a' })] }), true);
+    assert.equal(waits({ volumes: [volume('a', { copies: 'a,b', behind: 'b' })] }), true);
+    assert.equal(waits({ volumes: written, nodes: [node('a'), node('b', { isReady: false }), node('c')] }), true);
+    assert.equal(waits({ volumes: written, nodes: [node('a'), node('b', { cordoned: true }), node('c')] }), true);
+    assert.equal(waits({ volumes: [volume('b', { copies: 'a,b' })] }), false);
+    assert.equal(waits({ volumes: [volume('b', { copies: 'a,b', behind: 'b' })] }), true);
+  });
+});
+
+describe('the drain before a reboot', () => {
+  function drain(state: Partial<ClusterState>, elapsedMs = 0, allowDowntime = false) {
+    const whole = cluster(state);
+    const plan = planDrain(whole, sparing(whole, 'a'), { node: 'a', elapsedMs, allowDowntime, refusals: new Map() });
+    return { ...plan, evict: plan.evict.map(({ metadata }) => metadata.name) };
+  }
+  const web = (name: string, nodeName: string, options = {}) => pod(name, nodeName, 'ReplicaSet/web', options);
+  const isDrained = (state: Partial<ClusterState>) => drain(state).waitingFor.length === 0;
+
+  it('leaves the pods that nothing would replace elsewhere', () => {
+    assert.ok(
+      isDrained({ pods: [pod('bare', 'a', ''), pod('daemon', 'a', 'DaemonSet/d'), DB], volumes: [volume('a')] }),
+    );
+    assert.ok(isDrained({ pods: [web('w1', 'a')], nodes: [node('a'), node('b', { cordoned: true })] }));
+  });
+
+  it('takes one ready pod of a workload at a time, while its other pods are ready', () => {
+    assert.deepEqual(drain({ pods: [web('w1', 'a'), web('w2', 'a')] }).evict, ['w1']);
+    const pods = [web('w1', 'a', { ending: true }), web('w2', 'a'), web('w3', 'b', { isReady: false })];
+    assert.deepEqual(drain({ pods }).waitingFor, [
+      'pod ns/w1 to stop',
+      'the other pods of ReplicaSet ns/web to be ready',
+    ]);
+    assert.deepEqual(drain({ pods }, 9 * MINUTE).evict, []);
+    assert.deepEqual(drain({ pods }, 2 * MINUTE, true).evict, ['w2']);
+  });
+
+  it('makes do with one other ready pod after 2 minutes, and does not wait for a pod that is not ready', () => {
+    const state = { pods: [web('w1', 'a'), web('w2', 'b'), web('w3', 'a', { isReady: false })], replicasOf: () => 3 };
+    assert.deepEqual(drain(state).evict, ['w3']);
+    assert.deepEqual(drain(state, 2 * MINUTE).evict, ['w1', 'w3']);
+  });
+
+  it("lets a Job's pod finish for 5 minutes", () => {
+    const pods = [pod('job', 'a', 'Job/j')];
+    assert.deepEqual([drain({ pods }, 4 * MINUTE).evict, drain({ pods }, 5 * MINUTE).evict], [[], ['job']]);
+  });
+
+  it('waits for the final copy of a volume whose pod has left', () => {
+    const volumes = [volume('a', { copies: 'a,b' })];
+    assert.deepEqual(drain({ volumes, pods: [DB], replicasOf: () => 1 }).evict, ['db']);
+    assert.deepEqual(drain({ volumes }).waitingFor, ['the final copy of claim ns/data']);
+    assert.ok(isDrained({ volumes: [volume('a', { copies: 'a,b', isHeld: false })] }));
+    assert.ok(isDrained({ volumes, pods: [pod('bare', 'a', '', { claim: 'data' })] }));
+  });
+});
