@@ -3,8 +3,8 @@ import { useComputed } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import { useApp, useObjects } from './app.js';
 import { CLAIMS, DEPLOYMENTS, EVENTS, JOBS, NODES, PODS, SERVICES } from './kinds.js';
-import type { Trouble } from './model/trouble.js';
-import { troubles } from './model/troubles.js';
+import type { Trouble } from '../api/troubles/trouble.js';
+import { troubles } from '../api/troubles/troubles.js';
 
 /** The interval between checks for things that take too long. */
 const EVERY_MS = 5_000;

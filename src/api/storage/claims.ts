@@ -51,6 +51,11 @@ export const POOL_BYTES = 'volumes.skein.dev/pool-bytes';
 /** Holds a PersistentVolume of {@link SKEIN_DRIVER} until its machine has dealt with the data. */
 export const DATA_FINALIZER = 'volumes.skein.dev/data';
 
+/** A claim's condition: little of its volume is left. */
+export const NEARLY_FULL = 'skein.dev/NearlyFull';
+/** A claim's condition: the volume's file system refuses writes, as happens after a disk error. */
+export const READ_ONLY = 'skein.dev/ReadOnly';
+
 export const annotationOf = (
   { metadata }: DeepReadonly<PersistentVolume> | DeepReadonly<PersistentVolumeClaim>,
   name: string,

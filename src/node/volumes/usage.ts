@@ -8,7 +8,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Gauge, Metrics } from '../../base/metrics.js';
 import { keyOf } from '../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';
-import { boundVolumeOf, nodesOfVolume, SKEIN_DRIVER } from '../../api/storage/claims.js';
+import { boundVolumeOf, nodesOfVolume, SKEIN_DRIVER, NEARLY_FULL, READ_ONLY } from '../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { EventRecorder } from '../../client/event-recorder.js';
@@ -32,9 +32,6 @@ export interface VolumeUsageDeps {
   readonly otherUse?: (volume: PersistentVolume) => Promise<VolumeUse | undefined>;
 }
 
-export const NEARLY_FULL = 'skein.dev/NearlyFull';
-/** The volume's file system refuses writes, as happens after a disk error. */
-const READ_ONLY = 'skein.dev/ReadOnly';
 const REASONS: Readonly<Record<string, string>> = {
   [NEARLY_FULL]: 'VolumeNearlyFull',
   [READ_ONLY]: 'VolumeReadOnly',

@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useApp, useObjects } from '../app.js';
 import { NODES, PODS } from '../kinds.js';
-import type { Trouble } from '../model/trouble.js';
+import type { Trouble } from '../../api/troubles/trouble.js';
 import { LastLogLines } from '../parts/last-log-lines.js';
 import { Age } from '../parts/small.js';
 import { placeOf } from '../places.js';

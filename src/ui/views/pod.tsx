@@ -4,10 +4,10 @@ import type { Container, ContainerStatus, Pod } from '../../api/types/core-v1.js
 import { useApp, useObjects } from '../app.js';
 import { EVENTS, PODS } from '../kinds.js';
 import { pathOf } from '../model/kinds.js';
-import { workloadOf } from '../model/owner.js';
+import { workloadOf } from '../../api/troubles/owner.js';
 import { podState, type Tone } from '../model/pod-state.js';
-import { podTrouble } from '../model/pod-trouble.js';
-import { byUid } from '../model/troubles.js';
+import { podTrouble } from '../../api/troubles/pod-trouble.js';
+import { byUid } from '../../api/troubles/troubles.js';
 import type { LogSource } from '../net/log-merge.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';

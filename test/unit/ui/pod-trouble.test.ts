@@ -1,8 +1,8 @@
 /** What the dashboard says is wrong: the reason in words and the way out. */
 import assert from 'node:assert/strict';
 import type { Pod, PodStatus } from '../../../src/api/types/core-v1.js';
-import { podTrouble } from '../../../src/ui/model/pod-trouble.js';
-import { troubles } from '../../../src/ui/model/troubles.js';
+import { podTrouble } from '../../../src/api/troubles/pod-trouble.js';
+import { troubles } from '../../../src/api/troubles/troubles.js';
 
 const NOW = Date.parse('2026-01-31T12:00:00Z');
 const ago = (seconds: number) => new Date(NOW - seconds * 1000).toISOString();

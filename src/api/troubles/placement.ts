@@ -2,7 +2,7 @@
  * Why the scheduler cannot be scheduled, from its words: `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were
  * unschedulable.`
  */
-import type { Pod } from '../../api/types/core-v1.js';
+import type { Pod } from '../types/core-v1.js';
 
 interface Reason {
   readonly sign: RegExp;

@@ -1,5 +1,5 @@
 /** The workload that people know a pod by. */
-import type { Pod } from '../../api/types/core-v1.js';
+import type { Pod } from '../types/core-v1.js';
 
 export interface Workload {
   readonly kind: string;

@@ -2,7 +2,7 @@
  * What keeps one pod from doing its work. Pure: judged at the time that is given, so that what just began is no trouble
  * yet.
  */
-import type { Container, ContainerStatus, Event, Pod } from '../../api/types/core-v1.js';
+import type { Container, ContainerStatus, Event, Pod } from '../types/core-v1.js';
 import { endText, endWayOut } from './exit-code.js';
 import { placementFinding } from './placement.js';
 import { timeOf, type Finding } from './trouble.js';
@@ -36,6 +36,7 @@ export function podTrouble(pod: Pod, warnings: readonly Event[], nowMs: number):
       said: scheduled.message,
       sinceMs: timeOf(scheduled.lastTransitionTime),
       tone: 'bad',
+      isWait: true,
     };
   const containers = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
   const statuses = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
@@ -153,7 +154,7 @@ function slow({ metadata, status }: Pod, warnings: readonly Event[], nowMs: numb
   const sinceMs = timeOf(ready?.lastTransitionTime ?? metadata.creationTimestamp) ?? nowMs;
   if (ready?.status === 'True' || nowMs - sinceMs < PATIENCE_MS) return undefined;
   const [last] = warnings;
-  const common = { said: last?.message, sinceMs };
+  const common = { said: last?.message, sinceMs, isWait: true } as const;
   if (status?.phase === 'Running')
     return {
       what: 'runs, but is not ready',

@@ -1,5 +1,4 @@
 /** What is wrong: in words, with the reason and the way out. */
-import type { Tone } from './pod-state.js';
 
 export interface Finding {
   /** What happens, as the end of a sentence that begins with a name: `cannot pull its image`. */
@@ -12,7 +11,9 @@ export interface Finding {
   /** The container whose last log lines may show the cause, and whether they are from its previous run. */
   readonly spoke?: { readonly container: string; readonly before: boolean } | undefined;
   /** `busy`: it may pass by itself. */
-  readonly tone: Extract<Tone, 'bad' | 'busy'>;
+  readonly tone: 'bad' | 'busy';
+  /** The pod shows no failure and only waits, as new pods do for a while. */
+  readonly isWait?: true;
 }
 
 export interface Subject {

@@ -1,5 +1,5 @@
 /** Explains how a container terminated. */
-import type { ContainerStateTerminated } from '../../api/types/core-v1.js';
+import type { ContainerStateTerminated } from '../types/core-v1.js';
 
 const CODES: Readonly<Record<number, string>> = {
   0: 'exited successfully, but is expected to keep running',

@@ -1,9 +1,15 @@
-/** All problems in what is shown, the worst first: those of pods by workload, and those that no pod reports. */
-import type { Deployment } from '../../api/types/apps-v1.js';
-import type { Job } from '../../api/types/batch-v1.js';
-import type { Event, Node, PersistentVolumeClaim, Pod, Service } from '../../api/types/core-v1.js';
+/**
+ * All problems in the given objects, the worst first: those of pods by workload, and those that no pod reports. The
+ * dashboard shows them and alerts send them. Pure, and linear in the number of objects.
+ */
+import { NEARLY_FULL, READ_ONLY } from '../storage/claims.js';
+import type { Deployment } from '../types/apps-v1.js';
+import type { Job } from '../types/batch-v1.js';
+import type { Event, Node, PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
+import { nodeTroubles } from './node-troubles.js';
 import { workloadOf } from './owner.js';
 import { podTrouble } from './pod-trouble.js';
+import { podSelection } from './selection.js';
 import { timeOf, type Finding, type Subject, type Trouble } from './trouble.js';
 
 export interface Seen {
@@ -17,13 +23,13 @@ export interface Seen {
   readonly warnings: readonly Event[];
 }
 
-const lastMs = ({ lastTimestamp, eventTime, metadata }: Event) =>
+export const lastSeenMs = ({ lastTimestamp, eventTime, metadata }: Event) =>
   timeOf(lastTimestamp ?? eventTime ?? metadata.creationTimestamp) ?? 0;
 
 /** Events by the uid of what they are about, the newest first. */
 export function byUid(events: readonly Event[]): ReadonlyMap<string, readonly Event[]> {
   const found = new Map<string, Event[]>();
-  for (const event of events.toSorted((a, b) => lastMs(b) - lastMs(a))) {
+  for (const event of events.toSorted((a, b) => lastSeenMs(b) - lastSeenMs(a))) {
     const uid = event.involvedObject.uid ?? '';
     const list = found.get(uid);
     if (list) list.push(event);
@@ -46,11 +52,12 @@ export function troubles(seen: Seen, nowMs: number): Trouble[] {
   const pods = seen.pods.filter(({ metadata }) => !skipped.has(metadata.uid));
   const ofPods = [...quarantines.map(quarantineTrouble), ...podTroubles(pods, events, nowMs)];
   const known = new Set(ofPods.map(({ about }) => `${about.kind}/${about.namespace}/${about.name}`));
+  const selects = podSelection(seen.pods);
   const others = [
-    ...seen.nodes.flatMap((node) => about(subject('Node', node), nodeTrouble(node))),
+    ...seen.nodes.flatMap((node) => about(subject('Node', node), nodeTroubles(node)[0])),
     ...seen.deployments.flatMap((one) => about(subject('Deployment', one), deploymentTrouble(one))),
     ...seen.jobs.flatMap((one) => about(subject('Job', one), jobTrouble(one))),
-    ...seen.services.flatMap((one) => about(subject('Service', one), serviceTrouble(one, seen.pods, nowMs))),
+    ...seen.services.flatMap((one) => about(subject('Service', one), serviceTrouble(one, selects, nowMs))),
     ...seen.claims.flatMap((one) =>
       about(subject('PersistentVolumeClaim', one), claimTrouble(one, events.get(one.metadata.uid ?? '') ?? [])),
     ),
@@ -89,46 +96,6 @@ function quarantineTrouble({ involvedObject, message, firstTimestamp }: Event): 
     said: message,
     sinceMs: timeOf(firstTimestamp),
     tone: 'bad',
-  };
-}
-
-const PRESSURES: Readonly<Record<string, readonly [what: string, wayOut: string]>> = {
-  MemoryPressure: ['has memory pressure', 'Give pods limits, move some elsewhere, or add memory.'],
-  DiskPressure: ['has disk pressure', 'Remove what is not needed from its disks.'],
-  PIDPressure: ['has PID pressure', 'Look for a pod that keeps forking.'],
-  'skein.dev/StoreDamaged': ['found its store damaged', 'Check its disk; `skein status` reports what was salvaged.'],
-  'skein.dev/Minority': [
-    'is in a partition without a majority',
-    'Bring the missing machines back; gone for good: `skein peer remove NAME`.',
-  ],
-};
-
-function nodeTrouble({ metadata, spec, status }: Node): Finding | undefined {
-  const conditions = status?.conditions ?? [];
-  const ready = conditions.find(({ type }) => type === 'Ready');
-  if (ready?.status !== 'True')
-    return {
-      what: ready?.status === 'Unknown' ? 'does not answer' : 'is not ready',
-      why:
-        ready?.status === 'Unknown'
-          ? 'The machine is off, its agent has stopped, or the network to it is cut. Its pods are replaced elsewhere.'
-          : (ready?.message ?? 'Its agent has not reported a status yet.'),
-      wayOut: `Bring it back. Gone for good: \`skein peer remove ${metadata.name ?? ''}\`.`,
-      said: ready?.message,
-      sinceMs: timeOf(ready?.lastTransitionTime),
-      tone: 'bad',
-    };
-  for (const { type, status: is, message, lastTransitionTime } of conditions) {
-    const [what, wayOut] = PRESSURES[type] ?? [];
-    if (is !== 'True' || what === undefined || wayOut === undefined) continue;
-    return { what, why: message ?? type, wayOut, sinceMs: timeOf(lastTransitionTime), tone: 'bad' };
-  }
-  if (!spec?.unschedulable) return undefined;
-  return {
-    what: 'takes no new pods',
-    why: 'Somebody cordoned it.',
-    wayOut: 'Uncordon it when the work there is done.',
-    tone: 'busy',
   };
 }
 
@@ -176,7 +143,11 @@ function jobTrouble({ status }: Job): Finding | undefined {
 /** What a Service may wait for. */
 const SERVICE_PATIENCE_MS = 30_000;
 
-function serviceTrouble({ metadata, spec, status }: Service, pods: readonly Pod[], nowMs: number): Finding | undefined {
+function serviceTrouble(
+  { metadata, spec, status }: Service,
+  selects: ReturnType<typeof podSelection>,
+  nowMs: number,
+): Finding | undefined {
   const sinceMs = timeOf(metadata.creationTimestamp) ?? nowMs;
   if (nowMs - sinceMs < SERVICE_PATIENCE_MS) return undefined;
   if (spec?.type === 'LoadBalancer' && !status?.loadBalancer?.ingress?.length)
@@ -189,13 +160,8 @@ function serviceTrouble({ metadata, spec, status }: Service, pods: readonly Pod[
     };
   const selector = Object.entries(spec?.selector ?? {});
   if (selector.length === 0 || spec?.type === 'ExternalName') return undefined;
-  const behind = pods.some(
-    (pod) =>
-      pod.metadata.namespace === metadata.namespace &&
-      selector.every(([key, value]) => pod.metadata.labels?.[key] === value),
-  );
   // Pods that are not ready report the reason themselves.
-  if (behind) return undefined;
+  if (selects(metadata.namespace ?? '', selector)) return undefined;
   return {
     what: 'leads nowhere',
     why: `No pod has the labels that it selects: ${selector.map(([key, value]) => `${key}=${value}`).join(', ')}.`,
@@ -210,7 +176,8 @@ function claimTrouble(
   events: readonly Event[],
 ): Finding | undefined {
   const [last] = events;
-  if (status?.phase === 'Bound' || (status?.phase === 'Pending' && !last)) return undefined;
+  if (status?.phase === 'Bound') return boundClaimTrouble(status);
+  if (status?.phase === 'Pending' && !last) return undefined;
   return {
     what: status?.phase === 'Lost' ? 'has lost its volume' : 'gets no volume',
     why: last ? 'No volume could be provisioned for it.' : 'The volume that it was bound to is gone.',
@@ -219,4 +186,19 @@ function claimTrouble(
     sinceMs: timeOf(metadata.creationTimestamp),
     tone: 'bad',
   };
+}
+
+/** The worse condition comes first. */
+const CLAIM_CONDITIONS = [
+  [READ_ONLY, 'is read-only', 'Check the disk of its node, and free space there.'],
+  [NEARLY_FULL, 'is nearly full', 'Delete data, raise the size of the claim, or add disk space to its node.'],
+] as const;
+
+function boundClaimTrouble({ conditions = [] }: NonNullable<PersistentVolumeClaim['status']>): Finding | undefined {
+  for (const [wanted, what, wayOut] of CLAIM_CONDITIONS) {
+    const found = conditions.find(({ type, status }) => type === wanted && status === 'True');
+    if (found)
+      return { what, why: found.message ?? wanted, wayOut, sinceMs: timeOf(found.lastTransitionTime), tone: 'bad' };
+  }
+  return undefined;
 }
