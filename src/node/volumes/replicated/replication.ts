@@ -93,6 +93,10 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
         const text = `Node ${node} stopped the containers that use volume ${volume}, because ${why}.`;
         warnClaim(deps.events, volumes.get('', volume), 'VolumeFenced', text);
       },
+      onFailedOver: (volume, from) => {
+        const text = `Node ${node} continues from its copy. What node ${from} wrote after that copy is missing.`;
+        warnClaim(deps.events, volumes.get('', volume), 'VolumeFailedOver', text);
+      },
       onRenewed: (volume, forMs) => guard.hold(volume, forMs),
       ensureDeadline: (volume, forMs) => guard.ensureDeadline(volume, forMs),
       onReleased: (volume) => guard.release(volume),

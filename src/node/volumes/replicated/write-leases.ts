@@ -42,6 +42,8 @@ export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps {
   readonly discard: (volume: string, from: SnapshotNumber) => Promise<void>;
   /** Makes the volume from a snapshot. */
   readonly restore: (volume: string, from: SnapshotNumber) => Promise<void>;
+  /** This node took the volume without the final copy of the node that had it. */
+  readonly onFailedOver?: (volume: string, from: string) => void;
 }
 
 /** A pod waits here for a volume that is about to be free, rather than to come back later each time. */
@@ -209,6 +211,8 @@ export class WriteLeases implements Service {
     const askedMs = this.deps.clock.monotonicMs();
     const written = await this.writer.hold(volume, lease, { term, lineage, least, isUnfenced: false });
     if (written) await this.track(volume, written).taken(askedMs, local.isShared === true);
+    const last = lastHolderOf(lease) ?? this.node;
+    if (written && last !== this.node && least?.term === term) this.deps.onFailedOver?.(volume, last);
     return written !== undefined;
   }
 
