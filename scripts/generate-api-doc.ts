@@ -6,6 +6,7 @@
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { createAdminApi } from '../src/admin/routes.js';
+import { alertRoutes } from '../src/alerts/feature.js';
 import { BACKUP_DEFINITIONS } from '../src/api/backups/definitions.js';
 import { apiVersionOf } from '../src/api/resource.js';
 import { KindRegistry } from '../src/api/schema/registry.js';
@@ -66,6 +67,8 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'DELETE reboots': ['cancels the round, and dismisses failed reboots'],
   'GET rotation': ['the state of a [key rotation](rotate-keys.md)'],
   'POST rotation': ['starts or directs a key rotation'],
+  'GET alerts': ['the receivers of [alerts](alerts.md), without their URLs, and the alerts that are firing'],
+  'POST alerts/test': ['sends a test message to all receivers, or to the one that `receiver` names'],
   'GET chaos': ['what `skein chaos` may do to that peer'],
   'POST chaos': ['kills, pauses or isolates that peer; 403 unless it runs with `--chaos`'],
   'GET links': ['lists [links](links.md)'],
@@ -124,9 +127,15 @@ function routeRow(route: Route): string[] {
 function routeTable(): string {
   // Only the handlers use the dependencies, and none is called.
   const unused = {} as never;
-  const ofFeatures = [backupRoutes, linkRoutes, rebootRoutes, registryRoutes, rotationRoutes, workerRoutes].flatMap(
-    (routesOf) => routesOf(unused, unused),
-  );
+  const ofFeatures = [
+    alertRoutes,
+    backupRoutes,
+    linkRoutes,
+    rebootRoutes,
+    registryRoutes,
+    rotationRoutes,
+    workerRoutes,
+  ].flatMap((routesOf) => routesOf(unused, unused));
   const { routes } = createAdminApi(unused, { routes: ofFeatures });
   const stale = Object.keys(ROUTE_TEXTS).filter((key) => !routes.some((route) => keyOf(route) === key));
   if (stale.length > 0) throw new Error(`scripts/generate-api-doc.ts describes missing routes: ${stale.join(', ')}`);

@@ -1,4 +1,5 @@
 /** The optional features of a full peer (ADR 54). Those that run on every node are listed in `node.ts`. */
+import { createAlerts } from '../alerts/feature.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createBackups } from '../backups/feature.js';
 import { combineFeatures } from '../feature/feature.js';
@@ -52,9 +53,10 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   });
   const shutdown = createShutdown(base, { mesh, replica });
   const reboots = createReboots({ ...base, replica, calls: servers.calls });
+  const alerts = createAlerts({ ...base, replica, fresh: () => reads.fresh(undefined), nodeName, clusterId });
 
   return {
-    ...combineFeatures([rotation, workers, registry, backups, federation, shutdown, reboots]),
+    ...combineFeatures([rotation, workers, registry, backups, federation, shutdown, reboots, alerts]),
     /** What a join depends on. */
     joins: { rotation, workers: { exist: () => directory.size > 0, refusal: () => workers.refusal() } },
     /** What this peer's node depends on. */

@@ -82,6 +82,11 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       load: () => import('./commands/upgrade.js'),
     },
     { name: 'reboot', summary: 'Drain and reboot machines, one at a time', load: () => import('./commands/reboot.js') },
+    {
+      name: 'alerts',
+      summary: 'Send problems to a webhook, a chat or by mail',
+      load: () => import('./commands/alerts.js'),
+    },
     { name: 'rotate', summary: "Replace the cluster's keys", load: () => import('./commands/rotate.js') },
     {
       name: 'kubeconfig',

@@ -12,6 +12,8 @@ import { keyString, type ObjectReader, type StoreEvent } from './object-store.js
 export interface ObservedResource {
   readonly group: string;
   readonly resource: string;
+  /** All namespaces by default. */
+  readonly namespace?: string;
   /** The complete state; what was known before is void. */
   reset(objects: readonly KubeObject[]): void;
   /** Delivers one subsequent change. */
@@ -43,9 +45,9 @@ export class ResourceObserver implements Service {
 
   private follow(followed: ObservedResource): void {
     if (this.stopped) return;
-    const { group, resource } = followed;
-    this.reset(followed, this.store.list(group, resource));
-    const cancel = this.store.watch(group, resource, undefined, this.store.revision, {
+    const { group, resource, namespace } = followed;
+    this.reset(followed, this.store.list(group, resource, namespace));
+    const cancel = this.store.watch(group, resource, namespace, this.store.revision, {
       onEvents: (events) => {
         for (const event of events) this.change(followed, event);
       },

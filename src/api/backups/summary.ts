@@ -22,7 +22,7 @@ export const healthOf = ({ metadata, spec, status = {} }: BackupSchedule): Backu
   lastResult: status.lastRun?.result,
 });
 
-function scheduleWarnings({ metadata, spec, status = {} }: BackupSchedule, nowMs: number): string[] {
+export function scheduleWarnings({ metadata, spec, status = {} }: BackupSchedule, nowMs: number): string[] {
   const { invalid, lastRun, lastTrial, nextTime, retentionFailure } = status;
   if (spec.suspend) return [`it is suspended: run \`skein backup schedule ${metadata.name} --resume\``];
   const isRunning = lastRun?.result === 'Running' || lastTrial?.result === 'Running';

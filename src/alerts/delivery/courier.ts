@@ -1,0 +1,143 @@
+/**
+ * Delivers to one receiver. Each group of the cluster has a lane of its own, and all namespaces share one. A lane has
+ * one attempt in progress and its own back-off, so neither a slow receiver nor a busy namespace delays anything else.
+ */
+import type { Receiver } from '../../api/alerts/receiver.js';
+import { backoffMs } from '../../base/backoff.js';
+import { withTimeout, type Clock } from '../../base/clock.js';
+import { groupBy } from '../../base/group-by.js';
+import type { Logger } from '../../base/log.js';
+import type { Batch } from '../ledger/due.js';
+import { isClusterGroup, MINUTE_MS } from '../rules/problem.js';
+import { DeliveryError, deliveryError } from './failure.js';
+import type { Message } from './message.js';
+import type { Transport } from './transport.js';
+
+export const TIMEOUT_MS = 15_000;
+const BACKOFF = { baseMs: 5_000, maxMs: 5 * MINUTE_MS };
+/** A little under a minute, because the next check comes up to its interval later. */
+const HEARTBEAT_MS = 55_000;
+/** The messages of all namespaces together: a burst, and then one at this interval. */
+const BURST = 10;
+const REFILL_MS = MINUTE_MS;
+
+const MAX_FAILED_GROUPS = 200;
+
+const NAMESPACES = 'namespaces';
+const HEARTBEAT: Batch = { group: 'cluster', firing: [], resolved: [], hasNews: false };
+
+interface Wire {
+  readonly clock: Clock;
+  readonly transport: Transport;
+}
+
+/** Returns why the attempt failed, or undefined. */
+export function attempt(
+  { clock, transport }: Wire,
+  receiver: Receiver,
+  message: Message,
+  stop?: AbortSignal,
+): Promise<DeliveryError | undefined> {
+  return withTimeout(clock, TIMEOUT_MS, async (late) => {
+    const ended = new AbortController();
+    const end = () => ended.abort();
+    for (const signal of [late, stop]) signal?.addEventListener('abort', end);
+    try {
+      await transport(receiver, message, ended.signal);
+      return undefined;
+    } catch (error) {
+      return late.aborted ? new DeliveryError(`it did not answer in ${TIMEOUT_MS / 1000} s`) : deliveryError(error);
+    } finally {
+      stop?.removeEventListener('abort', end);
+    }
+  });
+}
+
+export interface Outbox {
+  due(): readonly Batch[];
+  messageOf(batch: Batch): Message;
+  onDelivered(batch: Batch): void;
+  onAttempted(): void;
+}
+
+interface Lane {
+  isBusy: boolean;
+  /** On the monotonic clock. */
+  nextMs: number;
+  failures: number;
+  failure?: DeliveryError | undefined;
+  /** The groups whose last attempt failed, the latest last. They go after the others. */
+  failed: readonly string[];
+}
+
+export class Courier {
+  private readonly lanes = new Map<string, Lane>();
+  private readonly stopped = new AbortController();
+  /** The time at which the whole burst of the namespaces is available again. */
+  private refilledMs = -Infinity;
+
+  constructor(
+    private readonly deps: Wire & { readonly log: Logger },
+    private readonly receiver: Receiver,
+    private readonly outbox: Outbox,
+  ) {}
+
+  /** Why a message that is still due could not be delivered. */
+  get failure(): string | undefined {
+    return [...this.lanes.values()].find(({ failure }) => failure)?.failure?.message;
+  }
+
+  /** Begins the attempts that are due, and does not wait for them. */
+  dispatch(): void {
+    const nowMs = this.deps.clock.monotonicMs();
+    const isHeartbeat = this.receiver.type === 'heartbeat';
+    const due = groupBy(isHeartbeat ? [HEARTBEAT] : this.outbox.due(), ({ group }) =>
+      isClusterGroup(group) ? group : NAMESPACES,
+    );
+    for (const [name, { isBusy, failure }] of this.lanes)
+      if (!isBusy && !due.has(name) && !failure?.more.isPartial) this.lanes.delete(name);
+    for (const [name, batches] of due) {
+      const lane = this.lanes.get(name) ?? { isBusy: false, nextMs: nowMs, failures: 0, failed: [] };
+      this.lanes.set(name, lane);
+      if (lane.isBusy || nowMs < lane.nextMs || (name === NAMESPACES && !this.takeToken(nowMs))) continue;
+      const [batch] = batches.toSorted((a, b) => lane.failed.indexOf(a.group) - lane.failed.indexOf(b.group));
+      if (batch) void this.deliver(lane, batch, this.outbox.messageOf(batch));
+    }
+  }
+
+  stop(): void {
+    this.stopped.abort();
+  }
+
+  private takeToken(nowMs: number): boolean {
+    if (this.refilledMs - nowMs > (BURST - 1) * REFILL_MS) return false;
+    this.refilledMs = Math.max(this.refilledMs, nowMs) + REFILL_MS;
+    return true;
+  }
+
+  private async deliver(lane: Lane, batch: Batch, message: Message): Promise<void> {
+    const { clock, log } = this.deps;
+    const { name, type } = this.receiver;
+    const beganMs = clock.monotonicMs();
+    lane.isBusy = true;
+    const failure = await attempt(this.deps, this.receiver, message, this.stopped.signal);
+    if (this.stopped.signal.aborted) return;
+    if (failure && failure.message !== lane.failure?.message)
+      log.warn('an alert receiver fails', { receiver: name, why: failure.message });
+    const isDelivered = !failure || failure.more.isPartial === true;
+    lane.isBusy = false;
+    lane.failure = failure;
+    lane.failures = isDelivered ? 0 : lane.failures + 1;
+    const others = lane.failed.filter((group) => group !== batch.group);
+    lane.failed = isDelivered ? others : [...others, batch.group].slice(-MAX_FAILED_GROUPS);
+    if (type === 'heartbeat') lane.nextMs = beganMs + (isDelivered ? HEARTBEAT_MS : HEARTBEAT_MS / 2);
+    else if (isDelivered) {
+      log.info('sent alerts', { receiver: name, group: batch.group, alerts: message.items.length });
+      this.outbox.onDelivered(batch);
+    } else {
+      const askedMs = Math.min(failure.more.retryAfterMs ?? 0, BACKOFF.maxMs);
+      lane.nextMs = clock.monotonicMs() + Math.max(backoffMs(lane.failures, BACKOFF), askedMs);
+    }
+    this.outbox.onAttempted();
+  }
+}

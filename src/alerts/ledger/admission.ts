@@ -1,0 +1,61 @@
+/** Bounds the problems that are followed, so that no namespace crowds out another or the cluster. Pure. */
+import { groupBy } from '../../base/group-by.js';
+import { CLUSTER, isClusterGroup, problem, type Problem } from '../rules/problem.js';
+
+export const MAX_IN_CLUSTER_GROUP = 100;
+export const MAX_IN_NAMESPACE_GROUP = 20;
+/** Beyond this many problems of namespaces, a group gets only its first. */
+export const MAX_OF_NAMESPACES = 400;
+export const MAX_NAMESPACE_GROUPS = 200;
+
+const OVERFLOW = 'MoreProblems';
+const OTHERS = 'other-namespaces';
+
+/** Keeps all problems that are followed already. Those that do not fit become one problem for each group. */
+export function admit(problems: readonly Problem[], isFollowed: (key: string) => boolean): Problem[] {
+  const admitted: Problem[] = [];
+  const left: { readonly group: string; readonly problem: Problem }[] = [];
+  const sizes = new Map<string, number>();
+  let [ofNamespaces, namespaceGroups] = [0, 0];
+  for (const one of [...problems.filter(({ key }) => isFollowed(key)), ...problems.filter((p) => !isFollowed(p.key))]) {
+    const [size, isCluster] = [sizes.get(one.group) ?? 0, isClusterGroup(one.group)];
+    const fits = isCluster
+      ? size < MAX_IN_CLUSTER_GROUP
+      : size === 0
+        ? namespaceGroups < MAX_NAMESPACE_GROUPS
+        : size < MAX_IN_NAMESPACE_GROUP && ofNamespaces < MAX_OF_NAMESPACES;
+    if (!fits && !isFollowed(one.key)) {
+      left.push({ group: size === 0 ? OTHERS : one.group, problem: one });
+      continue;
+    }
+    admitted.push(one);
+    sizes.set(one.group, size + 1);
+    if (isCluster) continue;
+    ofNamespaces++;
+    if (size === 0) namespaceGroups++;
+  }
+  const summaries = [...groupBy(left, ({ group }) => group)].map(([group, rest]) =>
+    overflow(
+      group,
+      rest.map((one) => one.problem),
+    ),
+  );
+  return [...admitted, ...summaries];
+}
+
+function overflow(group: string, rest: readonly Problem[]): Problem {
+  const [first] = rest;
+  const namespace = group === OTHERS ? '' : (first?.about.namespace ?? '');
+  return problem(
+    group,
+    OVERFLOW,
+    namespace ? { kind: 'Namespace', namespace: '', name: namespace } : CLUSTER,
+    {
+      what: `has ${rest.length} more problems`,
+      why: `They are too many to list. One of them: ${first?.title}.`,
+      wayOut: 'The dashboard (`skein ui`) and the Events show them.',
+      tone: rest.some(({ severity }) => severity === 'critical') ? 'bad' : 'busy',
+    },
+    { key: `${OVERFLOW}/${group}`, afterMs: rest.reduce((least, { afterMs }) => Math.min(least, afterMs), Infinity) },
+  );
+}

@@ -1,0 +1,96 @@
+/** Certificates that expire: those that Ingresses and Gateways serve, and the cluster's CA. */
+import { X509Certificate } from 'node:crypto';
+import { GATEWAYS } from '../../api/gateway/resources.js';
+import type { KubeObject } from '../../api/object.js';
+import { CONFIGMAPS, INGRESSES, SECRETS } from '../../api/resource.js';
+import type { ConfigMap, Secret } from '../../api/types/core-v1.js';
+import type { Ingress } from '../../api/types/networking-v1.js';
+import { rfc3339 } from '../../base/clock.js';
+import { CLUSTER, MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
+
+const DAY_MS = 24 * 60 * MINUTE_MS;
+const SERVED_NOTICE_MS = 14 * DAY_MS;
+const CA_NOTICE_MS = 60 * DAY_MS;
+/** A short-lived certificate is reported in this last share of its life. Renewal is due when a third is left. */
+const LAST_SHARE = 1 / 5;
+/** How many new certificates of one namespace are parsed in one check; the others wait for the next. */
+const MAX_PARSED = 100;
+/** Only the first certificate of a chain is read, from at most this many characters. */
+const MAX_PEM_LENGTH = 32_768;
+
+interface Gateway extends KubeObject {
+  readonly spec?: {
+    readonly listeners?: readonly {
+      readonly tls?: { readonly certificateRefs?: readonly { readonly namespace?: string; readonly name: string }[] };
+    }[];
+  };
+}
+
+/** `null`: the text is no certificate. */
+type Validity = { readonly fromMs: number; readonly untilMs: number } | null;
+
+function validityOf(pem: string | Buffer): Validity {
+  try {
+    const { validFrom, validTo } = new X509Certificate(pem);
+    return { fromMs: Date.parse(validFrom), untilMs: Date.parse(validTo) };
+  } catch {
+    return null;
+  }
+}
+
+/** Returns the Secrets that listeners refer to, as `namespace/name`. */
+const servedSecrets = ({ list }: World) =>
+  new Set([
+    ...list<Ingress>(INGRESSES).flatMap(({ metadata, spec }) =>
+      (spec?.tls ?? []).map(({ secretName }) => `${metadata.namespace}/${secretName}`),
+    ),
+    ...list<Gateway>(GATEWAYS).flatMap(({ metadata, spec }) =>
+      (spec?.listeners ?? []).flatMap(({ tls }) =>
+        (tls?.certificateRefs ?? []).map(({ namespace = metadata.namespace, name }) => `${namespace}/${name}`),
+      ),
+    ),
+  ]);
+
+function expiry(validity: Validity | undefined, noticeMs: number, nowMs: number) {
+  if (!validity) return undefined;
+  const { fromMs, untilMs } = validity;
+  if (!(untilMs - nowMs < Math.min(noticeMs, (untilMs - fromMs) * LAST_SHARE))) return undefined;
+  const what = untilMs < nowMs ? 'has an expired certificate' : 'has a certificate that expires soon';
+  return { what, why: `The certificate is valid until ${rfc3339(untilMs)}.`, tone: 'bad' } as const;
+}
+
+/** Returns the rule, which parses each version of a Secret once. */
+export function certificateRule(): (world: World) => Problem[] {
+  let known = new Map<string, Validity>();
+  return (world) => {
+    const served = servedSecrets(world);
+    const [before, parsed] = [known, new Map<string, number>()];
+    known = new Map();
+    const found = (served.size === 0 ? [] : world.list<Secret>(SECRETS)).flatMap((secret) => {
+      const { namespace = '', name, uid, resourceVersion } = secret.metadata;
+      if (!served.has(`${namespace}/${name}`)) return [];
+      const version = `${uid}/${resourceVersion}`;
+      let validity = before.get(version);
+      if (validity === undefined) {
+        const count = parsed.get(namespace) ?? 0;
+        if (count >= MAX_PARSED) return [];
+        parsed.set(namespace, count + 1);
+        validity = validityOf(Buffer.from(secret.data?.['tls.crt']?.slice(0, MAX_PEM_LENGTH) ?? '', 'base64'));
+      }
+      known.set(version, validity);
+      const finding = expiry(validity, SERVED_NOTICE_MS, world.nowMs);
+      if (!finding) return [];
+      const wayOut = 'Replace it. If skein requests it by ACME, the Events of the Ingress or Gateway say what failed.';
+      const about = subjectOf('Secret', secret);
+      return problem(`certificates/${namespace}`, 'CertificateExpiring', about, { ...finding, wayOut });
+    });
+    return [...caProblems(world), ...found];
+  };
+}
+
+function caProblems({ list, nowMs }: World): Problem[] {
+  const root = list<ConfigMap>(CONFIGMAPS, 'kube-system').find(({ metadata }) => metadata.name === 'kube-root-ca.crt');
+  const finding = expiry(validityOf(root?.data?.['ca.crt'] ?? ''), CA_NOTICE_MS, nowMs);
+  const wayOut = 'Replace the CA with `skein rotate`.';
+  return finding ? [problem('cluster', 'CertificateExpiring', CLUSTER, { ...finding, wayOut })] : [];
+}

@@ -1,0 +1,61 @@
+/** Volumes without a current copy, and backups that fail or are overdue. Pure. */
+import { BACKUPSCHEDULES, type BackupSchedule } from '../../api/backups/resources.js';
+import { scheduleWarnings } from '../../api/backups/summary.js';
+import { isReady } from '../../api/readiness.js';
+import { LEASES, NODES, PERSISTENTVOLUMES } from '../../api/resource.js';
+import { nodesOfVolume, writeLeaseName } from '../../api/storage/claims.js';
+import { copyStateOf } from '../../api/storage/current-copies.js';
+import type { Lease } from '../../api/types/coordination-v1.js';
+import type { Node, PersistentVolume } from '../../api/types/core-v1.js';
+import { someOf } from '../text.js';
+import { MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
+
+/** The time that a new copy may take. */
+const COPY_MS = 5 * MINUTE_MS;
+/** A backup that runs for longer is overdue. */
+const BACKUP_MS = 24 * 60 * MINUTE_MS;
+
+export function copyProblems({ list }: World): Problem[] {
+  const leases = new Map(list<Lease>(LEASES, 'kube-system').map((lease) => [lease.metadata.name, lease]));
+  const ready = new Set(list<Node>(NODES).flatMap((node) => (isReady(node) ? [node.metadata.name] : [])));
+  return list<PersistentVolume>(PERSISTENTVOLUMES).flatMap((volume) => {
+    const lease = leases.get(writeLeaseName(volume.metadata.name ?? ''));
+    const state = copyStateOf(volume, lease, (node) => ready.has(node));
+    if (!state?.isReplicated || state.current.length > 0 || volume.status?.phase !== 'Bound') return [];
+    const { namespace = '', name = '' } = volume.spec?.claimRef ?? {};
+    const outdated = state.outdated.length > 0 ? ` Behind or not ready: ${someOf(state.outdated, 5)}.` : '';
+    return problem(
+      `volumes/${namespace}`,
+      'VolumeWithoutCopy',
+      { kind: 'PersistentVolumeClaim', namespace, name },
+      {
+        what: 'has no current copy',
+        why: `Only node ${state.writer} has its newest data.${outdated}`,
+        wayOut: 'Bring the other machines back, or add one that has room for the volume.',
+        tone: 'bad',
+      },
+      { afterMs: COPY_MS, isWait: true, dependsOn: [nodesOfVolume(volume)] },
+    );
+  });
+}
+
+export function backupProblems({ list, nowMs }: World): Problem[] {
+  return list<BackupSchedule>(BACKUPSCHEDULES).flatMap((schedule) => {
+    if (schedule.spec.suspend) return [];
+    const { lastRun, lastGoodTime = 'never' } = schedule.status ?? {};
+    const texts = scheduleWarnings(schedule, nowMs);
+    if (lastRun?.result === 'Running') {
+      // A new attempt does not end the problem; its success does.
+      if (lastRun.failures) texts.push('the last backup did not succeed, and the next one is running');
+      if (nowMs - Date.parse(lastRun.startTime) > BACKUP_MS)
+        texts.push(`the backup that began at ${lastRun.startTime} has not finished`);
+    }
+    if (texts.length === 0) return [];
+    return problem('backups', 'BackupProblem', subjectOf('BackupSchedule', schedule), {
+      what: 'is overdue or failing',
+      why: `Last complete backup: ${lastGoodTime}; ${texts.join('; ')}`,
+      wayOut: 'Check the target and the Events of the schedule; `skein status` shows its state.',
+      tone: 'bad',
+    });
+  });
+}

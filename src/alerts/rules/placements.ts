@@ -1,0 +1,27 @@
+/** Which nodes the pods and claims depend on. Pure. */
+import { PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
+import { claimNamesOf, nodesOfVolume } from '../../api/storage/claims.js';
+import type { PersistentVolume, Pod } from '../../api/types/core-v1.js';
+import type { World } from './problem.js';
+
+export interface Placements {
+  readonly pods: readonly Pod[];
+  /** The nodes that hold a claim's volume or a copy of it, by `namespace/name`. */
+  readonly claims: ReadonlyMap<string, readonly string[]>;
+}
+
+export function placementsOf({ list }: World): Placements {
+  const claims = new Map<string, readonly string[]>();
+  for (const volume of list<PersistentVolume>(PERSISTENTVOLUMES)) {
+    const claim = volume.spec?.claimRef;
+    if (claim && volume.status?.phase === 'Bound')
+      claims.set(`${claim.namespace}/${claim.name}`, nodesOfVolume(volume));
+  }
+  return { pods: list<Pod>(PODS), claims };
+}
+
+/** Returns the pod's own node and those of its volumes. */
+export const nodesOfPod = (pod: Pod, { claims }: Placements): string[] => [
+  ...(pod.spec?.nodeName ? [pod.spec.nodeName] : []),
+  ...claimNamesOf(pod).flatMap((name) => claims.get(`${pod.metadata.namespace}/${name}`) ?? []),
+];
