@@ -13,7 +13,7 @@ import { ResourceObserver } from '../store/resource-observer.js';
 import type { Transport } from './delivery/transport.js';
 import { alertWarnings, receiverSecrets, type AlertStore } from './stored.js';
 
-export interface AlertsDeps extends ComponentBase {
+export interface AlertsDeps extends Pick<ComponentBase, 'clock' | 'log'> {
   readonly replica: AlertStore;
   /** Resolves when the store has all writes that were acknowledged before. */
   readonly fresh: () => Promise<unknown>;
@@ -26,9 +26,19 @@ export interface AlertsDeps extends ComponentBase {
 /** The retry interval after the code could not be loaded, in milliseconds. */
 const RETRY_MS = 5_000;
 
-export const createAlerts = (deps: AlertsDeps): Feature => ({
+type Load = () => Promise<{
+  readonly Sender: new (deps: AlertsDeps & Pick<ControllerEnvironment, 'client'>) => Running;
+}>;
+
+interface Running {
+  check(): void;
+  stop(): void;
+}
+
+/** The simulator passes `load`, because an import takes real time. */
+export const createAlerts = (deps: AlertsDeps, load: Load = () => import('./sender.js')): Feature => ({
   routes: alertRoutes(deps),
-  whileElected: (term) => onDemand(deps, term),
+  whileElected: (term) => onDemand(deps, term, load),
   warnings: () => alertWarnings(deps.replica),
 });
 
@@ -46,16 +56,16 @@ export function alertRoutes(deps: AlertsDeps): Route[] {
 }
 
 /** Runs the sender while there is a receiver. */
-function onDemand(deps: AlertsDeps, term: ControllerEnvironment): Service {
+function onDemand(deps: AlertsDeps, term: ControllerEnvironment, load: Load): Service {
   const { replica, clock, log } = deps;
-  let sender: { check(): void; stop(): void } | undefined;
+  let sender: Running | undefined;
   let retry: Cancel | undefined;
   let work = Promise.resolve();
   let isStopped = false;
 
   async function settle(): Promise<void> {
     if (!sender && !isStopped && receiverSecrets(replica).length > 0) {
-      const { Sender } = await import('./sender.js');
+      const { Sender } = await load();
       sender = new Sender({ ...deps, client: term.client });
     }
     if (!isStopped && receiverSecrets(replica).length > 0) return sender?.check();

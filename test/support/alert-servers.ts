@@ -21,10 +21,12 @@ export interface Received {
   readonly body: string;
 }
 
+type Answer = (response: ServerResponse, request: Received) => unknown;
+
 export type WebhookServer = Awaited<ReturnType<typeof webhookServer>>;
 
 /** Records every request, and answers 200 unless `answer` does something else. */
-export async function webhookServer(answer = (response: ServerResponse, _: Received): unknown => response.end()) {
+export async function webhookServer(answer: Answer = (response) => response.end()) {
   const requests: Received[] = [];
   const server = createServer((request, response) => {
     const { method = '', url: path = '', headers } = request;

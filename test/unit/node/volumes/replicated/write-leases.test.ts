@@ -30,6 +30,7 @@ describe('the right to write to a volume', () => {
   /** What each boot has told its guard last. */
   const deadlines = new Map<string, number>();
   let stopped: string[];
+  let failovers: string[];
   let a: WriteLeases;
   let b: WriteLeases;
 
@@ -63,6 +64,7 @@ describe('the right to write to a volume', () => {
         isInEveryMajority: () => peers.length <= 2 && peers.includes(node),
         isRemoved: (name) => !peers.includes(name),
         onFenced: () => undefined,
+        onFailedOver: (_, from) => failovers.push(`${from} to ${node}`),
         ownerOf: () => undefined,
         isGone: (name) => gone.includes(name),
       },
@@ -87,6 +89,7 @@ describe('the right to write to a volume', () => {
     client = new MemoryClient({ clock, random: seededRandom(1) });
     gone = [];
     stopped = [];
+    failovers = [];
     peers = ['a', 'b', 'c'];
     diskOfA = new Map();
     [a, b] = [await machine('a', 'a', diskOfA), await machine('b')];
@@ -160,6 +163,19 @@ describe('the right to write to a volume', () => {
     const arrive = () => b.unlessMine('v', async () => void removals++);
     await Promise.all([arrive(), b.acquire('v'), arrive()]);
     assert.deepEqual([holder(), removals], ['b', 1]);
+  });
+
+  it('reports a failover', async () => {
+    await firstIsLost();
+    await b.acquire('v');
+    assert.deepEqual(failovers, ['a to b']);
+  });
+
+  it('reports no failover when it is handed over with the final copy', async () => {
+    await a.release('v', COPY);
+    await pass(500);
+    await b.acquire('v');
+    assert.deepEqual([holder(), failovers], ['b', []]);
   });
 
   const lease = () => client.all<Lease>(LEASES)[0] as Lease;
