@@ -25,7 +25,7 @@ export interface ShutdownParts {
   readonly kubelet: Pick<Kubelet, 'list' | 'running' | 'close' | 'suspend' | 'evict' | 'isAtRest'>;
   readonly registration: Pick<NodeRegistration, 'reportShutdown'>;
   readonly nodes: Pick<Informer<Node>, 'get' | 'list' | 'synced'>;
-  readonly volumes: Pick<NodeVolumes, 'leases'>;
+  readonly volumes: Pick<NodeVolumes, 'leases' | 'servesNfs'>;
   /** Undefined on a worker. */
   readonly roles: PeerRoles | undefined;
 }

@@ -73,7 +73,8 @@ export class Shutdown {
     this.note('these pods had not stopped', pods.filter((pod) => !kubelet.isAtRest(pod)).map(keyOf));
     await this.releaseVolumes(deadlines.end);
     await this.until(() => this.isTakenOver(), Math.min(this.elapsedMs + TAKEOVER_MS, deadlines.end));
-    await this.until(() => !this.isNeededForMajority(announcedMs), deadlines.end);
+    const changedMs = this.moved.volumes.size > 0 ? this.elapsedMs : announcedMs;
+    await this.until(() => !this.isNeededForMajority(changedMs), deadlines.end);
     for (const problem of this.problems) log.warn(`the shutdown is incomplete: ${problem}`);
     const { moved, elapsedMs } = this;
     log.info('ready for the shutdown', { pods: pods.length, moved: moved.pods.size, tookMs: Math.round(elapsedMs) });
@@ -149,7 +150,8 @@ export class Shutdown {
 
   /** The replicator sends the final copy of a volume that no pod uses, and then releases its Lease. */
   private async releaseVolumes(deadlineMs: number): Promise<void> {
-    const { leases } = this.parts.volumes;
+    const { leases, servesNfs } = this.parts.volumes;
+    await this.until(() => !servesNfs(), deadlineMs);
     const own = () =>
       [...leases.holders()].flatMap(([volume, node]) => (node === this.settings.nodeName ? volume : []));
     await this.until(() => !this.hasMajority || !own().some((volume) => leases.isHeld(volume)), deadlineMs);
@@ -169,12 +171,13 @@ export class Shutdown {
 
   /**
    * Leases change only with a majority. A node that shuts down too needs it to release its volumes, and any other needs
-   * one renewal to record that the copies on this machine are outdated.
+   * one more renewal: to record that the copies on this machine are outdated, or, as the other of two peers, that it
+   * keeps a volume without a majority.
    */
-  private isNeededForMajority(announcedMs: number): boolean {
+  private isNeededForMajority(changedMs: number): boolean {
     const { nodes, volumes, roles } = this.parts;
     if (!roles?.hasMajority()) return false;
-    const isFresh = this.elapsedMs - announcedMs < 2 * VOLUME_RENEW_MS;
+    const isFresh = this.elapsedMs - changedMs < 2 * VOLUME_RENEW_MS;
     return [...volumes.leases.holders().values()]
       .filter((holder) => holder !== this.settings.nodeName)
       .map((holder) => nodes.get('', holder))

@@ -191,6 +191,34 @@ describe('machines that shut down', function () {
     await leavesNoTrace();
   });
 
+  it('a load balancer address moves while the agent still runs, and a start of the agent cancels the shutdown', async () => {
+    const address = lab.address(200);
+    await kubectl(
+      '-n',
+      'kube-system',
+      'create',
+      'configmap',
+      'skein-address-pools',
+      `--from-literal=default=${address}-${address}`,
+    );
+    await kubectl('create', 'service', 'loadbalancer', 'writer', `--tcp=81:${PORT}`);
+    const holder = async () =>
+      (await read('/api/v1/namespaces/kube-system/configmaps/skein-address-holders')).data[address];
+    const has = async (host: number) => (await lab.exec(host, ['ip', '-o', 'address'])).stdout.includes(`${address}/`);
+    await until('a node has the address', async () => has(Number((await holder()).slice(1))));
+    const agent = cluster.agent(Number((await holder()).slice(1)));
+    const others = PEERS.filter((host) => host !== agent.host);
+    const stopped = agent.shutDown();
+    await until('another node has it', async () => (await Promise.all(others.map(has))).includes(true));
+    assert.ok(agent.running);
+    assert.equal(await stopped, 0);
+    await agent.start();
+    await cluster.ready(agent.host);
+    await writesGoOn();
+    assert.equal(writes.lost, 0);
+    await leavesNoTrace();
+  });
+
   it('all machines at once keep every write, and the same pod runs after the boot', async () => {
     await copyFollows();
     const { uid } = (await read(`${DEFAULT}/pods/writer-0`)).metadata;
@@ -222,5 +250,17 @@ describe('machines that shut down', function () {
     await cluster.agent(host).kill();
     await until('a write is missing', () => writes.lost > 0);
     console.log(`      the power cut lost ${writes.lost} acknowledged writes`);
+    await (await cluster.api(anyPeer())).call('DELETE', `/skein/v1/peers/h${host}?force=true`);
+  });
+
+  it('one of two peers hands over every write, and the other goes on alone', async () => {
+    await copyFollows();
+    const { lost } = writes;
+    await powerOff(await writerHost());
+    await writesGoOn();
+    const fencedAtMs = performance.now() + 12_000;
+    const containers = await lab.docker(anyPeer(), 'ps', '--quiet');
+    while (performance.now() < fencedAtMs) await writesGoOn();
+    assert.deepEqual([await lab.docker(anyPeer(), 'ps', '--quiet'), writes.lost], [containers, lost]);
   });
 });

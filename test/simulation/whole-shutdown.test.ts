@@ -73,7 +73,7 @@ describe('an orderly shutdown', function () {
     };
     return createNodeShutdown(
       { client, clock: life.clock, log: cluster.sim.logger(id) },
-      { ...node, roles, volumes: { leases } },
+      { ...node, roles, volumes: { leases, servesNfs: () => false } },
       { nodeName: id, shutdownSeconds: BUDGET_S, dataDir: '/' },
       {
         record,

@@ -45,6 +45,8 @@ export interface NodeVolumes {
     /** Whether this node may still write to the volume, and has therefore not been fenced. */
     isHeld(volume: string): boolean;
   };
+  /** Whether this node runs an NFS server for any volume. */
+  readonly servesNfs: () => boolean;
   /** The services, in start order. */
   readonly services: readonly Service[];
   readonly handlers: NodeHandlers;
@@ -137,6 +139,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     ],
     data: { ...known, stateOf: (volume) => stateOf(replicated, dataDir, volume) },
     leases: { holders: () => replicated.holders(), isHeld: (volume) => replicated.leases.holding().has(volume) },
+    servesNfs: nfs.isServing,
     use: (namespace, claim) => usage.of(namespace, claim),
     handlers: {
       ...transferHandlers(replicated, deps.clock),

@@ -6,6 +6,7 @@ import { ADDRESS_HOLDERS } from '../../api/address-holders.js';
 import { IPV6_NAME, IPV6_NAMESPACE } from '../../api/cluster-ipv6.js';
 import { FENCED, FENCING_NAMESPACE } from '../../api/federation/fencing.js';
 import type { KubeObject } from '../../api/object.js';
+import { isShuttingDown } from '../../api/maintenance.js';
 import { readyCondition } from '../../api/readiness.js';
 import {
   CONFIGMAPS,
@@ -53,6 +54,7 @@ const named = ({ metadata: { namespace, name, uid, labels } }: KubeObject) => ({
 function reduceNode(object: KubeObject): object {
   const { metadata, spec, status } = object as Node;
   const ready = readyCondition(object as Node);
+  const leaving = isShuttingDown(object as Node) ? { message: ready?.message } : {};
   const isRead = (key: string, value: string) => key.includes('skein.dev/') && value.length <= MAX_ANNOTATION_LENGTH;
   return {
     apiVersion: 'v1',
@@ -67,7 +69,9 @@ function reduceNode(object: KubeObject): object {
       addresses: status?.addresses,
       daemonEndpoints: status?.daemonEndpoints,
       nodeInfo: { kubeletVersion: status?.nodeInfo?.kubeletVersion },
-      conditions: ready && [{ type: ready.type, status: ready.status, lastTransitionTime: ready.lastTransitionTime }],
+      conditions: ready && [
+        { type: ready.type, status: ready.status, lastTransitionTime: ready.lastTransitionTime, ...leaving },
+      ],
     },
   };
 }

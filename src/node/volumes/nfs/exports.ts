@@ -20,6 +20,8 @@ export interface NfsExportsDeps {
   readonly command: Command;
   /** Whether a client may keep its connections, which are authorized only when they are made. */
   readonly isWelcome: (client: NfsClient) => boolean;
+  /** Whether this node shuts down. Its servers then wait for no client to come back. */
+  readonly isShuttingDown?: () => boolean;
   /** Why this node does not serve the volume; undefined if it may. */
   readonly refusal: (volume: string) => Promise<string | undefined>;
   /** Resolves when this node has the volume's files and may write to them. */
@@ -34,6 +36,7 @@ interface Served {
 
 /** Longer than a client's agent takes to restart. */
 const IDLE_MS = 120_000;
+const SHUTDOWN_IDLE_MS = 2_000;
 
 const refuse = (error: unknown) => Promise.reject(new NodeCallError(409, errorText(error)));
 
@@ -50,6 +53,10 @@ export class NfsExports {
     'nfs.prepare': ({ volume }) => this.prepare(volume).then(({ term }) => ({ term }), refuse),
     'nfs.connect': ({ volume }, call) => this.connect(volume, call).catch(refuse),
   };
+
+  get isServing(): boolean {
+    return this.served.size > 0;
+  }
 
   private async prepare(volume: string): Promise<{ served: Served; term: string }> {
     const { served, term } = await this.turns.take(volume, () => this.serve(volume));
@@ -78,8 +85,8 @@ export class NfsExports {
       const served = this.servedOf(volume);
       served.connections.closeWhere(({ client }) => !this.deps.isWelcome(client));
       if (served.connections.size > 0) served.usedMs = nowMs;
-      if (nowMs - served.usedMs >= IDLE_MS || (await this.deps.refusal(volume)) !== undefined)
-        await this.remove(volume);
+      const idleMs = this.deps.isShuttingDown?.() ? SHUTDOWN_IDLE_MS : IDLE_MS;
+      if (nowMs - served.usedMs >= idleMs || (await this.deps.refusal(volume)) !== undefined) await this.remove(volume);
     }
   }
 

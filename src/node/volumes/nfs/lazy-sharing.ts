@@ -13,6 +13,7 @@ export interface LazyNfsSharing extends Service {
   readonly mount: NfsSharing['mounts']['mount'];
   /** Stops serving a volume that is to be deleted. */
   readonly unexport: (volume: string) => Promise<void>;
+  readonly isServing: () => boolean;
 }
 
 export function lazyNfsSharing(
@@ -50,6 +51,7 @@ export function lazyNfsSharing(
     },
     handlers: lazyHandlers('nfs', async () => (await load()).exports.handlers),
     mount: async (...args) => (await load()).mounts.mount(...args),
+    isServing: () => sharing?.exports.isServing === true,
     unexport: async (volume) => (await loading)?.exports.remove(volume),
   };
 }

@@ -43,13 +43,19 @@ export function serverOf({ volume, lease, nodeNamed, self }: Placement): string 
   return candidates.find((name) => nodeNamed(name)?.spec?.unschedulable !== true) ?? candidates[0];
 }
 
-/**
- * Whether this node must give the volume up: it shuts down, or it is cordoned and another node can take the volume, so
- * that a drain moves it without loss.
- */
+/** Whether this node is cordoned or shuts down, and another can take the volume: then it moves without loss. */
 export function shouldHandOver({ volume, nodeNamed, self }: Omit<Placement, 'lease'>): boolean {
-  if (isShuttingDown(nodeNamed(self))) return true;
-  if (nodeNamed(self)?.spec?.unschedulable !== true) return false;
+  const isLeaving = (name: string) => nodeNamed(name)?.spec?.unschedulable === true || isShuttingDown(nodeNamed(name));
+  if (!isLeaving(self)) return false;
   const isAlive = (name: string) => name === self || isReady(nodeNamed(name));
-  return usableCopies(volume, isAlive).some((name) => isAlive(name) && nodeNamed(name)?.spec?.unschedulable !== true);
+  return usableCopies(volume, isAlive).some((name) => isAlive(name) && !isLeaving(name));
+}
+
+/**
+ * Whether this node shuts down and has no client to wait for. Pods on nodes that shut down with it still have to flush
+ * their writes, but other pods would keep it for ever.
+ */
+export function shutsDownAlone(nodes: readonly Node[], self: string): boolean {
+  const leaving = nodes.filter(isShuttingDown);
+  return leaving.length === 1 && leaving[0]?.metadata.name === self;
 }

@@ -4,6 +4,7 @@
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Command } from '../../../host/command.js';
+import { isShuttingDown } from '../../../api/maintenance.js';
 import { annotationOf, COPIES, isSharedOverNfs, nodesOfVolume } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { mountsNfs } from '../../../api/workers/nodes.js';
@@ -14,7 +15,7 @@ import { volumeUsers } from '../replicated/volume-users.js';
 import { VolumeError } from '../volume-error.js';
 import type { NodeCalls } from '../../../client/node-calls/calls.js';
 import { NfsExports } from './exports.js';
-import { mayMount, serverOf, shouldHandOver } from './plan.js';
+import { mayMount, serverOf, shouldHandOver, shutsDownAlone } from './plan.js';
 import { SharedMounts } from './shared-mounts.js';
 
 export interface NfsSharingDeps {
@@ -44,6 +45,7 @@ export class NfsSharing {
       {
         ...deps,
         isWelcome: ({ worker }) => !worker || mayMount(worker, this.nodeNamed(worker.name)),
+        isShuttingDown: () => isShuttingDown(this.nodeNamed(self)),
         refusal: (volume) => this.refusal(volume),
         open: (volume) => this.open(volume),
       },
@@ -92,9 +94,10 @@ export class NfsSharing {
     const { self, nodeNamed } = this;
     if (!volume || !isSharedOverNfs(volume) || !nodesOfVolume(volume).includes(self))
       return 'it has no such volume that is shared over NFS';
-    if (shouldHandOver({ volume, nodeNamed, self }) && !(await volumeUsers(this.dataDir)).has(name))
-      return 'it is cordoned or shuts down, and hands the volume to another node';
-    return undefined;
+    const isOver = shutsDownAlone(this.deps.nodes.list(), self);
+    if (!(isOver || shouldHandOver({ volume, nodeNamed, self })) || (await volumeUsers(this.dataDir)).has(name))
+      return undefined;
+    return isShuttingDown(nodeNamed(self)) ? 'it shuts down' : 'it is cordoned, and hands the volume to another node';
   }
 
   private async open(name: string): Promise<{ path: string; term: number }> {

@@ -3,7 +3,7 @@ import type { Lease } from '../../../../src/api/types/coordination-v1.js';
 import { ManualClock } from '../../../../src/testing/manual-clock.js';
 import { Ganesha, reasonIn } from '../../../../src/node/volumes/nfs/ganesha.js';
 import { ganeshaConfig } from '../../../../src/node/volumes/nfs/ganesha-config.js';
-import { serverOf, shouldHandOver } from '../../../../src/node/volumes/nfs/plan.js';
+import { serverOf, shouldHandOver, shutsDownAlone } from '../../../../src/node/volumes/nfs/plan.js';
 import { onNode, volume } from '../../api/storage/objects.js';
 
 const replicated = volume(
@@ -59,6 +59,22 @@ describe('the NFS server of a volume', () => {
       true,
       false,
       false,
+    ]);
+  });
+
+  it('leaves a node that shuts down, and waits there only for clients that shut down too', () => {
+    const conditions = [{ type: 'Ready', status: 'False', message: 'node is shutting down' }];
+    const outcome = (leaving: string) => {
+      const nodeNamed = (name: string) =>
+        leaving.includes(name) ? { metadata: { name }, status: { conditions } } : nodes()(name);
+      const all = ['a', 'b', 'c', 'd'].flatMap((name) => nodeNamed(name) ?? []);
+      return [shouldHandOver({ volume: replicated, nodeNamed, self: 'a' }), shutsDownAlone(all, 'a')];
+    };
+    assert.deepEqual(['a', 'ad', 'abcd', 'c'].map(outcome), [
+      [true, true],
+      [true, false],
+      [false, false],
+      [false, false],
     ]);
   });
 
