@@ -22,6 +22,7 @@ import { linkRoutes } from '../src/federation/routes.js';
 import { DEFINITIONS as SERVICE_DEFINITIONS } from '../src/federation/services/resources.js';
 import { registryRoutes } from '../src/registry/server/routes.js';
 import { rebootRoutes } from '../src/reboots/feature.js';
+import { rebalancingRoutes } from '../src/rebalancing/feature.js';
 import { rotationRoutes } from '../src/rotation/feature.js';
 import { workerRoutes } from '../src/workers/peer/routes.js';
 
@@ -65,6 +66,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'GET reboots': ['the state of [reboots](reboots.md)'],
   'POST reboots': ['starts a round of reboots'],
   'DELETE reboots': ['cancels the round, and dismisses failed reboots'],
+  'GET rebalancing': ['whether [rebalancing](rebalancing.md) is on, and the Deployments that are spread unevenly'],
   'GET rotation': ['the state of a [key rotation](rotate-keys.md)'],
   'POST rotation': ['starts or directs a key rotation'],
   'GET alerts': ['the receivers of [alerts](alerts.md), without their URLs, and the alerts that are firing'],

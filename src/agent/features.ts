@@ -6,6 +6,7 @@ import { combineFeatures } from '../feature/feature.js';
 import { createFederation } from '../federation/feature.js';
 import { apiAddresses } from '../joining/joins.js';
 import { createReboots } from '../reboots/feature.js';
+import { createRebalancing } from '../rebalancing/feature.js';
 import { createRegistry } from '../registry/feature.js';
 import { createKeyRotation } from '../rotation/feature.js';
 import { createShutdown } from '../shutdown/feature.js';
@@ -51,12 +52,13 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
     hosts: sites.addresses,
     ownNode: () => replica.get({ group: '', resource: 'nodes', namespace: '', name: nodeName }) as Node | undefined,
   });
+  const rebalancing = createRebalancing({ ...base, client, replica, newCluster: peer.newCluster });
   const shutdown = createShutdown(base, { mesh, replica });
   const reboots = createReboots({ ...base, replica, calls: servers.calls });
   const alerts = createAlerts({ ...base, replica, fresh: () => reads.fresh(undefined), nodeName, clusterId });
 
   return {
-    ...combineFeatures([rotation, workers, registry, backups, federation, shutdown, reboots, alerts]),
+    ...combineFeatures([rotation, workers, registry, backups, federation, shutdown, reboots, alerts, rebalancing]),
     /** What a join depends on. */
     joins: { rotation, workers: { exist: () => directory.size > 0, refusal: () => workers.refusal() } },
     /** What this peer's node depends on. */

@@ -118,6 +118,7 @@ export async function createPeer(
     nodeDeps: { ...supervised, client: api.client, tokenKeys },
     config,
     identity,
+    newCluster: enrolment.newCluster,
     listenHost,
     keyring,
     registry,

@@ -39,12 +39,19 @@ export interface Enrolment {
   readonly joinedFrom?: string | undefined;
   /** An empty store may found the state: false for a peer that joined and has not caught up. */
   readonly founded: boolean;
+  /**
+   * Is present from when this machine creates a cluster from nothing, not from a backup, until `configured` says that
+   * the defaults for new clusters are stored.
+   */
+  readonly newCluster?: { readonly configured: () => Promise<void> };
 }
 
 /**
  * Marks the data directory of the machine that founded the cluster: the only one whose empty store is the cluster's.
  */
 const FOUNDER_FILE = 'founder';
+/** Keeps {@link Enrolment.newCluster} for the next start, in case the first one fails. */
+const NEW_CLUSTER_FILE = 'new-cluster';
 
 export interface EnrolmentSettings extends AddressSettings {
   readonly dataDir: string;
@@ -67,7 +74,9 @@ export async function enrol(deps: Deps, config: EnrolmentSettings, names: Machin
   const enrolment = await findIdentity(deps, config, names);
   const warning = machineRangeWarning(enrolment.identity.clusterCidr, names.addresses);
   if (warning !== undefined) deps.log.warn(warning);
-  return enrolment;
+  const mark = joinPath(config.dataDir, NEW_CLUSTER_FILE);
+  if (!enrolment.founded || !existsSync(mark)) return enrolment;
+  return { ...enrolment, newCluster: { configured: () => rm(mark, { force: true }) } };
 }
 
 async function findIdentity(deps: Deps, config: EnrolmentSettings, names: MachineNames): Promise<Enrolment> {
@@ -95,6 +104,9 @@ async function findIdentity(deps: Deps, config: EnrolmentSettings, names: Machin
       lifeMs: config.certificateHours * 3_600_000,
       ...(restored?.keys ? { keys: restored.keys } : {}),
     });
+    const mark = joinPath(config.dataDir, NEW_CLUSTER_FILE);
+    if (restored || existsSync(joinPath(config.dataDir, 'store'))) await rm(mark, { force: true });
+    else await writeFile(mark, '', { mode: 0o600 });
     return finish(deps, config, identity, [], true);
   }
   const result = await joinAs(deps, config, config.join, keys, names);

@@ -37,7 +37,7 @@ export interface SimNode {
 }
 
 /** A clock whose monotonic time includes the time that the machine skipped. */
-const withSkippedTime = (clock: Clock, machine: SimMachine): Clock =>
+export const withSkippedTime = (clock: Clock, machine: SimMachine): Clock =>
   Object.assign(Object.create(clock) as Clock, { monotonicMs: () => clock.monotonicMs() + machine.skippedMs });
 
 export function createSimNode(

@@ -14,7 +14,7 @@ export function isOurs({ metadata, spec }: Pod): boolean {
   return metadata.deletionTimestamp === undefined && (spec?.schedulingGates ?? []).length === 0;
 }
 
-const isFinished = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
+export const isFinished = ({ status }: Pod) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 
 /** Whether everything that decisions depend on is the same: status reports are the most frequent updates. */
 function sameForUs(a: Pod, b: Pod): boolean {

@@ -30,6 +30,22 @@ export function enoughNodes(nodes: number, percentage: number): number {
   return Math.max(Math.floor((nodes * Math.min(percent, 100)) / 100), MIN_FEASIBLE);
 }
 
+/** Returns the weighted sum of the scores for each node, in order. */
+export function totalScores(
+  scores: readonly Score[],
+  pod: PodInfo,
+  nodes: readonly NodeInfo[],
+  context: ScoreContext,
+): Float64Array {
+  const totals = new Float64Array(nodes.length);
+  for (const score of scores) {
+    const values = score.score(pod, nodes, context);
+    if (!values) continue;
+    for (let i = 0; i < totals.length; i++) totals[i] = (totals[i] as number) + score.weight * (values[i] as number);
+  }
+  return totals;
+}
+
 export class Placer {
   private next = 0;
 
@@ -72,12 +88,7 @@ export class Placer {
   private best(pod: PodInfo, nodes: readonly NodeInfo[]): NodeInfo {
     const [only] = nodes;
     if (nodes.length === 1 && only) return only;
-    const totals = new Float64Array(nodes.length);
-    for (const score of this.options.scores) {
-      const values = score.score(pod, nodes, this.context);
-      if (!values) continue;
-      for (let i = 0; i < totals.length; i++) totals[i] = (totals[i] as number) + score.weight * (values[i] as number);
-    }
+    const totals = totalScores(this.options.scores, pod, nodes, this.context);
     let max = -Infinity;
     let ties: number[] = [];
     for (let i = 0; i < totals.length; i++) {

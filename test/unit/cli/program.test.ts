@@ -57,6 +57,7 @@ Manage the cluster:
   upgrade         Upgrade all peers and workers, with automatic rollback
   reboot          Drain and reboot machines, one at a time
   alerts          Send problems to a webhook, a chat or by mail
+  rebalance       Spread replicas out again after a machine returns
   rotate          Replace the cluster's keys
   kubeconfig      Print the kubeconfig of the administrator
   login           Sign in with an OIDC identity provider

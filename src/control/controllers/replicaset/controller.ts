@@ -21,6 +21,7 @@ import { Expectations } from '../expectations.js';
 import { BY_CONTROLLER, BY_NAMESPACE, candidatesOf } from '../informer-set.js';
 import { isPodActive, isPodTerminating } from '../pod-state.js';
 import { RejectedPods } from '../rejected-pods.js';
+import { moveAmong } from './move.js';
 import { isMereProgress, planPods, planStatus, type ManageFailure, type ReplicaSetPlan } from './plan.js';
 
 /**
@@ -177,18 +178,21 @@ class ReplicaSetReconciler {
     });
     const nowMs = this.deps.clock.nowMs();
     const heldMs = this.rejected.waitMs(replicaSet);
+    const move = moveAmong(pods, replicaSet.spec?.replicas ?? 1, nowMs);
     let failure: ManageFailure | undefined;
     let failed: Error | undefined;
     if (met && !replicaSet.metadata.deletionTimestamp) {
       const related = () => this.relatedPods(replicaSet);
-      const plan = planPods({ replicaSet, pods, related, burst: this.options.burst ?? 500, nowMs });
+      const plan = planPods({ replicaSet, pods, related, burst: this.options.burst ?? 500, nowMs, move });
       failed = await this.execute(key, replicaSet, heldMs > 0 ? { ...plan, create: 0 } : plan);
       if (failed) failure = { reason: plan.create > 0 ? 'FailedCreate' : 'FailedDelete', message: failed.message };
     } else {
       const before = replicaSet.status?.conditions?.find(({ type }) => type === 'ReplicaFailure');
       if (before) failure = { reason: before.reason as ManageFailure['reason'], message: before.message ?? '' };
     }
-    const { status, requeueAfterMs } = planStatus(replicaSet, pods, failure, nowMs);
+    // The status leaves out the extra pod of a move, which would look like a rollout to Deployments and autoscalers.
+    const counted = move ? pods.filter((pod) => pod !== move.spare) : pods;
+    const { status, requeueAfterMs } = planStatus(replicaSet, counted, failure, nowMs);
     if (this.kind === REPLICA_SET && servesFeature(this.deps.client, 'DeploymentReplicaSetTerminatingReplicas')) {
       status.terminatingReplicas = this.pods
         .byIndex(BY_CONTROLLER, replicaSet.metadata.uid ?? '')
@@ -203,9 +207,13 @@ class ReplicaSetReconciler {
       }
     }
     if (failed) throw failed;
-    const waits = [progressMs, heldMs, requeueAfterMs ?? 0, met ? 0 : this.expectations.remainingMs(key)].filter(
-      (wait) => wait > 0,
-    );
+    const waits = [
+      progressMs,
+      heldMs,
+      move?.keptMs ?? 0,
+      requeueAfterMs ?? 0,
+      met ? 0 : this.expectations.remainingMs(key),
+    ].filter((wait) => wait > 0);
     if (waits.length > 0) return { requeueAfterMs: Math.min(...waits) };
   }
 
@@ -304,7 +312,7 @@ const asError = (error: unknown) =>
   error instanceof Error ? error : new ApiError(500, 'InternalError', String(error));
 
 /** A new pod from the template. */
-function podOf(resource: ResourceRef, replicaSet: ReplicaSet): Pod {
+export function podOf(resource: ResourceRef, replicaSet: ReplicaSet): Pod {
   const template = structuredClone(replicaSet.spec?.template) ?? {};
   const { labels, annotations, finalizers } = template.metadata ?? {};
   return {

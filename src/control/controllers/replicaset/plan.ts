@@ -6,6 +6,7 @@ import type { DeepReadonly } from '../../../api/object.js';
 import type { ReplicaSet, ReplicaSetCondition, ReplicaSetStatus } from '../../../api/types/apps-v1.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { availableInMs } from '../pod-state.js';
+import type { PodMove } from './move.js';
 import { podsToDelete } from './ranking.js';
 
 export interface ReplicaSetPlan {
@@ -22,13 +23,15 @@ export interface ManageInput {
   /** No more pods than this are created or deleted at once. */
   readonly burst: number;
   readonly nowMs: number;
+  readonly move?: PodMove | undefined;
 }
 
-export function planPods({ replicaSet, pods, related, burst, nowMs }: ManageInput): ReplicaSetPlan {
+export function planPods({ replicaSet, pods, related, burst, nowMs, move }: ManageInput): ReplicaSetPlan {
   const missing = (replicaSet.spec?.replicas ?? 1) - pods.length;
   if (missing >= 0) return { create: Math.min(missing, burst), remove: [] };
+  if (move && move.keptMs > 0) return { create: 0, remove: [] };
   const surplus = Math.min(-missing, burst);
-  return { create: 0, remove: podsToDelete(pods, related(), surplus, nowMs) };
+  return { create: 0, remove: podsToDelete(pods, related(), surplus, nowMs, move?.spare) };
 }
 
 export interface ManageFailure {

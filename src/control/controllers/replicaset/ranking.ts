@@ -14,13 +14,14 @@ const PHASES: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, Runni
 
 /**
  * The `count` pods to delete. `related` are the active pods of all ReplicaSets with the same controlling owner: nodes
- * on which many of them are lose theirs first.
+ * on which many of them are lose theirs first. `spare` is the pod that a rebalancing move gives up.
  */
 export function podsToDelete<T extends ReadonlyPod>(
   pods: readonly T[],
   related: readonly ReadonlyPod[],
   count: number,
   nowMs: number,
+  spare?: ReadonlyPod,
 ): T[] {
   if (count >= pods.length) return [...pods];
   const perNode = new Map<string, number>();
@@ -29,17 +30,25 @@ export function podsToDelete<T extends ReadonlyPod>(
     if (node) perNode.set(node, (perNode.get(node) ?? 0) + 1);
   }
   const rank = (pod: ReadonlyPod) => perNode.get(pod.spec?.nodeName ?? '') ?? 0;
-  return [...pods].sort((a, b) => compare(a, b, rank, nowMs)).slice(0, count);
+  return [...pods].sort((a, b) => compare(a, b, rank, nowMs, spare)).slice(0, count);
 }
 
 /** Negative when `a` is to be deleted before `b`. */
-function compare(a: ReadonlyPod, b: ReadonlyPod, rank: (pod: ReadonlyPod) => number, nowMs: number): number {
+function compare(
+  a: ReadonlyPod,
+  b: ReadonlyPod,
+  rank: (pod: ReadonlyPod) => number,
+  nowMs: number,
+  spare: ReadonlyPod | undefined,
+): number {
   const ready = isReady(a);
   return (
     // Unassigned before assigned, pending before running, not ready before ready, cheap before dear.
     Number(Boolean(a.spec?.nodeName)) - Number(Boolean(b.spec?.nodeName)) ||
     phaseOf(a) - phaseOf(b) ||
     Number(ready) - Number(isReady(b)) ||
+    // This rule is not in upstream. It comes after readiness, so that a move never costs a ready pod.
+    Number(b === spare) - Number(a === spare) ||
     deletionCost(a) - deletionCost(b) ||
     // This rule is not in upstream: after a merge, the original pod keeps its work and its ephemeral volumes.
     Number(isStandIn(b)) - Number(isStandIn(a)) ||
