@@ -86,6 +86,8 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       name: 'alerts',
       summary: 'Send problems to a webhook, a chat or by mail',
       load: () => import('./commands/alerts.js'),
+    },
+    {
       name: 'rebalance',
       summary: 'Spread replicas out again after a machine returns',
       load: () => import('./commands/rebalance.js'),
