@@ -134,6 +134,7 @@ function routeTable(): string {
     backupRoutes,
     linkRoutes,
     rebootRoutes,
+    rebalancingRoutes,
     registryRoutes,
     rotationRoutes,
     workerRoutes,
