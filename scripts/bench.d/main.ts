@@ -2,6 +2,7 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { noHostsReason } from '../../test/e2e/harness/lab.js';
+import { benchAgainst, resolveCommit } from './against.js';
 import type { Bench, Context, Figure } from './bench.js';
 import { deploy } from './deploy.js';
 import { failover } from './failover.js';
@@ -56,6 +57,7 @@ const BENCHES: readonly Bench[] = [
 ];
 
 const HELP = `usage: scripts/bench [NAME…] [--out FILE] [--rounds N] [--seconds N]
+       scripts/bench [NAME…] --against COMMIT [--rounds N] [--seconds N]
        scripts/bench --render FILE
 
 Measures skein and, where there is a peer, the peer in the same run on the same hosts, and prints both and their ratio.
@@ -63,10 +65,11 @@ Without names everything is measured, which takes about an hour. Keep the machin
 
 ${BENCHES.map(({ name, about }) => `  ${name.padEnd(10)} ${about}`).join('\n')}
 
-  --out FILE     append the results as one line of JSON
-  --rounds N     repetitions of what is measured once a round (3); medians are shown
-  --seconds N    length of each steady load (6)
-  --render FILE  print the tables of the results in FILE instead of measuring
+  --out FILE        append the results as one line of JSON
+  --rounds N        repetitions of what is measured once a round (3); medians are shown
+  --seconds N       length of each steady load (6)
+  --against COMMIT  build that commit, measure it and this checkout in turn, and fail on a row that is more than 10 % worse
+  --render FILE     print the tables of the results in FILE instead of measuring
 
 Benchmarks on hosts need root, Docker and no registry; etcd is measured where it is installed (Debian: etcd-server).
 SKEIN_E2E_LAB names the lab they make (bench).
@@ -78,6 +81,7 @@ const { values, positionals } = parseArgs({
     out: { type: 'string' },
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string', default: '6' },
+    against: { type: 'string' },
     render: { type: 'string' },
     help: { type: 'boolean', short: 'h', default: false },
   },
@@ -139,6 +143,17 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
 process.on('unhandledRejection', (error) => console.error('bench: unhandled:', error));
 
 const chosen = positionals.length === 0 ? BENCHES : BENCHES.filter(({ name }) => positionals.includes(name));
+if (values.against !== undefined) {
+  if (values.out !== undefined) stopWith('bench: --against prints its tables and takes no --out\n', 1);
+  const commit = resolveCommit(values.against) ?? stopWith(`bench: there is no commit ${values.against}\n`, 1);
+  const ending = new AbortController();
+  const names = chosen.map(({ name }) => name);
+  const comparing = benchAgainst(commit, names, { rounds, seconds, signal: ending.signal });
+  cleanups.push(() => (ending.abort(), Promise.allSettled([comparing])));
+  const regressions = await comparing;
+  if (regressions.length > 0) stopWith(`${regressions.map((line) => `bench: ${line}`).join('\n')}\n`, 1);
+  stopWith(`No row is more than 10 % worse than at ${commit}.\n`, 0);
+}
 const outcomes: Outcome[] = [];
 for (const bench of chosen) {
   const reason = bench.hosts ? noHostsReason() : undefined;

@@ -63,14 +63,14 @@ export function describeRun(outcomes: readonly Outcome[]): Report {
 
 export const currentLoad = (): number => round(loadavg()[0] ?? 0, 1);
 
-const number = (value: number | undefined, unit: string): string => {
+export const formatNumber = (value: number | undefined, unit: string): string => {
   if (value === undefined) return '–';
   const digits = Math.abs(value) >= 100 || Number.isInteger(value) ? 0 : Math.abs(value) >= 10 ? 1 : 2;
   const text = value.toFixed(digits).replace(/\B(?=(\d{3})+(?!\d))/g, digits === 0 ? ',' : '$&');
   return unit.startsWith('/') || unit === '%' ? `${text}${unit}` : `${text} ${unit}`.trim();
 };
 
-const cell = (text: string) => text.replaceAll('|', '\\|');
+export const cell = (text: string) => text.replaceAll('|', '\\|');
 
 function row(figure: Figure): string {
   const { what, unit, skein, peer, goal, note } = figure;
@@ -78,8 +78,8 @@ function row(figure: Figure): string {
   const met = goalMet(figure);
   const cells = [
     what,
-    number(skein, unit),
-    peer ? `${peer.name} ${number(peer.value, unit)}` : '',
+    formatNumber(skein, unit),
+    peer ? `${peer.name} ${formatNumber(peer.value, unit)}` : '',
     ratio === undefined ? '' : `${ratio.toFixed(2)} ×`,
     goal ? `${goal.text}${met === undefined ? '' : met ? ' ✓' : ' ✗'}` : '',
     note ?? '',
