@@ -2,10 +2,11 @@
  * The last changes of each object, as this peer applied them: when, by whom, which fields, with the values before and
  * after. Fed by the table and bounded by {@link HistoryLimits}. Kept on disk together with the records, so that a
  * restarted peer knows what it knew; a peer that is brought over to another line of the log gets, with each object,
- * what is known of it there.
+ * what is known of it there. The changes of objects that have not changed lately are compressed in memory.
  *
  * The changes are also the way back to earlier states: undone one by one, from the present state.
  */
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { parseJson, stringifyJson } from '../base/json.js';
 import { lowMark } from '../base/oldest-first.js';
 import type { WorkSlices } from './work-slices.js';
@@ -50,12 +51,18 @@ export interface ObjectPast {
   at(moment: Moment): KubeObject | undefined;
 }
 
-/** Changes received from a peer stay encoded until they are requested, which is rare. */
+/** Changes that were compressed, or received from a peer, stay encoded until they are requested, which is rare. */
 interface Packed {
-  readonly encoded: Uint8Array;
-  /** The revision of the newest change. */
-  readonly revision: Revision;
+  /** A string holds deflated bytes as Latin-1: V8 compacts its heap, whereas small buffers fragment that of C. */
+  readonly encoded: Uint8Array | string;
+  /** The revisions under which the changes are on disk. */
+  readonly revisions: readonly Revision[];
 }
+
+/** Below this size, compression saves less than it costs. */
+const MIN_COMPRESSED_BYTES = 512;
+/** Compressing an object's changes counts as this many bytes besides their own, for setting up zlib. */
+const COMPRESSION_COST_BYTES = 4096;
 
 interface Kept {
   changes: ObjectChange[] | Packed;
@@ -107,6 +114,8 @@ function* diskOperations(unwritten: Unwritten): Generator<DiskOperation> {
 export class ObjectHistory {
   /** The least recently changed object comes first. */
   private objects = new Map<string, Kept>();
+  /** The keys whose changes {@link compress} has yet to look at, the least recently used first. */
+  private uncompressed = new Set<string>();
   private total = 0;
   /** What differs from the disk: changes to be written, or undefined for what is to be removed. */
   private unwritten: Unwritten = new Map();
@@ -136,8 +145,8 @@ export class ObjectHistory {
     if (!encoded) return;
     // Where it is on disk follows from the newest change.
     if (Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length).includes(`{"revision":${revision},"atMs"`)) {
-      const changes = { encoded: new Uint8Array(encoded), revision };
-      this.unwritten.set(diskKey(key, changes), changes.encoded);
+      const changes = { encoded: new Uint8Array(encoded), revisions: [revision] };
+      this.unwritten.set(diskKey(key, { revision }), changes.encoded);
       this.objects.set(key, { changes, bytes: encoded.length });
       this.total += encoded.length;
     } else {
@@ -157,6 +166,7 @@ export class ObjectHistory {
     const copy = new ObjectHistory(this.limits);
     for (const [key, { changes, bytes }] of this.objects) {
       copy.objects.set(key, { changes: isPacked(changes) ? changes : [...changes], bytes });
+      if (!isPacked(changes)) copy.uncompressed.add(key);
       if (slices.isOver()) await slices.pause();
     }
     copy.total = this.total;
@@ -167,6 +177,7 @@ export class ObjectHistory {
   /** Takes over what the other, which is not used any more, knows and has not written. */
   adopt(other: ObjectHistory): void {
     this.objects = other.objects;
+    this.uncompressed = other.uncompressed;
     this.total = other.total;
     this.unwritten = other.unwritten;
   }
@@ -174,6 +185,7 @@ export class ObjectHistory {
   /** There are no objects, so there is no past either; on the disk neither. */
   clear(): void {
     this.objects.clear();
+    this.uncompressed.clear();
     this.unwritten.clear();
     this.total = 0;
   }
@@ -183,8 +195,25 @@ export class ObjectHistory {
     if (!kept) return;
     this.total -= kept.bytes;
     this.objects.delete(key);
+    this.uncompressed.delete(key);
     const { changes } = kept;
-    for (const change of isPacked(changes) ? [changes] : changes) this.unwritten.set(diskKey(key, change), undefined);
+    const revisions = isPacked(changes) ? changes.revisions : changes.map(({ revision }) => revision);
+    for (const revision of revisions) this.unwritten.set(diskKey(key, { revision }), undefined);
+  }
+
+  /** Compresses about `budgetBytes` of changes, and leaves those of the `recent` objects that were used last. */
+  compress(recent: number, budgetBytes: number): void {
+    let left = budgetBytes;
+    for (const key of this.uncompressed) {
+      if (left <= 0 || this.uncompressed.size <= recent) return;
+      this.uncompressed.delete(key);
+      const kept = this.objects.get(key);
+      left -= kept?.bytes ?? 0;
+      if (!kept || isPacked(kept.changes) || kept.bytes < MIN_COMPRESSED_BYTES) continue;
+      const encoded = deflateRawSync(encodeChanges(kept.changes), { level: 1 }).toString('latin1');
+      kept.changes = { encoded, revisions: kept.changes.map(({ revision }) => revision) };
+      left -= COMPRESSION_COST_BYTES;
+    }
   }
 
   /** Returns, once, the operations that bring the disk up to date. They are encoded lazily, one by one. */
@@ -219,7 +248,7 @@ export class ObjectHistory {
 
   private keep(key: string, more: readonly ObjectChange[]): void {
     const kept: Kept = this.objects.get(key) ?? { changes: [], bytes: 0 };
-    const changes = this.unpacked(kept);
+    const changes = this.unpacked(key, kept);
     this.total -= kept.bytes;
     for (const change of more) {
       changes.push(change);
@@ -234,12 +263,17 @@ export class ObjectHistory {
     this.total += kept.bytes;
     // Behind all others: changed last.
     this.objects.delete(key);
-    if (changes.length > 0) this.objects.set(key, kept);
+    this.uncompressed.delete(key);
+    if (changes.length === 0) return;
+    this.objects.set(key, kept);
+    this.uncompressed.add(key);
   }
 
-  private unpacked(kept: Kept): ObjectChange[] {
+  private unpacked(key: string, kept: Kept): ObjectChange[] {
     if (!isPacked(kept.changes)) return kept.changes;
-    const { encoded } = kept.changes;
+    this.uncompressed.add(key);
+    const held = kept.changes.encoded;
+    const encoded = typeof held === 'string' ? inflateRawSync(Buffer.from(held, 'latin1')) : held;
     // Whether this build supports the format was checked on receipt.
     const format = formatOf(encoded);
     const changes = decodeChanges(encoded, { oldest: format, newest: format });
@@ -262,7 +296,7 @@ export class ObjectHistory {
   /** Oldest first. */
   changesOf(key: string): readonly ObjectChange[] {
     const kept = this.objects.get(key);
-    return kept ? this.unpacked(kept) : [];
+    return kept ? this.unpacked(key, kept) : [];
   }
 
   /** The state at a moment; undefined when there was no such object. Throws {@link HistoryGone}. */

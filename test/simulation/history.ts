@@ -70,6 +70,8 @@ function clusterFor(seed: number, random: Random, breakage: Breakage, onLog?: Si
     ...topology?.options,
     settings: {
       ...(random.int(3) === 0 ? { logFrames: 8, logBytes: 4096, syncChunkBytes: 2048 } : {}),
+      // Every fourth one compresses its log and the objects' changes at once.
+      ...(seed % 4 === 0 ? { recent: 0 } : {}),
       ...topology?.options.settings,
     },
     disk: { tears: (key) => key.startsWith(FRAME_RANGE[0]) },

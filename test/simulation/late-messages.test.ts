@@ -44,3 +44,23 @@ describe('a synchronisation whose messages come twice, late, or out of turn', fu
     for (let seed = 1; seed <= SEEDS; seed++) await merge(seed);
   });
 });
+
+describe('a copy of a refused request', () => {
+  it('gets the same answer while its sender may wait, and is never executed later', async () => {
+    const cluster = new SimCluster({ seed: 1, peers: 1 });
+    await cluster.found();
+    const { replica } = cluster.peers[0] as SimPeer;
+    const write = async (id: string, part: Parameters<typeof requestOf>[1]) =>
+      (await cluster.until(replica.write(id, requestOf(id, part)))).code;
+    const create = (id: string) =>
+      write(id, { verb: 'create', resource: 'configmaps', name: '', object: configMap('a', {}) });
+    assert.equal(await create('first'), 201);
+    assert.equal(await create('refused'), 409);
+    assert.equal(await write('deletion', { verb: 'delete', resource: 'configmaps', name: 'a', object: {} }), 200);
+    await cluster.clock.run(30_000);
+    assert.equal(await create('refused'), 409);
+    await cluster.clock.run(60_000);
+    assert.equal(await create('refused'), 504);
+    assert.deepEqual(replica.list('', 'configmaps'), []);
+  });
+});

@@ -3,7 +3,8 @@
  * the answer rests on is certain.
  *
  * An answer that left no trace in the log (a refusal, a write that changed nothing) is remembered here, as long as the
- * term lasts and up to a limit. Single-threaded: a request runs without yielding.
+ * term lasts and up to a limit. Once its sender has given up, only the request's id is kept, so that a late copy is
+ * still not executed. Single-threaded: a request runs without yielding.
  */
 import { parseJson } from '../../base/json.js';
 import { forgetOldest } from '../../base/oldest-first.js';
@@ -34,9 +35,16 @@ export interface Certainty {
 
 /** Answers kept of requests that changed nothing. More than come within the time in which a request is sent again. */
 const UNLOGGED_ANSWERS = 10_000;
+/** Such an answer is kept for this many times as long as its sender waits. */
+const ANSWER_LIFETIMES = 6;
+
+const TOO_LATE = 'this request was answered long ago, and its answer is no longer known';
+const MAJORITY_LOST =
+  'the majority of the registered peers was lost before they had this write: its outcome is unknown';
 
 export class Executions {
-  private readonly unlogged = new Map<string, Promise<Answer>>();
+  private readonly unlogged = new Map<string, { readonly answer: Promise<Answer>; readonly atMs: number }>();
+  private readonly expired = new Set<string>();
 
   constructor(
     private readonly context: ReplicaContext,
@@ -48,7 +56,20 @@ export class Executions {
   submit(id: string, request: unknown): Promise<Answer> {
     const logged = this.writer.replyTo(id);
     if (logged) return this.onceCertain(answerOf(logged), logged.majority);
-    return this.unlogged.get(id) ?? this.executed(id, request);
+    if (this.expired.has(id)) return this.onceCertain(timedOut(TOO_LATE, this.writer.newest), undefined);
+    return this.unlogged.get(id)?.answer ?? this.executed(id, request);
+  }
+
+  /** Frees the answers, often whole objects, for which nobody waits any more. */
+  expire(): void {
+    const { clock, options } = this.context;
+    const horizonMs = clock.monotonicMs() - ANSWER_LIFETIMES * options.requestMs;
+    for (const [id, { atMs }] of this.unlogged) {
+      if (atMs > horizonMs) break;
+      this.unlogged.delete(id);
+      this.expired.add(id);
+    }
+    forgetOldest(this.expired, UNLOGGED_ANSWERS);
   }
 
   private executed(id: string, request: unknown): Promise<Answer> {
@@ -83,7 +104,7 @@ export class Executions {
    * A copy of a request that changed nothing may come when it would change something: it gets the first one's answer.
    */
   private remember(id: string, answer: Promise<Answer>): void {
-    this.unlogged.set(id, answer);
+    this.unlogged.set(id, { answer, atMs: this.context.clock.monotonicMs() });
     forgetOldest(this.unlogged, UNLOGGED_ANSWERS);
   }
 
@@ -92,14 +113,13 @@ export class Executions {
     const { revision } = answer;
     await this.certainty.acknowledged(revision);
     if (!needsMajority || (await this.certainty.byMajority(revision))) return answer;
-    const failure = new ApiError(
-      504,
-      'Timeout',
-      'the majority of the registered peers was lost before they had this write: its outcome is unknown',
-      { retryAfterSeconds: 1 },
-    );
-    return { reply: { code: 504, body: failure.toStatus(), warnings: [] }, bodyOf: null, revision };
+    return timedOut(MAJORITY_LOST, revision);
   }
+}
+
+function timedOut(message: string, revision: Revision): Answer {
+  const failure = new ApiError(504, 'Timeout', message, { retryAfterSeconds: 1 });
+  return { reply: { code: 504, body: failure.toStatus(), warnings: [] }, bodyOf: null, revision };
 }
 
 function answerOf(logged: LoggedReply): Answer {

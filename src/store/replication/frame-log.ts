@@ -1,35 +1,53 @@
 /**
  * The window of the log that this peer keeps: frames in order, in memory and (as bytes) on disk. A position is known
- * exactly when it is the base or the end of a kept frame.
+ * exactly when it is the base or the end of a kept frame. Older frames, which only a returning peer needs, are
+ * compressed in memory.
  */
 import { formatOf, frameEnd, sameEpoch, samePosition, START, unseal, type Frame, type Position } from '../log-entry.js';
 import type { DiskOperation } from '../disk.js';
 import type { Revision } from '../object-store.js';
+import { Pack } from '../pack.js';
+
+/** A larger frame is never compressed, because that would hold up other work. */
+const MAX_PACKED_BYTES = 256 * 1024;
 
 /** The last decoded frame, cached because a search for replies reads entries in sequence. */
-let lastRead: { readonly bytes: Uint8Array; readonly frame: Frame } | undefined;
+let lastRead: { readonly kept: KeptFrame; readonly frame: Frame } | undefined;
 
 export class KeptFrame {
   readonly end: Position;
   readonly hasMerges: boolean;
+  /** The length of {@link bytes}. */
+  readonly size: number;
   private decoded: Frame | undefined;
+  private content: Uint8Array | Pack;
+  private place = 0;
 
-  constructor(
-    frame: Frame,
-    readonly bytes: Uint8Array,
-  ) {
+  constructor(frame: Frame, bytes: Uint8Array) {
     this.decoded = frame;
+    this.content = bytes;
+    this.size = bytes.length;
     this.end = frameEnd(frame);
     this.hasMerges = frame.entries.some(({ op }) => op === 'merge');
   }
 
+  get bytes(): Uint8Array {
+    return this.content instanceof Pack ? this.content.get(this.place) : this.content;
+  }
+
   get frame(): Frame {
     if (this.decoded) return this.decoded;
-    if (lastRead?.bytes === this.bytes) return lastRead.frame;
+    if (lastRead?.kept === this) return lastRead.frame;
+    const { bytes } = this;
     // Whether this build supports the format was checked on receipt.
-    const format = formatOf(this.bytes);
-    lastRead = { bytes: this.bytes, frame: unseal(this.bytes, { oldest: format, newest: format }) as Frame };
+    const format = formatOf(bytes);
+    lastRead = { kept: this, frame: unseal(bytes, { oldest: format, newest: format }) as Frame };
     return lastRead.frame;
+  }
+
+  moveInto(pack: Pack): void {
+    this.place = pack.add(this.bytes);
+    this.content = pack;
   }
 
   /**
@@ -49,6 +67,9 @@ export class FrameLog {
   private frames: KeptFrame[] = [];
   private bytesKept = 0;
   private basePosition: Position = START;
+  /** The frames that end at or before this revision have been offered to {@link pack}. */
+  private packedUpTo: Revision = 0;
+  private pack = new Pack();
 
   /** The position before the oldest kept frame. */
   get base(): Position {
@@ -74,6 +95,8 @@ export class FrameLog {
     this.frames = [];
     this.bytesKept = 0;
     this.basePosition = position;
+    this.packedUpTo = 0;
+    this.pack = new Pack();
     return operations;
   }
 
@@ -125,7 +148,7 @@ export class FrameLog {
       const oldest = this.frames[drop] as KeptFrame;
       if (oldest.end.revision > upTo) break;
       if (bytes <= limitBytes && this.frames.length - drop <= limitFrames) break;
-      bytes -= oldest.bytes.length;
+      bytes -= oldest.size;
       drop += 1;
     }
     if (drop === 0) return [];
@@ -133,6 +156,19 @@ export class FrameLog {
     this.bytesKept = bytes;
     this.basePosition = (dropped.at(-1) as KeptFrame).end;
     return dropped.map(({ end }) => ({ type: 'del', key: frameKey(end.revision) }));
+  }
+
+  /** Compresses about `budgetBytes` of the oldest uncompressed frames, and leaves the `recent` newest as they are. */
+  compress(recent: number, budgetBytes: number): void {
+    let left = budgetBytes;
+    for (let i = this.firstEndingAfter(this.packedUpTo); i < this.frames.length - recent && left > 0; i++) {
+      const kept = this.frames[i] as KeptFrame;
+      this.packedUpTo = kept.end.revision;
+      if (kept.size > MAX_PACKED_BYTES) continue;
+      if (this.pack.isFull) this.pack = new Pack();
+      kept.moveInto(this.pack);
+      left -= kept.size;
+    }
   }
 
   private indexOfEnd(revision: Revision): number {

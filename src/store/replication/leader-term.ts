@@ -352,6 +352,7 @@ export class LeaderTerm {
    */
   tick(all: boolean): void {
     this.moveWatermark();
+    this.executions.expire();
     // A peer may have come back with another build before it was missed.
     this.tended = undefined;
     this.tendRegistry();

@@ -8,7 +8,7 @@ import { pack, unpack, type Epoch, type LoggedReply, type Position } from '../lo
 import type { Revision, WriteReply } from '../object-store.js';
 import type { Stamp } from '../stamp.js';
 import type { RecordState } from '../digest-tree.js';
-import type { PackedRecords } from '../packed-record.js';
+import type { PackedRecords } from '../pack.js';
 import type { Component, PeerState, View } from './view.js';
 
 export type Message =

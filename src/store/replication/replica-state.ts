@@ -36,6 +36,11 @@ export const HELD_LOG_BYTES = 64 * 2 ** 20;
 /** Records and changes encoded in one go. */
 const WRITE_SLICE = 500;
 
+/** The newest frames, and the changes of the objects that changed last, stay uncompressed: this many of each. */
+const RECENT = 256;
+/** One call compresses this much of the log, and as much of the objects' changes. That takes a few milliseconds. */
+const COMPRESSED_AT_ONCE = 128 * 1024;
+
 /** The mark moves by this share of the retention. */
 const WATERMARK_STEP = 1 / 16;
 
@@ -54,6 +59,8 @@ export interface StateLimits {
   readonly flushDelayMs: number;
   /** Records are packed again as soon as they are on disk. This is for replicas whose records are not read. */
   readonly packs?: boolean;
+  /** Replaces {@link RECENT}, so that short simulations compress too. */
+  readonly recent?: number;
   /** Changes of objects kept to be shown; `HISTORY_LIMITS` by default. */
   readonly objectHistory?: HistoryLimits;
 }
@@ -333,6 +340,13 @@ export class ReplicaState {
   waitFor(revision: Revision, signal?: AbortSignal): Promise<void> {
     if (this.appliedPosition.revision >= revision) return Promise.resolve();
     return this.waiters.wait(revision, signal);
+  }
+
+  /** Compresses a little of what is kept but rarely read. It changes no answer, and nothing on the disk. */
+  compress(): void {
+    const { recent = RECENT } = this.limits;
+    this.log.compress(recent, COMPRESSED_AT_ONCE);
+    this.history.compress(recent, COMPRESSED_AT_ONCE);
   }
 
   /** Writes what is still in memory only. */

@@ -373,6 +373,7 @@ export class Replica implements Service, ObjectStore {
     this.electionState.term?.tick(told || !calm);
     this.evaluate();
     this.requests.retry();
+    if (calm) this.state.compress();
     if (!this.stopped) this.keepPace(this.isCalm() ? this.settings.restMs : this.settings.tickMs);
   }
 

@@ -7,7 +7,8 @@ import type { Clock } from '../../base/clock.js';
 import { WorkSlices } from '../work-slices.js';
 import type { Position } from '../log-entry.js';
 import { encodeChanges } from '../object-history.js';
-import { encodeHeld, PackedRecord, type HeldRecord, type PackedRecords } from '../packed-record.js';
+import { encodeHeld, PackedRecord, type HeldRecord } from '../packed-record.js';
+import type { PackedRecords } from '../pack.js';
 import type { ReplicaState } from './replica-state.js';
 
 export interface SyncPiece {
