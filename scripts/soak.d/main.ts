@@ -3,10 +3,12 @@ import { parseArgs } from 'node:util';
 import { systemClock } from '../../src/base/clock.js';
 import { runAll } from '../../test/simulation/history-pool.js';
 import { failureOf, Tally } from '../../test/simulation/history-tally.js';
+import { soakChurn } from './churn.js';
 import { runFuzzers } from './fuzz.js';
 
 const HELP = `usage: scripts/soak [--histories N] [--for DURATION] [--first SEED] [--workers N]
        scripts/soak --fuzz SCALE [--first SEED]
+       scripts/soak --churn [--for DURATION] [--peers N]
 
 Runs seeded histories of simulated clusters under faults, checks each, and prints the seed of every one that fails. Replay it
 with SEED=n npx mocha test/simulation/histories.test.ts
@@ -16,6 +18,9 @@ with SEED=n npx mocha test/simulation/histories.test.ts
   --first SEED     where to begin (1); an interrupted run says where to go on
   --workers N      processes (one for each CPU)
   --fuzz SCALE     run the fuzzers instead, with SCALE times the cases that CI tries
+  --churn          create and delete namespaces, custom kinds and pods on real agents instead (for 1h); their memory must
+                   return to 1.3 times that of an idle agent
+  --peers N        how many agents that takes (3)
 
 The last line is the verdict; the exit status is 1 when a history failed. An interrupt (Ctrl-C) ends it in order, too.`;
 
@@ -42,11 +47,15 @@ function optionsOf(args: string[]) {
       first: { type: 'string', default: '1' },
       workers: { type: 'string' },
       fuzz: { type: 'string' },
+      churn: { type: 'boolean' },
+      peers: { type: 'string', default: '3' },
       help: { type: 'boolean', short: 'h' },
     },
   });
   return {
     help: values.help === true,
+    churn: values.churn === true,
+    peers: count('peers', values.peers),
     fuzz: values.fuzz === undefined ? undefined : count('fuzz', values.fuzz),
     histories: values.histories === undefined ? undefined : count('histories', values.histories),
     forMs: values.for === undefined ? undefined : durationMs(values.for),
@@ -94,10 +103,17 @@ async function soak({ histories, forMs, first, workers }: ReturnType<typeof opti
   return tally.failed === 0 ? 0 : 1;
 }
 
+async function churn({ forMs = 3_600_000, peers }: ReturnType<typeof optionsOf>): Promise<number> {
+  const ending = new AbortController();
+  for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => ending.abort());
+  return (await soakChurn({ forMs, peers, signal: ending.signal, say })) ? 0 : 1;
+}
+
 try {
   const options = optionsOf(process.argv.slice(2));
   if (options.help) say(HELP);
   else if (options.fuzz !== undefined) process.exitCode = runFuzzers(options.fuzz, options.first);
+  else if (options.churn) process.exitCode = await churn(options);
   else process.exitCode = await soak(options);
 } catch (error) {
   process.stderr.write(`soak: ${error instanceof Error ? error.message : String(error)}\n`);
