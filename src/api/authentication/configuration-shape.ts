@@ -1,5 +1,5 @@
 /** The fields of upstream's `AuthenticationConfiguration`. */
-import { z } from 'zod';
+import * as z from 'zod';
 
 const MAX_AUTHENTICATORS = 64;
 

@@ -3,7 +3,7 @@
  * the client that people sign in with under `login.yaml`. Unknown fields are errors, because a misspelled rule would
  * let in too many.
  */
-import { z } from 'zod';
+import * as z from 'zod';
 import { parseYamlBody } from '../body.js';
 import { ApiError } from '../errors.js';
 import type { FieldErrors } from '../validation/field-errors.js';
