@@ -1,4 +1,5 @@
 /** What the API shows of coordinated reboots (`skein reboot`). Pure. */
+import type { Node } from './types/core-v1.js';
 
 export const REBOOTS_PATH = '/skein/v1/reboots';
 
@@ -6,6 +7,8 @@ export const REBOOTS_PATH = '/skein/v1/reboots';
 export const REBOOT_FAILED = 'RebootFailed';
 /** The Node condition by which a machine with a reboot window reports that its operating system needs a reboot. */
 export const REBOOT_REQUIRED = 'RebootRequired';
+export const requiresReboot = ({ status }: Node): boolean =>
+  status?.conditions?.some((one) => one.type === REBOOT_REQUIRED && one.status === 'True') === true;
 /** The reason of {@link REBOOT_REQUIRED} while the window is open. */
 export const WINDOW_OPEN = 'WindowOpen';
 

@@ -36,11 +36,12 @@ export class Coordinator {
 
   constructor(private readonly deps: CoordinatorDeps) {}
 
-  async reconcile(): Promise<ReconcileResult> {
+  async reconcile(signal: AbortSignal): Promise<ReconcileResult> {
     const { replica, majority, clock } = this.deps;
     const before = readRound(replica);
     const asked = isActive(before) ? before.queue[0]?.node : undefined;
-    const machine = asked === undefined ? undefined : (await askMachine(this.deps, asked)).state;
+    const machine = asked === undefined ? undefined : (await askMachine(this.deps, asked, signal)).state;
+    signal.throwIfAborted();
     if (!(await majority.confirm())) {
       this.watched.what = '';
       return { requeueAfterMs: MAJORITY_RETRY_MS };
@@ -50,26 +51,31 @@ export class Coordinator {
     if (!sameJson(round, before)) return { requeueAfterMs: 0 };
     const cluster = readClusterState(replica, clock.nowMs());
     const isMarked = await this.markNodes(round, cluster);
-    if (!isActive(round)) return this.startIfDue(round, cluster);
-    await this.advance(round, cluster, machine, isMarked);
+    if (isActive(round)) await this.advance(round, cluster, machine);
+    else if (isMarked) return this.startIfDue(round, cluster);
     return { requeueAfterMs: ACTIVE_MS };
   }
 
-  /** Resolves with whether the Nodes were as they should be. */
+  /** Resolves with whether all writes succeeded. A Node that cannot be written must not stop the round's deadlines. */
   private async markNodes(round: Round | undefined, { nodes, nowMs }: ClusterState): Promise<boolean> {
-    const { client } = this.deps;
+    const { client, log } = this.deps;
     let isMarked = true;
     for (const node of nodes) {
-      const marks = marksPatch(node, round, nowMs);
-      const patched = marks ? await client.patch<Node>(NODES, '', nameOf(node), 'merge', marks) : node;
-      const failure = failurePatch(patched, round, nowMs);
-      if (failure) await client.patch(NODES, '', nameOf(node), 'merge', failure, { subresource: 'status' });
-      if (marks) isMarked = false;
+      try {
+        const marks = marksPatch(node, round, nowMs);
+        const patched = marks ? await client.patch<Node>(NODES, '', nameOf(node), 'merge', marks) : node;
+        const failure = failurePatch(patched, round, nowMs);
+        if (failure) await client.patch(NODES, '', nameOf(node), 'merge', failure, { subresource: 'status' });
+      } catch (error) {
+        const fields = { node: nameOf(node), error: errorText(error) };
+        log[isConflict(error) ? 'debug' : 'warn']('a Node was not updated for its reboot', fields);
+        isMarked = false;
+      }
     }
     return isMarked;
   }
 
-  private async advance(round: Round, cluster: ClusterState, machine: MachineState | undefined, isMarked: boolean) {
+  private async advance(round: Round, cluster: ClusterState, machine: MachineState | undefined) {
     const { clock, calls, log } = this.deps;
     const [target] = round.queue;
     if (!target) return;
@@ -80,7 +86,7 @@ export class Coordinator {
     if (!sameJson(next.round, round)) await swapRound(this.deps, round, next.round);
     if (next.round.phase !== round.phase) this.report(target.node, next.round);
     await this.evict(next.evict ?? []);
-    if (!next.reboot || !machine || !isMarked) return;
+    if (!next.reboot || !machine) return;
     // The next pass learns from the machine whether the command has arrived.
     await calls
       .call(target.node, 'reboot.start', { boot: target.boot, round: round.id, answeredMs: machine.nowMs })

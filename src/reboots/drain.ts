@@ -17,6 +17,9 @@ export const REPLICAS_PATIENCE_MS = 2 * 60_000;
 /** How long the pods of Jobs get to finish. An eviction counts against a Job's `backoffLimit`. */
 export const JOB_PATIENCE_MS = 5 * 60_000;
 
+/** How long a drain waits for new pods to be ready. They may need the majority that the reboot takes away. */
+export const ARRIVAL_PATIENCE_MS = 3 * 60_000;
+
 export interface Drain {
   readonly evict: readonly Pod[];
   /** Empty when the node is drained. */
@@ -33,6 +36,19 @@ export interface DrainOptions {
 
 const ownerOf = (pod: Pod) => controllerOf(pod)?.uid ?? '';
 const serves = (pod: Pod) => isReady(pod) && pod.metadata.deletionTimestamp === undefined;
+
+/** Returns the replicas that were created during the drain, and can be expected to become ready. */
+function arriving({ pods, nowMs, replicasOf }: ClusterState, elapsedMs: number): Pod[] {
+  if (elapsedMs >= ARRIVAL_PATIENCE_MS) return [];
+  // Creation times are whole seconds.
+  const isNew = ({ metadata }: Pod) => Date.parse(metadata.creationTimestamp ?? '') > nowMs - elapsedMs - 1_000;
+  // A pod with a claim is unschedulable until its volume has been released.
+  const fitsNowhere = (pod: Pod) =>
+    claimsOf(pod).length === 0 &&
+    pod.status?.conditions?.some(({ type, status }) => type === 'PodScheduled' && status === 'False');
+  const isStarting = (pod: Pod) => !isReady(pod) && pod.metadata.deletionTimestamp === undefined && !fitsNowhere(pod);
+  return pods.filter((pod) => isStarting(pod) && isNew(pod) && replicasOf(pod) !== undefined);
+}
 
 export function planDrain(cluster: ClusterState, spare: Sparing, options: DrainOptions): Drain {
   const { node, elapsedMs, allowDowntime, refusals } = options;
@@ -74,5 +90,6 @@ export function planDrain(cluster: ClusterState, spare: Sparing, options: DrainO
   }
   const inUse = new Set(here.flatMap(claimsOf));
   for (const claim of spare.heldClaims) if (!inUse.has(claim)) waitingFor.push(`the final copy of claim ${claim}`);
+  for (const pod of arriving(cluster, elapsedMs)) waitingFor.push(`pod ${keyOf(pod)} to be ready`);
   return { evict, waitingFor: [...new Set(waitingFor)] };
 }

@@ -51,9 +51,9 @@ export function rebootController(
     name: 'reboots',
     waitFor: [nodes],
     subject: () => undefined,
-    async reconcile() {
+    async reconcile(_, signal) {
       coordinator ??= new (await load()).Coordinator({ ...shared, replica, calls });
-      return coordinator.reconcile();
+      return coordinator.reconcile(signal);
     },
   });
   nodes.addHandler({ onUpsert: (node) => void (isConcerned(node) && controller.queue.add(KEY)) });

@@ -60,10 +60,11 @@ export class Machine implements Service {
     'reboot.start': (order) => this.reboot(order),
   };
 
-  /** Only a machine with a window is started. */
+  /** A machine without a window is started only to remove the condition that it reported while it had one. */
   start(): Promise<void> {
     const { clock, log, host } = this.deps;
-    if (host.refusal !== undefined) log.warn('the reboot window has no effect', { reason: host.refusal });
+    if (this.settings.window && host.refusal !== undefined)
+      log.warn('the reboot window has no effect', { reason: host.refusal });
     const check = () =>
       void this.report().catch((error: unknown) => {
         log.debug('the need for a reboot was not reported', { error: errorText(error) });
@@ -85,11 +86,12 @@ export class Machine implements Service {
 
   private async report(): Promise<void> {
     const { client, clock, host } = this.deps;
-    const { nodeName } = this.settings;
+    const { nodeName, window } = this.settings;
     const reason = this.isOpen() ? WINDOW_OPEN : 'WindowClosed';
-    const wanted = (await host.needsReboot()) ? { reason, message: 'An update needs a reboot' } : undefined;
+    const wanted = window && (await host.needsReboot()) ? { reason, message: 'An update needs a reboot' } : undefined;
     const patch = conditionPatch(await client.get<Node>(NODES, '', nodeName), REBOOT_REQUIRED, wanted, clock.nowMs());
     if (patch) await client.patch(NODES, '', nodeName, 'merge', patch, { subresource: 'status' });
+    if (!window) this.cancel?.();
   }
 
   private async state(): Promise<ResultOf<'reboot.state'>> {

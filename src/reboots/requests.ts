@@ -2,7 +2,7 @@
 import { ApiError, badRequest, isConflict, notFound } from '../api/errors.js';
 import { isUpstreamKubelet } from '../api/node-kinds.js';
 import { isReady } from '../api/readiness.js';
-import type { RebootRequest, RebootStatus } from '../api/reboots.js';
+import { requiresReboot, type RebootRequest, type RebootStatus } from '../api/reboots.js';
 import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import { rfc3339 } from '../base/clock.js';
@@ -12,7 +12,7 @@ import { sameJson } from '../base/same-json.js';
 import { majorityState } from '../cluster/majority-state.js';
 import { nameOf, nodeNamed, readClusterState, type ClusterState } from './cluster-state.js';
 import { isActive, readRound, type Round, type Target } from './record.js';
-import { automaticPause, failuresOf, isDue, requiresReboot } from './required.js';
+import { automaticPause, failuresOf, isDue } from './required.js';
 import { askMachine, swapRound, type Answer, type RoundDeps } from './round-store.js';
 import { beginRound, cancelRound, named, obstaclesOf } from './round.js';
 import { sparing } from './sparing.js';

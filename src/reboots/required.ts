@@ -1,5 +1,5 @@
 /** What the controller and `skein status` need to know before the rest of the feature is loaded. Pure. */
-import { REBOOT_CORDON, REBOOT_FAILED, REBOOT_REQUIRED, WINDOW_OPEN } from '../api/reboots.js';
+import { REBOOT_CORDON, REBOOT_FAILED, REBOOT_REQUIRED, requiresReboot, WINDOW_OPEN } from '../api/reboots.js';
 import type { Node } from '../api/types/core-v1.js';
 import { isActive, type Round } from './record.js';
 
@@ -13,7 +13,6 @@ interface Nodes {
 
 const conditionOf = ({ status }: Node, type: string) => status?.conditions?.find((one) => one.type === type);
 
-export const requiresReboot = (node: Node): boolean => conditionOf(node, REBOOT_REQUIRED)?.status === 'True';
 export const isDue = (node: Node): boolean =>
   requiresReboot(node) && conditionOf(node, REBOOT_REQUIRED)?.reason === WINDOW_OPEN;
 

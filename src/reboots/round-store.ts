@@ -30,9 +30,9 @@ export interface Answer {
   readonly isTooOld?: boolean;
 }
 
-export async function askMachine({ calls }: RoundDeps, node: string): Promise<Answer> {
+export async function askMachine({ calls }: RoundDeps, node: string, signal?: AbortSignal): Promise<Answer> {
   try {
-    const state = await calls.call(node, 'reboot.state', {});
+    const state = await calls.call(node, 'reboot.state', {}, { signal });
     return { state, ...(state.refusal === undefined ? {} : { problem: state.refusal.slice(0, 500) }) };
   } catch (error) {
     if (error instanceof NodeCallError && error.code === 'ERR_UNSUPPORTED')

@@ -1,18 +1,21 @@
-/** No test here starts a program: the host's commands are only recorded. */
+/** No test here runs a reboot command: the host's commands are only recorded. */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isWindowOpen, parseRebootWindow, type RebootWindow } from '../../../src/api/reboot-window.js';
-import { DEFAULT_REBOOT_COMMAND, REBOOT_BOOT } from '../../../src/api/reboots.js';
+import { DEFAULT_REBOOT_COMMAND, REBOOT_BOOT, requiresReboot } from '../../../src/api/reboots.js';
 import { NODES } from '../../../src/api/resource.js';
+import type { Node } from '../../../src/api/types/core-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { SimNodeCalls } from '../../../src/testing/sim-node-calls.js';
 import { createHost, type HostSettings } from '../../../src/reboots/host.js';
 import { Machine } from '../../../src/reboots/machine.js';
+import { createNodeReboots } from '../../../src/reboots/node-feature.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { eventually } from '../../support/eventually.js';
 import { MINUTE, node } from './states.js';
 
 const SERVICE = '0::/system.slice/skein.service\n';
@@ -90,6 +93,19 @@ describe("a machine's reboot command", () => {
 });
 
 describe('a reboot window', () => {
+  it("takes the node's condition with it when it is removed", async () => {
+    const client = new MemoryClient({ clock, random: seededRandom(1) });
+    client.seed(NODES, { ...node('a'), status: { conditions: [{ type: 'RebootRequired', status: 'True' }] } });
+    const settings = { runtime: 'fake', rebootCommand: 'false', rebootRequiredFile: '/', rebootAllowDowntime: false };
+    const create = createNodeReboots(settings);
+    const { service } = create({ client, clock, log: silentLogger } as never, { nodeName: 'a', dataDir: '' }).attach(
+      {} as never,
+    );
+    await service?.start();
+    await eventually('the condition is gone', 5_000, () => !client.all<Node>(NODES).some(requiresReboot));
+    await service?.stop();
+  });
+
   const isOpen = (text: string, time: string) =>
     isWindowOpen(parseRebootWindow(text) as RebootWindow, Date.parse(time));
 

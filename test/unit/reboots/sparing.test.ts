@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { formatMaintenance, MAINTENANCE } from '../../../src/api/maintenance.js';
+import type { Pod } from '../../../src/api/types/core-v1.js';
 import type { ClusterState } from '../../../src/reboots/cluster-state.js';
 import { planDrain } from '../../../src/reboots/drain.js';
 import { sparing } from '../../../src/reboots/sparing.js';
@@ -91,6 +92,23 @@ describe('the drain before a reboot', () => {
   it("lets a Job's pod finish for 5 minutes", () => {
     const pods = [pod('job', 'a', 'Job/j')];
     assert.deepEqual([drain({ pods }, 4 * MINUTE).evict, drain({ pods }, 5 * MINUTE).evict], [[], ['job']]);
+  });
+
+  it('waits up to 3 minutes for new pods that can become ready', () => {
+    const created = (one: Pod, agoMs: number, conditions = one.status?.conditions ?? []): Pod => ({
+      ...one,
+      metadata: { ...one.metadata, creationTimestamp: new Date(NOW - agoMs).toISOString() },
+      status: { conditions },
+    });
+    const unschedulable = [{ type: 'PodScheduled', status: 'False' }];
+    const starting = web('w1', 'b', { isReady: false });
+    const pods = [created(starting, 0), created(web('old', 'b', { isReady: false }), 5 * MINUTE)];
+    pods.push(
+      created(web('w2', ''), 0, unschedulable),
+      created({ ...DB, spec: { containers: [], volumes: DB.spec?.volumes ?? [] } }, 0, unschedulable),
+    );
+    assert.deepEqual(drain({ pods }, MINUTE).waitingFor, ['pod ns/w1 to be ready', 'pod ns/db to be ready']);
+    assert.deepEqual(drain({ pods }, 3 * MINUTE).waitingFor, []);
   });
 
   it('waits for the final copy of a volume whose pod has left', () => {
