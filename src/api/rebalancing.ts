@@ -25,12 +25,13 @@ export const MOVE = 'skein.dev/move';
 
 /** A mark that lies further in the future has no effect. */
 const MAX_MOVE_MS = 15 * 60_000;
-const PHASES = ['starting', 'ready', 'abandoned'] as const;
+const PHASES = ['starting', 'draining', 'ready', 'abandoned'] as const;
 
 /**
  * | phase | a ReplicaSet with one pod too many |
  * |---|---|
  * | `starting` | keeps both pods |
+ * | `draining` | keeps both pods; the move belongs to `skein reboot`, which evicts the replaced pod |
  * | `ready` | deletes the replaced pod |
  * | `abandoned` | deletes the new pod |
  */

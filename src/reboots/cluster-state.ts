@@ -1,5 +1,5 @@
 /** The state of the cluster from which reboots are decided, as of one revision of this peer's replica. */
-import type { KubeObject } from '../api/object.js';
+import { controllerOf, type KubeObject } from '../api/object.js';
 import { writeLeaseName } from '../api/storage/claims.js';
 import type { Lease } from '../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, Pod } from '../api/types/core-v1.js';
@@ -21,13 +21,14 @@ export interface ClusterState {
   /** The pods that have not ended. */
   readonly pods: readonly Pod[];
   readonly volumes: readonly { readonly volume: PersistentVolume; readonly lease: Lease | undefined }[];
-  /** Returns how many pods the controller of a pod wants, if it is of a kind that has replicas. */
-  readonly replicasOf: (pod: Pod) => number | undefined;
+  /** Returns the controller of an object, if it is of a kind that has replicas. */
+  readonly controllerOf: (object: KubeObject) => KubeObject | undefined;
 }
 
 export type ReplicaView = Pick<Replica, 'registry' | 'view'> & Pick<ObjectReader, 'get' | 'list'>;
 
-const REPLICATED: ReadonlyMap<string, { readonly group: string; readonly resource: string }> = new Map([
+const CONTROLLERS: ReadonlyMap<string, { readonly group: string; readonly resource: string }> = new Map([
+  ['Deployment', { group: 'apps', resource: 'deployments' }],
   ['ReplicaSet', { group: 'apps', resource: 'replicasets' }],
   ['StatefulSet', { group: 'apps', resource: 'statefulsets' }],
   ['ReplicationController', { group: '', resource: 'replicationcontrollers' }],
@@ -36,6 +37,9 @@ const REPLICATED: ReadonlyMap<string, { readonly group: string; readonly resourc
 export const nameOf = ({ metadata }: KubeObject): string => metadata.name ?? '';
 export const nodeNamed = ({ nodes }: Pick<ClusterState, 'nodes'>, name: string): Node | undefined =>
   nodes.find((node) => nameOf(node) === name);
+
+export const replicasOf = (cluster: ClusterState, pod: Pod): number | undefined =>
+  (cluster.controllerOf(pod)?.spec as { readonly replicas?: number } | undefined)?.replicas;
 
 export function readClusterState(replica: ReplicaView, nowMs: number): ClusterState {
   const voters = replica.view?.voters ?? [];
@@ -59,11 +63,11 @@ export function readClusterState(replica: ReplicaView, nowMs: number): ClusterSt
       volume,
       lease: leaseOf(volume),
     })),
-    replicasOf({ metadata: { namespace = '', ownerReferences } }) {
-      const owner = ownerReferences?.find(({ controller }) => controller);
-      const place = owner && REPLICATED.get(owner.kind);
-      const object = place && replica.get({ ...place, namespace, name: owner.name });
-      return (object?.spec as { readonly replicas?: number } | undefined)?.replicas;
+    controllerOf(object) {
+      const owner = controllerOf(object);
+      const place = owner && CONTROLLERS.get(owner.kind);
+      const found = place && replica.get({ ...place, namespace: object.metadata.namespace ?? '', name: owner.name });
+      return found?.metadata.uid === owner?.uid ? found : undefined;
     },
   };
 }

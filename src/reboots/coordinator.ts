@@ -6,6 +6,7 @@
  * command only shortly after its answer, so a coordinator that was cut off or frozen cannot reboot it later.
  */
 import { ApiError, isConflict, isNotFound } from '../api/errors.js';
+import { keyOf } from '../api/object.js';
 import { isReady } from '../api/readiness.js';
 import { NODES, PODS } from '../api/resource.js';
 import type { Node, Pod } from '../api/types/core-v1.js';
@@ -17,18 +18,22 @@ import { nodeReference } from '../client/event-recorder.js';
 import type { SharedDeps } from '../control/controllers/deps.js';
 import { MAJORITY_RETRY_MS } from '../control/controllers/majority.js';
 import { nameOf, readClusterState, type ClusterState } from './cluster-state.js';
+import type { Drain } from './drain.js';
 import { failurePatch, marksPatch } from './node-marks.js';
 import { isActive, readRound, type Round } from './record.js';
 import { automaticPause, isDue } from './required.js';
 import { askMachine, swapRound, type RoundDeps } from './round-store.js';
-import { beginRound, obstaclesOf, step, type MachineState } from './round.js';
+import { beginRound, LIMITS_MS, obstaclesOf, step, type MachineState } from './round.js';
 import { sparing } from './sparing.js';
+import { abandonedStandIns, standInFor } from './stand-ins.js';
 
 export type CoordinatorDeps = RoundDeps & Pick<SharedDeps, 'client' | 'log' | 'majority' | 'events'>;
 
 /** The interval between passes while a round is in progress, and while a machine waits in its window. */
 const ACTIVE_MS = 1_000;
 const DUE_MS = 10_000;
+/** A stand-in's mark outlasts the drain, so that the coordinator decides which pod goes. */
+const STAND_IN_MS = LIMITS_MS.draining + 60_000;
 
 export class Coordinator {
   private refusals = new Map<string, string>();
@@ -51,6 +56,7 @@ export class Coordinator {
     if (!sameJson(round, before)) return { requeueAfterMs: 0 };
     const cluster = readClusterState(replica, clock.nowMs());
     const isMarked = await this.markNodes(round, cluster);
+    await this.abandonStandIns(round, cluster);
     if (isActive(round)) await this.advance(round, cluster, machine);
     else if (isMarked) return this.startIfDue(round, cluster);
     return { requeueAfterMs: ACTIVE_MS };
@@ -85,7 +91,7 @@ export class Coordinator {
     const next = step(round, { cluster, machine, watchedMs, refusals: this.refusals });
     if (!sameJson(next.round, round)) await swapRound(this.deps, round, next.round);
     if (next.round.phase !== round.phase) this.report(target.node, next.round);
-    await this.evict(next.evict ?? []);
+    await this.drain(round, next.drain);
     if (!next.reboot || !machine) return;
     // The next pass learns from the machine whether the command has arrived.
     await calls
@@ -95,23 +101,39 @@ export class Coordinator {
       );
   }
 
-  private async evict(pods: readonly Pod[]): Promise<void> {
+  private async drain({ id, sinceMs }: Round, drain: Drain | undefined): Promise<void> {
+    const { client } = this.deps;
     const refusals = new Map<string, string>();
-    for (const { metadata } of pods) {
-      const { namespace = '', name = '', uid = '' } = metadata;
+    const noteRefusal = (pod: Pod) => (error: unknown) => {
+      if (!(error instanceof ApiError)) throw error;
+      if (isNotFound(error) || isConflict(error)) return;
+      const reason = error.toStatus().details?.causes?.[0]?.message ?? error.message;
+      refusals.set(pod.metadata.uid ?? '', reason.slice(0, 300));
+    };
+    for (const { pod, replicaSet } of drain?.duplicate ?? [])
+      await client.create(PODS, standInFor(pod, replicaSet, id, sinceMs + STAND_IN_MS)).catch(noteRefusal(pod));
+    for (const pod of drain?.evict ?? []) {
+      const { namespace = '', name = '', uid } = pod.metadata;
       const eviction = {
         apiVersion: 'policy/v1',
         kind: 'Eviction',
         metadata: { namespace, name },
         deleteOptions: { preconditions: { uid } },
       };
-      await this.deps.client.createSubresource(PODS, namespace, name, 'eviction', eviction).catch((error: unknown) => {
-        if (!(error instanceof ApiError)) throw error;
-        if (isNotFound(error) || isConflict(error)) return;
-        refusals.set(uid, (error.toStatus().details?.causes?.[0]?.message ?? error.message).slice(0, 300));
-      });
+      await client.createSubresource(PODS, namespace, name, 'eviction', eviction).catch(noteRefusal(pod));
     }
     this.refusals = refusals;
+  }
+
+  /** The mark expires by itself if this fails. */
+  private async abandonStandIns(round: Round | undefined, cluster: ClusterState): Promise<void> {
+    const { client, log } = this.deps;
+    const drained = round?.phase === 'draining' ? round.queue[0]?.node : undefined;
+    for (const { pod, patch } of abandonedStandIns(cluster, drained)) {
+      await client
+        .patch(PODS, pod.metadata.namespace ?? '', nameOf(pod), 'merge', patch)
+        .catch((error: unknown) => log.debug('a spare pod stays', { pod: keyOf(pod), error: errorText(error) }));
+    }
   }
 
   private report(node: string, { phase, failures }: Round): void {

@@ -7,10 +7,12 @@
  */
 import { controllerOf, keyOf } from '../api/object.js';
 import { isReady } from '../api/readiness.js';
+import type { ReplicaSet } from '../api/types/apps-v1.js';
 import type { Pod } from '../api/types/core-v1.js';
 import { groupBy } from '../base/group-by.js';
-import type { ClusterState } from './cluster-state.js';
+import { replicasOf, type ClusterState } from './cluster-state.js';
 import { claimsOf, isReplaceable, type Sparing } from './sparing.js';
+import { surgingSetOf } from './stand-ins.js';
 
 /** How long a drain waits for a workload to be complete before it makes do with one ready pod on another node. */
 export const REPLICAS_PATIENCE_MS = 2 * 60_000;
@@ -22,6 +24,8 @@ export const ARRIVAL_PATIENCE_MS = 3 * 60_000;
 
 export interface Drain {
   readonly evict: readonly Pod[];
+  /** The only replicas that need a second pod before they can go. */
+  readonly duplicate: readonly { readonly pod: Pod; readonly replicaSet: ReplicaSet }[];
   /** Empty when the node is drained. */
   readonly waitingFor: readonly string[];
 }
@@ -30,15 +34,16 @@ export interface DrainOptions {
   readonly node: string;
   readonly elapsedMs: number;
   readonly allowDowntime: boolean;
-  /** The reason why the last eviction of a pod was refused, by the pod's uid. */
+  /** The reason why the API last refused to evict or duplicate a pod, by the pod's uid. */
   readonly refusals: ReadonlyMap<string, string>;
 }
 
 const ownerOf = (pod: Pod) => controllerOf(pod)?.uid ?? '';
-const serves = (pod: Pod) => isReady(pod) && pod.metadata.deletionTimestamp === undefined;
+const isActive = (pod: Pod) => pod.metadata.deletionTimestamp === undefined;
 
 /** Returns the replicas that were created during the drain, and can be expected to become ready. */
-function arriving({ pods, nowMs, replicasOf }: ClusterState, elapsedMs: number): Pod[] {
+function arriving(cluster: ClusterState, elapsedMs: number): Pod[] {
+  const { pods, nowMs } = cluster;
   if (elapsedMs >= ARRIVAL_PATIENCE_MS) return [];
   // Creation times are whole seconds.
   const isNew = ({ metadata }: Pod) => Date.parse(metadata.creationTimestamp ?? '') > nowMs - elapsedMs - 1_000;
@@ -46,8 +51,8 @@ function arriving({ pods, nowMs, replicasOf }: ClusterState, elapsedMs: number):
   const fitsNowhere = (pod: Pod) =>
     claimsOf(pod).length === 0 &&
     pod.status?.conditions?.some(({ type, status }) => type === 'PodScheduled' && status === 'False');
-  const isStarting = (pod: Pod) => !isReady(pod) && pod.metadata.deletionTimestamp === undefined && !fitsNowhere(pod);
-  return pods.filter((pod) => isStarting(pod) && isNew(pod) && replicasOf(pod) !== undefined);
+  const isStarting = (pod: Pod) => !isReady(pod) && isActive(pod) && !fitsNowhere(pod);
+  return pods.filter((pod) => isStarting(pod) && isNew(pod) && replicasOf(cluster, pod) !== undefined);
 }
 
 export function planDrain(cluster: ClusterState, spare: Sparing, options: DrainOptions): Drain {
@@ -55,41 +60,44 @@ export function planDrain(cluster: ClusterState, spare: Sparing, options: DrainO
   const here = cluster.pods.filter(({ spec }) => spec?.nodeName === node);
   const leaves = (pod: Pod) =>
     spare.hasRefuge && isReplaceable(pod) && !claimsOf(pod).some((claim) => spare.boundClaims.has(claim));
-  const serving = groupBy(cluster.pods.filter(serves), ownerOf);
-  const evict: Pod[] = [];
-  const waitingFor: string[] = [];
+  const active = groupBy(cluster.pods.filter(isActive), ownerOf);
+  const drain = { evict: [] as Pod[], duplicate: [] as Drain['duplicate'][number][], waitingFor: [] as string[] };
   const losing = new Set<string>();
+  const refusalOf = ({ metadata }: Pod) => {
+    const refusal = refusals.get(metadata.uid ?? '');
+    return refusal === undefined ? '' : ` (${refusal})`;
+  };
 
   /** Returns what the eviction of a ready pod waits for. */
   const obstacleOf = (pod: Pod): string | undefined => {
     const owner = controllerOf(pod);
     if (owner?.kind === 'Job') return elapsedMs < JOB_PATIENCE_MS ? `pod ${keyOf(pod)} of a Job to finish` : undefined;
-    const others = (serving.get(ownerOf(pod))?.length ?? 1) - 1;
-    const isComplete = others >= (cluster.replicasOf(pod) ?? 0) - 1;
-    const isTolerable = elapsedMs >= REPLICAS_PATIENCE_MS && (others > 0 || allowDowntime);
+    const siblings = (active.get(ownerOf(pod)) ?? []).filter((one) => one !== pod);
+    const ready = siblings.filter(isReady).length;
+    const replicaSet = surgingSetOf(cluster, pod);
+    const isComplete = ready >= (replicaSet ? 1 : (replicasOf(cluster, pod) ?? 0) - 1);
+    const isTolerable = elapsedMs >= REPLICAS_PATIENCE_MS && (ready > 0 || allowDowntime);
     if (!losing.has(ownerOf(pod)) && (isComplete || isTolerable)) return undefined;
-    return `the other pods of ${owner?.kind} ${pod.metadata.namespace}/${owner?.name} to be ready`;
+    if (!replicaSet) return `the other pods of ${owner?.kind} ${pod.metadata.namespace}/${owner?.name} to be ready`;
+    if (siblings.length === 0) drain.duplicate.push({ pod, replicaSet });
+    return `a replacement of pod ${keyOf(pod)} to be ready on another node${refusalOf(pod)}`;
   };
 
   for (const pod of here.filter(leaves)) {
-    if (pod.metadata.deletionTimestamp !== undefined) {
-      waitingFor.push(`pod ${keyOf(pod)} to stop`);
-      continue;
-    }
-    const obstacle = isReady(pod) ? obstacleOf(pod) : undefined;
-    if (obstacle !== undefined) {
-      waitingFor.push(obstacle);
-      continue;
-    }
-    if (isReady(pod)) losing.add(ownerOf(pod));
-    evict.push(pod);
-    const refusal = refusals.get(pod.metadata.uid ?? '');
-    waitingFor.push(
-      refusal === undefined ? `pod ${keyOf(pod)} to stop` : `the eviction of pod ${keyOf(pod)} (${refusal})`,
+    const obstacle = isActive(pod) && isReady(pod) ? obstacleOf(pod) : undefined;
+    const isEvicted = isActive(pod) && obstacle === undefined;
+    if (isEvicted) drain.evict.push(pod);
+    if (isEvicted && isReady(pod)) losing.add(ownerOf(pod));
+    const refusal = isEvicted ? refusalOf(pod) : '';
+    drain.waitingFor.push(
+      obstacle ?? (refusal ? `the eviction of pod ${keyOf(pod)}${refusal}` : `pod ${keyOf(pod)} to stop`),
     );
   }
   const inUse = new Set(here.flatMap(claimsOf));
-  for (const claim of spare.heldClaims) if (!inUse.has(claim)) waitingFor.push(`the final copy of claim ${claim}`);
-  for (const pod of arriving(cluster, elapsedMs)) waitingFor.push(`pod ${keyOf(pod)} to be ready`);
-  return { evict, waitingFor: [...new Set(waitingFor)] };
+  const waitingFor = new Set([
+    ...drain.waitingFor,
+    ...[...spare.heldClaims].filter((claim) => !inUse.has(claim)).map((claim) => `the final copy of claim ${claim}`),
+    ...arriving(cluster, elapsedMs).map((pod) => `pod ${keyOf(pod)} to be ready`),
+  ]);
+  return { ...drain, waitingFor: [...waitingFor] };
 }

@@ -14,10 +14,9 @@
  */
 import type { RebootFailure } from '../api/reboots.js';
 import { isReady } from '../api/readiness.js';
-import type { Pod } from '../api/types/core-v1.js';
 import type { ResultOf } from '../client/node-calls/calls.js';
 import { nodeNamed, type ClusterState } from './cluster-state.js';
-import { planDrain } from './drain.js';
+import { planDrain, type Drain } from './drain.js';
 import { isActive, type Round, type Target } from './record.js';
 import { sparing, type Sparing } from './sparing.js';
 
@@ -49,7 +48,7 @@ export interface Observed {
 
 export interface Step {
   readonly round: Round;
-  readonly evict?: readonly Pod[];
+  readonly drain?: Drain;
   /** The machine is to run its reboot command now. */
   readonly reboot?: true;
 }
@@ -136,9 +135,9 @@ function draining(round: Round, { node, boot }: Target, observed: Observed): Ste
     ...obstaclesOf(spare, allowDowntime, false),
   ];
   if (obstacles.length > 0) return { round: waits(round, obstacles) };
-  const { evict, waitingFor } = planDrain(cluster, spare, { node, elapsedMs, allowDowntime, refusals });
-  const left = [...waitingFor, ...(elapsedMs < COPIES_PATIENCE_MS ? spare.copies : [])];
-  return left.length > 0 ? { round: waits(round, left), evict } : { round: enter(round, 'rebooting', nowMs) };
+  const drain = planDrain(cluster, spare, { node, elapsedMs, allowDowntime, refusals });
+  const left = [...drain.waitingFor, ...(elapsedMs < COPIES_PATIENCE_MS ? spare.copies : [])];
+  return left.length > 0 ? { round: waits(round, left), drain } : { round: enter(round, 'rebooting', nowMs) };
 }
 
 function rebooting(round: Round, { node, boot }: Target, observed: Observed): Step {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { rm, writeFile } from 'node:fs/promises';
+import { rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Database } from '../../scripts/chaos.d/database.js';
@@ -14,6 +14,7 @@ import { useCluster, type Cluster } from '../e2e/harness/cluster.js';
 import { run } from '../e2e/harness/command.js';
 import { describeGets, HttpLoad, type GetNote } from '../e2e/harness/http-load.js';
 import { commandLine, MAIN } from '../e2e/harness/program.js';
+import { summaryOf, webhookServer, type WebhookServer } from '../support/alert-servers.js';
 import { eventually } from '../support/eventually.js';
 
 const site = (name: string, replicas: number) => `
@@ -46,9 +47,9 @@ function giveHarmlessCommands(cluster: Cluster): void {
 }
 
 /** Runs the CLI outside the hosts. It asks the first peer, which reboots too. */
-function skein(cluster: Cluster, ...args: string[]) {
+function skein(cluster: Cluster, args: readonly string[], input = '') {
   const [program, ...rest] = commandLine(MAIN, ...args, '--kubeconfig', cluster.kubeconfig);
-  return run(program, rest, { timeoutMs: 500_000 });
+  return run(program, rest, { input, timeoutMs: 500_000 });
 }
 
 interface Hooks {
@@ -96,10 +97,12 @@ describe('three machines that reboot in turn', function () {
   const cluster = useCluster(3, { agents: false });
   const ending = new AbortController();
   const database = new Database(cluster, postgres);
-  const sites = { web: 3 };
+  const sites = { web: 3, single: 1 };
   const loads = new Map<number, HttpLoad[]>();
   const notes: GetNote[] = [];
   const urls: string[] = [];
+  let receiver: WebhookServer;
+  const alerts = () => receiver.notifications('/').flatMap(summaryOf);
   let writing: Promise<void> = Promise.resolve();
 
   /** Each host is a client of the Services while it is up. */
@@ -132,7 +135,13 @@ describe('three machines that reboot in turn', function () {
     await database.open(180_000);
     writing = database.run(ending.signal);
     for (const name of Object.keys(sites)) await cluster.rolledOut(1, 'default', name, 120_000);
+    await cluster.kubectlMust(1, ['wait', 'pvc/data-db-0', '--for=condition=skein.dev/Copied', '--timeout=50s']);
+    // This is the address of the lab's bridge.
+    receiver = await webhookServer(undefined, cluster.agent(1).address.replace(/\d+$/, '254'));
+    const added = await skein(cluster, ['alerts', 'add', 'hook', '--type', 'webhook'], `${receiver.url}/\n`);
+    assert.equal(added.code, 0, added.stderr);
   });
+  after(() => receiver?.close());
 
   // This runs before the lab goes down, which an `after` of this suite would not.
   afterEach(async () => {
@@ -142,7 +151,9 @@ describe('three machines that reboot in turn', function () {
 
   it('fail no request to a stateless service and lose no commit', async () => {
     await Promise.all([1, 2, 3].map(startLoad));
-    const rebooting = skein(cluster, 'reboot', '--all', '--yes');
+    await cluster.kubectlMust(1, ['set', 'env', 'deployment/web', 'VERSION=2']);
+    await cluster.rolledOut(1, 'default', 'web', 120_000);
+    const rebooting = skein(cluster, ['reboot', '--all', '--yes']);
     const { result, order } = await withInit(cluster, rebooting, { down: stopLoad, up: startLoad });
     await Promise.all([1, 2, 3].map(stopLoad));
     notes.sort((a, b) => a.atMs - b.atMs);
@@ -155,6 +166,19 @@ describe('three machines that reboot in turn', function () {
     await database.settled(90_000);
     await database.judge(performance.now(), false, 0);
     assert.deepEqual(database.broken, []);
+    await nodesAreClean(cluster);
+  });
+
+  it('raise no alert, and neither does a rolling update, but a failed reboot does', async () => {
+    assert.deepEqual(alerts(), []);
+    // `touch` fails on a link into a missing directory.
+    await symlink('/nonexistent/file', fileOf(cluster, 2, 'reboot'));
+    const { code, stderr } = await skein(cluster, ['reboot', 'h2', '--yes']);
+    assert.equal(code, 1, stderr);
+    assert.match(stderr, /The reboot command of h2 failed: touch .*rebootCommand/);
+    await eventually('an alert arrives', 90_000, () => alerts().length > 0);
+    assert.deepEqual(alerts(), ['firing NodeRebootFailed h2']);
+    assert.equal((await skein(cluster, ['reboot', '--cancel'])).code, 0);
     await nodesAreClean(cluster);
   });
 });
@@ -184,16 +208,16 @@ describe('one peer and a worker', function () {
     });
     const { order } = await withInit(cluster, finished, { down: () => rm(required) });
     assert.deepEqual(order, [WORKER]);
-    const { stdout } = await skein(cluster, 'reboot', '--status');
+    const { stdout } = await skein(cluster, ['reboot', '--status']);
     assert.match(stdout, /^the automatic round of \S+ has finished\nrebooted: h2\n$/);
     await nodesAreClean(cluster);
   });
 
   it('reboots the only peer only if the downtime is accepted', async () => {
-    const refused = await skein(cluster, 'reboot', 'h1', '--yes');
+    const refused = await skein(cluster, ['reboot', 'h1', '--yes']);
     assert.equal(refused.code, 1);
     assert.match(refused.stderr, /downtime:\n {2}the cluster serves no API while h1 is away\nAdd --allow-downtime/);
-    const { result, order } = await withInit(cluster, skein(cluster, 'reboot', 'h1', '--yes', '--allow-downtime'));
+    const { result, order } = await withInit(cluster, skein(cluster, ['reboot', 'h1', '--yes', '--allow-downtime']));
     assert.deepEqual([result.stdout, order], ['rebooted h1\n', [1]], result.stderr);
     cluster.closeConnections();
     await nodesAreClean(cluster);

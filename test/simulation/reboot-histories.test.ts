@@ -61,7 +61,7 @@ async function runHistory(seed: number): Promise<RebootWorld> {
   const world = new RebootWorld({ seed, peers: random.int(4) === 0 ? 5 : 3, ...(onLog && { onLog }) });
   const { sim, problems } = world;
   await world.open();
-  await world.deploy('web', 2);
+  await world.deploy('web', 1 + random.int(2));
   const cordoned = random.int(2) === 0 ? [(sim.peers[0] as SimPeer).id] : [];
   for (const name of cordoned)
     await sim.until(world.client.patch(NODES, '', name, 'merge', { spec: { unschedulable: true } }));

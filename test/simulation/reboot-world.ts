@@ -94,7 +94,7 @@ export class RebootWorld {
     return cancelReboots(this.depsOf(peer));
   }
 
-  async deploy(name: string, replicas: number, strategy = 'RollingUpdate'): Promise<void> {
+  async deploy(name: string, replicas: number): Promise<void> {
     const labels = { app: name };
     const spec = {
       terminationGracePeriodSeconds: 1,
@@ -103,7 +103,7 @@ export class RebootWorld {
     const template = { metadata: { labels }, spec };
     const deployment = {
       metadata: { namespace: 'default', name },
-      spec: { replicas, selector: { matchLabels: labels }, strategy: { type: strategy }, template },
+      spec: { replicas, selector: { matchLabels: labels }, template },
     };
     await this.sim.until(this.client.create(DEPLOYMENTS, deployment));
     await this.runUntil(`${name} is ready`, 60_000, () => this.serving(name).length === replicas);

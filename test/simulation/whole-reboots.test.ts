@@ -21,17 +21,31 @@ describe('a round of reboots', function () {
 
   it('reboots each machine once while it is marked, and keeps a ready pod of each workload', async () => {
     await world.deploy('web', 2);
+    await world.deploy('single', 1);
     const { round } = await world.sim.until(world.request({}));
     const broken = new Set<string>();
     world.sim.every(250, () => {
       if (!world.sim.leader) return;
-      for (const app of ['web']) if (world.serving(app).length === 0) broken.add(`${app} has no ready pod`);
+      for (const app of ['web', 'single']) if (world.serving(app).length === 0) broken.add(`${app} has no ready pod`);
       for (const node of world.nodes().filter(({ metadata }) => world.away.has(metadata.name ?? '')))
         if (!inMaintenance(node, world.sim.clock.nowMs())) broken.add(`${node.metadata.name} is not marked`);
     });
     await world.untilEnded(300_000);
     assert.deepEqual(world.rebooted, [round?.current?.node, ...(round?.pending ?? [])]);
     assert.deepEqual([world.round()?.phase, world.cordoned(), world.problems, [...broken]], ['done', [], [], []]);
+  });
+
+  it('removes the second pod of a single replica when the drain is cancelled', async () => {
+    const { sim } = world;
+    await world.deploy('single', 1);
+    const spec = { minAvailable: 2, selector: { matchLabels: { app: 'single' } } };
+    await sim.until(world.client.create(PODDISRUPTIONBUDGETS, { metadata: { namespace: 'default', name: 'b' }, spec }));
+    const pods = world.pods();
+    await sim.until(world.request({ nodes: [pods[0]?.spec?.nodeName ?? ''] }));
+    await world.runUntil('a second pod is ready', 20_000, () => world.serving('single').length === 2);
+    await sim.until(world.cancel());
+    await world.runUntil('it is gone', 20_000, () => world.pods().length === 1);
+    assert.deepEqual([world.pods(), world.cordoned(), world.rebooted], [pods, [], []]);
   });
 
   it('gives up a drain that a budget blocks, and lets no window start a round until that is dismissed', async () => {

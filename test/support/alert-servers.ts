@@ -26,7 +26,7 @@ type Answer = (response: ServerResponse, request: Received) => unknown;
 export type WebhookServer = Awaited<ReturnType<typeof webhookServer>>;
 
 /** Records every request, and answers 200 unless `answer` does something else. */
-export async function webhookServer(answer: Answer = (response) => response.end()) {
+export async function webhookServer(answer: Answer = (response) => response.end(), address = '127.0.0.1') {
   const requests: Received[] = [];
   const server = createServer((request, response) => {
     const { method = '', url: path = '', headers } = request;
@@ -39,9 +39,9 @@ export async function webhookServer(answer: Answer = (response) => response.end(
       () => response.destroy(),
     );
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
+  await once(server.listen(0, address), 'listening');
   return {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    url: `http://${address}:${(server.address() as AddressInfo).port}`,
     requests,
     notifications: (path: string) =>
       requests.filter((one) => one.path === path).map(({ body }) => JSON.parse(body) as Notification),

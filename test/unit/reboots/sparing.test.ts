@@ -4,7 +4,7 @@ import type { Pod } from '../../../src/api/types/core-v1.js';
 import type { ClusterState } from '../../../src/reboots/cluster-state.js';
 import { planDrain } from '../../../src/reboots/drain.js';
 import { sparing } from '../../../src/reboots/sparing.js';
-import { cluster, MINUTE, node, NOW, peers, pod, volume } from './states.js';
+import { cluster, MINUTE, node, NOW, peers, pod, replicas, volume } from './states.js';
 
 const DB = pod('db', 'a', 'StatefulSet/db', { claim: 'data' });
 
@@ -84,9 +84,24 @@ describe('the drain before a reboot', () => {
   });
 
   it('makes do with one other ready pod after 2 minutes, and does not wait for a pod that is not ready', () => {
-    const state = { pods: [web('w1', 'a'), web('w2', 'b'), web('w3', 'a', { isReady: false })], replicasOf: () => 3 };
+    const state = { pods: [web('w1', 'a'), web('w2', 'b'), web('w3', 'a', { isReady: false })], ...replicas(3) };
     assert.deepEqual(drain(state).evict, ['w3']);
     assert.deepEqual(drain(state, 2 * MINUTE).evict, ['w1', 'w3']);
+  });
+
+  it('starts a second pod of a Deployment with one replica first, if its strategy allows that', () => {
+    const only = (type: string, pods: Pod[]) => {
+      const replicaSet = { metadata: pod('rs', '', 'Deployment/web').metadata, spec: { replicas: 1 } };
+      const deployment = { metadata: {}, spec: { replicas: 1, strategy: { type } } };
+      return { pods, controllerOf: (object: object) => (object === replicaSet ? deployment : replicaSet) };
+    };
+    const counts = ({ duplicate, evict }: ReturnType<typeof drain>) => [duplicate.length, evict.length];
+    const [old, starting] = [web('w1', 'a'), web('w2', 'b', { isReady: false })];
+    assert.deepEqual(counts(drain(only('RollingUpdate', [old]))), [1, 0]);
+    assert.deepEqual(counts(drain(only('RollingUpdate', [old, starting]), 9 * MINUTE)), [0, 0]);
+    assert.deepEqual(counts(drain(only('RollingUpdate', [old, starting]), 2 * MINUTE, true)), [0, 1]);
+    assert.deepEqual(counts(drain(only('RollingUpdate', [old, web('w2', 'b')]))), [0, 1]);
+    assert.deepEqual(counts(drain(only('Recreate', [old]))), [0, 1]);
   });
 
   it("lets a Job's pod finish for 5 minutes", () => {
@@ -113,7 +128,7 @@ describe('the drain before a reboot', () => {
 
   it('waits for the final copy of a volume whose pod has left', () => {
     const volumes = [volume('a', { copies: 'a,b' })];
-    assert.deepEqual(drain({ volumes, pods: [DB], replicasOf: () => 1 }).evict, ['db']);
+    assert.deepEqual(drain({ volumes, pods: [DB], ...replicas(1) }).evict, ['db']);
     assert.deepEqual(drain({ volumes }).waitingFor, ['the final copy of claim ns/data']);
     assert.ok(isDrained({ volumes: [volume('a', { copies: 'a,b', isHeld: false })] }));
     assert.ok(isDrained({ volumes, pods: [pod('bare', 'a', '', { claim: 'data' })] }));

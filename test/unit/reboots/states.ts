@@ -57,13 +57,15 @@ export const peers = (names: string): ClusterState['peers'] =>
     .split(' ')
     .map((word) => ({ name: word.replace('-', ''), isWitness: word.endsWith('w'), isPresent: word[0] !== '-' }));
 
+export const replicas = (count: number) => ({ controllerOf: () => ({ metadata: {}, spec: { replicas: count } }) });
+
 export const cluster = (changes: Partial<ClusterState> = {}): ClusterState => ({
   nowMs: NOW,
   peers: peers('a b c'),
   nodes: [node('a'), node('b'), node('c')],
   pods: [],
   volumes: [],
-  replicasOf: () => 2,
+  ...replicas(2),
   ...changes,
 });
 

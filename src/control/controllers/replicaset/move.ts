@@ -22,7 +22,7 @@ export function moveAmong(pods: readonly Pod[], replicas: number, nowMs: number)
     byUid ??= new Map(pods.map((one) => [one.metadata.uid, one]));
     const replaced = byUid.get(mark.replaces);
     if (!replaced || replaced === pod) continue;
-    const isKept = mark.phase === 'starting' && pods.length === replicas + 1;
+    const isKept = (mark.phase === 'starting' || mark.phase === 'draining') && pods.length === replicas + 1;
     return { spare: mark.phase === 'ready' ? replaced : pod, keptMs: isKept ? mark.until - nowMs : 0 };
   }
   return undefined;
