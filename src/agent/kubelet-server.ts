@@ -27,6 +27,7 @@ export interface KubeletServerParts {
   readonly images: Pick<ImageManager, 'allowed'>;
   readonly facts: Omit<MachineFacts, 'pressure'>;
   readonly volumeUse: NodeVolumes['use'];
+  readonly importFiles: NodeVolumes['importFiles'];
   readonly handlers: NodeHandlers;
 }
 
@@ -54,6 +55,7 @@ export function createKubeletServer(deps: NodeDeps, parts: KubeletServerParts, s
       configuration: () => kubeletConfiguration(config, [dnsIp(settings.serviceCidr)]),
       root: config.dataDir,
       volumeUse: parts.volumeUse,
+      importFiles: parts.importFiles,
       slisText: () => slis.text(),
       ...(metrics instanceof PrometheusMetrics
         ? {

@@ -83,7 +83,7 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   };
   const server = createKubeletServer(
     deps,
-    { kubelet, runtime, images, facts, volumeUse: volumes.use, handlers },
+    { kubelet, runtime, images, facts, volumeUse: volumes.use, importFiles: volumes.importFiles, handlers },
     settings,
   );
 

@@ -17,6 +17,7 @@ import { CsiVolumes } from './csi/csi-volumes.js';
 import { DriverRegistry } from './csi/driver-registry.js';
 import { publishDrivers, updatePeriodMsOf } from './csi/node-object.js';
 import { hostPath } from './host-path.js';
+import type { Importer } from './imports/importer.js';
 import { localProvisioner } from './local/provisioner.js';
 import { objectSource } from './object-source.js';
 import { MachinePool } from './pool/machine-pool.js';
@@ -37,6 +38,7 @@ import { lazyNfsSharing } from './nfs/lazy-sharing.js';
 export interface NodeVolumes {
   readonly claims: ClaimMounter;
   readonly use: VolumeUsage['of'];
+  readonly importFiles: Importer['run'];
   /** For features that copy the data of volumes. */
   readonly data: PoolParts & { stateOf(volume: string): ReturnType<typeof stateOf> };
   readonly leases: {
@@ -141,6 +143,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     leases: { holders: () => replicated.holders(), isHeld: (volume) => replicated.leases.holding().has(volume) },
     servesNfs: nfs.isServing,
     use: (namespace, claim) => usage.of(namespace, claim),
+    importFiles: lazyImporter(known, replicated),
     handlers: {
       ...transferHandlers(replicated, deps.clock),
       ...archivesOf(known, replicated, nodeName),
@@ -220,6 +223,19 @@ const archivesOf = (known: PoolParts, replicated: ReplicatedVolumes, nodeName: s
     unpacked: (volume) => replicated.unpacked(volume),
     loaded: (volume) => replicated.loaded(volume),
   });
+
+function lazyImporter(known: PoolParts, { leases, replicator }: ReplicatedVolumes): Importer['run'] {
+  let importer: Importer | undefined;
+  return async (...args) => {
+    const loaded = await import('./imports/importer.js');
+    importer ??= new loaded.Importer({
+      ...known,
+      holds: (volume) => leases.holding().has(volume),
+      copyNow: (volume) => replicator.copyNow(volume),
+    });
+    return importer.run(...args);
+  };
+}
 
 async function stateOf(replicated: ReplicatedVolumes, dataDir: string, volume: string) {
   if (!(await replicated.has(volume))) return 'absent';

@@ -31,11 +31,14 @@ const GROUP = 4711;
     await rm(directory, { recursive: true, force: true });
   });
 
-  function mount(spec: PersistentVolumeSpec, { readOnly = false, command = systemCommand, inPod = false } = {}) {
+  function mount(
+    spec: PersistentVolumeSpec,
+    { readOnly = false, command = systemCommand, inPod = false, ofClaim = {}, ofPod = {} } = {},
+  ) {
     const { client } = harness();
     const { metadata } = client.seed(
       PERSISTENTVOLUMECLAIMS,
-      claim('data', '1Gi', { volumeName: 'pv' }, { [ANNOTATION.bindCompleted]: 'yes' }),
+      claim('data', '1Gi', { volumeName: 'pv' }, { [ANNOTATION.bindCompleted]: 'yes', ...ofClaim }),
     );
     client.seed(PERSISTENTVOLUMES, { metadata: { name: 'pv' }, spec: { ...refersTo('data', metadata.uid), ...spec } });
     const unasked = () => assert.fail('nobody asks');
@@ -47,10 +50,19 @@ const GROUP = 4711;
       acquire: unasked,
       endedAtMs: unasked,
     });
-    const pod = { ...podWith('pod'), spec: { containers: [], securityContext: { fsGroup: GROUP } } };
+    const pod = {
+      metadata: { ...podWith('pod').metadata, annotations: ofPod },
+      spec: { containers: [], securityContext: { fsGroup: GROUP } },
+    };
     if (inPod && spec.nfs) return volumes.mount(pod, { name: 'data', nfs: spec.nfs }, directory);
     return volumes.mount(pod, { name: 'data', persistentVolumeClaim: { claimName: 'data', readOnly } }, directory);
   }
+
+  it('is kept from pods that run programs while its claim is being imported', async () => {
+    const [spec, ofClaim] = [{ hostPath: { path, type: 'DirectoryOrCreate' as const } }, { 'skein.dev/import': '' }];
+    await assert.rejects(mount(spec, { ofClaim }), /the import of its files has not finished/);
+    assert.equal((await mount(spec, { ofClaim, ofPod: { 'skein.dev/inspect-image': 'true' } })).path, path);
+  });
 
   it('of a hostPath is checked or made as its type says, and keeps its group', async () => {
     await assert.rejects(mount({ hostPath: { path, type: 'Directory' } }), /is not a directory/);

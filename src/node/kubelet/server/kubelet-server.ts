@@ -14,9 +14,10 @@ import type { TlsRenewals } from '../../../base/tls.js';
 import { followRenewals } from '../../../net/tls-renewals.js';
 import { within, type Span, type Tracer } from '../../../base/tracing.js';
 import { Ledger, overBudgetText, type Budget } from '../../../api/namespace-budget.js';
+import { IMPORT_COMMAND, neverStarts } from '../../../api/storage/imports.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { instancesOf, newestSandbox, podContainers, type Observed } from '../pod-model.js';
-import { serveRemoteCommand } from '../streaming/remote-command.js';
+import { serveRemoteCommand, type RemoteStreams } from '../streaming/remote-command.js';
 import { servePortForward } from '../streaming/port-forward.js';
 import { NO_SUCH_METHOD } from '../../../client/node-calls/calls.js';
 import { attachToContainer } from './attach.js';
@@ -34,6 +35,8 @@ export interface KubeletServerDeps extends NodeViewDeps, Pick<SummaryDeps, 'root
   readonly tracer?: Tracer;
   /** cAdvisor's machine facts, for `/spec`. */
   readonly machineSpec?: () => Promise<object>;
+  /** Carries out the import command for a pod that never starts. */
+  readonly importFiles?: (pod: Pod, request: string, streams: RemoteStreams) => Promise<void>;
 }
 
 /**
@@ -296,6 +299,13 @@ export class KubeletServer implements Service {
     name: string,
     query: URLSearchParams,
   ): void {
+    const { importFiles, clock } = this.deps;
+    const [program, argument = ''] = query.getAll('command');
+    if (kind === 'exec' && program === IMPORT_COMMAND && neverStarts(pod) && importFiles) {
+      const channels = { stdin: true, stdout: true, stderr: false, tty: false };
+      const run = (streams: RemoteStreams) => importFiles(pod, argument, streams).then(() => 0);
+      return serveRemoteCommand(request, socket, head, channels, run, clock);
+    }
     const [container] = instancesOf(observed, name);
     const spec = podContainers(pod).find((one) => one.spec.name === name)?.spec;
     if (container?.state !== 'running') {

@@ -14,9 +14,20 @@ const STABLE = ['--sort=name', '--pax-option=exthdr.name=%d/PaxHeaders/%f,delete
 /** Files changed while they were read, which only happens without snapshots. */
 const CHANGED = 1;
 
+export interface PackOptions {
+  /** Relative paths of directories that are archived without their contents. */
+  readonly hidden?: readonly string[];
+  /** Leaves the access times of the files as they are, which only root and their owner may ask for. */
+  readonly keepsAccessTimes?: boolean;
+}
+
+const contentsPattern = (path: string) => `./${path.replaceAll(/[\\*?[\]]/g, '\\$&')}/?*`;
+
 /** Ends `output` only if the archive is whole. */
-export async function pack(directory: string, output: Writable): Promise<void> {
-  const scope = ['--one-file-system', `--directory=${directory}`, '--anchored', `--exclude=./${STAGING}`, '.'];
+export async function pack(directory: string, output: Writable, options: PackOptions = {}): Promise<void> {
+  const excluded = [`./${STAGING}`, ...(options.hidden ?? []).map(contentsPattern)].map((one) => `--exclude=${one}`);
+  const reading = options.keepsAccessTimes ? ['--atime-preserve=system'] : [];
+  const scope = [...reading, '--one-file-system', `--directory=${directory}`, '--anchored', ...excluded, '.'];
   const child = spawn('tar', ['--create', '--file=-', ...EVERYTHING, ...STABLE, ...scope], {
     stdio: ['ignore', 'pipe', 'pipe'],
     // In another locale tar would convert file names, and TAR_OPTIONS could leave files out.

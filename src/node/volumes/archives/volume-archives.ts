@@ -22,7 +22,7 @@ import { Refusal } from './archive-error.js';
 import { expectedVolume, type ExpectedVolumeDeps } from './expected-volume.js';
 import { pack } from './pack.js';
 import { TRIAL, warningOf } from './protocol.js';
-import { refuseUnlessEmpty, VolumeFiller } from './volume-filler.js';
+import { refuseUnlessEmpty, SPARED_BY_LOAD, VolumeFiller } from './volume-filler.js';
 
 export interface VolumeArchivesDeps extends ExpectedVolumeDeps {
   readonly command: Command;
@@ -52,8 +52,6 @@ export interface VolumeArchivesDeps extends ExpectedVolumeDeps {
 /** What a volume is called in the pool until all of an archive is in it. */
 export const loadingNameOf = (volume: string): string => `loading-${volume}`;
 const TRIAL_VOLUME = 'trial-restore';
-/** A restore must fit onto a machine like the one that had the volume. */
-const SPARED_BY_LOAD = [0.03, 1.25 * 2 ** 30] as const;
 /** A trial must neither evict pods nor make the trash give up data. */
 const SPARED_BY_TRIAL = [0.15, Infinity] as const;
 

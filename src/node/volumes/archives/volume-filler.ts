@@ -1,5 +1,5 @@
 /**
- * Unpacks an archive into an empty volume of the pool. Restores, `skein volume load` and trial restores all end here.
+ * Unpacks an archive into an empty volume of the pool. Restores, `skein volume load` and imports all end here.
  *
  * Space is bounded twice: by a quota where the volume is on btrfs, and everywhere by a share of the disk that stays
  * free. The quota is higher while files are written, because btrfs reserves more than it uses and a full volume would
@@ -31,7 +31,14 @@ export interface Filling {
   readonly archiveBytes: number | undefined;
   /** The share of the disk that stays free, or this many bytes if that is less. */
   readonly spared: readonly [share: number, bytes: number];
+  /** An empty directory of the volume that gets the files, in place of its root. */
+  readonly directory?: string;
+  /** The quota is not raised meanwhile, because the sender is not an administrator. */
+  readonly keepsQuota?: boolean;
 }
+
+/** A restore must fit onto a machine like the one that had the volume. */
+export const SPARED_BY_LOAD = [0.03, 1.25 * 2 ** 30] as const;
 
 const MIB = 2 ** 20;
 const BLOCK_BYTES = 4096;
@@ -82,10 +89,11 @@ export class VolumeFiller {
     const btrfs = path.startsWith(this.pool.mount) ? (await this.pool.btrfs()).pool : undefined;
     const plan = new UnpackPlan(idsIn(await textOf('/etc/passwd'), await textOf('/etc/group')));
     const notes: string[] = [];
-    await btrfs?.limit(path, quotaWhileFilling(Math.max(bytes, archiveBytes)));
+    const { directory = path, keepsQuota = false } = filling;
+    if (!keepsQuota) await btrfs?.limit(path, quotaWhileFilling(Math.max(bytes, archiveBytes)));
     try {
-      if (isInUse) await this.removeStaging(path);
-      let omitted = await this.unpacker.run(path, this.steps(filling, path, plan, content));
+      if (isInUse) await this.removeStaging(directory);
+      let omitted = await this.unpacker.run(directory, this.steps(filling, path, plan, content));
       await writeBack(this.command, path);
       const used = (await btrfs?.quotaAt(path))?.referenced ?? 0;
       if (used > toleratedIn(bytes)) {
@@ -94,17 +102,17 @@ export class VolumeFiller {
         notes.push(`${text}: expand it, or nothing can be written to it`);
       }
       // A pod may have begun a new database meanwhile, which must not be mixed with the old one.
-      if (isInUse) await refuseUnlessEmpty(name, path);
-      omitted += await this.unpacker.run(path, [isInUse ? [{ type: 'lift', name: STAGING }] : [], plan.root]);
+      if (isInUse) await refuseUnlessEmpty(name, directory);
+      omitted += await this.unpacker.run(directory, [isInUse ? [{ type: 'lift', name: STAGING }] : [], plan.root]);
       await writeBack(this.command, path);
       if (plan.devices > 0) notes.push(`device nodes are not restored: ${plan.devices} left out`);
       if (omitted > 0) notes.push(`this machine cannot set ${omitted} of the owners, ACLs and extended attributes`);
       return notes;
     } catch (error) {
-      if (isInUse) await this.removeStaging(path);
+      if (isInUse) await this.removeStaging(directory);
       throw error;
     } finally {
-      await btrfs?.limit(path, bytes);
+      if (!keepsQuota) await btrfs?.limit(path, bytes);
     }
   }
 

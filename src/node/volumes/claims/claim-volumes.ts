@@ -25,6 +25,7 @@ import {
   isSharedOverNfs,
   SKEIN_DRIVER,
 } from '../../../api/storage/claims.js';
+import { importMarkOf, neverStarts } from '../../../api/storage/imports.js';
 import type {
   HostPathVolumeSource,
   PersistentVolume,
@@ -154,6 +155,8 @@ export class ClaimVolumes implements ClaimMounter {
     const foreign = foreignClaimText(pod, volume, claim);
     if (foreign) throw refuse(foreign);
     if (claim.metadata.deletionTimestamp && pod.status?.startTime === undefined) throw refuse('PVC is being deleted');
+    if (importMarkOf(claim) !== undefined && !neverStarts(pod))
+      throw refuse('the import of its files has not finished');
     if (!isFullyBound(claim)) throw refuse('PVC is not bound');
     const bound = await this.find<PersistentVolume>(PERSISTENTVOLUMES, '', claim.spec?.volumeName ?? '');
     if (!bound) throw refuse(`failed to fetch PV ${claim.spec?.volumeName} from API server: not found`);

@@ -28,7 +28,7 @@ import { isRolledBack, LEASE_NAMESPACE, leaseNameOf, newestKnownOf, termOf, volu
 import type { LocalReplica } from './local-replica.js';
 import { receiptFiles } from './receipts.js';
 import { PoolReplicaDisk, type PoolReplicaDiskDeps } from './replica-disk.js';
-import { createReplication, isDriversVolume, type ReplicationDeps } from './replication.js';
+import { createReplication, isDriversVolume, type Replication, type ReplicationDeps } from './replication.js';
 import { settingsOf } from './replicator.js';
 import { newestOf, type SnapshotNumber } from './snapshot-number.js';
 import { Snapshots } from './snapshots.js';
@@ -77,6 +77,7 @@ export class ReplicatedVolumes implements Receiver {
   /** The services, in start order. */
   readonly services: readonly Service[];
   readonly leases: WriteLeases;
+  readonly replicator: Replication['replicator'];
   private readonly informer: Informer<Lease>;
   private readonly guard: WriterGuard;
   private readonly disk: PoolReplicaDisk;
@@ -102,7 +103,7 @@ export class ReplicatedVolumes implements Receiver {
     this.disk = new PoolReplicaDisk({ ...deps, snapshots: () => this.snapshots() });
     this.transport = new CopyTransport(deps.calls);
     const classes = new Informer<StorageClass>(deps, STORAGECLASSES);
-    const { services, informer, leases, replica } = createReplication(
+    const { services, informer, leases, replica, replicator } = createReplication(
       {
         ...deps,
         disk: this.disk,
@@ -118,7 +119,7 @@ export class ReplicatedVolumes implements Receiver {
       },
       node,
     );
-    [this.informer, this.leases, this.replica] = [informer, leases, replica];
+    [this.informer, this.leases, this.replica, this.replicator] = [informer, leases, replica, replicator];
     this.services = [...services, classes];
   }
 

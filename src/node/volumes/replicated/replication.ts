@@ -43,6 +43,7 @@ export interface Replication {
   readonly informer: Informer<Lease>;
   readonly leases: WriteLeases;
   readonly replica: LocalReplica;
+  readonly replicator: Pick<Replicator, 'copyNow'>;
 }
 
 /** Whether the volume belongs to a CSI driver, whose data all machines reach. */
@@ -109,5 +110,5 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   );
   const lost = lostVolumes({ ...deps, informer, leases, replica, local }, node);
   const failover = new PoolFailover({ ...deps, informer, leases }, node);
-  return { services: [leases, replicator, lost, failover, informer], informer, leases, replica };
+  return { services: [leases, replicator, lost, failover, informer], informer, leases, replica, replicator };
 }

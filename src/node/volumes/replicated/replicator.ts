@@ -42,6 +42,9 @@ export interface ReplicatorDeps extends CopySenderDeps {
   readonly onLag: (volume: PersistentVolume, behindMs: number | undefined) => Promise<void>;
 }
 
+/** `no-machine`: none can take a copy now. `refused`: those that could have accepted none for a long time. */
+export type CopyState = 'copied' | 'pending' | 'no-machine' | 'refused';
+
 interface Progress {
   readonly tracker: CopyTracker;
   busy: boolean;
@@ -122,6 +125,27 @@ export class Replicator implements Service {
     this.cancel?.();
     this.abort.abort(new Error('the agent stops'));
     return Promise.resolve();
+  }
+
+  /**
+   * Copies a volume that is written here without waiting for its interval. The result tells whether another machine has
+   * what the volume had at this call.
+   */
+  copyNow(name: string): () => CopyState {
+    const [state, sinceMs] = [this.progress.get(name), this.deps.clock.monotonicMs()];
+    if (state) state.nextMs = Math.min(state.nextMs, sinceMs);
+    return () => this.copyState(name, sinceMs);
+  }
+
+  private copyState(name: string, sinceMs: number): CopyState {
+    const [state, volume] = [this.progress.get(name), this.deps.volumes.get('', name)];
+    if (!state || !volume) return 'pending';
+    // A pod fails over only to a machine that the PersistentVolume lists.
+    if (state.copied && state.copied.takenMs >= sinceMs && nodesOfVolume(volume).length > 1) return 'copied';
+    const { targets } = this.plan(volume, state.tracker);
+    const { lasting } = state.tracker.refusals(this.deps.clock.monotonicMs());
+    if (!targets.every((target) => lasting.includes(target))) return 'pending';
+    return lasting.length > 0 ? 'refused' : 'no-machine';
   }
 
   private async tick(): Promise<void> {
