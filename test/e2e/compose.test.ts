@@ -115,4 +115,24 @@ describe('a Compose project', function () {
     await project.must('down', '--volumes');
     assert.deepEqual(await names('secrets,pvc'), ['secret/foreign']);
   });
+
+  it("starts with the data of Docker's volumes and of its directories when it is imported", async () => {
+    const docker = (...args: string[]) => cluster.lab.docker(1, ...args);
+    const app = { image: 'busybox:skein', command: 'sleep 9999', restart: 'always', stop_grace_period: '0s' };
+    const services = { app: { ...app, volumes: ['rows:/rows', './site:/site'] } };
+    await project.write({
+      'compose.yaml': JSON.stringify({ name: 'moved', services, volumes: { rows: {} } }),
+      'site/index.html': 'moved\n',
+    });
+    const writer = ['--name=writer', '--network=none', '--volume=moved_rows:/rows', 'busybox:skein', 'sleep', '9999'];
+    await docker('run', '--detach', ...writer);
+    await docker('exec', 'writer', 'sh', '-c', 'echo one >/rows/row; chown 70:71 /rows/row');
+    assert.match((await project.skein('up', '--import')).stderr, /again:\n {4}docker stop writer\n$/);
+    await docker('kill', 'writer');
+    const { stderr } = await project.must('up', '--import');
+    assert.match(stderr, /the volume rows has no copy, because no other machine can take one/);
+    const script = 'cat /rows/row /site/index.html; stat -c %u:%g /rows/row';
+    const seen = await cluster.kubectlMust(1, ['-n', 'moved', 'exec', 'app-0', '--', 'sh', '-c', script]);
+    assert.equal(seen, 'one\nmoved\n70:71\n');
+  });
 });

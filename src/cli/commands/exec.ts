@@ -1,11 +1,10 @@
 /** `skein exec`: a command in a running container, as `kubectl exec` runs it, over one WebSocket. */
 import type { Command } from 'commander';
-import WebSocket, { type RawData } from 'ws';
+import type { RawData, WebSocket } from 'ws';
 import type { Status } from '../../api/errors.js';
-import { PODS } from '../../api/resource.js';
-import { pathOf } from '../../client/http-client.js';
-import { addConnectionOptions, connect, credentialsFor, type ConnectionFlags } from '../connection.js';
+import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext, TextSink } from '../context.js';
+import { execSocket } from '../exec-socket.js';
 import { CliError, SilentExit, UsageError } from '../failure.js';
 import { defaultContainer, podOf } from './logs.js';
 
@@ -16,7 +15,6 @@ interface Flags extends ConnectionFlags {
   readonly tty?: true;
 }
 
-const PROTOCOL = 'v5.channel.k8s.io';
 const CHANNEL = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 
 export function configure(command: Command, context: CliContext): void {
@@ -41,20 +39,7 @@ async function exec(target: string, words: readonly string[], flags: Flags, cont
   if (flags.stdin) query.set('stdin', 'true');
   if (flags.tty) query.set('tty', 'true');
   for (const word of words) query.append('command', word);
-  const { server, token, serverName, insecureSkipTlsVerify, ...tls } = credentialsFor(flags, context);
-  const path = pathOf(PODS, namespace, pod.metadata.name, 'exec');
-  const socket = new WebSocket(
-    `${server.replace(/^http/, 'ws').replace(/\/$/, '')}${path}?${query.toString()}`,
-    PROTOCOL,
-    {
-      ...(tls.ca === undefined ? {} : { ca: tls.ca }),
-      ...(tls.cert === undefined ? {} : { cert: tls.cert }),
-      ...(tls.key === undefined ? {} : { key: tls.key }),
-      ...(serverName === undefined ? {} : { servername: serverName }),
-      ...(insecureSkipTlsVerify ? { rejectUnauthorized: false } : {}),
-      ...(token === undefined ? {} : { headers: { Authorization: `Bearer ${token}` } }),
-    },
-  );
+  const socket = execSocket(pod, query, flags, context);
   const exitCode = await new Promise<number>((resolve, reject) => run(socket, flags, context, resolve, reject));
   if (exitCode !== 0) throw new SilentExit(exitCode);
 }

@@ -12,6 +12,7 @@ import { Warnings } from '../../compose/warnings.js';
 import { changesText, planChanges, serviceOf } from '../compose/changes.js';
 import { heldServices, heldText, lossesOf, refuseLosses, withoutHeld } from '../compose/container-data.js';
 import { deployedImages, rollOut, stateOf } from '../compose/deployment.js';
+import { refuseUnfinished } from '../compose/import/marks.js';
 import { inspectImages, planInspections } from '../compose/inspection.js';
 import { recordHomes } from '../compose/machines.js';
 import { namespaceObject, ProjectClient } from '../compose/project-client.js';
@@ -40,6 +41,7 @@ interface Flags extends ProjectFlags {
   readonly timeout: string;
   readonly rollback: boolean;
   readonly pull?: true;
+  readonly import?: true;
   readonly discardContainerData?: true;
 }
 
@@ -50,6 +52,7 @@ export function configure(command: Command, context: CliContext): void {
     .option('--storage-class <name>', 'Storage class of new volumes', DEFAULT_STORAGE_CLASS)
     .option('--timeout <duration>', 'How long services may take to become healthy', '5m')
     .option('--pull', 'Pull all images, and update the services whose tags have moved')
+    .option('--import', "First copy the project's volumes and data directories from Docker on this machine")
     .option('--discard-container-data', 'Replace containers although they hold data that is in no volume')
     .option('--no-rollback', 'Leave a failed update in place')
     .addOption(
@@ -73,7 +76,12 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   const warnings = new Warnings();
   const project = loadProject(flags, context, warnings.add);
   const namespace = namespaceOf(flags, project.name);
-  const common = { namespace, storageClass: flags.storageClass, isDryRun: flags.dryRun !== undefined };
+  const common = {
+    namespace,
+    storageClass: flags.storageClass,
+    isDryRun: flags.dryRun !== undefined,
+    importsDirectories: flags.import === true,
+  };
   // Only the last translation has enough information to warn.
   const translated = (options: Partial<TranslateOptions>, warn: Warn = () => undefined) =>
     explained(() => translate(project, diskFiles, { ...common, ...options }, warn));
@@ -89,12 +97,18 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   const { client: http } = await connect(flags, context);
   const client = new ProjectClient(http, context.clock, project.name, namespace);
   let state = await stateOf(client);
+  // Before the pulls, which would end the pods of an import that is still running.
+  if (!flags.import) refuseUnfinished(state.claims);
   const draft = translated(state);
   const hasNamespace = await client.hasNamespace();
   let images = deployedImages(draft, state.existing);
   let knownImages = recordedImages(state.existing);
   if (!flags.dryRun) {
     await checkDevices(client, draft);
+    const data =
+      flags.import &&
+      new (await import('../compose/import/import.js')).Import({ client, context, project, flags, timeoutMs });
+    await data?.prepare(draft);
     if (!hasNamespace) await client.createNamespace();
     const { buildImages } = await import('../compose/images.js');
     images = await buildImages(draft.builds, http.connection, namespace, context);
@@ -106,6 +120,7 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
     );
     if (state.machines.nodes?.length !== 0)
       knownImages = await inspectImages(client, wanted, knownImages, timeoutMs, context);
+    await data?.run((claims) => translated({ ...state, claims, images, knownImages }), knownImages);
     // Builds and pulls take minutes.
     state = await stateOf(client);
   }

@@ -10,6 +10,7 @@ import { identityOf, objectsOf, type Translation } from '../../compose/translate
 import { CliError } from '../failure.js';
 import { fieldLine, type ShownField } from '../printers/changes.js';
 import { printable } from '../printers/printable.js';
+import { refuseUnfinished } from './import/marks.js';
 import { isClaim, type ProjectClient } from './project-client.js';
 
 const MAX_FIELDS = 12;
@@ -71,6 +72,8 @@ export async function planChanges(
   existing: readonly KubeObject[],
   { disabled, scratch }: { readonly disabled: ReadonlySet<string>; readonly scratch: string },
 ): Promise<Changes> {
+  // To apply a claim would remove the mark of its import.
+  refuseUnfinished(existing.filter(isClaim));
   const left = new Map(existing.map((object) => [identityOf(object), object]));
   const changed = new Map<string, Change>();
   for (const object of objectsOf(translation)) {

@@ -44,6 +44,7 @@ interface Location {
 export class ProjectDirectories {
   /** The project paths that services mount, each with whether a mount asks for a volume. */
   private readonly mounted = new Map<string, boolean>();
+  private readonly written = new Set<string>();
   private readonly locations = new Map<string, Location | undefined>();
 
   constructor(private readonly context: Context) {}
@@ -53,6 +54,7 @@ export class ProjectDirectories {
     if (mount.get('type').text() !== 'bind' || isOutside(this.context, mount)) return;
     const path = mount.get('source').required();
     this.mounted.set(path, this.mounted.get(path) === true || mount.get('x-skein').isSet);
+    if (!mount.get('read_only').flag()) this.written.add(path);
   }
 
   shown(path: string): string {
@@ -122,6 +124,8 @@ export class ProjectDirectories {
     }
     if (this.mounted.get(path)) return own;
     const kind = files.stat(path)?.kind;
+    const isImported = kind === 'directory' && this.context.options.importsDirectories === true;
+    if (isImported && (outer || this.written.has(path))) return outer ?? own;
     if (kind !== undefined && (kind !== 'directory' || hasFiles(this.context, path))) return undefined;
     return outer ?? own;
   }
@@ -192,7 +196,11 @@ export function bindMount(draft: Draft, mount: Field, directories: ProjectDirect
     context.claims.directoriesOf(claimName).add(subPath);
     if (options.isSet) options.warnOfData(`has no effect: the directory is in the volume ${directories.shown(root)}`);
     options.skip();
-  } else if (!context.claims.existing.has(claimName) && !options.isSet) {
+  } else if (
+    !context.claims.existing.has(claimName) &&
+    !options.isSet &&
+    !(facts && context.options.importsDirectories)
+  ) {
     mount.warnOfData(
       `${directories.shown(path)} ${facts ? 'is empty' : 'does not exist'}, so it becomes the volume ${claimName}`,
     );

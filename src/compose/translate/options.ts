@@ -45,5 +45,7 @@ export interface TranslateOptions {
   readonly machines?: Machines | undefined;
   /** If absent, ConfigMaps and Secrets are numbered, and mutable. */
   readonly dataNames?: DataNames | undefined;
+  /** Project directories that a service can write to become volumes although they have files. */
+  readonly importsDirectories?: boolean;
   readonly isDryRun?: boolean;
 }

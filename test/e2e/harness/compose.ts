@@ -23,6 +23,9 @@ export function useProject(cluster: Cluster) {
   const skein = (command: string, ...flags: string[]) => skeinOf(MAIN, command, ...flags);
 
   return {
+    get directory() {
+      return directory;
+    },
     skein,
     skeinOf,
     async must(command: string, ...flags: string[]): Promise<Result> {
