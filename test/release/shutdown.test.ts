@@ -192,7 +192,7 @@ describe('machines that shut down', function () {
   });
 
   it('a load balancer address moves while the agent still runs, and a start of the agent cancels the shutdown', async () => {
-    const address = lab.address(200);
+    const address = lab.address(1).replace(/1$/, '200');
     await kubectl(
       '-n',
       'kube-system',
