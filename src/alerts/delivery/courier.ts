@@ -99,9 +99,12 @@ export class Courier {
     for (const [name, batches] of due) {
       const lane = this.lanes.get(name) ?? { isBusy: false, nextMs: nowMs, failures: 0, failed: [] };
       this.lanes.set(name, lane);
-      if (lane.isBusy || nowMs < lane.nextMs || (name === NAMESPACES && !this.takeToken(nowMs))) continue;
       const [batch] = batches.toSorted((a, b) => lane.failed.indexOf(a.group) - lane.failed.indexOf(b.group));
-      if (batch) void this.deliver(lane, batch, this.outbox.messageOf(batch));
+      if (!batch || lane.isBusy) continue;
+      // The back-off does not hold for a group that has not failed, because the receiver may refuse just one message.
+      const isUntried = name === NAMESPACES && !lane.failed.includes(batch.group) && !lane.failure?.more.retryAfterMs;
+      if ((nowMs < lane.nextMs && !isUntried) || (name === NAMESPACES && !this.takeToken(nowMs))) continue;
+      void this.deliver(lane, batch, this.outbox.messageOf(batch));
     }
   }
 

@@ -11,8 +11,15 @@ export const MAX_NAMESPACE_GROUPS = 200;
 const OVERFLOW = 'MoreProblems';
 const OTHERS = 'other-namespaces';
 
-/** Keeps all problems that are followed already. Those that do not fit become one problem for each group. */
-export function admit(problems: readonly Problem[], isFollowed: (key: string) => boolean): Problem[] {
+/**
+ * Keeps all problems that are followed already. Those that do not fit become one problem for each group, unless they
+ * are expected.
+ */
+export function admit(
+  problems: readonly Problem[],
+  isFollowed: (key: string) => boolean,
+  isExpected: (problem: Problem) => boolean,
+): Problem[] {
   const admitted: Problem[] = [];
   const left: { readonly group: string; readonly problem: Problem }[] = [];
   const sizes = new Map<string, number>();
@@ -25,7 +32,7 @@ export function admit(problems: readonly Problem[], isFollowed: (key: string) =>
         ? namespaceGroups < MAX_NAMESPACE_GROUPS
         : size < MAX_IN_NAMESPACE_GROUP && ofNamespaces < MAX_OF_NAMESPACES;
     if (!fits && !isFollowed(one.key)) {
-      left.push({ group: size === 0 ? OTHERS : one.group, problem: one });
+      if (!isExpected(one)) left.push({ group: size === 0 ? OTHERS : one.group, problem: one });
       continue;
     }
     admitted.push(one);

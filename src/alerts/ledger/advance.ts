@@ -5,7 +5,7 @@ import { isClusterGroup, MINUTE_MS, type Problem } from '../rules/problem.js';
 import { oneLine } from '../text.js';
 import { Causes, followAbsences, type Whereabouts } from './absences.js';
 import { admit } from './admission.js';
-import { elapsedMs, hasFired, type Absence, type Alert, type Ledger } from './ledger.js';
+import { elapsedMs, hasFired, type Absence, type Alert, type Ledger, type Told } from './ledger.js';
 
 /** A pending problem that returns within this time continues its wait, so that one that comes and goes is sent. */
 const FORGET_MS = 5 * MINUTE_MS;
@@ -16,7 +16,7 @@ const KEEP_MS = 4 * 60 * MINUTE_MS;
 const OWED_MS = 24 * 60 * MINUTE_MS;
 /** The most ended alerts of the cluster, of all namespaces, and of one group of a namespace. */
 const MAX_ENDED = { cluster: 100, namespaces: 400, group: 40 };
-const MAX_EFFECTS = 12;
+const MAX_EFFECTS = 20;
 
 export interface Check extends Whereabouts {
   readonly nowMs: number;
@@ -51,7 +51,8 @@ export function advance(before: Ledger, check: Check): Advanced {
     // Of several problems of one workload, the worst comes first.
     else if (own.get(problem.key)?.isEarly ?? true) own.set(problem.key, problem);
   }
-  const details = new Map(admit([...own.values()], (key) => known.has(key)).map((one) => [one.key, one]));
+  const isExpected = (problem: Problem) => problem.isEarly === true || causes.likely(problem, nowMs) !== undefined;
+  const details = new Map(admit([...own.values()], (key) => known.has(key), isExpected).map((one) => [one.key, one]));
   const open = new Map<string, Alert>();
   for (const [key, problem] of details) {
     const last = known.get(key);
@@ -77,14 +78,21 @@ function seen(last: Alert | undefined, problem: Problem, counts: boolean, nowMs:
   // The time in which the problem was gone does not count.
   const pausedMs = Math.max(0, nowMs - (last?.goneMs ?? nowMs));
   const resumedMs = last?.countFromMs === undefined ? nowMs : last.countFromMs + pausedMs;
+  // A warning that becomes critical is news once, and then stays critical.
+  const isWorse = last?.severity === 'warning' && severity === 'critical' && counts;
+  const told = Object.entries(last?.told ?? {}).map(([id, was]): [string, Told] => [
+    id,
+    isWorse ? { ...was, state: 'nothing' } : was,
+  ]);
   return {
-    ...(last ?? { sinceMs: nowMs, told: {} }),
+    ...(last ?? { sinceMs: nowMs }),
+    told: Object.fromEntries(told),
     key,
     group,
     rule,
     about,
     title,
-    severity,
+    severity: last && hasFired(last) && !isWorse ? last.severity : severity,
     isNotice,
     goneMs: undefined,
     countFromMs: counts ? resumedMs : undefined,
@@ -145,12 +153,12 @@ function addEffects(open: Map<string, Alert>, absences: readonly Absence[], effe
   for (const absence of absences) {
     const machine = open.get(nodeDownKey(absence.node));
     if (!machine) continue;
-    const found = (byCause.get(absence) ?? []).map(([, effect]) => effect);
+    const found = inTurns((byCause.get(absence) ?? []).map(([, effect]) => effect));
     const notices = found.filter(({ isNotice }) => isNotice);
-    // Notices come before all that is known, because they are sent only once.
+    // New notices come before the effects that are known, because they are sent only once.
     const lines = new Map([
-      ...notices.map(({ key, title, why }) => [key, oneLine(`${title}: ${why}`, 400)] as const),
       ...absence.held.map((line, i) => [`held/${i}`, line] as const),
+      ...notices.map(({ key, title, why }) => [key, oneLine(`${title}: ${why}`, 400)] as const),
       ...Object.entries(machine.effects ?? {}),
       ...found.filter(({ isNotice }) => !isNotice).map(({ key, title }) => [key, title] as const),
     ]);
@@ -159,6 +167,13 @@ function addEffects(open: Map<string, Alert>, absences: readonly Absence[], effe
     open.set(machine.key, { ...machine, effects: { ...Object.fromEntries(shown.slice(0, MAX_EFFECTS)), ...more } });
   }
 }
+
+/** Returns the first of each namespace, then the second of each, and so on. */
+const inTurns = (problems: readonly Problem[]): Problem[] =>
+  [...groupBy(problems, ({ about }) => about.namespace).values()]
+    .flatMap((own) => own.map((problem, turn) => ({ problem, turn })))
+    .sort((a, b) => a.turn - b.turn)
+    .map(({ problem }) => problem);
 
 /** Drops the receivers that were removed. A new receiver is owed what fires now, and nothing from the past. */
 function forReceivers(alert: Alert, receivers: readonly string[], isPresent: boolean): Alert {

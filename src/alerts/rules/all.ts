@@ -15,7 +15,7 @@ import { workloadProblems } from './workloads.js';
 export function allRules(): (world: World, placements: Placements, fromMs: number) => Problem[] {
   const certificates = certificateRule();
   return (world, placements, fromMs) => {
-    const warnings = world.list<Event>(EVENTS).filter(({ type }) => type === 'Warning');
+    const warnings = world.list<Event>(EVENTS).filter(isOwnWarning);
     const rules = {
       machines: () => machineProblems(world),
       backups: () => backupProblems(world),
@@ -34,6 +34,10 @@ export function allRules(): (world: World, placements: Placements, fromMs: numbe
       .filter(({ about }) => !muted.has(about.namespace));
   };
 }
+
+/** A user can create an Event that claims to be about another namespace. Those of the cluster are in `default`. */
+const isOwnWarning = ({ type, metadata, involvedObject }: Event) =>
+  type === 'Warning' && (involvedObject.namespace || 'default') === metadata.namespace;
 
 function guarded(name: string, rule: () => Problem[]): Problem[] {
   try {

@@ -90,7 +90,8 @@ export function certificateRule(): (world: World) => Problem[] {
 
 function caProblems({ list, nowMs }: World): Problem[] {
   const root = list<ConfigMap>(CONFIGMAPS, 'kube-system').find(({ metadata }) => metadata.name === 'kube-root-ca.crt');
-  const finding = expiry(validityOf(root?.data?.['ca.crt'] ?? ''), CA_NOTICE_MS, nowMs);
+  const pem = root?.data?.['ca.crt'];
+  const finding = expiry(pem ? validityOf(pem) : null, CA_NOTICE_MS, nowMs);
   const wayOut = 'Replace the CA with `skein rotate`.';
   return finding ? [problem('cluster', 'CertificateExpiring', CLUSTER, { ...finding, wayOut })] : [];
 }

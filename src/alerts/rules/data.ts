@@ -3,7 +3,7 @@ import { BACKUPSCHEDULES, type BackupSchedule } from '../../api/backups/resource
 import { scheduleWarnings } from '../../api/backups/summary.js';
 import { isReady } from '../../api/readiness.js';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../api/resource.js';
-import { nodesOfVolume, writeLeaseName } from '../../api/storage/claims.js';
+import { writeLeaseName } from '../../api/storage/claims.js';
 import { copyStateOf } from '../../api/storage/current-copies.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../api/types/core-v1.js';
@@ -24,6 +24,8 @@ export function copyProblems({ list }: World): Problem[] {
     if (!state?.isReplicated || state.current.length > 0 || volume.status?.phase !== 'Bound') return [];
     const { namespace = '', name = '' } = volume.spec?.claimRef ?? {};
     const outdated = state.outdated.length > 0 ? ` Behind or not ready: ${someOf(state.outdated, 5)}.` : '';
+    // One absent node does not explain why a copy on another is behind.
+    const dependsOn = state.outdated.map((node) => [node, state.writer]);
     return problem(
       `volumes/${namespace}`,
       'VolumeWithoutCopy',
@@ -34,7 +36,7 @@ export function copyProblems({ list }: World): Problem[] {
         wayOut: 'Bring the other machines back, or add one that has room for the volume.',
         tone: 'bad',
       },
-      { afterMs: COPY_MS, isWait: true, dependsOn: [nodesOfVolume(volume)] },
+      { afterMs: COPY_MS, isWait: true, dependsOn },
     );
   });
 }

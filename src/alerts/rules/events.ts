@@ -1,8 +1,8 @@
 /**
  * What only Events report: failovers, data that was set aside, and disks that fill. Pure.
  *
- * Users can create Events. One from their namespace stays in the groups of that namespace, whatever it claims to be
- * about. Those about nodes and Protections are in the namespace `default`, and share a group with nothing else.
+ * Events about nodes and Protections are in the namespace `default`, where users may be able to forge them. They
+ * therefore have a group of their own.
  */
 import { lastSeenMs } from '../../api/troubles/troubles.js';
 import type { Event } from '../../api/types/core-v1.js';
@@ -34,7 +34,7 @@ const RECURRING = new Set(['VolumeDataMissing', 'VolumeDataOutdated', 'VolumePoo
 /** A notice waits this long, so that the failure of a machine that caused it is known. */
 const NOTICE_MS = 10_000;
 /** The image collector repeats its Event every five minutes while the disk stays above its threshold. */
-const DISK_MS = 16 * MINUTE_MS;
+const DISK_MS = 12 * MINUTE_MS;
 
 /** @param fromMs Older Events are from before the first receiver, and cause no notice. */
 export function eventProblems(warnings: readonly Event[], fromMs: number, nowMs: number): Problem[] {

@@ -30,8 +30,9 @@ export function workloadProblems({ list, nowMs }: World, placements: Placements,
     },
     nowMs,
   );
-  if (found.length === 0) return [];
-  const named = new Map(pods.map((pod) => [`${pod.metadata.namespace}/${pod.metadata.name}`, pod]));
+  const names = new Set(found.flatMap((trouble) => trouble.pods));
+  const troubled = pods.filter(({ metadata }) => names.has(metadata.name ?? ''));
+  const named = new Map(troubled.map((pod) => [`${pod.metadata.namespace}/${pod.metadata.name}`, pod]));
   const isNew = ({ metadata }: Pod) => nowMs - (timeOf(metadata.creationTimestamp) ?? 0) < START_MS;
   return found.map((trouble): Problem => {
     const { about, isWait = false } = trouble;

@@ -151,8 +151,9 @@ function restarts(
 function slow({ metadata, status }: Pod, warnings: readonly Event[], nowMs: number): Finding | undefined {
   const condition = (type: string) => status?.conditions?.find((one) => one.type === type);
   const ready = condition('Ready');
+  if (ready?.status === 'True') return undefined;
   const sinceMs = timeOf(ready?.lastTransitionTime ?? metadata.creationTimestamp) ?? nowMs;
-  if (ready?.status === 'True' || nowMs - sinceMs < PATIENCE_MS) return undefined;
+  if (nowMs - sinceMs < PATIENCE_MS) return undefined;
   const [last] = warnings;
   const common = { said: last?.message, sinceMs, isWait: true } as const;
   if (status?.phase === 'Running')

@@ -1,4 +1,5 @@
 /** Answers whether any pod matches a Service's selector, without comparing every Service with every pod. Pure. */
+import { groupBy } from '../../base/group-by.js';
 import type { Pod } from '../types/core-v1.js';
 
 type Selector = readonly (readonly [key: string, value: string])[];
@@ -7,11 +8,13 @@ type Selector = readonly (readonly [key: string, value: string])[];
 const MAX_COMPARED = 200;
 
 export function podSelection(pods: readonly Pod[]): (namespace: string, selector: Selector) => boolean {
-  let index: Map<string, Pod[]> | undefined;
+  const byNamespace = groupBy(pods, ({ metadata }) => metadata.namespace ?? '');
+  const indexes = new Map<string, Index>();
   return (namespace, selector) => {
-    const byLabel = (index ??= indexOf(pods));
+    const index = indexes.get(namespace) ?? indexOf(byNamespace.get(namespace) ?? []);
+    indexes.set(namespace, index);
     const fewest = selector
-      .map(([key, value]) => byLabel.get(`${namespace} ${key}=${value}`) ?? [])
+      .map(([key, value]) => index.get(key)?.get(value) ?? [])
       .reduce((a, b) => (b.length < a.length ? b : a));
     return (
       fewest.length > MAX_COMPARED ||
@@ -20,15 +23,19 @@ export function podSelection(pods: readonly Pod[]): (namespace: string, selector
   };
 }
 
-function indexOf(pods: readonly Pod[]): Map<string, Pod[]> {
-  const index = new Map<string, Pod[]>();
+/** Pods by the key and the value of each label. */
+type Index = Map<string, Map<string | undefined, Pod[]>>;
+
+function indexOf(pods: readonly Pod[]): Index {
+  const index: Index = new Map();
   for (const pod of pods) {
-    const { namespace = '', labels = {} } = pod.metadata;
-    for (const [key, value] of Object.entries(labels)) {
-      const label = `${namespace} ${key}=${value}`;
-      const known = index.get(label);
+    const { labels = {} } = pod.metadata;
+    for (const key of Object.keys(labels)) {
+      let values = index.get(key);
+      if (!values) index.set(key, (values = new Map()));
+      const known = values.get(labels[key]);
       if (known) known.push(pod);
-      else index.set(label, [pod]);
+      else values.set(labels[key], [pod]);
     }
   }
   return index;

@@ -52,7 +52,12 @@ export function configure(command: Command, context: CliContext): void {
     .option('--from <address>', 'For smtp: the sender')
     .option('--to <address...>', 'For smtp: the recipients')
     .option('--plaintext', 'For smtp: send without TLS, to a relay that needs no login')
-    .action((name: string, flags: AddFlags) => add(name, flags, context));
+    // The usual error would repeat a URL that was given as an argument.
+    .allowExcessArguments()
+    .action((name: string, flags: AddFlags, { args }: Command) => {
+      if (args.length > 1) throw new UsageError('give only the name as an argument, and the URL on standard input');
+      return add(name, flags, context);
+    });
   addConnectionOptions(command.command('list'))
     .description('List the receivers and the alerts that are firing')
     .action((flags: ConnectionFlags) => list(flags, context));

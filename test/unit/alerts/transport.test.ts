@@ -1,0 +1,83 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer, type AddressInfo, type Socket } from 'node:net';
+import { attempt, TIMEOUT_MS } from '../../../src/alerts/delivery/courier.js';
+import { testMessage } from '../../../src/alerts/delivery/message.js';
+import { networkTransport } from '../../../src/alerts/delivery/transport.js';
+import { parseReceiver } from '../../../src/api/alerts/receiver.js';
+import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { webhookServer, type WebhookServer } from '../../support/alert-servers.js';
+import { eventually } from '../../support/eventually.js';
+
+describe('the transport of alerts', function () {
+  this.timeout(30_000);
+  const clock = new ManualClock();
+  let server: WebhookServer;
+  const send = async (type: string, url: string) => {
+    const mail = type === 'smtp' ? { from: 'a@example.org', to: 'b@example.org' } : {};
+    const message = testMessage({ nodeName: 'a', clusterId: 'test' }, 0);
+    return attempt({ clock, transport: networkTransport }, parseReceiver('r', { type, url, ...mail }), message);
+  };
+
+  beforeEach(async () => {
+    server = await webhookServer((response, { path }) => {
+      if (path === '/moved') response.writeHead(307, { location: '/elsewhere' }).end();
+      else if (path === '/busy') response.writeHead(429, { 'retry-after': '7' }).end('no /busy for you');
+      else if (path === '/endless') response.write('and so on');
+      else if (path === '/upgrade') response.writeHead(101, { connection: 'upgrade', upgrade: 'x' }).end();
+      else response.end();
+    });
+  });
+  afterEach(() => server.close());
+
+  it("posts JSON with the URL's login, and gets a heartbeat", async () => {
+    const withLogin = server.url.replace('//', '//me:p%40ss@');
+    for (const type of ['slack', 'discord', 'ntfy', 'heartbeat'])
+      assert.equal(await send(type, `${withLogin}/in/${type}?k=v`), undefined);
+    assert.deepEqual(
+      server.requests.map(({ method, path, body }) => `${method} ${path} ${Object.keys(JSON.parse(body || '{}'))[0]}`),
+      [
+        'POST /in/slack?k=v text',
+        'POST /in/discord?k=v content',
+        'POST /in/?k=v topic',
+        'GET /in/heartbeat?k=v undefined',
+      ],
+    );
+    assert.equal(server.requests[0]?.headers.authorization, `Basic ${btoa('me:p@ss')}`);
+  });
+
+  it('follows no redirect', async () => {
+    const failure = await send('webhook', `${server.url}/moved`);
+    assert.deepEqual(
+      [failure?.message, server.requests.length],
+      ['it answered HTTP 307; redirects are not followed', 1],
+    );
+  });
+
+  it('quotes nothing of an answer, and waits for no body', async () => {
+    const failure = await send('webhook', `${server.url}/busy`);
+    assert.deepEqual([failure?.message, failure?.more], ['it answered HTTP 429', { retryAfterMs: 7_000 }]);
+    assert.equal(await send('webhook', `${server.url}/endless`), undefined);
+    assert.ok(await send('webhook', `${server.url}/upgrade`));
+  });
+
+  for (const [type, scheme] of [
+    ['webhook', 'http'],
+    ['webhook', 'https'],
+    ['smtp', 'smtp'],
+    ['smtp', 'smtps'],
+  ] as const) {
+    it(`closes the connection to a silent ${scheme} server at the deadline, and names no secret`, async () => {
+      const sockets: Socket[] = [];
+      const silent = createServer((socket) => void sockets.push(socket.on('error', () => undefined).resume()));
+      await once(silent.listen(0, '127.0.0.1'), 'listening');
+      const url = `${scheme}://me:secret@127.0.0.1:${(silent.address() as AddressInfo).port}`;
+      const sending = send(type, url);
+      await eventually('the connection', 20_000, () => sockets.length === 1);
+      await clock.advance(TIMEOUT_MS);
+      assert.equal((await sending)?.message, 'it did not answer in 15 s');
+      await once(silent.close(), 'close');
+      assert.equal((await send(type, url))?.message, 'the connection was refused (ECONNREFUSED)');
+    });
+  }
+});
