@@ -104,6 +104,7 @@ export function createNodeNetworking(
       clusterCidr: settings.clusterCidr,
       serviceCidr: settings.serviceCidr,
       machinePorts: [...machinePorts(config), config.proxyHealthPort],
+      loopbackPorts: [config.registryPort, config.criImagePort],
       peerPort: config.p2pPort,
       wireguardPort: config.wireguardPort,
       healthPort: config.proxyHealthPort,

@@ -26,10 +26,17 @@ export const COPIED_VOLUMES = 'skein.dev/copy-once';
  */
 export const PUBLISHED_PORTS = 'skein.dev/published-ports';
 /**
+ * `true` on a load balancer with {@link PUBLISHED_PORTS}: a node with one of its pods also serves it at 127.0.0.1. Like
+ * a host port, it needs the Pod Security level `privileged`.
+ */
+export const LOCALHOST_PORTS = 'skein.dev/localhost-ports';
+/**
  * `on-failure` on a pod: a container that exits with 0 stays stopped until the machine boots again. The pod does not
  * end.
  */
 export const RESTART = 'skein.dev/restart';
+/** On a pod with {@link RESTART}: a container that fails again after this many restarts stays stopped too. */
+export const MAX_RESTARTS = 'skein.dev/max-restarts';
 /**
  * On a pod: a TCP startup probe passes when any of these ports accepts connections, and after
  * {@link AWAIT_PORTS_SECONDS} anyway.
@@ -41,10 +48,16 @@ export const STOP_SIGNAL = 'skein.dev/stop-signal';
 export const ULIMITS = 'skein.dev/ulimits';
 
 /** Each of these may end in `.CONTAINER`, and is then for that container alone. */
-export const PER_CONTAINER = [IMAGE_USER, RESTART, AWAITED_PORTS, STOP_SIGNAL, ULIMITS];
+export const PER_CONTAINER = [IMAGE_USER, RESTART, MAX_RESTARTS, AWAITED_PORTS, STOP_SIGNAL, ULIMITS];
 
 export const containerAnnotation = ({ annotations }: ObjectMeta, key: string, container: string): string | undefined =>
   annotations?.[`${key}.${container}`] ?? annotations?.[key];
+
+/** Undefined for no limit, and for a value that is not a whole number. */
+export function maxRestartsOf(metadata: ObjectMeta, container: string): number | undefined {
+  const text = containerAnnotation(metadata, MAX_RESTARTS, container) ?? '';
+  return /^\d{1,10}$/.test(text) ? Number(text) : undefined;
+}
 
 export const AWAIT_PORTS_SECONDS = 30;
 export const MAX_AWAITED_PORTS = 16;
@@ -68,7 +81,7 @@ export function signalNumberOf(text: string): number | undefined {
     : /^\d{1,2}$/.test(name)
       ? Number(name)
       : SIGNALS.split(' ').indexOf(name) + 1;
-  return number >= 1 && number <= RTMAX ? number : undefined;
+  return number >= (end ? RTMIN : 1) && number <= RTMAX ? number : undefined;
 }
 
 export const ULIMIT_NAMES =

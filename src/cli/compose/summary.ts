@@ -1,4 +1,5 @@
 /** What `up` prints about a running project: its addresses and volumes. */
+import { LOCALHOST_PORTS } from '../../api/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
 import { objectName, SERVICE_LABEL } from '../../compose/translate/names.js';
@@ -6,7 +7,7 @@ import type { ServicePlan, Translation } from '../../compose/translate/translate
 import { claimText, containersOf, serviceOf } from './changes.js';
 import { isClaim } from './project-client.js';
 
-function publishedAt({ spec, status }: Service, pods: readonly Pod[]): string[] {
+function publishedAt({ metadata, spec, status }: Service, pods: readonly Pod[]): string[] {
   const ips = [...(spec?.externalIPs ?? []), ...(status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? [])];
   if (spec?.type === 'ClusterIP' && ips.length === 0) return [];
   const ports = spec?.ports?.map(({ nodePort, port, protocol }) => `${nodePort ?? port}/${protocol}`).join(', ');
@@ -17,7 +18,13 @@ function publishedAt({ spec, status }: Service, pods: readonly Pod[]): string[] 
   if (direct.length === 0) return [`${ports} at ${isOnAll ? 'every node' : ips.join(', ') || 'no address yet'}`];
   const isForwarded = others.length > 0 && spec?.externalTrafficPolicy !== 'Local';
   const more = isForwarded ? `; also at ${others.join(', ')}, where the service does not see the client's address` : '';
-  return [`${ports} at ${direct.join(', ')}${more}`];
+  const localhost =
+    spec?.type !== 'LoadBalancer'
+      ? ''
+      : metadata.annotations?.[LOCALHOST_PORTS]
+        ? ' and at localhost there'
+        : ", but not at localhost, which the namespace's Pod Security level forbids";
+  return [`${ports} at ${direct.join(', ')}${localhost}${more}`];
 }
 
 function addressesOf(

@@ -1,6 +1,6 @@
 /** How a service is reached: by its names inside the project, at published ports, and under host names. */
 import { isIP } from 'node:net';
-import { ALL_PORTS, DNS_ALIASES, PUBLISHED_PORTS } from '../../api/docker-annotations.js';
+import { ALL_PORTS, DNS_ALIASES, LOCALHOST_PORTS, PUBLISHED_PORTS } from '../../api/docker-annotations.js';
 import type { Service, ServiceSpec } from '../../api/types/core-v1.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
 import { quote } from '../problems.js';
@@ -161,7 +161,8 @@ function addPublished(draft: Draft, published: readonly Published[]): void {
     for (const { item, isOfHost } of group)
       if (isOfHost && !local.externalTrafficPolicy) item.warn('mode: host has no effect unless all ports have it');
     const named = ports.map((one) => ({ name: nameOf(one), ...one }));
-    addService(draft, `${draft.name}-${suffix}`, { ...spec, ...local, ports: named }, { [PUBLISHED_PORTS]: 'true' });
+    const annotations = { [PUBLISHED_PORTS]: 'true', ...(suffix === 'published' && { [LOCALHOST_PORTS]: 'true' }) };
+    addService(draft, `${draft.name}-${suffix}`, { ...spec, ...local, ports: named }, annotations);
   }
 }
 

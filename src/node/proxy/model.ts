@@ -16,7 +16,7 @@ import {
   type IpFamily,
   type IpNetwork,
 } from '../../base/ip-address.js';
-import { ALL_PORTS, PUBLISHED_PORTS } from '../../api/docker-annotations.js';
+import { ALL_PORTS, LOCALHOST_PORTS, PUBLISHED_PORTS } from '../../api/docker-annotations.js';
 import { keyOf } from '../../api/object.js';
 import { sourceRangesOf } from '../../api/source-ranges.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
@@ -66,6 +66,8 @@ export interface ServicePortState {
   readonly anyEndpoint: boolean;
   /** Where the local endpoint is this node's agent: agents elsewhere, for while it does not answer. */
   readonly fallbacks?: readonly EndpointState[];
+  /** The Service asks for this port at 127.0.0.1, and has an endpoint on this node. */
+  readonly isOnLocalhost?: true;
 }
 
 export interface HostPortState {
@@ -229,6 +231,7 @@ export function servicePorts(
   const internalLocal = spec.internalTrafficPolicy === 'Local';
   const externalLocal = (external || (spec.externalIPs ?? []).length > 0) && spec.externalTrafficPolicy === 'Local';
   const isPublished = service.metadata.annotations?.[PUBLISHED_PORTS] === 'true';
+  const wantsLocalhost = isPublished && service.metadata.annotations?.[LOCALHOST_PORTS] === 'true';
   const byAgents = internalLocal && slices.some(({ metadata }) => metadata.labels?.[MANAGED_BY] === SERVED_BY_AGENTS);
   const externalIps = addressesOf(spec.externalIPs ?? [], family, 'external IP', report);
   const { loadBalancerIps, sourceRanges } = loadBalancerOf(service, family, report);
@@ -266,6 +269,7 @@ export function servicePorts(
       cluster,
       local,
       anyEndpoint: cluster.length > 0 || local.length > 0,
+      ...(wantsLocalhost && local.length > 0 ? { isOnLocalhost: true } : {}),
       ...(byAgents && local.length > 0 && cluster.length > local.length ? { fallbacks: neighbours(cluster) } : {}),
     };
   });

@@ -24,6 +24,7 @@ import { SharedWork, type SharedWorkDeps } from '../../client/shared-work.js';
 import { portName, type Reservations } from './claims.js';
 import { HealthServers } from './health-servers.js';
 import { IptablesProxier } from './iptables-proxier.js';
+import type { LocalhostPorts } from './localhost-ports.js';
 import type { HealthCheck, Owner, MappedAddress } from './model.js';
 import { reachableSlices, type EndpointHosts } from './host-endpoints.js';
 import { ProgrammingLatency } from './programming-latency.js';
@@ -62,6 +63,8 @@ export interface ProxyOptions {
   readonly serviceCidr?: string;
   /** TCP ports of the agent and of ssh, which no Service or host port may take on a node. */
   readonly machinePorts?: Iterable<number>;
+  /** TCP ports that the agent opens on loopback when it needs them, which no Service may take there. */
+  readonly loopbackPorts?: readonly number[];
   /** The TCP port at which peers talk, which no Service may take at any external address. */
   readonly peerPort?: number;
   /** The same for the UDP port of WireGuard, which host ports may not take either. */
@@ -147,6 +150,8 @@ class NodeProxy implements Proxy {
   private readonly latency: ProgrammingLatency;
   private readonly health: HealthServers;
   private healthProblem: string | undefined;
+  /** Loaded when a Service first asks for it. */
+  private localhost: LocalhostPorts | undefined;
   private readonly problems: ProblemReporter;
   private readonly work: SharedWork;
 
@@ -269,6 +274,7 @@ class NodeProxy implements Proxy {
     await this.controller.stop();
     await Promise.all([this.services, this.slices, this.pods].map((informer) => informer.stop()));
     await this.health.stop();
+    await this.localhost?.stop();
     await this.proxier.stop();
   }
 
@@ -304,6 +310,7 @@ class NodeProxy implements Proxy {
       ...state.problems,
       ...(state6?.problems ?? []),
       ...unserved,
+      ...(await this.serveLocalhost(state, reserved)),
     ]);
     const now = clock.monotonicMs();
     this.seconds.observe((now - began) / 1000);
@@ -353,6 +360,15 @@ class NodeProxy implements Proxy {
             `cannot listen on port ${port}: ${why}`,
           );
     });
+  }
+
+  private async serveLocalhost({ services }: TrackedState, reserved: Reservations): Promise<Problem[]> {
+    const ports = services.filter(({ isOnLocalhost }) => isOnLocalhost);
+    if (ports.length === 0 && !this.localhost) return [];
+    this.localhost ??= new (await import('./localhost-ports.js')).LocalhostPorts(this.deps.clock);
+    const own = (this.options.loopbackPorts ?? []).map((port) => portName(port, 'TCP'));
+    const unserved = await this.localhost.serve(ports, new Set([...own, ...reserved.machinePorts]));
+    return unserved.flatMap(({ service, message }) => this.problemOf(`Service ${service}`, 'NotOnLocalhost', message));
   }
 
   private problemOf(owner: Owner, reason: string, message: string): Problem[] {

@@ -13,6 +13,7 @@ import { defaultIngressClass } from './default-ingress-class.js';
 import { defaultTolerationSeconds, type DefaultTolerationOptions } from './default-toleration-seconds.js';
 import { externalIps } from './external-ips.js';
 import { limitRanger } from './limit-ranger.js';
+import { localhostPorts } from './localhost-ports.js';
 import { namespaceLifecycle } from './namespace-lifecycle.js';
 import { nodeRestriction } from './node-restriction.js';
 import { rbacEscalation } from './rbac-escalation.js';
@@ -86,6 +87,7 @@ export function createDefaultAdmission(
     certificateRequestAdmission,
     defaultIngressClass,
     ...more,
+    localhostPorts,
     // Upstream allocates while it stores, so after all that may change a Service.
     services,
     externalIps,
