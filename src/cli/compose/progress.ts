@@ -2,7 +2,7 @@
  * How far one workload is, judged from its status and its pods. Durations are measured on the caller's clock, not by
  * the nodes' timestamps.
  */
-import { RESTART } from '../../api/docker-annotations.js';
+import { MAX_RESTARTS, RESTART } from '../../api/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -39,9 +39,11 @@ const statusesOf = ({ status }: Pod) => [
 /** The status of the container that blocks the pod. */
 export const statusOf = (pod: Pod) => statusesOf(pod).find(({ ready }) => !ready) ?? statusesOf(pod)[0];
 export const restartsOf = (pod: Pod): number => Math.max(0, ...statusesOf(pod).map(({ restartCount }) => restartCount));
-/** Whether the pod has exited with 0, and the kubelet does not restart it. */
-export const isStopped = (pod: Pod): boolean =>
-  pod.metadata.annotations?.[RESTART] !== undefined && statusOf(pod)?.state?.terminated?.exitCode === 0;
+/** Whether the pod has exited with 0 or used up its restarts, and the kubelet does not restart it. */
+export function isStopped(pod: Pod): boolean {
+  const exit = statusOf(pod)?.state?.terminated;
+  return exit !== undefined && pod.metadata.annotations?.[exit.exitCode === 0 ? RESTART : MAX_RESTARTS] !== undefined;
+}
 const exitOf = (pod: Pod) => statusOf(pod)?.state?.terminated ?? statusOf(pod)?.lastState?.terminated;
 const hasStarted = (pod: Pod) => statusOf(pod)?.state?.running !== undefined || exitOf(pod) !== undefined;
 
@@ -143,7 +145,8 @@ export class ProgressJudge {
   private failureOf(pod: Pod, isOfJob: boolean, nowMs: number): string | undefined {
     const { earlier, maxRestarts, unhealthySeconds } = this.expected;
     if (pod.status?.phase === 'Failed') return this.isNew(pod) && !isOfJob ? exitText(pod) : undefined;
-    if (this.isNew(pod) && isStopped(pod) && pod.spec?.containers[0]?.startupProbe) return exitText(pod);
+    const isUnwanted = exitOf(pod)?.exitCode !== 0 || pod.spec?.containers[0]?.startupProbe !== undefined;
+    if (this.isNew(pod) && isStopped(pod) && isUnwanted) return exitText(pod);
     const restarts = restartsOf(pod) - (earlier.get(pod.metadata.uid ?? '') ?? 0);
     if (restarts >= maxRestarts && !isReady(pod)) return `${exitText(pod)}, and was restarted ${restarts} times`;
     const { waiting, running } = statusOf(pod)?.state ?? {};

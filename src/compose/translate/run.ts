@@ -24,9 +24,11 @@ function restartOf(service: Field): { when: string | undefined; attempts: number
   if (written !== undefined && when === undefined)
     throw service.get('restart').error(`${quote(written)} is not a restart policy`);
   const chosen = condition ?? when;
+  // For Docker, 0 attempts are no limit.
+  const attempts = (policy.get('max_attempts').integer() ?? Number(count)) || undefined;
   return {
     when: chosen === 'none' || chosen === 'false' ? 'no' : chosen,
-    attempts: policy.get('max_attempts').integer() ?? (count === undefined ? undefined : Number(count)),
+    attempts,
   };
 }
 

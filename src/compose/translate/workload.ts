@@ -1,5 +1,5 @@
 /** Which kind of workload runs a service's pods, and how they are replaced. */
-import { RESTART } from '../../api/docker-annotations.js';
+import { MAX_RESTARTS, RESTART } from '../../api/docker-annotations.js';
 import { qualifiedName } from '../../api/names.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Draft } from './draft.js';
@@ -50,6 +50,9 @@ export function workloadOf(draft: Draft): Workload {
   // A server without a policy is better off restarted: it also exits with 0 when its runtime is restarted.
   const isServer = draft.run.isServer || Boolean(draft.image?.settings?.ExposedPorts.length);
   if (mayFinish && !isJob && (when !== undefined || !isServer)) draft.podAnnotations[RESTART] = 'on-failure';
+  const maxRestarts = when === 'no' ? 0 : attempts;
+  const isLimited = mayFinish && when !== undefined && maxRestarts !== undefined;
+  if (isLimited && !isJob) draft.podAnnotations[MAX_RESTARTS] = String(maxRestarts);
   const annotations = { ...annotationsOf(...written), ...draft.podAnnotations };
   const version = { [VERSION_ANNOTATION]: shortHash([annotations, pod]) };
   const template = { metadata: { labels: { ...labels }, annotations: { ...annotations, ...version } }, spec: pod };
@@ -73,7 +76,7 @@ export function workloadOf(draft: Draft): Workload {
     };
     return { object, overlaps: replicas > 1, mayFinish: true, mustFinish };
   }
-  if (when === 'no' || attempts !== undefined) {
+  if (maxRestarts !== undefined && !isLimited) {
     (service.has('restart') ? service.get('restart') : deploy.get('restart_policy')).warn(
       'the service is restarted whenever it fails',
     );

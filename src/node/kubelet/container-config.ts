@@ -91,6 +91,7 @@ export async function containerConfig(context: ConfigContext): Promise<Container
       [NOTE.graceSeconds]: String(pod.spec?.terminationGracePeriodSeconds ?? 30),
       [NOTE.resources]: JSON.stringify(grantedTo(pod, spec)),
       ...(staysStopped(pod, spec.name) ? { [NOTE.boot]: context.bootId ?? '' } : {}),
+      ...(start.retries ? { [NOTE.retries]: String(start.retries) } : {}),
       ...(start.round ? { [NOTE.round]: String(start.round) } : {}),
       ...(mountedImages.length > 0 ? { [IMAGE_VOLUMES_NOTE]: mountedImages.join(' ') } : {}),
       ...(spec.lifecycle?.preStop ? { [NOTE.preStop]: JSON.stringify(spec.lifecycle.preStop) } : {}),

@@ -23,6 +23,8 @@ export const NOTE = {
   round: 'skein.dev/restart-round',
   /** The machine boot in which the container ran; set only for one that stays stopped after exiting with 0. */
   boot: 'skein.dev/boot-id',
+  /** How often such a container was restarted after a failure in that boot; absent for never. */
+  retries: 'skein.dev/retries',
 } as const;
 
 /** What a running container may not change under it: in practice its image, the one mutable field. */

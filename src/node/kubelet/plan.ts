@@ -25,7 +25,7 @@ import {
   type Observed,
   type PodContainer,
 } from './pod-model.js';
-import { hasFinished, isSuperseded, restartsAfter } from './restart-rules.js';
+import { hasFinished, isSuperseded, restartsAfter, retriesOf } from './restart-rules.js';
 
 /** What probes say of a container, by its runtime id. */
 export interface ProbeResults {
@@ -113,6 +113,8 @@ export type Action =
       readonly backoffMs: number;
       readonly sandboxId: string;
       readonly round?: number;
+      /** Restarts after a failure so far, where their number may be limited. */
+      readonly retries?: number;
     }
   | {
       readonly type: 'kill';
@@ -374,6 +376,8 @@ class RunningPlan {
   private start({ spec, kind }: PodContainer, attempt: number, backoffMs: number): void {
     const failure = failureOf(this.input.failures, spec);
     if (failure && holdsBack(failure, this.input.nowMs)) return this.wake(failure.retryAtMs);
+    const [newest] = instancesOf(this.input.observed, spec.name);
+    const retries = newest && retriesOf(newest);
     this.actions.push({
       type: 'start',
       spec,
@@ -382,6 +386,7 @@ class RunningPlan {
       backoffMs,
       sandboxId: this.sandbox.id,
       round: this.input.round,
+      ...(retries ? { retries } : {}),
     });
     return undefined;
   }

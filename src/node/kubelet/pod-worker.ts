@@ -164,12 +164,11 @@ export class PodWorker {
     for (const container of containers) {
       if (container.state !== 'exited') read.push(container);
       else {
-        const annotations = (await this.isExcused(pod, container))
-          ? { ...container.annotations, [NOTE.backoffMs]: '0' }
-          : container.annotations;
-        read.push(
-          withFinish({ ...container, annotations, message: await this.messageOf(container) }, this.deps.node.bootId),
-        );
+        const isExcused = await this.isExcused(pod, container);
+        const annotations = isExcused ? { ...container.annotations, [NOTE.backoffMs]: '0' } : container.annotations;
+        const hasSandbox = sandboxes.some(({ id, state }) => id === container.sandboxId && state === 'ready');
+        const exited = { ...container, annotations, message: await this.messageOf(container) };
+        read.push(withFinish(pod, exited, hasSandbox && !isExcused, this.deps.node.bootId));
       }
     }
     return { sandboxes, containers: read };

@@ -6,7 +6,7 @@
  * started. An exit that matches such a rule ends its round: containers of ended rounds are killed, and start again in
  * order whatever their policies say.
  */
-import { containerAnnotation, RESTART } from '../../api/docker-annotations.js';
+import { containerAnnotation, maxRestartsOf, RESTART } from '../../api/docker-annotations.js';
 import type { Container as ContainerSpec, Pod } from '../../api/types/core-v1.js';
 import type { Container } from '../runtime/runtime.js';
 import { NOTE } from './container-notes.js';
@@ -38,11 +38,23 @@ export const staysStopped = ({ metadata }: Pod, container: string): boolean =>
 /** An annotation that exists only in the kubelet's observations. */
 const FINISHED = 'skein.dev/finished';
 
-/** Marks a container that has done its work. One that exited with 0 because the machine shut down has not. */
-export const withFinish = (container: Container, bootId = ''): Container =>
-  container.exitCode === 0 && container.annotations[NOTE.boot] === bootId
-    ? { ...container, annotations: { ...container.annotations, [FINISHED]: 'true' } }
-    : container;
+export const retriesOf = ({ annotations }: Container): number => Number(annotations[NOTE.retries]) || 0;
+
+/**
+ * Marks an exited container that has done its work or used up its restarts, and gives any other the {@link retriesOf}
+ * of its next run. An exit in an earlier boot counts as neither. `isOwnExit` is false if the container ended because it
+ * lost its sandbox or its volume.
+ */
+export function withFinish(pod: Pod, container: Container, isOwnExit: boolean, bootId = ''): Container {
+  const { exitCode, name, annotations } = container;
+  if (annotations[NOTE.boot] === undefined) return container;
+  const marked = (notes: object) => ({ ...container, annotations: { ...annotations, ...notes } });
+  if (annotations[NOTE.boot] !== bootId) return marked({ [NOTE.retries]: '0' });
+  if (exitCode !== 0 && !isOwnExit) return container;
+  const retries = retriesOf(container);
+  const isLast = exitCode === 0 || retries >= (maxRestartsOf(pod.metadata, name) ?? Infinity);
+  return marked(isLast ? { [FINISHED]: 'true' } : { [NOTE.retries]: String(retries + 1) });
+}
 
 /** Whether the container will not run again, although its pod continues. */
 export const hasFinished = ({ annotations }: Container): boolean =>

@@ -51,6 +51,20 @@ describe("Docker's behaviour in a translated project", () => {
     );
   });
 
+  it('limits the restarts after a failure as the policy does, where 0 attempts are no limit', () => {
+    const limited = ['no', 'on-failure:2', 'on-failure:0', 'on-failure'].map((restart) =>
+      web({ restart, expose: [80] }),
+    );
+    assert.deepEqual(
+      limited.map((one) => notes(one)['skein.dev/max-restarts']),
+      ['0', '2', undefined, undefined],
+    );
+    assert.deepEqual(
+      limited.flatMap(({ warnings }) => warnings),
+      [],
+    );
+  });
+
   it('passes on stop signals and limits', () => {
     const result = web({ stop_signal: 'SIGINT', ulimits: { nofile: { soft: 10, hard: 20 }, memlock: -1, rtprio: 99 } });
     assert.deepEqual(

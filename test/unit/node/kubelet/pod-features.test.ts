@@ -122,6 +122,30 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
       assert.equal(created.length, 3);
     });
 
+    it('leaves a container stopped when its restarts are used up, and counts again after a reboot', async () => {
+      programs = () => ({ exitAfterMs: 1_000, exitCode: 3 });
+      await annotated({ 'skein.dev/restart': 'on-failure', 'skein.dev/max-restarts': '2' });
+      await pass(5);
+      await stop();
+      await start();
+      await pass(120);
+      assert.deepEqual(
+        [created.length, statusOf().state?.terminated?.exitCode, pod().status?.phase],
+        [3, 3, 'Running'],
+      );
+      await stop();
+      await start('next boot');
+      await pass(400);
+      assert.equal(created.length, 6);
+    });
+
+    it('restarts a container without restarts if it ended with its sandbox', async () => {
+      await annotated({ 'skein.dev/restart': 'on-failure', 'skein.dev/max-restarts': '0' });
+      await runtime.stopSandbox(created[0]!.sandboxId);
+      await pass(20);
+      assert.deepEqual([created.length, statusOf().state?.running !== undefined], [2, true]);
+    });
+
     it('gives each container its stop signal and limits, and priorities only with SYS_NICE', async () => {
       const annotations = {
         'skein.dev/stop-signal.web': 'SIGRTMIN+3',
