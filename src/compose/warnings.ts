@@ -3,11 +3,24 @@ import { located, type Place, type Subject } from './problems.js';
 
 const MAX_GROUPS = 200;
 const MAX_PLACES = 8;
+/** Further places are shown for keys that would not be named otherwise. */
+const MAX_KEYS = 100;
 
 interface Group {
   readonly isAboutData: boolean;
   readonly text: string;
   readonly places: Set<string>;
+}
+
+/** The first places, and the first of each key, whichever service has it. */
+function placesToShow(places: readonly string[]): string[] {
+  const keys = new Set<string>();
+  return places.filter((place, index) => {
+    const key = place.slice(place.lastIndexOf('.'));
+    const isNew = !keys.has(key) && keys.size < MAX_KEYS;
+    if (isNew) keys.add(key);
+    return isNew || index <= MAX_PLACES;
+  });
 }
 
 export class Warnings {
@@ -25,10 +38,11 @@ export class Warnings {
     const all = [...this.groups.values()].toSorted((a, b) => Number(b.isAboutData) - Number(a.isAboutData));
     const lines = all.slice(0, MAX_GROUPS).flatMap(({ isAboutData, text, places }) => {
       const [first, ...others] = places;
-      const more = others.length > MAX_PLACES ? [`${others.length - MAX_PLACES} more`] : [];
+      const shown = placesToShow([...places]).slice(1);
+      const more = others.length > shown.length ? [`${others.length - shown.length} more`] : [];
       return [
         `Warning${isAboutData ? ' about data' : ''}: ${first}: ${text}`,
-        ...[...others.slice(0, MAX_PLACES), ...more].map((place) => `    also ${place}`),
+        ...[...shown, ...more].map((place) => `    also ${place}`),
       ];
     });
     return all.length > MAX_GROUPS ? [...lines, `Warning: ${all.length - MAX_GROUPS} more are not shown`] : lines;

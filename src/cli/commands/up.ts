@@ -1,6 +1,7 @@
 /** `skein up`: deploys a Compose project, or brings a deployed one up to date. */
 import { Option, type Command } from 'commander';
 import { systemRandom } from '../../base/random.js';
+import { generalDifferences } from '../../compose/general-differences.js';
 import { located, type Warn } from '../../compose/problems.js';
 import { child } from '../../compose/read/tree.js';
 import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
@@ -15,7 +16,7 @@ import { deployedImages, rollOut, stateOf } from '../compose/deployment.js';
 import { refuseUnfinished } from '../compose/import/marks.js';
 import { inspectImages, planInspections } from '../compose/inspection.js';
 import { recordHomes } from '../compose/machines.js';
-import { namespaceObject, ProjectClient } from '../compose/project-client.js';
+import { isWorkload, namespaceObject, ProjectClient } from '../compose/project-client.js';
 import {
   addProjectOptions,
   diskFiles,
@@ -142,6 +143,7 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
     refuseLosses(await lossesOf(client, affected, whole.services, context), 'up');
   }
   printWarnings(warnings, context);
+  if (!existing.some(isWorkload)) context.stderr.write(`${generalDifferences(whole).join('\n')}\n`);
   const translation = withoutHeld(whole, held);
   const changes = await planChanges(client, translation, existing, {
     disabled,

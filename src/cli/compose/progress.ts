@@ -2,7 +2,7 @@
  * How far one workload is, judged from its status and its pods. Durations are measured on the caller's clock, not by
  * the nodes' timestamps.
  */
-import { MAX_RESTARTS, RESTART } from '../../api/docker-annotations.js';
+import { maxRestartsOf, RESTART } from '../../api/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -41,8 +41,11 @@ export const statusOf = (pod: Pod) => statusesOf(pod).find(({ ready }) => !ready
 export const restartsOf = (pod: Pod): number => Math.max(0, ...statusesOf(pod).map(({ restartCount }) => restartCount));
 /** Whether the pod has exited with 0 or used up its restarts, and the kubelet does not restart it. */
 export function isStopped(pod: Pod): boolean {
-  const exit = statusOf(pod)?.state?.terminated;
-  return exit !== undefined && pod.metadata.annotations?.[exit.exitCode === 0 ? RESTART : MAX_RESTARTS] !== undefined;
+  const status = statusOf(pod);
+  if (!status?.state?.terminated || pod.metadata.annotations?.[RESTART] === undefined) return false;
+  // A container is also shown as terminated for the moment before its restart.
+  const isLast = status.restartCount >= (maxRestartsOf(pod.metadata, status.name) ?? Infinity);
+  return isLast || status.state.terminated.exitCode === 0;
 }
 const exitOf = (pod: Pod) => statusOf(pod)?.state?.terminated ?? statusOf(pod)?.lastState?.terminated;
 const hasStarted = (pod: Pod) => statusOf(pod)?.state?.running !== undefined || exitOf(pod) !== undefined;

@@ -186,6 +186,8 @@ export class Rollout {
       // A service whose turn has passed would not be created again otherwise.
       if (successor && this.judges.has(successor.name)) await this.apply([successor.workload]);
     }
+    if (!change && workload.kind === 'Job')
+      this.context.stderr.write(`Warning: ${service.name} has not changed, so it is not run again\n`);
     // As in Docker, `up` restarts a service that has stopped.
     const stopped = change
       ? []

@@ -16,8 +16,10 @@ function identityOf(key: string, item: Tree): string | undefined {
     case 'ports':
       return [field('host_ip') || '0.0.0.0', field('published'), field('target'), field('protocol')].join(' ');
     case 'volumes':
-    case 'devices':
       return field('target');
+    case 'devices':
+      // Reserved devices have neither.
+      return field('target') || field('source') || undefined;
     case 'secrets':
       return posix.resolve('/run/secrets', field('target') || field('source'));
     case 'configs':

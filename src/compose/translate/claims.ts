@@ -99,6 +99,11 @@ export class Claims {
     });
   }
 
+  /** False for an external volume. */
+  isOwn(name: string): boolean {
+    return this.claims.has(name);
+  }
+
   /** Shares a claim that another service has requested. */
   share(name: string, service: string): void {
     this.claims.get(name)?.services.add(service);

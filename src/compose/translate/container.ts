@@ -29,14 +29,18 @@ export function addProgram({ service, container, pod }: Draft): void {
       tty: service.get('tty').flag(),
     }),
   );
-  const hooks = present({ postStart: hook(service.get('post_start')), preStop: hook(service.get('pre_stop')) });
+  const hooks = present({
+    postStart: hook(service.get('post_start'), 'it also runs when the container is restarted'),
+    preStop: hook(service.get('pre_stop'), 'it also runs when an update replaces the container'),
+  });
   if (Object.keys(hooks).length > 0) container.lifecycle = hooks;
   pod.terminationGracePeriodSeconds = service.get('stop_grace_period').seconds() ?? 10;
 }
 
-function hook(field: Field): LifecycleHandler | undefined {
+function hook(field: Field, difference: string): LifecycleHandler | undefined {
   const [first, second] = field.items();
   if (second) throw second.error('a container can have only one such hook');
+  if (first) field.warn(difference);
   return first && { exec: { command: first.get('command').texts() } };
 }
 

@@ -8,7 +8,7 @@ const TUNING = 'Kubernetes has no such setting';
 const ADDRESSES = 'pods get their addresses from the cluster; use service names';
 
 /** The keys without effect, by path, with `*` for a name or an index. */
-const WITHOUT_EFFECT: readonly (readonly [why: string, prefix: string, keys: string])[] = [
+export const WITHOUT_EFFECT: readonly (readonly [why: string, prefix: string, keys: string])[] = [
   ['the node keeps and rotates logs', 'services.*', 'logging'],
   ['it is for development with Docker Compose', 'services.*', 'develop attach'],
   [

@@ -36,7 +36,10 @@ export function membershipOf({ service, context, pod, host }: Draft): Membership
     const isExternal = network.get('external').flag() === true;
     if (isExternal)
       network.warn('services of other projects are reached as SERVICE.NAMESPACE, not by their bare names');
-    return { isExternal, isInternal: network.get('internal').flag() === true };
+    const isInternal = network.get('internal').flag() === true;
+    if (isInternal)
+      network.get('internal').warn("a service with no other network cannot reach the machine's own ports");
+    return { isExternal, isInternal };
   });
   return {
     networks: new Set(joined.map(([name]) => name)),

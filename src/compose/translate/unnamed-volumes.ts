@@ -96,6 +96,11 @@ function attachImageVolume(draft: Draft, mountPath: string): string {
       `its VOLUME ${mountPath} is kept in the mount at ${mount.mountPath}, and does not get the image's files`,
     );
   }
+  if (claim !== undefined && !context.claims.isOwn(claim)) {
+    image.warnOfData(
+      `its VOLUME ${mountPath} is kept in the external volume ${claim}, and starts empty if that mount is removed`,
+    );
+  }
   draft.unnamedPaths.push(mountPath);
   container.volumeMounts?.push({ name: mount.name, mountPath, subPath });
   return mount.name;

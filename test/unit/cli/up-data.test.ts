@@ -195,7 +195,10 @@ describe('the data of a Compose project on an API server', function () {
       refuse,
     );
     assert.match(out, /^volume data: no btrfs$/m);
-    assert.match(err, /^error: the volume data cannot be made: no btrfs; set size or storage_class/);
+    assert.match(
+      err,
+      /^Warning: unlike in Docker,\n(?: {4}.*\n)+error: the volume data cannot be made: no btrfs; set size or storage_class/,
+    );
     assert.deepEqual([code, seconds], [1, 9]);
   });
 });

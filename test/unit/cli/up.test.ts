@@ -38,7 +38,10 @@ describe('skein up on an API server', function () {
   it('leaves a first deployment that fails in place, and then finds nothing to change', async () => {
     const { code, err } = await cli('up -p shop --timeout 1ms');
     assert.equal(code, 1);
-    assert.match(err, /^error: web: timed out \(starting\)\nThe project is left as it is/);
+    assert.match(
+      err,
+      /^Warning: unlike in Docker,\n(?: {4}.*\n)+error: web: timed out \(starting\)\nThe project is left as it is/,
+    );
     assert.equal((await cli('up -p shop --dry-run=server')).out, 'No changes.\n');
   });
 
