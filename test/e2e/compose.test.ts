@@ -1,5 +1,8 @@
 /** `skein up` and `skein down` with real containers. test/release/compose-postgres.test.ts adds load and the loss of a machine. */
 import assert from 'node:assert/strict';
+import { compare, readRecord } from './comparison/compare.js';
+import { skeinEngine } from './comparison/engines.js';
+import { SAMPLE } from './comparison/projects.js';
 import { useCluster } from './harness/cluster.js';
 import { useProject } from './harness/compose.js';
 import { eventually } from '../support/eventually.js';
@@ -134,5 +137,9 @@ describe('a Compose project', function () {
     const script = 'cat /rows/row /site/index.html; stat -c %u:%g /rows/row';
     const seen = await cluster.kubectlMust(1, ['-n', 'moved', 'exec', 'app-0', '--', 'sh', '-c', script]);
     assert.equal(seen, 'one\nmoved\n70:71\n');
+  });
+
+  it('does what Docker Compose was recorded to do, or announces the difference', async () => {
+    await compare(skeinEngine(cluster, '--storage-class', 'skein-local'), SAMPLE, await readRecord(SAMPLE));
   });
 });

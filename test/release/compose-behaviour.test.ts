@@ -1,6 +1,8 @@
-/** What `skein up` does with data, ports and restarts, on two hosts with real containers and pools of 2 GiB. */
+/**
+ * What `skein up` does on two hosts with real containers and pools of 2 GiB, where Docker Compose is no measure for it.
+ * The rest is in compose-comparison.test.ts.
+ */
 import assert from 'node:assert/strict';
-import { createHash, randomBytes } from 'node:crypto';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
 import { useProject } from '../e2e/harness/compose.js';
@@ -11,7 +13,6 @@ RUN mkdir -p /srv/store/data && echo outer >/srv/store/seed && echo inner >/srv/
 VOLUME /srv/store/data
 `;
 const PREVIOUS = process.env['SKEIN_PREVIOUS_PROGRAM'];
-const BIG = randomBytes(1_200_000).toString('hex');
 
 describe('the behaviour of Compose projects on two hosts', function () {
   this.timeout(400_000);
@@ -109,68 +110,47 @@ describe('the behaviour of Compose projects on two hosts', function () {
     assert.match((await up()).stdout, /^No changes\.$/m);
   });
 
-  it('serves ports, shares networks, and applies process settings', async () => {
-    name = 'ports';
-    const serve = `mkdir -p /www/cgi-bin; printf '#!/bin/sh\\necho; echo $$REMOTE_ADDR' >/www/cgi-bin/me; chmod +x /www/cgi-bin/me; exec httpd -f -p 80 -h /www`;
-    await project.write({ big: BIG });
-    await write({
-      vpn: {
-        ...common,
-        ports: ['127.0.0.1:9443:443', '127.0.0.1:9080:80', '8090:80'],
-        sysctls: ['net.ipv4.ip_forward=1'],
-        deploy: { placement: { constraints: ['node.hostname == h1'] } },
-      },
-      web: {
-        ...common,
-        command: ['sh', '-c', serve],
-        network_mode: 'service:vpn',
-        ulimits: { nofile: { soft: 100, hard: 200 } },
-        volumes: ['./big:/big:ro'],
-      },
-      once: {
-        ...common,
-        restart: 'on-failure',
-        command: ['sh', '-c', 'until [ -e /done ]; do sleep 1; done'],
-        stop_signal: 'SIGUSR1',
-      },
+  it('serves the host names that services give to Traefik and nginx-proxy', async () => {
+    name = 'routes';
+    const serving = (text: string, port: number) => ({
+      ...common,
+      command: ['sh', '-c', `echo ${text} >/www/index.html; exec httpd -f -p ${port} -h /www`],
     });
+    const labels = {
+      'traefik.http.routers.shop.rule': 'Host(`shop.example.test`)',
+      'traefik.http.services.shop.loadbalancer.server.port': '3000',
+    };
+    const environment = { VIRTUAL_HOST: 'blog.example.test', VIRTUAL_PORT: 4000 };
+    await write(
+      { shop: { ...serving('shop', 3000), labels }, blog: { ...serving('blog', 4000), environment } },
+      { networks: { default: { name: 'proxy', external: true } } },
+    );
     await up();
-    const get = async (host: number, address: string) =>
-      (await cluster.lab.exec(host, ['curl', '-s', '-m', '10', `http://${address}/cgi-bin/me`])).stdout;
-    assert.notEqual(await get(1, '127.0.0.1:9080'), '');
-    assert.notEqual(await get(2, `${cluster.agent(2).address}:8090`), '');
-    const outside = await must('curl', [
-      '-s',
-      '-m',
-      '10',
-      '-w',
-      '%{local_ip}',
-      `http://${cluster.agent(1).address}:8090/cgi-bin/me`,
-    ]);
-    const [seen = '', client = ''] = outside.split('\n');
-    assert.equal(seen.replaceAll(/\[::ffff:|\]/g, ''), client);
-    assert.equal(
-      await inside('vpn', 'ulimit -n; cat /proc/sys/net/ipv4/ip_forward; md5sum </big', 'web'),
-      `100\n1\n${createHash('md5').update(BIG).digest('hex')}  -\n`,
-    );
-    const { metadata, spec, status } = await podOf('once');
-    const id = status.containerStatuses[0].containerID.split('//')[1];
-    assert.equal(
-      (await cluster.lab.docker(Number(spec.nodeName.slice(1)), 'inspect', '-f', '{{.Config.StopSignal}}', id)).trim(),
-      '10',
-    );
-    await inside('once', 'touch /done');
-    await eventually(
-      'once has stopped',
-      60_000,
-      async () =>
-        /^0 0$/.test(
-          await kubectl('get', 'pod', metadata.name, '-o', 'jsonpath={..restartCount} {..state.terminated.exitCode}'),
-        ) || undefined,
-    );
+    for (const site of ['shop', 'blog']) {
+      const curl = ['-s', '-m', '5', '-H', `Host: ${site}.example.test`, `http://${cluster.agent(2).address}/`];
+      await eventually(`${site} answers`, 60_000, async () => (await must('curl', curl)) === `${site}\n`);
+    }
+    await project.must('down');
+  });
+
+  it('replaces pods that a machine rejects at growing intervals', async () => {
+    name = 'rejected';
+    await cluster.createNamespace(name, 1);
+    await write({ greedy: { ...common, sysctls: ['net.core.somaxconn=99'] } });
+    const { stdout: input } = await project.must('up', '--dry-run');
+    await cluster.kubectlMust(1, ['apply', '-f', '-'], { input });
+    const { value: times } = await eventually('six pods were made', 120_000, async () => {
+      const made = (await kubectl('get', 'pods', '-o', 'jsonpath={..creationTimestamp}')).split(' ');
+      return made.length >= 6 && made.map(Date.parse).toSorted((a, b) => a - b);
+    });
+    assert.ok(times[5]! - times[0]! >= 5_000, `they were made at ${times.join(', ')}`);
+    await kubectl('delete', 'deployment', 'greedy');
   });
 
   it('changes nothing if an image is missing or a sysctl is forbidden', async () => {
+    name = 'ports';
+    await write({ vpn: common });
+    await up();
     const { uid } = (await podOf('vpn')).metadata;
     for (const [change, message] of [
       [{ image: 'skein.internal/ports/mistyped:1' }, /vpn: (ErrImagePull|ImagePullBackOff)/],

@@ -1,0 +1,120 @@
+/** Docker Compose and skein behind one interface, each on hosts of a lab. */
+import assert from 'node:assert/strict';
+import type { Json } from '../harness/api.js';
+import type { Cluster } from '../harness/cluster.js';
+import { must, run, type Result } from '../harness/command.js';
+import type { Lab } from '../harness/lab.js';
+
+export interface Instance {
+  readonly service: string;
+  /** The container or the pod. It survives a restart, but not an update. */
+  readonly id: string;
+  /** `running`, `exited with N`, or undefined while it is about to change. */
+  readonly state: string | undefined;
+  readonly restarts: number;
+  exec(...argv: string[]): Promise<Result>;
+}
+
+export interface Place {
+  readonly name: string;
+  readonly directory: string;
+  readonly env: Readonly<Record<string, string>>;
+}
+
+export interface Engine {
+  readonly lab: Lab;
+  /** The host on which the user works, and its address. */
+  readonly host: number;
+  readonly address: string;
+  /** Creates the project's external volume and network. */
+  prepare(name: string): Promise<void>;
+  /** Resolves with what it printed. */
+  up(place: Place): Promise<string>;
+  down(place: Place, ...flags: '--volumes'[]): Promise<void>;
+  instances(name: string): Promise<Instance[]>;
+}
+
+const TIMEOUT_MS = 330_000;
+
+/** The engine of `host` must have Docker's own network: see `--docker-net` in scripts/lab. */
+export async function dockerEngine(lab: Lab, host: number, program: string): Promise<Engine> {
+  const DOCKER_HOST = lab.dockerHost(host);
+  const compose = ({ directory, env }: Place, ...args: string[]) =>
+    must(program, ['--project-directory', directory, ...args], { env: { ...env, DOCKER_HOST }, timeoutMs: TIMEOUT_MS });
+  const instanceOf = ({ Id, Config, State, RestartCount }: Json): Instance => ({
+    service: Config.Labels['com.docker.compose.service'],
+    id: Id,
+    state: { running: 'running', exited: `exited with ${State.ExitCode}` }[State.Status as string],
+    restarts: RestartCount,
+    exec: (...argv) => run('docker', ['exec', Id, ...argv], { env: { DOCKER_HOST } }),
+  });
+  return {
+    lab,
+    host,
+    address: await lab.run('address', host),
+    async prepare(name) {
+      if (name === 'storage') await lab.docker(host, 'volume', 'create', 'foreign');
+      if (name === 'network') await lab.docker(host, 'network', 'create', 'shared');
+    },
+    up: (place) => compose(place, 'up', '--detach'),
+    down: async (place, ...flags) => void (await compose(place, 'down', ...flags)),
+    async instances(name) {
+      const ids = await lab.docker(host, 'ps', '-aq', '--filter', `label=com.docker.compose.project=${name}`);
+      return JSON.parse(await lab.docker(host, 'inspect', ...ids.trim().split('\n'))).map(instanceOf);
+    },
+  };
+}
+
+const FOREIGN_CLAIM = {
+  apiVersion: 'v1',
+  kind: 'PersistentVolumeClaim',
+  metadata: { name: 'foreign' },
+  spec: {
+    storageClassName: 'skein-local',
+    accessModes: ['ReadWriteOnce'],
+    resources: { requests: { storage: '100Mi' } },
+  },
+};
+
+export function skeinEngine(cluster: Cluster, ...upFlags: string[]): Engine {
+  async function skein({ directory, env }: Place, command: string, ...flags: string[]): Promise<string> {
+    const line = cluster.agent(1).skein(command, '--project-directory', directory, '--kubeconfig', cluster.kubeconfig);
+    const { code, stdout, stderr } = await run(line.program, [...line.args, ...flags], {
+      env: { ...env, ...line.env },
+      timeoutMs: TIMEOUT_MS,
+    });
+    assert.equal(code, 0, stdout + stderr);
+    return stdout + stderr;
+  }
+  function instancesOf({ metadata, spec, status }: Json): Instance[] {
+    const statuses: Json[] = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
+    return [...(spec.initContainers ?? []), ...spec.containers].map(({ name }: Json) => {
+      const { state = {}, restartCount = 0 } = statuses.find((one) => one.name === name) ?? {};
+      const settled = state.running ? 'running' : state.terminated && `exited with ${state.terminated.exitCode}`;
+      return {
+        service: name,
+        id: metadata.uid,
+        state: metadata.deletionTimestamp ? undefined : settled,
+        restarts: restartCount,
+        exec: (...argv) =>
+          cluster.kubectl(1, ['exec', '-n', metadata.namespace, metadata.name, '-c', name, '--', ...argv]),
+      };
+    });
+  }
+  return {
+    lab: cluster.lab,
+    host: 1,
+    address: cluster.agent(1).address,
+    async prepare(name) {
+      if (name !== 'storage') return;
+      await cluster.createNamespace(name, 1);
+      await (await cluster.api(1)).call('POST', `/api/v1/namespaces/${name}/persistentvolumeclaims`, FOREIGN_CLAIM);
+    },
+    up: (place) => skein(place, 'up', ...upFlags),
+    down: async (place, ...flags) => void (await skein(place, 'down', ...flags)),
+    async instances(name) {
+      const path = `/api/v1/namespaces/${name}/pods?labelSelector=compose.skein.dev/service`;
+      return (await (await cluster.api(1)).list(path)).flatMap(instancesOf);
+    },
+  };
+}
