@@ -55,7 +55,11 @@ const dropIn = (unit: string, comment: string, setting: string) => ({
  * units in the reverse of their order. A name that ends in a dash applies to every scope that begins with it.
  */
 export const STOP_ORDER = [
-  dropIn(UNIT_NAME, 'the agent needs these to stop its pods.', 'After=remote-fs.target nfs-server.service dbus.service'),
+  dropIn(
+    UNIT_NAME,
+    'the agent needs these to stop its pods.',
+    'After=remote-fs.target nfs-server.service dbus.service',
+  ),
   ...['docker', 'skein', 'cri-containerd', 'crio'].map((runtime) =>
     dropIn(`${runtime}-.scope`, 'at a shutdown, containers run until the agent has stopped.', `Before=${UNIT_NAME}`),
   ),
