@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Database } from '../../scripts/chaos.d/database.js';
 import { postgres } from '../../scripts/chaos.d/postgres.js';
+import { rowsFile } from '../../scripts/chaos.d/rows-file.js';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster, type Cluster } from '../e2e/harness/cluster.js';
 import { run } from '../e2e/harness/command.js';
@@ -54,6 +55,7 @@ function skein(cluster: Cluster, args: readonly string[], input = '') {
 
 interface Hooks {
   down?(host: number): Promise<void>;
+  off?(): Promise<void>;
   up?(host: number): Promise<void>;
 }
 
@@ -74,6 +76,7 @@ async function withInit<T>(cluster: Cluster, work: Promise<T>, hooks: Hooks = {}
     await hooks.down?.(agent.host);
     await agent.shutDown();
     await cluster.lab.run('reboot', agent.host);
+    await hooks.off?.();
     assert.deepEqual(asking(), [agent], 'one machine at a time');
     await rm(fileOf(cluster, agent.host, 'reboot'));
     await agent.start();
@@ -174,12 +177,42 @@ describe('three machines that reboot in turn', function () {
     // `touch` fails on a link into a missing directory.
     await symlink('/nonexistent/file', fileOf(cluster, 2, 'reboot'));
     const { code, stderr } = await skein(cluster, ['reboot', 'h2', '--yes']);
+    await rm(fileOf(cluster, 2, 'reboot'));
     assert.equal(code, 1, stderr);
     assert.match(stderr, /The reboot command of h2 failed: touch .*rebootCommand/);
     await eventually('an alert arrives', 90_000, () => alerts().length > 0);
     assert.deepEqual(alerts(), ['firing NodeRebootFailed h2']);
     assert.equal((await skein(cluster, ['reboot', '--cancel'])).code, 0);
     await nodesAreClean(cluster);
+  });
+});
+
+describe('two peers that reboot in turn', function () {
+  this.timeout(500_000);
+  const cluster = useCluster(2, { agents: false });
+
+  it('need the downtime accepted, and keep a replicated volume in use while either is off', async () => {
+    giveHarmlessCommands(cluster);
+    await cluster.startAgents();
+    const database = new Database(cluster, rowsFile);
+    await database.open(120_000);
+    const ending = new AbortController();
+    const writing = database.run(ending.signal);
+    try {
+      const refused = await skein(cluster, ['reboot', '--all', '--yes']);
+      assert.match(refused.stderr, /the cluster has no majority while h1 is away/);
+      const rebooting = skein(cluster, ['reboot', '--all', '--yes', '--allow-downtime']);
+      const { result, order } = await withInit(cluster, rebooting, { off: () => database.settled(30_000) });
+      console.log(result.stderr);
+      assert.deepEqual([result.code, order.toSorted()], [0, [1, 2]], result.stderr);
+      cluster.closeConnections();
+      await database.judge(performance.now(), false, 0);
+      assert.deepEqual(database.broken, []);
+      await nodesAreClean(cluster);
+    } finally {
+      ending.abort();
+      await writing;
+    }
   });
 });
 
