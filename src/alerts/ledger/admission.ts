@@ -1,4 +1,5 @@
 /** Bounds the problems that are followed, so that no namespace crowds out another or the cluster. Pure. */
+import { createHash } from 'node:crypto';
 import { groupBy } from '../../base/group-by.js';
 import { CLUSTER, isClusterGroup, problem, type Problem } from '../rules/problem.js';
 
@@ -50,19 +51,27 @@ export function admit(
   return [...admitted, ...summaries];
 }
 
+/** Names one problem of each rule, and is sent again when other problems are among the rest. */
 function overflow(group: string, rest: readonly Problem[]): Problem {
   const [first] = rest;
   const namespace = group === OTHERS ? '' : (first?.about.namespace ?? '');
+  const examples = [...new Map(rest.map(({ rule, title }) => [rule, title])).values()];
+  const keys = rest.map(({ key }) => key).sort();
+  const edition = createHash('sha256').update(keys.join('\n')).digest('hex').slice(0, 16);
   return problem(
     group,
     OVERFLOW,
     namespace ? { kind: 'Namespace', namespace: '', name: namespace } : CLUSTER,
     {
       what: `has ${rest.length} more problems`,
-      why: `They are too many to list. One of them: ${first?.title}.`,
+      why: `They are too many to list. Among them: ${examples.join('; ')}.`,
       wayOut: 'The dashboard (`skein ui`) and the Events show them.',
       tone: rest.some(({ severity }) => severity === 'critical') ? 'bad' : 'busy',
     },
-    { key: `${OVERFLOW}/${group}`, afterMs: rest.reduce((least, { afterMs }) => Math.min(least, afterMs), Infinity) },
+    {
+      key: `${OVERFLOW}/${group}`,
+      edition,
+      afterMs: rest.reduce((least, { afterMs }) => Math.min(least, afterMs), Infinity),
+    },
   );
 }

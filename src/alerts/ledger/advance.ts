@@ -5,6 +5,7 @@ import { isClusterGroup, MINUTE_MS, type Problem } from '../rules/problem.js';
 import { oneLine } from '../text.js';
 import { Causes, followAbsences, type Whereabouts } from './absences.js';
 import { admit } from './admission.js';
+import { LONG_PAUSE_MS } from './due.js';
 import { elapsedMs, hasFired, type Absence, type Alert, type Ledger, type Told } from './ledger.js';
 
 /** A pending problem that returns within this time continues its wait, so that one that comes and goes is sent. */
@@ -17,6 +18,8 @@ const OWED_MS = 24 * 60 * MINUTE_MS;
 /** The most ended alerts of the cluster, of all namespaces, and of one group of a namespace. */
 const MAX_ENDED = { cluster: 100, namespaces: 400, group: 40 };
 const MAX_EFFECTS = 20;
+/** This notice announces a loss that can still be prevented, so it never waits for the message about its machine. */
+const URGENT_NOTICE = 'TrashAtRisk';
 
 export interface Check extends Whereabouts {
   readonly nowMs: number;
@@ -74,7 +77,7 @@ export function advance(before: Ledger, check: Check): Advanced {
 }
 
 function seen(last: Alert | undefined, problem: Problem, counts: boolean, nowMs: number): Alert {
-  const { key, group, rule, about, title, severity, isNotice } = problem;
+  const { key, group, rule, about, title, severity, isNotice, edition } = problem;
   // The time in which the problem was gone does not count.
   const pausedMs = Math.max(0, nowMs - (last?.goneMs ?? nowMs));
   const resumedMs = last?.countFromMs === undefined ? nowMs : last.countFromMs + pausedMs;
@@ -82,7 +85,7 @@ function seen(last: Alert | undefined, problem: Problem, counts: boolean, nowMs:
   const isWorse = last?.severity === 'warning' && severity === 'critical' && counts;
   const told = Object.entries(last?.told ?? {}).map(([id, was]): [string, Told] => [
     id,
-    isWorse ? { ...was, state: 'nothing' } : was,
+    isWorse || last?.edition !== edition ? { ...was, state: 'nothing' } : was,
   ]);
   return {
     ...(last ?? { sinceMs: nowMs }),
@@ -94,6 +97,7 @@ function seen(last: Alert | undefined, problem: Problem, counts: boolean, nowMs:
     title,
     severity: last && hasFired(last) && !isWorse ? last.severity : severity,
     isNotice,
+    edition,
     goneMs: undefined,
     countFromMs: counts ? resumedMs : undefined,
   };
@@ -133,7 +137,7 @@ function foldNotices(open: Map<string, Alert>, details: ReadonlyMap<string, Prob
   for (const alert of open.values()) {
     const problem = details.get(alert.key);
     if (!problem?.isNotice || hasFired(alert)) continue;
-    const machines = causes.around(problem).flatMap((absence) => {
+    const machines = (problem.rule === URGENT_NOTICE ? [] : causes.around(problem)).flatMap((absence) => {
       const machine = open.get(nodeDownKey(absence.node));
       return machine ? [{ absence, ...machine }] : [];
     });
@@ -200,7 +204,9 @@ function kept(ended: readonly Alert[], nowMs: number): Alert[] {
   return newest(
     ended.filter(({ told, isNotice, goneMs = nowMs }) => {
       const isOwed = Object.values(told).some(({ state }) => (isNotice ? state === 'nothing' : state !== 'resolved'));
-      return elapsedMs(goneMs, nowMs) < (isOwed ? OWED_MS : isNotice ? 0 : KEEP_MS);
+      if (isOwed || !isNotice) return elapsedMs(goneMs, nowMs) < (isOwed ? OWED_MS : KEEP_MS);
+      // The pause of its group counts from the time at which it was sent.
+      return Object.values(told).some(({ atMs }) => elapsedMs(atMs, nowMs) < LONG_PAUSE_MS);
     }),
   );
 }

@@ -5,8 +5,10 @@ import { elapsedMs, hasFired, type Alert, type Ledger } from './ledger.js';
 
 const REPEAT_MS: Readonly<Record<Severity, number>> = { critical: 4 * 60 * MINUTE_MS, warning: 24 * 60 * MINUTE_MS };
 
+export const LONG_PAUSE_MS = 5 * MINUTE_MS;
+
 /** The least time between two messages of a group. Users can cause those of namespaces, and can create Events. */
-const pauseOf = (group: string) => (isClusterGroup(group) && group !== 'events' ? MINUTE_MS / 2 : 5 * MINUTE_MS);
+const pauseOf = (group: string) => (isClusterGroup(group) && group !== 'events' ? MINUTE_MS / 2 : LONG_PAUSE_MS);
 
 export interface Batch {
   readonly group: string;
@@ -20,7 +22,9 @@ export interface Batch {
 /** Returns at most one batch for each group, first that of the group which has waited longest. */
 export function dueBatches({ open, ended }: Ledger, receiver: string, nowMs: number): Batch[] {
   const stateOf = ({ told }: Alert) => told[receiver]?.state;
-  const isNews = (alert: Alert) => stateOf(alert) === 'nothing';
+  // What the receiver knew of, and has gone since, is not announced again. That happens after a merge.
+  const isOver = ({ told, goneMs }: Alert) => goneMs !== undefined && (told[receiver]?.atMs ?? 0) > 0;
+  const isNews = (alert: Alert) => stateOf(alert) === 'nothing' && !isOver(alert);
   const isEnded = new Set(ended);
   const known = [...open.filter(hasFired), ...ended].filter((alert) => stateOf(alert) !== undefined);
   return [...groupBy(known, ({ group }) => group)]

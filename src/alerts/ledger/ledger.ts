@@ -18,7 +18,7 @@ export interface Told {
   readonly atMs: number;
 }
 
-export interface Alert extends Pick<Problem, 'key' | 'group' | 'rule' | 'about' | 'title' | 'severity'> {
+export interface Alert extends Pick<Problem, 'key' | 'group' | 'rule' | 'about' | 'title' | 'severity' | 'edition'> {
   readonly isNotice?: boolean | undefined;
   /** When it was first seen. */
   readonly sinceMs: number;

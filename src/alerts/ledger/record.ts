@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { z } from 'zod';
+import * as z from 'zod';
 import { ALERTS_NAMESPACE, RECORD_PREFIX } from '../../api/alerts/objects.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import { textsIn } from '../stored.js';
@@ -22,6 +22,7 @@ const alerts = z.array(
     about: z.object({ kind: z.string(), namespace: z.string(), name: z.string() }),
     title: z.string(),
     severity: z.enum(['critical', 'warning']),
+    edition: z.string().optional(),
     isNotice: z.boolean().optional(),
     sinceMs: time,
     countFromMs: time.optional(),

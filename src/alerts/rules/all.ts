@@ -36,8 +36,8 @@ export function allRules(): (world: World, placements: Placements, fromMs: numbe
 }
 
 /** A user can create an Event that claims to be about another namespace. Those of the cluster are in `default`. */
-const isOwnWarning = ({ type, metadata, involvedObject }: Event) =>
-  type === 'Warning' && (involvedObject.namespace || 'default') === metadata.namespace;
+const isOwnWarning = ({ type, metadata, involvedObject }: Partial<Event>) =>
+  type === 'Warning' && !!involvedObject && (involvedObject.namespace || 'default') === metadata?.namespace;
 
 function guarded(name: string, rule: () => Problem[]): Problem[] {
   try {

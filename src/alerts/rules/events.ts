@@ -6,6 +6,7 @@
  */
 import { lastSeenMs } from '../../api/troubles/troubles.js';
 import type { Event } from '../../api/types/core-v1.js';
+import { isTakenBack } from '../../base/clock.js';
 import { keyOf, MINUTE_MS, problem, type Problem } from './problem.js';
 
 const CLAIM = 'PersistentVolumeClaim';
@@ -38,6 +39,7 @@ const DISK_MS = 12 * MINUTE_MS;
 
 /** @param fromMs Older Events are from before the first receiver, and cause no notice. */
 export function eventProblems(warnings: readonly Event[], fromMs: number, nowMs: number): Problem[] {
+  const oldestMs = isTakenBack(fromMs, nowMs) ? 0 : fromMs;
   return warnings.flatMap((event) => {
     const { reason = '', message = '', count = 1, metadata, involvedObject } = event;
     const { kind = '', name = '' } = involvedObject;
@@ -53,7 +55,7 @@ export function eventProblems(warnings: readonly Event[], fromMs: number, nowMs:
         tone: 'busy',
       });
     const notice = NOTICES.get(`${kind}/${reason}`);
-    if (!notice || lastSeenMs(event) < fromMs) return [];
+    if (!notice || lastSeenMs(event) < oldestMs) return [];
     const [rule, what, wayOut] = notice;
     const occurrence = `${metadata.uid}/${RECURRING.has(reason) ? 1 : count}`;
     return problem(

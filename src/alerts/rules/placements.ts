@@ -20,8 +20,9 @@ export function placementsOf({ list }: World): Placements {
   return { pods: list<Pod>(PODS), claims };
 }
 
-/** Returns the pod's own node and those of its volumes. */
-export const nodesOfPod = (pod: Pod, { claims }: Placements): string[] => [
-  ...(pod.spec?.nodeName ? [pod.spec.nodeName] : []),
-  ...claimNamesOf(pod).flatMap((name) => claims.get(`${pod.metadata.namespace}/${name}`) ?? []),
-];
+/** Returns the pod's own node. A pod that waits to start also depends on the nodes of its volumes. */
+export function nodesOfPod(pod: Pod, isWait: boolean, { claims }: Placements): string[] {
+  const own = pod.spec?.nodeName ? [pod.spec.nodeName] : [];
+  if (own.length > 0 && !(isWait && pod.status?.phase === 'Pending')) return own;
+  return [...own, ...claimNamesOf(pod).flatMap((name) => claims.get(`${pod.metadata.namespace}/${name}`) ?? [])];
+}

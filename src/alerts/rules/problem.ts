@@ -35,6 +35,8 @@ export interface Problem {
   readonly said?: string | undefined;
   /** How long it must last before it is sent. */
   readonly afterMs: number;
+  /** If this changes, the problem is news again. */
+  readonly edition?: string | undefined;
   /** It happened once, so no end is reported. */
   readonly isNotice?: boolean;
   /** Its pods are so new that waiting is normal. */
@@ -75,7 +77,7 @@ export function problem(
   rule: string,
   subject: Subject,
   { what, why, wayOut, said, tone }: Finding,
-  more: Partial<Pick<Problem, 'key' | 'afterMs' | 'isNotice' | 'isEarly' | 'isWait' | 'dependsOn'>> = {},
+  more: Partial<Pick<Problem, 'key' | 'edition' | 'afterMs' | 'isNotice' | 'isEarly' | 'isWait' | 'dependsOn'>> = {},
 ): Problem {
   // The kind and name in an owner reference or an Event can be any text.
   const about = {

@@ -37,7 +37,7 @@ export function workloadProblems({ list, nowMs }: World, placements: Placements,
   return found.map((trouble): Problem => {
     const { about, isWait = false } = trouble;
     const own = trouble.pods.flatMap((name) => named.get(`${about.namespace}/${name}`) ?? []);
-    const dependsOn = own.map((pod) => nodesOfPod(pod, placements));
+    const dependsOn = own.map((pod) => nodesOfPod(pod, isWait, placements));
     return problem(groupOf(trouble), RULES.get(about.kind) ?? 'WorkloadProblem', about, trouble, {
       isWait,
       isEarly: isWait && own.every(isNew),

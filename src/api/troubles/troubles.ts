@@ -44,9 +44,19 @@ const subject = (kind: string, { metadata }: { readonly metadata: Pod['metadata'
   name: metadata.name ?? '',
 });
 
+/** Leaves out Events that are about nothing, or that claim to be about a pod or claim of another namespace. */
+function credible({ warnings, pods, claims }: Seen): Event[] {
+  const namespaces = new Map([...pods, ...claims].map(({ metadata }) => [metadata.uid, metadata.namespace]));
+  return warnings.filter(({ metadata, involvedObject }: Partial<Event>) => {
+    const namespace = involvedObject?.uid === undefined ? undefined : namespaces.get(involvedObject.uid);
+    return !!involvedObject && (namespace === undefined || namespace === metadata?.namespace);
+  });
+}
+
 export function troubles(seen: Seen, nowMs: number): Trouble[] {
-  const events = byUid(seen.warnings);
-  const quarantines = seen.warnings.filter(({ reason }) => reason === 'Quarantined');
+  const warnings = credible(seen);
+  const events = byUid(warnings);
+  const quarantines = warnings.filter(({ reason }) => reason === 'Quarantined');
   // A quarantine explains whatever else is wrong with its object.
   const skipped = new Set(quarantines.map(({ involvedObject }) => involvedObject.uid));
   const pods = seen.pods.filter(({ metadata }) => !skipped.has(metadata.uid));

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { dueBatches } from '../../../src/alerts/ledger/due.js';
 import { once } from 'node:events';
 import { DeliveryError } from '../../../src/alerts/delivery/failure.js';
 import { EMPTY_LEDGER, mergeLedgers, type Alert, type Told } from '../../../src/alerts/ledger/ledger.js';
@@ -144,5 +145,9 @@ describe('the delivery of alerts', function () {
     const ended = { ...EMPTY_LEDGER, ended: [alert({ state: 'resolved', atMs: 4 })] };
     for (const { open } of [mergeLedgers(sees, ended), mergeLedgers(ended, sees)])
       assert.equal(open[0]?.told['hook']?.state, 'nothing');
+    const merged = mergeLedgers(sees, ended);
+    assert.equal(dueBatches(merged, 'hook', HOUR_MS)[0]?.hasNews, true);
+    const gone = { ...merged, open: merged.open.map((one) => ({ ...one, goneMs: 5 })) };
+    assert.deepEqual(dueBatches(gone, 'hook', HOUR_MS), []);
   });
 });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { CONFIGMAPS, PERSISTENTVOLUMES, PODS, SERVICES } from '../../../src/api/resource.js';
+import { CONFIGMAPS, EVENTS, PERSISTENTVOLUMES, PODS, SERVICES } from '../../../src/api/resource.js';
 import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import type { ConfigMap } from '../../../src/api/types/core-v1.js';
 import { CRASHING, HOUR_MS, MINUTE_MS, RUNNING, Stage, UNREADY, UNSCHEDULED } from './stage.js';
@@ -65,6 +65,55 @@ describe('the grouping of alerts', function () {
       ['resolved NodeDown b'],
       ['firing WorkloadProblem late', 'firing WorkloadProblem web'],
     ]);
+  });
+
+  it('reports a crash of a pod whose volume has a copy on a machine that died long before', async () => {
+    const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
+    stage.pod('shop', 'db-0', 'a', RUNNING, { volumes });
+    stage.node('b', { ready: 'Unknown' });
+    assert.deepEqual(await stage.pass(20 * MINUTE_MS), [['firing NodeDown b']]);
+    stage.pod('shop', 'db-0', 'a', CRASHING, { volumes });
+    assert.deepEqual(await stage.pass(2 * MINUTE_MS), [['firing WorkloadProblem db']]);
+  });
+
+  it('reports a new problem of a namespace that already has too many', async () => {
+    for (let i = 0; i < 25; i++) failover('shop', `v${i}`);
+    assert.equal((await stage.pass(10 * MINUTE_MS)).length, 1);
+    stage.event('shop', { kind: 'PersistentVolumeClaim', namespace: 'shop', name: 'data' }, 'VolumeDataMissing');
+    assert.deepEqual(await stage.pass(10 * MINUTE_MS), [['firing MoreProblems shop']]);
+    assert.match(JSON.stringify(stage.last), /shop\/data is missing its data/);
+  });
+
+  it('warns of the trash at once, also while the message about its machine waits', async () => {
+    stage.node('b', { ready: 'Unknown' });
+    stage.event('default', { kind: 'Node', name: 'b' }, 'VolumeTrashAtRisk');
+    assert.deepEqual(await stage.pass(30_000), [['firing TrashAtRisk b']]);
+  });
+
+  it('keeps the pause between notices whose Events are deleted', async () => {
+    for (let i = 0; i < 10; i++) {
+      stage.event('default', { kind: 'Node', name: `n${i}` }, 'VolumeSetAside');
+      await stage.pass(30_000);
+      for (const { metadata } of stage.store.list('', 'events')) stage.delete(EVENTS, 'default', metadata.name ?? '');
+      await stage.pass(90_000);
+    }
+    assert.ok(stage.received.length >= 3 && stage.received.length <= 4, `${stage.received.length} messages`);
+  });
+
+  it("is not stopped by an Event about nothing, nor misled by one about another namespace's pod", async () => {
+    stage.add(EVENTS, 'default', 'empty', { type: 'Warning', reason: 'Empty' });
+    stage.pod('blog', 'own-0', 'a', CRASHING);
+    const { uid } = stage.store.list('', 'pods', 'blog')[0]?.metadata ?? {};
+    stage.event('evil', { kind: 'Pod', namespace: 'evil', name: 'own-0', uid }, 'Quarantined');
+    assert.deepEqual(await stage.pass(2 * MINUTE_MS), [['firing WorkloadProblem own']]);
+    assert.match(stage.received[0]?.body.alerts[0]?.annotations['summary'] ?? '', /blog\/own is in a crash loop/);
+  });
+
+  it('sends notices after the clock was set back behind the time of the first receiver', async () => {
+    await stage.pass(30_000);
+    await stage.clock.step(-365 * 24 * HOUR_MS);
+    failover();
+    assert.deepEqual(await stage.pass(MINUTE_MS), [['firing VolumeFailedOver data']]);
   });
 
   it('sends a failover by itself if its machine is back too soon for a message', async () => {
