@@ -141,7 +141,12 @@ describe('the import of projects from Docker Compose onto three hosts', function
     const tenant = ['--kubeconfig', await tenantOf('bulk')];
     const kubectl = (...args: string[]) => cluster.kubectlMust(1, ['-n', 'bulk', ...args]);
 
-    await disturbed(tenant, (child) => child.kill('SIGKILL'));
+    assert.match(
+      (await bulk.skein('up', '--import', ...tenant)).stderr,
+      /bulk_unused does not exist[^]*--allow-missing-data/,
+    );
+    const flags = [...tenant, '--allow-missing-data'];
+    await disturbed(flags, (child) => child.kill('SIGKILL'));
     const plain = await bulk.skein('up', ...tenant);
     console.log(plain.stderr);
     assert.match(plain.stderr, /the import into first, second has not finished/);
@@ -156,16 +161,16 @@ describe('the import of projects from Docker Compose onto three hosts', function
     await kubectl('delete', 'pod', 'curious');
 
     const writer = ['--name=writer', '--network=none', '--volume=bulk_first:/first', 'busybox:skein', 'sleep', '9999'];
-    const started = await disturbed(tenant, () => docker('run', '--detach', ...writer));
+    const started = await disturbed(flags, () => docker('run', '--detach', ...writer));
     assert.match(started, /volume first: comparing the earlier copy[^]*\n {4}docker stop writer\n/);
     await docker('rm', '--force', 'writer');
 
     const row = join(await mountPoint('bulk_first'), 'row');
-    const changed = await disturbed(tenant, () => writeFile(row, 'two\n'));
+    const changed = await disturbed(flags, () => writeFile(row, 'two\n'));
     assert.match(changed, /the Docker volume bulk_first changed during the copy/);
 
     const before = await sourceState(bulk.directory);
-    const { stdout, stderr } = await bulk.must('up', '--import', ...tenant);
+    const { stdout, stderr } = await bulk.must('up', '--import', ...flags);
     console.log(stderr + stdout);
     assert.match(
       stdout,

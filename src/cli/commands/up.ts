@@ -43,6 +43,7 @@ interface Flags extends ProjectFlags {
   readonly rollback: boolean;
   readonly pull?: true;
   readonly import?: true;
+  readonly allowMissingData?: true;
   readonly discardContainerData?: true;
 }
 
@@ -54,6 +55,7 @@ export function configure(command: Command, context: CliContext): void {
     .option('--timeout <duration>', 'How long services may take to become healthy', '5m')
     .option('--pull', 'Pull all images, and update the services whose tags have moved')
     .option('--import', "First copy the project's volumes and data directories from Docker on this machine")
+    .option('--allow-missing-data', 'Import although a volume has no source, or one with files is left behind')
     .option('--discard-container-data', 'Replace containers although they hold data that is in no volume')
     .option('--no-rollback', 'Leave a failed update in place')
     .addOption(

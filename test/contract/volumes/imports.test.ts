@@ -13,7 +13,8 @@ import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/reso
 import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { IMPORT_MARK } from '../../../src/api/storage/imports.js';
 import type { Volume } from '../../../src/api/types/core-v1.js';
-import { systemClock } from '../../../src/base/clock.js';
+import { systemClock, type Clock } from '../../../src/base/clock.js';
+import { deferred } from '../../../src/base/deferred.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { exchange, type Send } from '../../../src/cli/compose/import/channel.js';
@@ -52,6 +53,11 @@ const quiet = () => undefined;
   let [directory, count] = ['', 0];
   let pool: MachinePool;
   let server: Server;
+  /** The importer's timers, which a test may fire early. */
+  const timers = new Set<() => void>();
+  const clock: Clock = Object.assign(Object.create(systemClock), {
+    timer: (_: number, fire: () => void) => (timers.add(fire), () => void timers.delete(fire)),
+  });
 
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'skein-imports-'));
@@ -59,7 +65,7 @@ const quiet = () => undefined;
     const importer = new Importer({
       client,
       pool,
-      clock: systemClock,
+      clock,
       command: systemCommand,
       holds: () => replication.holds,
       copyNow: () => () => replication.states.shift() ?? 'pending',
@@ -195,6 +201,20 @@ const quiet = () => undefined;
     await assert.rejects(loadHalf(hang), /another import into this volume has begun/);
     assert.equal((await second)?.isEqual, true);
     assert.deepEqual(await readdir(root), ['big']);
+  });
+
+  it('give one namespace two places, and end a load whose client sends nothing', async () => {
+    const [first, second, third] = [await claimOf(), await claimOf(), await claimOf()];
+    const silence = deferred();
+    const stalled = [first, second].map(({ name }) =>
+      assert.rejects(ask({ action: 'load', claim: name }, { input: () => silence.promise }), /has stopped sending/),
+    );
+    await eventually('both loads wait', 10_000, () => timers.size === 2);
+    await assert.rejects(ask({ action: 'room', claim: third.name }), /2 volumes of this namespace already/);
+    for (const fire of timers) fire();
+    await eventually('a place is free', 10_000, () => ask({ action: 'room', claim: third.name }));
+    silence.resolve();
+    await Promise.all(stalled);
   });
 
   it('overwrite nothing, and stay within the quota', async () => {

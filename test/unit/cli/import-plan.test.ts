@@ -54,9 +54,11 @@ interface Machine {
   readonly containers?: readonly DockerContainer[];
   /** Files by their paths, absolute or in the project. */
   readonly files?: readonly string[];
+  /** The targets of symbolic links to directories. */
+  readonly links?: Readonly<Record<string, string>>;
 }
 
-function planned(compose: string, { volumes = [], containers = [], files: paths = [] }: Machine) {
+function planned(compose: string, { volumes = [], containers = [], files: paths = [], links = {} }: Machine) {
   const { project, files } = read({
     files: { 'compose.yaml': compose, ...Object.fromEntries(paths.map((one) => [one, ''])) },
   });
@@ -70,9 +72,15 @@ function planned(compose: string, { volumes = [], containers = [], files: paths 
   const stat = (path: string) =>
     volumes.some(({ Mountpoint }) => Mountpoint === path)
       ? { kind: 'directory' as const, mode: 0o755, realPath: path }
-      : files.stat(path);
+      : files.stat(links[path] ?? path);
   const isEmpty = (path: string) => files.list(path).length === 0;
-  const { claims, warnings } = planImport({ project, translation, containers, volumes, files: { stat, isEmpty } });
+  const { claims, warnings, mayLackData } = planImport({
+    project,
+    translation,
+    containers,
+    volumes,
+    files: { stat, isEmpty },
+  });
   const lines = claims.flatMap(({ name, parts }) =>
     parts.map(({ directory, path, hidden }) =>
       `${directory} > ${name}/${path} ${hidden.map((one) => `-${one}`).join(' ')}`
@@ -80,7 +88,7 @@ function planned(compose: string, { volumes = [], containers = [], files: paths 
         .trim(),
     ),
   );
-  return { lines, warnings, translation };
+  return { lines, warnings, mayLackData, translation };
 }
 
 describe('the plan of an import', () => {
@@ -143,6 +151,27 @@ volumes: {my_data: {}, fixed: {name: Own.Name}, new: {}}`;
         later.container(name).volumeMounts,
         (workload.spec as Json).template.spec.containers[0].volumeMounts,
       );
+  });
+
+  it('may lack data if a volume has no source or stays behind, but not for a directory that never existed', () => {
+    const compose =
+      'services: {web: {image: web, volumes: ["data:/a", "./uploads:/b", "./new:/c"]}}\nvolumes: {data: {}}';
+    const files = ['uploads/photo', `${pathOf('shop_old')}/row`];
+    const lacks = (...names: string[]) =>
+      planned(compose, { files, volumes: names.map((one) => volume(one)) }).mayLackData;
+    assert.equal(lacks('shop_data'), false);
+    assert.equal(lacks('prod_data'), true);
+    assert.equal(lacks('shop_data', 'shop_old'), true);
+    assert.equal(planned(NESTED, { volumes: [volume('shop_data')] }).mayLackData, true);
+  });
+
+  it('refuses directories that share files through a symbolic link', () => {
+    const compose =
+      'services: {web: {image: web, volumes: ["./data:/a"]}, job: {image: job, volumes: ["./current:/b"]}}';
+    for (const target of ['data/v2', 'data']) {
+      const links = { [`${DIRECTORY}/current`]: `${DIRECTORY}/${target}` };
+      assert.throws(() => planned(compose, { files: ['data/v2/row'], links }), /share files through a symbolic link/);
+    }
   });
 
   it('follows the container if the file now names a new volume, and refuses if both have files', () => {

@@ -37,7 +37,7 @@ export interface ImportDeps {
   readonly client: ProjectClient;
   readonly context: CliContext;
   readonly project: Project;
-  readonly flags: ConnectionFlags;
+  readonly flags: ConnectionFlags & { readonly allowMissingData?: true };
   readonly timeoutMs: number;
 }
 
@@ -98,6 +98,13 @@ export class Import {
     if (names.length === 0) {
       throw new CliError(
         `this machine has no data of the project ${project.name}; give the name that docker compose ls --all shows with -p, or leave out --import`,
+      );
+    }
+    if (plan.mayLackData && !this.deps.flags.allowMissingData) {
+      throw new CliError(
+        'a volume has no source or would be left behind (see above), so a service could start without its data\n' +
+          "Check the project's name (-p) and profiles. After docker compose down, name each anonymous volume in the file.\n" +
+          'If nothing that you need is missing, add --allow-missing-data.',
       );
     }
     for (const { name, plan: claim, parts } of plan.claims) {

@@ -60,6 +60,8 @@ export interface ImportPlan {
   readonly claims: readonly ClaimImport[];
   /** What has no source, and what stays behind. */
   readonly warnings: readonly string[];
+  /** Whether a service may start without data that it had in Docker. The warnings say which. */
+  readonly mayLackData: boolean;
 }
 
 /** A place in a claim that something should be copied to. */
@@ -69,6 +71,8 @@ interface Wish {
   readonly source: Source | undefined;
   /** The warning if no wish for this place has a source. */
   readonly lack: string;
+  /** A project directory that does not exist cannot have been mistaken for another. */
+  readonly isDirectory?: true;
 }
 
 const refusal = (text: string) => new CliError(printable(text));
@@ -120,7 +124,7 @@ function wishesByName(survey: Survey): Wish[] {
     const lack = (what: string) => `${what} does not exist, so the volume ${claim} starts empty`;
     if (directory !== undefined) {
       const source = directorySource(survey, posix.resolve(project.directory, directory), directory);
-      return [{ claim, path: '', source, lack: lack(directory) }];
+      return [{ claim, path: '', source, lack: lack(directory), isDirectory: true }];
     }
     if (volume === undefined) return [];
     return [{ claim, path: '', source: volumeSource(survey, volume), lack: lack(`the Docker volume ${volume}`) }];
@@ -175,11 +179,11 @@ function choose({ files }: Survey, claim: string, wishes: readonly Wish[]): Sour
   );
 }
 
-function partsOf(survey: Survey, claim: string, wishes: readonly Wish[], warnings: string[]): Omit<Part, 'hidden'>[] {
+function partsOf(survey: Survey, claim: string, wishes: readonly Wish[], unmet: Wish[]): Omit<Part, 'hidden'>[] {
   return [...new Set(wishes.map(({ path }) => path))].sort().flatMap((path) => {
     const own = wishes.filter((wish) => wish.path === path);
     const source = choose(survey, claim, own);
-    if (!source) warnings.push(...own.slice(0, 1).map(({ lack }) => lack));
+    if (!source) unmet.push(...own.slice(0, 1));
     return source ? [{ ...source, path }] : [];
   });
 }
@@ -202,28 +206,39 @@ function leftovers(survey: Survey, copied: readonly string[]): string[] {
       if (isData && !hostPaths.includes(mount.Source)) note(mount.Source, mountText(container, mount));
     }
   }
-  return [
-    ...Array.from(
-      left.values(),
-      (shown) => `${shown} has files, but no volume of the enabled services stands for it; it is not imported`,
+  return Array.from(
+    left.values(),
+    (shown) => `${shown} has files, but no volume of the enabled services stands for it; it is not imported`,
+  );
+}
+
+const hostPathWarnings = ({ homes }: Translation) =>
+  homes.flatMap(({ service, paths, nodes }) =>
+    paths.map(
+      (path) =>
+        `${path} is not imported: ${service} uses that path on ${nodes.join(', ')}; if that is another machine, copy it yourself`,
     ),
-    ...translation.homes.flatMap(({ service, paths, nodes }) =>
-      paths.map(
-        (path) =>
-          `${path} is not imported: ${service} uses that path on ${nodes.join(', ')}; if that is another machine, copy it yourself`,
-      ),
-    ),
-  ];
+  );
+
+/** Returns the place of `inner` in `outer`, over which its claim is mounted. Mounts follow the paths as written. */
+function placeInside(outer: ClaimPlan, part: Source, inner: ClaimPlan, root: Source): string | undefined {
+  if (!isWithin(part.directory, root.directory)) return undefined;
+  const place = pathBelow(part.directory, root.directory);
+  if (place === posix.relative(outer.origin, inner.origin)) return place;
+  throw refusal(
+    `${outer.origin} and ${inner.origin} share files through a symbolic link, but would become two volumes; mount the link's target instead`,
+  );
 }
 
 /** Throws if the data of a claim is ambiguous or cannot be read. */
 export function planImport(survey: Survey): ImportPlan {
   const wishes = [...wishesByName(survey), ...wishesByContainer(survey)];
+  const unmet: Wish[] = [];
   const warnings: string[] = [];
   const placed = survey.translation.claims.map((plan) => {
     const name = plan.object.metadata.name ?? '';
     const own = wishes.filter(({ claim }) => claim === name);
-    return { name, plan, parts: partsOf(survey, name, own, warnings) };
+    return { name, plan, parts: partsOf(survey, name, own, unmet) };
   });
   const copied = placed.flatMap(({ parts }) => parts.map(({ directory }) => directory));
   const claims = placed.map((claim) => {
@@ -241,14 +256,16 @@ export function planImport(survey: Survey): ImportPlan {
       // A directory with a claim of its own is mounted over its place in this one.
       const separate = placed
         .filter(({ plan }) => plan !== claim.plan && plan.origin.startsWith('./') && claim.plan.origin.startsWith('./'))
-        .flatMap(({ parts: [root] }) => (root?.path === '' && pathBelow(part.directory, root.directory)) || []);
+        .flatMap(({ plan, parts: [root] }) => (root?.path === '' && placeInside(claim.plan, part, plan, root)) || []);
       return { ...part, hidden: [...new Set([...inner, ...separate])] };
     });
     return { ...claim, parts };
   });
+  const left = leftovers(survey, copied);
   return {
     claims: claims.filter(({ parts }) => parts.length > 0),
-    warnings: [...warnings, ...leftovers(survey, copied)],
+    warnings: [...unmet.map(({ lack }) => lack), ...warnings, ...left, ...hostPathWarnings(survey.translation)],
+    mayLackData: left.length > 0 || unmet.some(({ isDirectory }) => !isDirectory),
   };
 }
 

@@ -32,6 +32,10 @@ import { archiveOf, digestOf } from './tree-digest.js';
 const HEARTBEAT_MS = 1_000;
 const COPY_POLL_MS = 200;
 const MAX_VOLUMES = 4;
+/** One namespace cannot take all places. */
+const MAX_VOLUMES_PER_NAMESPACE = 2;
+/** A load ends when it has waited this long for its client. */
+const STALL_MS = 120_000;
 const ACTIONS: readonly unknown[] = ['room', 'load', 'digest', 'replicate'] satisfies (keyof ImportResults)[];
 
 export interface ImporterDeps {
@@ -58,6 +62,12 @@ interface Target {
   readonly isReplicated: boolean;
 }
 
+interface Running {
+  readonly namespace: string;
+  readonly abort: AbortController;
+  readonly ended: Promise<unknown>;
+}
+
 function requestOf(text: string): Required<ImportRequest> {
   const request: unknown = JSON.parse(text);
   const { action, claim, path = '', hidden = [] } = isRecord(request) ? request : {};
@@ -69,7 +79,7 @@ function requestOf(text: string): Required<ImportRequest> {
 
 export class Importer {
   private readonly filler: VolumeFiller;
-  private readonly running = new Map<string, { readonly abort: AbortController; readonly ended: Promise<unknown> }>();
+  private readonly running = new Map<string, Running>();
 
   constructor(private readonly deps: ImporterDeps) {
     this.filler = new VolumeFiller(deps.command, deps.pool);
@@ -82,7 +92,7 @@ export class Importer {
     try {
       const request = requestOf(text);
       const target = await this.targetOf(pod, request.claim);
-      const result = await this.alone(target.name, (superseded) =>
+      const result = await this.alone(pod.metadata.namespace ?? '', target.name, (superseded) =>
         this.act(request, target, stdin, progress, AbortSignal.any([signal, superseded])),
       );
       // If the volume has moved meanwhile, the result describes files that no pod will see.
@@ -96,14 +106,17 @@ export class Importer {
   }
 
   /** A new command ends the earlier one on its volume, whose client may have gone without closing the connection. */
-  private async alone<T>(volume: string, work: (superseded: AbortSignal) => Promise<T>): Promise<T> {
+  private async alone<T>(namespace: string, volume: string, work: (superseded: AbortSignal) => Promise<T>): Promise<T> {
     const earlier = this.running.get(volume);
     if (!earlier && this.running.size >= MAX_VOLUMES)
       throw new Refusal(`this machine imports into ${MAX_VOLUMES} volumes already; try again later`);
+    const own = [...this.running.values()].filter((one) => one.namespace === namespace).length;
+    if (!earlier && own >= MAX_VOLUMES_PER_NAMESPACE)
+      throw new Refusal(`this machine imports into ${own} volumes of this namespace already; try again later`);
     earlier?.abort.abort(new Refusal('another import into this volume has begun'));
     const abort = new AbortController();
     const result = Promise.resolve(earlier?.ended).then(() => work(abort.signal));
-    const entry = { abort, ended: result.catch(() => undefined) };
+    const entry = { namespace, abort, ended: result.catch(() => undefined) };
     this.running.set(volume, entry);
     try {
       return await result;
@@ -156,7 +169,9 @@ export class Importer {
       await refuseUnlessEmpty(claim, directory);
       const filling = { ...target, directory, isInUse: true, keepsQuota: true, archiveBytes: undefined };
       const archive = addAbortSignal(signal, stdin).on('error', () => undefined);
-      return { notes: await this.filler.fill({ ...filling, spared: SPARED_BY_LOAD }, archive) };
+      return {
+        notes: await this.filler.fill({ ...filling, spared: SPARED_BY_LOAD }, unlessStalled(archive, this.deps.clock)),
+      };
     } finally {
       await file.close();
     }
@@ -170,6 +185,21 @@ export class Importer {
       if (state !== 'pending') return { state };
     }
     throw new Refusal(`this machine has lost the volume ${name}`);
+  }
+}
+
+/** Only the time in which the reader waits counts, so a slow disk does not end the load. */
+async function* unlessStalled(archive: Readable, clock: Clock): Bytes {
+  const watch = () => clock.timer(STALL_MS, () => archive.destroy(new Refusal('the client has stopped sending')));
+  let cancel = watch();
+  try {
+    for await (const chunk of archive as Bytes) {
+      cancel();
+      yield chunk;
+      cancel = watch();
+    }
+  } finally {
+    cancel();
   }
 }
 
