@@ -47,6 +47,13 @@ export const STOP_SIGNAL = 'skein.dev/stop-signal';
 /** On a pod: resource limits as `nofile=SOFT:HARD`, separated by commas; -1 is no limit. */
 export const ULIMITS = 'skein.dev/ulimits';
 
+/**
+ * `true` on a pod: an attach gets a container's output from its first byte. The start waits for the attach, for at most
+ * {@link AWAIT_ATTACH_SECONDS}, if the runtime can attach that early. Otherwise the output comes from the log.
+ */
+export const AWAIT_ATTACH = 'skein.dev/await-attach';
+export const AWAIT_ATTACH_SECONDS = 30;
+
 /** Each of these may end in `.CONTAINER`, and is then for that container alone. */
 export const PER_CONTAINER = [IMAGE_USER, RESTART, MAX_RESTARTS, AWAITED_PORTS, STOP_SIGNAL, ULIMITS];
 

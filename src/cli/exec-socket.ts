@@ -1,4 +1,4 @@
-/** Opens the WebSocket of a pod's `exec` subresource. */
+/** Opens the WebSocket of a pod's `exec` subresource, or of `attach` if the query has no command. */
 import WebSocket from 'ws';
 import type { Pod } from '../api/types/core-v1.js';
 import { PODS } from '../api/resource.js';
@@ -15,7 +15,7 @@ export function execSocket(
   context: CliContext,
 ): WebSocket {
   const { server, token, serverName, insecureSkipTlsVerify, ...tls } = credentialsFor(flags, context);
-  const path = pathOf(PODS, metadata.namespace, metadata.name, 'exec');
+  const path = pathOf(PODS, metadata.namespace, metadata.name, query.has('command') ? 'exec' : 'attach');
   return new WebSocket(`${server.replace(/^http/, 'ws').replace(/\/$/, '')}${path}?${query.toString()}`, PROTOCOL, {
     ...(tls.ca === undefined ? {} : { ca: tls.ca }),
     ...(tls.cert === undefined ? {} : { cert: tls.cert }),

@@ -36,6 +36,14 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
   'Deploy applications:': [
     { name: 'up', summary: 'Deploy a Compose project', load: () => import('./commands/up.js') },
     { name: 'down', summary: 'Remove a Compose project', load: () => import('./commands/down.js') },
+    { name: 'ps', summary: 'List the containers of a Compose project', load: () => import('./commands/ps.js') },
+    { name: 'run', summary: 'Run a one-off command for a Compose service', load: () => import('./commands/run.js') },
+    { name: 'restart', summary: 'Restart Compose services', load: () => import('./commands/restart.js') },
+    {
+      name: 'rollback',
+      summary: 'Return a Compose project to its previous version',
+      load: () => import('./commands/rollback.js'),
+    },
     { name: 'apply', summary: 'Create or update objects from manifests', load: () => import('./commands/apply.js') },
     { name: 'scale', summary: 'Set the number of replicas', load: () => import('./commands/scale.js') },
     { name: 'rollout', summary: 'Manage a rollout', load: () => import('./commands/rollout.js') },

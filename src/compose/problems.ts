@@ -21,6 +21,9 @@ export class ComposeError extends Error {
   }
 }
 
+/** No file was named, and none was found. */
+export class NoProjectError extends ComposeError {}
+
 export const errorAt = (at: Place, text: string): ComposeError => new ComposeError(located(at, text));
 
 export interface Subject {

@@ -83,6 +83,21 @@ describe('a Compose project', function () {
     assert.equal(await inWeb('touch /site/new && test ! -L /site/index.html && cat /run/secrets/key'), 'hidden');
   });
 
+  it("runs a one-off command with a service's volume and user, and passes on all of its output", async () => {
+    const script = 'cat /data/written; id -u >&2; exit 7';
+    const { code, stdout, stderr } = await project.skein('run', '--rm', 'my_store', 'sh', '-c', script);
+    assert.deepEqual([code, stdout, stderr.split('\n').at(-2)], [7, 'kept\n', '70']);
+    assert.doesNotMatch(await kubectl('get', 'pods', '-o', 'name'), /-run-/);
+    const inside = await project.skein('exec', 'my_store', 'sh', '-c', script);
+    assert.deepEqual([inside.code, inside.stdout, inside.stderr], [7, 'kept\n', '70\n']);
+  });
+
+  it('prints the logs of a service by its name', async () => {
+    await project.must('exec', 'web', 'sh', '-c', 'echo one >/proc/1/fd/1; echo two >/proc/1/fd/1');
+    const tail = async () => (await project.must('logs', '--tail', '1', 'my_store', 'web')).stdout;
+    await eventually('the last line', 30_000, async () => /^web-\w{5} +\| two\n$/.test(await tail()));
+  });
+
   it('rolls back an update that fails, with its variables and files', async () => {
     const before = await names('configmaps,secrets');
     await project.write({ '.env': 'MODE=broken\nKEY=hidden\n', 'site/index.html': 'two\n' });

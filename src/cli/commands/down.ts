@@ -8,12 +8,12 @@ import { isData } from '../compose/changes.js';
 import { lossesOf, refuseLosses } from '../compose/container-data.js';
 import { isInspection } from '../compose/inspection.js';
 import { readMachines, recordHomes } from '../compose/machines.js';
-import { isClaim, isWorkload, ProjectClient } from '../compose/project-client.js';
-import { addProjectOptions, loadProject, namespaceOf, type ProjectFlags } from '../compose/project.js';
-import { addConnectionOptions, connect } from '../connection.js';
+import { isOneOff, openProject } from '../compose/operations/deployed.js';
+import { forgetVersions } from '../compose/operations/versions.js';
+import { isClaim, isWorkload } from '../compose/project-client.js';
+import { addProjectOptions, timeoutOf, type ProjectFlags } from '../compose/project-flags.js';
+import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { parseDuration } from '../duration.js';
-import { UsageError } from '../failure.js';
 import { printable } from '../printers/printable.js';
 
 interface Flags extends ProjectFlags {
@@ -34,14 +34,14 @@ export function configure(command: Command, context: CliContext): void {
 }
 
 async function down(flags: Flags, context: CliContext): Promise<void> {
-  const timeoutMs = parseDuration(flags.timeout);
-  if (!timeoutMs) throw new UsageError(`--timeout: "${flags.timeout}" is not a duration such as 90s`);
-  const name = flags.projectName ?? loadProject(flags, context, () => undefined).name;
-  const namespace = namespaceOf(flags, name);
-  const client = new ProjectClient((await connect(flags, context)).client, context.clock, name, namespace);
+  const timeoutMs = timeoutOf(flags);
+  const { client } = await openProject(flags, context);
+  const { project: name, namespace } = client;
   const objects = await client.objects();
   for (const pod of (await client.pods()).filter(isInspection)) await client.discard(pod);
-  if (objects.length === 0) {
+  const oneOffs = (await client.pods()).filter(isOneOff);
+  if (objects.length === 0 && oneOffs.length === 0) {
+    await forgetVersions(client);
     context.stderr.write(`The namespace ${namespace} has nothing of the project ${printable(name)}.\n`);
     return;
   }
@@ -51,7 +51,7 @@ async function down(flags: Flags, context: CliContext): Promise<void> {
   const claims = objects.filter(isClaim);
   // Pods keep their names and files until they have stopped.
   const groups = [
-    objects.filter(isWorkload),
+    [...oneOffs, ...objects.filter(isWorkload)],
     objects.filter((one) => !isWorkload(one) && !isClaim(one)),
     flags.volumes ? claims : [],
   ];
@@ -59,6 +59,7 @@ async function down(flags: Flags, context: CliContext): Promise<void> {
     await client.remove(group, timeoutMs);
     for (const object of group.filter((one) => !isData(one))) context.stdout.write(`${identityOf(object)} deleted\n`);
   }
+  await forgetVersions(client);
   if (!flags.volumes && claims.length > 0) {
     context.stdout.write(
       `Volumes kept: ${claims.map(({ metadata }) => metadata.name).join(', ')}. Delete them with skein down --volumes.\n`,

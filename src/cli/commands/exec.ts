@@ -1,129 +1,85 @@
-/** `skein exec`: a command in a running container, as `kubectl exec` runs it, over one WebSocket. */
-import type { Command } from 'commander';
-import type { RawData, WebSocket } from 'ws';
-import type { Status } from '../../api/errors.js';
-import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
-import type { CliContext, TextSink } from '../context.js';
-import { execSocket } from '../exec-socket.js';
-import { CliError, SilentExit, UsageError } from '../failure.js';
+/** `skein exec`: a command in a running container, as `kubectl exec` or `docker compose exec` runs it. */
+import { Option, type Command } from 'commander';
+import { addProjectOptions, repeated, variablesOf, type ProjectFlags } from '../compose/project-flags.js';
+import { addConnectionOptions, connect } from '../connection.js';
+import type { CliContext } from '../context.js';
+import { SilentExit, UsageError } from '../failure.js';
+import { runRemote, wantsTerminal } from '../remote-command.js';
 import { defaultContainer, podOf } from './logs.js';
 
-interface Flags extends ConnectionFlags {
-  readonly namespace?: string;
+interface Flags extends ProjectFlags {
   readonly container?: string;
   readonly stdin?: true;
-  readonly tty?: true;
+  readonly tty?: boolean;
+  readonly env?: string[];
+  readonly workdir?: string;
+  readonly index?: string;
+  readonly user?: string;
 }
-
-const CHANNEL = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 
 export function configure(command: Command, context: CliContext): void {
-  addConnectionOptions(command)
-    .description('Run a command in a container: `skein exec web-0 -- ls /`, `skein exec -it deploy/web -- sh`.')
-    .argument('<pod|type/name>', 'A pod, or a workload whose first pod is used')
-    .argument('<command...>', 'Command to run, after --')
-    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)')
+  // What follows the name of a service is its command, flags included.
+  command.parent?.enablePositionalOptions();
+  addProjectOptions(addConnectionOptions(command), true)
+    .passThroughOptions()
+    .description(
+      'Run a command in a container: `skein exec web-0 -- ls /`, `skein exec -it deploy/web -- sh`; or in a service of ' +
+        'a Compose project: `skein exec db psql -U postgres`.',
+    )
+    .argument('<pod|type/name|service>', 'A pod, a workload whose first pod is used, or a service')
+    .argument('<command...>', 'Command to run; for a pod, after --')
     .option('-c, --container <name>', 'Container name (default: the first)')
-    .option('-i, --stdin', 'Pass standard input to the container')
-    .option('-t, --tty', 'Allocate a TTY')
-    .action((target: string, words: string[], flags: Flags) => exec(target, words, flags, context));
+    .option('-i, --stdin', 'Pass standard input to the container (default for a service)')
+    .option('-t, --tty', 'Allocate a TTY (default for a service, on a terminal)')
+    .option('-T, --no-tty', 'Allocate no TTY')
+    .option('-e, --env <name=value>', 'Set a variable; repeatable. The image needs env', repeated)
+    .option('-w, --workdir <dir>', 'Working directory. The image needs sh')
+    .option('--index <number>', 'Replica of the service, from 1 (default: the first that is ready)')
+    .addOption(new Option('-u, --user <user>').hideHelp())
+    .action((target: string, words: string[]) => exec(command, target, words, context));
 }
 
-async function exec(target: string, words: readonly string[], flags: Flags, context: CliContext): Promise<void> {
-  if (flags.tty && !process.stdin.isTTY) throw new UsageError('--tty needs a terminal as standard input: leave it out');
+/** Takes the flags out of the words after the target, as kubectl does. */
+function withoutFlags(command: Command, words: string[]): string[] {
+  if (command.parent?.args.at(-words.length - 2) === '--') return words;
+  const { operands, unknown } = command.passThroughOptions(false).parseOptions(words);
+  if (unknown.includes('-h') || unknown.includes('--help')) command.help();
+  if (unknown.length > 0) throw new UsageError(`unknown option '${unknown[0]}'`);
+  if (operands.length === 0) throw new UsageError("missing required argument 'command'");
+  return operands;
+}
+
+/** The exec API has neither variables nor a working directory. */
+function wrapped(words: readonly string[], { env, workdir }: Flags, context: CliContext): string[] {
+  const variables = variablesOf(env, context).map(([name, value]) => `${name}=${value}`);
+  return [
+    ...(workdir === undefined ? [] : ['sh', '-c', 'cd -- "$1" && shift && exec "$@"', 'sh', workdir]),
+    ...(variables.length === 0 ? [] : ['env', ...variables]),
+    ...words,
+  ];
+}
+
+async function podNamed(target: string, flags: Flags, context: CliContext) {
+  if (flags.index !== undefined) throw new UsageError('--index is for the services of a Compose project');
   const connected = await connect(flags, context);
-  const namespace = flags.namespace ?? connected.namespace;
-  const pod = await podOf(connected.client, namespace, target, context);
-  const container = flags.container ?? defaultContainer(pod, context) ?? '';
-  const query = new URLSearchParams({ container, stdout: 'true', stderr: String(!flags.tty) });
-  if (flags.stdin) query.set('stdin', 'true');
-  if (flags.tty) query.set('tty', 'true');
-  for (const word of words) query.append('command', word);
-  const socket = execSocket(pod, query, flags, context);
-  const exitCode = await new Promise<number>((resolve, reject) => run(socket, flags, context, resolve, reject));
+  const pod = await podOf(connected.client, flags.namespace ?? connected.namespace, target, context);
+  return { pod, container: flags.container ?? defaultContainer(pod, context) ?? '' };
+}
+
+async function exec(command: Command, target: string, rest: string[], context: CliContext): Promise<void> {
+  // No program's name begins with a dash.
+  const parsed = rest[0]?.startsWith('-') ? withoutFlags(command, rest) : undefined;
+  const { projectMeant } = await import('../compose/operations/deployed.js');
+  const project = await projectMeant(target, command.opts<Flags>(), context);
+  const words = parsed ?? (project ? rest : withoutFlags(command, rest));
+  const flags = command.opts<Flags>();
+  if (flags.user !== undefined)
+    throw new UsageError("a command runs as its container's user; for another, use skein run --rm --user, or su");
+  if (project && flags.container !== undefined) throw new UsageError('-c is for pods: name the service instead');
+  const tty = wantsTerminal(flags.tty, project !== undefined, context);
+  const place = await (project?.replica(target, flags.index) ?? podNamed(target, flags, context));
+  const stdin = flags.stdin ?? project !== undefined;
+  const remote = { ...place, command: wrapped(words, flags, context), stdin, tty };
+  const exitCode = await runRemote(remote, flags, context);
   if (exitCode !== 0) throw new SilentExit(exitCode);
-}
-
-const frame = (channel: number, data: Uint8Array | string) =>
-  Buffer.concat([Buffer.from([channel]), typeof data === 'string' ? Buffer.from(data) : data]);
-
-function run(
-  socket: WebSocket,
-  { stdin, tty }: Flags,
-  context: CliContext,
-  resolve: (exitCode: number) => void,
-  reject: (error: Error) => void,
-): void {
-  const decoders = { [CHANNEL.stdout]: new TextDecoder(), [CHANNEL.stderr]: new TextDecoder() };
-  // The slower side sets the pace, both ways.
-  const onInput = (data: Buffer) => {
-    context.stdin.pause();
-    socket.send(frame(CHANNEL.stdin, data), () => context.stdin.resume());
-  };
-  const print = (sink: TextSink, text: string) => {
-    if (sink.write(text)) return;
-    socket.pause();
-    sink.once('drain', () => socket.resume());
-  };
-  const onInputEnd = () => socket.send(frame(CHANNEL.close, Buffer.from([CHANNEL.stdin])));
-  const onResize = () => {
-    const { columns: Width, rows: Height } = process.stdout;
-    socket.send(frame(CHANNEL.resize, JSON.stringify({ Width, Height })));
-  };
-  const restore = () => {
-    context.stdin.off('data', onInput).off('end', onInputEnd).pause();
-    process.off('SIGWINCH', onResize);
-    if (tty) process.stdin.setRawMode(false);
-  };
-  socket.on('open', () => {
-    if (tty) {
-      process.stdin.setRawMode(true);
-      process.on('SIGWINCH', onResize);
-      onResize();
-    }
-    if (stdin) context.stdin.on('data', onInput).on('end', onInputEnd);
-  });
-  let outcome: (() => void) | undefined;
-  socket.on('message', (raw: RawData) => {
-    const bytes = Buffer.isBuffer(raw) ? raw : Buffer.concat(Array.isArray(raw) ? raw : [Buffer.from(raw)]);
-    const [channel] = bytes;
-    const data = bytes.subarray(1);
-    if (channel === CHANNEL.stdout) print(context.stdout, decoders[channel].decode(data, { stream: true }));
-    else if (channel === CHANNEL.stderr) print(context.stderr, decoders[channel].decode(data, { stream: true }));
-    else if (channel === CHANNEL.error)
-      outcome = () => judge(JSON.parse(data.toString()) as Partial<Status>, resolve, reject);
-  });
-  socket.on('unexpected-response', (request, response) => {
-    restore();
-    let text = '';
-    response.on('data', (part: Buffer) => (text += part.toString()));
-    response.on('end', () => {
-      request.destroy();
-      reject(new CliError(messageOf(text) ?? `the server answers ${response.statusCode}`));
-    });
-  });
-  socket.on('error', (error) => {
-    restore();
-    reject(new CliError(`cannot run it: ${error.message}`, 1, { cause: error }));
-  });
-  socket.on('close', () => {
-    restore();
-    if (outcome) outcome();
-    else reject(new CliError('the connection to the container broke'));
-  });
-}
-
-function messageOf(body: string): string | undefined {
-  try {
-    return (JSON.parse(body) as Partial<Status>).message;
-  } catch {
-    return body.trim() || undefined;
-  }
-}
-
-function judge(status: Partial<Status>, resolve: (code: number) => void, reject: (error: Error) => void): void {
-  if (status.status === 'Success') return resolve(0);
-  const code = status.details?.causes?.find(({ reason }) => reason === 'ExitCode')?.message;
-  if (code !== undefined) return resolve(Number(code));
-  reject(new CliError(status.message ?? 'the command could not be run'));
 }

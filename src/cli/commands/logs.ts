@@ -5,7 +5,8 @@ import type { KubeObject } from '../../api/object.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
-import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
+import { addProjectOptions, type ProjectFlags } from '../compose/project-flags.js';
+import { addConnectionOptions, connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
@@ -13,8 +14,9 @@ import { printMerged } from '../merged-logs.js';
 import { ServedResources } from '../resources.js';
 import { parseTargets, resolveTargets } from '../targets.js';
 
-interface Flags extends ConnectionFlags {
-  readonly namespace?: string;
+interface Flags extends ProjectFlags {
+  readonly logPrefix: boolean;
+  readonly color: boolean;
   readonly container?: string;
   readonly follow?: true;
   readonly previous?: true;
@@ -28,31 +30,48 @@ interface Flags extends ConnectionFlags {
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 
 export function configure(command: Command, context: CliContext): void {
-  addConnectionOptions(command)
+  addProjectOptions(addConnectionOptions(command), true)
     .description(
       'Print the logs of a container: `skein logs web-0`, `skein logs -f deploy/web -c app`; or of all pods with these labels, by time, ' +
-        'also of pods that are gone: `skein logs -l app=web --since 1h`.',
+        'also of pods that are gone: `skein logs -l app=web --since 1h`; or of the services of a Compose project: `skein logs -f web db`.',
     )
-    .argument('[pod|type/name]', 'A pod, or a workload whose first pod is used')
-    .argument('[container]', 'The same as -c')
-    .option('-n, --namespace <name>', 'Namespace (default: from the kubeconfig)')
+    .argument(
+      '[pod|type/name|service]',
+      'A pod, a workload whose first pod is used, or a service (default: all services)',
+    )
+    .argument('[container|services...]', 'The same as -c; or further services')
     .option('-c, --container <name>', 'Container name (default: the first)')
     .option('-l, --selector <labels>', 'All pods with these labels, merged by time')
     .option('-A, --all-namespaces', 'With --selector: in every namespace')
     .option('-f, --follow', 'Stream new log lines')
     .option('-p, --previous', 'Logs of the previous run of the container')
-    .option('--timestamps', 'Prefix each line with its timestamp')
-    .option('--tail <lines>', 'Only the last lines; -1 is all', '-1')
+    .option('-t, --timestamps', 'Prefix each line with its timestamp')
+    .option('--tail <lines>', 'Only the last lines; -1 or all for every line', '-1')
     .option('--since <duration>', 'Only lines newer than this, such as 10s or 5m')
-    .action((target: string | undefined, container: string | undefined, flags: Flags) => {
+    .option('--no-log-prefix', 'For services: do not name the replica in each line')
+    .option('--no-color', 'For services: do not color the names')
+    .action(async (target: string | undefined, others: string[], flags: Flags) => {
       if (flags.selector !== undefined) return logsByLabels(target, flags.selector, flags, context);
-      if (target === undefined) throw new UsageError('name a pod, or pods by their labels with -l');
-      return logs(target, container, flags, context);
+      const { tailLines, sinceSeconds } = queryOf(flags);
+      const { projectMeant } = await import('../compose/operations/deployed.js');
+      const project = await projectMeant(target, flags, context);
+      if (project) {
+        if (flags.previous || flags.container !== undefined)
+          throw new UsageError('-p and -c are for pods: the logs of a service include its earlier runs');
+        const { printServiceLogs } = await import('../compose/operations/service-logs.js');
+        const services = target === undefined ? [] : [target, ...others];
+        return printServiceLogs(project, { ...flags, services, tailLines, sinceSeconds }, context);
+      }
+      if (target === undefined)
+        throw new UsageError('name a pod, or pods by their labels with -l; or run this in a Compose project');
+      if (others.length > 1)
+        throw new UsageError('too many arguments: name one pod, and at most one of its containers');
+      return logs(target, others[0], flags, context);
     });
 }
 
 function queryOf(flags: Flags) {
-  const tailLines = Number(flags.tail);
+  const tailLines = flags.tail === 'all' ? -1 : Number(flags.tail);
   if (!Number.isInteger(tailLines) || tailLines < -1)
     throw new UsageError('--tail must be greater than or equal to -1');
   const sinceMs = flags.since === undefined ? undefined : parseDuration(flags.since);

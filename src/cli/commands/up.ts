@@ -16,6 +16,7 @@ import { deployedImages, rollOut, stateOf } from '../compose/deployment.js';
 import { refuseUnfinished } from '../compose/import/marks.js';
 import { inspectImages, planInspections } from '../compose/inspection.js';
 import { recordHomes } from '../compose/machines.js';
+import { recordVersion } from '../compose/operations/versions.js';
 import { isWorkload, namespaceObject, ProjectClient } from '../compose/project-client.js';
 import {
   addProjectOptions,
@@ -156,6 +157,7 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   await recordHomes(client, machines, whole.homes);
   await rollOut(client, { translation, changes, existing, timeoutMs }, machines.homes, flags, context);
   await client.remove(changes.obsolete, timeoutMs);
+  await recordVersion(client, translation.services, context);
   context.stdout.write(`Project ${project.name} is up in the namespace ${namespace}.\n`);
   for (const line of summaryOf(whole, await client.running(), await client.pods()))
     context.stdout.write(`    ${printable(line)}\n`);

@@ -7,7 +7,7 @@ import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
 const CONTROLLERS_OWN = ['deployment.kubernetes.io/revision', 'deprecated.daemonset.template.generation'];
 
 /** A live object as something that can be applied again. */
-function restorable(live: KubeObject): KubeObject {
+export function restorable(live: KubeObject): KubeObject {
   const { apiVersion = '', kind = '', metadata, spec } = live;
   const { name = '', labels = {} } = metadata;
   const annotations = Object.fromEntries(

@@ -9,6 +9,7 @@ import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
 import { compareText } from '../../base/text-order.js';
 import { mayHoldData } from '../../compose/translate/binds.js';
+import { HOSTNAME } from '../../compose/translate/constraints.js';
 import { objectName, parseNote } from '../../compose/translate/names.js';
 import type { Home, Machines } from '../../compose/translate/options.js';
 import { serviceOf } from './changes.js';
@@ -50,6 +51,12 @@ const writeHomes = (client: ProjectClient, homes: readonly Home[]) =>
 /** The paths of a machine that a pod may have written to. */
 export const dataPathsOf = (spec: PodSpec | undefined): string[] =>
   (spec?.volumes ?? []).flatMap(({ hostPath }) => hostPath?.path ?? []).filter(mayHoldData);
+
+/** The machines that a pod's placement names; empty if it names none. */
+export const tiedNodesOf = (spec: PodSpec | undefined): readonly string[] =>
+  spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms[0]?.matchExpressions?.find(
+    ({ key, operator }) => key === HOSTNAME && operator === 'In',
+  )?.values ?? [];
 
 /** Where the services with host paths are now. The pods of a global service are everywhere, and have no home. */
 export function homesOf(pods: readonly Pod[]): Home[] {

@@ -27,12 +27,12 @@ export interface Expectation extends Pick<ServicePlan, 'mayFinish' | 'mustFinish
 }
 
 /** A pull or a mount may fail once and then work. */
-const STUCK_MS = 20_000;
+export const STUCK_MS = 20_000;
 /** A Job that nothing waits for is left to run after this. */
 const BACKGROUND_MS = 10_000;
-const STUCK = /^(ErrImage|ImagePull|InvalidImageName|CreateContainer|RunContainerError)/;
+export const STUCK = /^(ErrImage|ImagePull|InvalidImageName|CreateContainer|RunContainerError)/;
 
-const statusesOf = ({ status }: Pod) => [
+export const statusesOf = ({ status }: Pod) => [
   ...(status?.initContainerStatuses ?? []),
   ...(status?.containerStatuses ?? []),
 ];
@@ -66,7 +66,7 @@ function exitText(pod: Pod | undefined): string {
     : `it exited with ${exit.exitCode}${exit.message ? `: ${exit.message}` : ''}`;
 }
 
-function waitingText(pod: Pod): string {
+export function waitingText(pod: Pod): string {
   const { waiting, running } = statusOf(pod)?.state ?? {};
   const containers = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])];
   const probe = containers.find(({ name }) => name === statusOf(pod)?.name)?.startupProbe;

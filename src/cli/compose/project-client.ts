@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.js';
 import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
 import * as resources from '../../api/resource.js';
-import type { Event, Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
+import type { Event, Node, PersistentVolumeClaim, Pod, Secret } from '../../api/types/core-v1.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { isUnreachable } from '../../client/http-connection.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../../compose/translate/names.js';
@@ -33,7 +33,7 @@ export const isWorkload = ({ kind }: KubeObject): boolean => WORKLOADS.some((one
 export const isClaim = (object: KubeObject): object is PersistentVolumeClaim => object.kind === 'PersistentVolumeClaim';
 
 function resourceOf({ kind }: KubeObject): resources.ResourceRef {
-  const resource = [...KINDS, resources.PODS].find((one) => one.kind === kind);
+  const resource = [...KINDS, resources.PODS, resources.REPLICASETS].find((one) => one.kind === kind);
   if (!resource) throw new Error(`a project has no objects of the kind ${kind}`);
   return resource;
 }
@@ -78,6 +78,18 @@ export class ProjectClient {
 
   pods(): Promise<readonly Pod[]> {
     return this.list<Pod>(resources.PODS);
+  }
+
+  /** Secrets in the namespace, whoever made them. */
+  async secrets(labelSelector: string): Promise<readonly Secret[]> {
+    const options = { namespace: this.namespace, labelSelector };
+    return (await this.retried(() => this.client.list<Secret>(resources.SECRETS, options))).items;
+  }
+
+  /** A merge patch. Its fields belong to another manager, so the next `up` keeps them. */
+  patch(object: KubeObject, patch: object): Promise<KubeObject> {
+    const { name = '' } = object.metadata;
+    return this.retried(() => this.client.patch(resourceOf(object), this.namespace, name, 'merge', patch));
   }
 
   /** Undefined for a user who may not list them. */

@@ -1,39 +1,17 @@
 /** The Compose project that a command line means, read from this machine's disk. */
 import { closeSync, openSync, readdirSync, readSync, realpathSync, statSync } from 'node:fs';
-import type { Command } from 'commander';
 import { dns1123Label } from '../../api/names.js';
 import type { Files } from '../../compose/files.js';
 import { ComposeError, type Warn } from '../../compose/problems.js';
 import { readProject, type Project } from '../../compose/read/project.js';
 import { objectName } from '../../compose/translate/names.js';
 import type { Warnings } from '../../compose/warnings.js';
-import type { ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText, UsageError } from '../failure.js';
 import { printable } from '../printers/printable.js';
+import type { ProjectFlags } from './project-flags.js';
 
-export interface ProjectFlags extends ConnectionFlags {
-  readonly file?: string[];
-  readonly projectName?: string;
-  readonly projectDirectory?: string;
-  readonly envFile?: string[];
-  readonly profile?: string[];
-  readonly namespace?: string;
-}
-
-export const repeated = (value: string, earlier: readonly string[] = []): string[] => [...earlier, value];
-
-export const addProjectOptions = (command: Command): Command =>
-  command
-    .option(
-      '-f, --file <path>',
-      'Compose file; repeat to merge several (default: compose.yaml and its override file)',
-      repeated,
-    )
-    .option('-p, --project-name <name>', 'Project name (default: name in the file, else the name of its directory)')
-    .option('--project-directory <dir>', "Where relative paths start (default: the first file's directory)")
-    .option('--env-file <path>', 'File with variables for interpolation; repeatable (default: .env)', repeated)
-    .option('-n, --namespace <name>', 'Namespace (default: the project name)');
+export { addProjectOptions, repeated, type ProjectFlags } from './project-flags.js';
 
 export const diskFiles: Files = {
   stat(path) {

@@ -2,7 +2,7 @@
 import { posix } from 'node:path';
 import { ownValue } from '../../base/own-value.js';
 import type { Files } from '../files.js';
-import { ComposeError, errorAt, quote, type Warn } from '../problems.js';
+import { ComposeError, errorAt, NoProjectError, quote, type Warn } from '../problems.js';
 import { interpolate, type Lookup } from './interpolation.js';
 import { readModel } from './model.js';
 import { Sources } from './sources.js';
@@ -47,7 +47,7 @@ function defaultPaths(directory: string, sources: Sources): string[] {
   const main = first(NAMES);
   if (main.length > 0) return [...main, ...first(OVERRIDES)];
   if (directory === '/')
-    throw new ComposeError('there is no compose.yaml in this directory or above it; name a file with -f');
+    throw new NoProjectError('there is no compose.yaml in this directory or above it; name a file with -f');
   return defaultPaths(posix.dirname(directory), sources);
 }
 

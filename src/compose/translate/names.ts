@@ -5,6 +5,8 @@ export const PROJECT_LABEL = 'compose.skein.dev/project';
 /** On every object: the project's name as written. The label is the same for `my_app` and `my-app`. */
 export const PROJECT_ANNOTATION = 'compose.skein.dev/project-name';
 export const SERVICE_LABEL = 'compose.skein.dev/service';
+/** On a pod of `skein run`, in place of the service label: its own name. No Service or workload selects it. */
+export const ONE_OFF_LABEL = 'compose.skein.dev/one-off';
 /** On a pod: distinguishes the pods of one template from those of another, whatever the kind of workload. */
 export const VERSION_ANNOTATION = 'compose.skein.dev/version';
 

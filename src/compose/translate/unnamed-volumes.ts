@@ -9,9 +9,9 @@ import type { Draft } from './draft.js';
 import type { Field } from './field.js';
 import { objectName, shortHash } from './names.js';
 
-const REPLICA = 'SKEIN_REPLICA';
+export const REPLICA = 'SKEIN_REPLICA';
 
-const anonymousClaimOf = ({ key }: Draft) => objectName(`${key}-anonymous`);
+export const anonymousClaimOf = ({ key }: Pick<Draft, 'key'>): string => objectName(`${key}-anonymous`);
 
 /** The innermost mount around `path`, if the container can write to it and it outlives the pod. */
 function parentOf({ container, pod }: Draft, path: string) {

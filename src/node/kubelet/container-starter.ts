@@ -1,7 +1,10 @@
 /** Creates sandboxes and containers; an error becomes a {@link Failure} with a retry time, and an event. */
 import { readFile } from 'node:fs/promises';
+import { AWAIT_ATTACH, AWAIT_ATTACH_SECONDS } from '../../api/docker-annotations.js';
+import { waitAtMost } from '../../base/at-most.js';
 import { backoffMs } from '../../base/backoff.js';
 import type { Clock } from '../../base/clock.js';
+import { deferred } from '../../base/deferred.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { IMAGE_INSPECTED, imageReportText, INSPECT_IMAGE } from '../../api/image-settings.js';
 import { SECRETS } from '../../api/resource.js';
@@ -189,12 +192,15 @@ export class ContainerStarter {
       return;
     }
     this.deps.event(state.pod, 'Normal', 'Created', `Created container: ${spec.name}`, spec.name);
+    const failed = this.awaitsAttach(state) ? await this.hold(state, id, spec.name) : undefined;
+    if (failed?.signal.aborted) return;
     try {
       if (spec.lifecycle?.postStart) this.starting.add(id);
       await this.deps.runtime.startContainer(id);
       this.worked(state, spec.name);
       this.deps.event(state.pod, 'Normal', 'Started', `Started container ${spec.name}`, spec.name);
     } catch (error) {
+      failed?.abort();
       this.starting.delete(id);
       this.failed(state, spec.name, 'RunContainerError', errorText(error));
       this.deps.event(state.pod, 'Warning', 'Failed', `Error: ${errorText(error)}`, spec.name);
@@ -206,6 +212,22 @@ export class ContainerStarter {
   /** The volumes again: what came from API objects may have changed. Failures are tried again with the next refresh. */
   async refresh(state: PodState): Promise<ReadonlyMap<string, MountedVolume>> {
     return this.deps.slots.waitFor(this.deps.volumes.mount(state.pod, this.facts(state)));
+  }
+
+  private awaitsAttach({ pod }: PodState): boolean {
+    return pod.metadata.annotations?.[AWAIT_ATTACH] === 'true' && this.deps.runtime.attachBeforeStart !== undefined;
+  }
+
+  /** Waits for a client to attach. Aborting the result ends that attach; it is aborted if the pod has begun to end. */
+  private async hold(state: PodState, id: string, name: string): Promise<AbortController> {
+    const [attached, failed] = [deferred(), new AbortController()];
+    state.held = { id, name, release: () => attached.resolve(), failed: failed.signal };
+    const released = unlessEnded(attached.promise, state.ending.signal);
+    await this.deps.slots.waitFor(waitAtMost(this.deps.clock, AWAIT_ATTACH_SECONDS * 1000, released));
+    state.held = undefined;
+    attached.resolve();
+    if (state.ending.signal.aborted) failed.abort();
+    return failed;
   }
 
   private async prepareDevices(state: PodState): Promise<boolean> {

@@ -244,9 +244,10 @@ export class Kubelet implements Service {
   }
 
   /** A pod of this node with what the runtime last showed of it. */
-  find(namespace: string, name: string): { readonly pod: Pod; readonly observed: Observed } | undefined {
-    for (const { pod, observed, removed } of this.states.values()) {
-      if (!removed && pod.metadata.name === name && pod.metadata.namespace === namespace) return { pod, observed };
+  find(namespace: string, name: string): Readonly<Pick<PodState, 'pod' | 'observed' | 'held'>> | undefined {
+    for (const { pod, observed, held, removed } of this.states.values()) {
+      if (!removed && pod.metadata.name === name && pod.metadata.namespace === namespace)
+        return { pod, observed, held };
     }
     return undefined;
   }

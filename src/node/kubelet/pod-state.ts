@@ -28,6 +28,15 @@ export interface ResizeState {
   readonly restarting: Set<string>;
 }
 
+/** A container that was created, and whose start waits for a client to attach. */
+export interface HeldStart {
+  readonly id: string;
+  readonly name: string;
+  readonly release: () => void;
+  /** Aborted if the container will not start. */
+  readonly failed: AbortSignal;
+}
+
 /** What the kubelet knows of one pod beside the API and the runtime. */
 export interface PodState {
   readonly uid: string;
@@ -54,4 +63,5 @@ export interface PodState {
   readonly ending: AbortController;
   /** The newest observation, for read-only callers. */
   observed: Observed;
+  held?: HeldStart | undefined;
 }

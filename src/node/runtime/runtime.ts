@@ -358,6 +358,8 @@ export interface Runtime {
   /** Resolves with the exit code. */
   exec(id: string, options: ExecOptions): Promise<number>;
   attach(id: string, options: Omit<ExecOptions, 'command'>): Promise<void>;
+  /** Attaches to a container that was created and not started. No output after `onAttached` is missed. */
+  attachBeforeStart?(id: string, options: Omit<ExecOptions, 'command'>, onAttached: () => void): Promise<void>;
   /** A connection to a port inside the sandbox's network namespace. */
   portForward(sandboxId: string, port: number): Promise<Duplex>;
   /** CPU and memory use; undefined when it does not run. */

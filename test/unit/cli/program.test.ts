@@ -34,6 +34,10 @@ Set up a machine:
 Deploy applications:
   up              Deploy a Compose project
   down            Remove a Compose project
+  ps              List the containers of a Compose project
+  run             Run a one-off command for a Compose service
+  restart         Restart Compose services
+  rollback        Return a Compose project to its previous version
   apply           Create or update objects from manifests
   scale           Set the number of replicas
   rollout         Manage a rollout
@@ -90,30 +94,37 @@ Other commands:
     const { out } = await skein(['logs', '--help']);
     assert.equal(
       out,
-      `Usage: skein logs [options] [pod|type/name] [container]
+      `Usage: skein logs [options] [pod|type/name|service] [container|services...]
 
 Print the logs of a container: \`skein logs web-0\`, \`skein logs -f deploy/web -c app\`; or of all pods with these labels,
-by time, also of pods that are gone: \`skein logs -l app=web --since 1h\`.
+by time, also of pods that are gone: \`skein logs -l app=web --since 1h\`; or of the services of a Compose project: \`skein
+logs -f web db\`.
 
 Arguments:
-  pod|type/name            A pod, or a workload whose first pod is used
-  container                The same as -c
+  pod|type/name|service      A pod, a workload whose first pod is used, or a service (default: all services)
+  container|services         The same as -c; or further services
 
 Options:
-  --kubeconfig <file>      Kubeconfig file (default: $KUBECONFIG, then the data directory, then ~/.kube/config)
-  --context <name>         Kubeconfig context to use
-  -s, --server <url>       API server URL, overriding the kubeconfig
-  --data-dir <dir>         Data directory of the agent on this machine (default: /var/lib/skein; SKEIN_DATA_DIR)
-  -n, --namespace <name>   Namespace (default: from the kubeconfig)
-  -c, --container <name>   Container name (default: the first)
-  -l, --selector <labels>  All pods with these labels, merged by time
-  -A, --all-namespaces     With --selector: in every namespace
-  -f, --follow             Stream new log lines
-  -p, --previous           Logs of the previous run of the container
-  --timestamps             Prefix each line with its timestamp
-  --tail <lines>           Only the last lines; -1 is all (default: "-1")
-  --since <duration>       Only lines newer than this, such as 10s or 5m
-  -h, --help               Show help
+  --kubeconfig <file>        Kubeconfig file (default: $KUBECONFIG, then the data directory, then ~/.kube/config)
+  --context <name>           Kubeconfig context to use
+  -s, --server <url>         API server URL, overriding the kubeconfig
+  --data-dir <dir>           Data directory of the agent on this machine (default: /var/lib/skein; SKEIN_DATA_DIR)
+  --file <path>              Compose file; repeat to merge several (default: compose.yaml and its override file)
+  --project-name <name>      Project name (default: name in the file, else the name of its directory)
+  --project-directory <dir>  Where relative paths start (default: the first file's directory)
+  --env-file <path>          File with variables for interpolation; repeatable (default: .env)
+  -n, --namespace <name>     Namespace (default: from the kubeconfig; for a service, the project name)
+  -c, --container <name>     Container name (default: the first)
+  -l, --selector <labels>    All pods with these labels, merged by time
+  -A, --all-namespaces       With --selector: in every namespace
+  -f, --follow               Stream new log lines
+  -p, --previous             Logs of the previous run of the container
+  -t, --timestamps           Prefix each line with its timestamp
+  --tail <lines>             Only the last lines; -1 or all for every line (default: "-1")
+  --since <duration>         Only lines newer than this, such as 10s or 5m
+  --no-log-prefix            For services: do not name the replica in each line
+  --no-color                 For services: do not color the names
+  -h, --help                 Show help
 `,
     );
     assert.equal((await skein(['help', 'logs'])).out, out);

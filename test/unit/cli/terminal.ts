@@ -1,6 +1,7 @@
 /** Runs the command line in this process and keeps what it prints. */
 import { Readable } from 'node:stream';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
+import type { CliContext } from '../../../src/cli/context.js';
 
 export interface Printed {
   readonly code: number;
@@ -13,6 +14,7 @@ export interface TerminalOptions {
   readonly homeDir?: string;
   readonly stdin?: string;
   readonly clock?: Clock;
+  readonly onInterrupt?: CliContext['onInterrupt'];
 }
 
 export async function skein(args: readonly string[], options: TerminalOptions = {}): Promise<Printed> {
@@ -21,8 +23,8 @@ export async function skein(args: readonly string[], options: TerminalOptions = 
   let out = '';
   let err = '';
   const sink = (add: (text: string) => void) => ({
-    write: (text: string) => {
-      add(text);
+    write: (text: string | Buffer) => {
+      add(text.toString());
       return true;
     },
     once: () => undefined,
@@ -34,6 +36,7 @@ export async function skein(args: readonly string[], options: TerminalOptions = 
     env: { SKEIN_DATA_DIR: '/nonexistent', ...options.env },
     homeDir: options.homeDir ?? '/nonexistent',
     clock: options.clock ?? systemClock,
+    ...(options.onInterrupt && { onInterrupt: options.onInterrupt }),
   });
   return { code, out, err };
 }

@@ -13,6 +13,7 @@ import { parseRequestTarget } from '../../../net/request-target.js';
 import type { TlsRenewals } from '../../../base/tls.js';
 import { followRenewals } from '../../../net/tls-renewals.js';
 import { within, type Span, type Tracer } from '../../../base/tracing.js';
+import { AWAIT_ATTACH } from '../../../api/docker-annotations.js';
 import { Ledger, overBudgetText, type Budget } from '../../../api/namespace-budget.js';
 import { IMPORT_COMMAND, neverStarts } from '../../../api/storage/imports.js';
 import type { Pod } from '../../../api/types/core-v1.js';
@@ -20,9 +21,10 @@ import { instancesOf, newestSandbox, podContainers, type Observed } from '../pod
 import { serveRemoteCommand, type RemoteStreams } from '../streaming/remote-command.js';
 import { servePortForward } from '../streaming/port-forward.js';
 import { NO_SUCH_METHOD } from '../../../client/node-calls/calls.js';
-import { attachToContainer } from './attach.js';
+import { attachFromLog, attachToContainer, attachToHeld } from './attach.js';
 import { sendLogs } from './container-logs.js';
 import { sendNodeView, type NodeViewDeps } from './node-views.js';
+import type { FoundPod } from './pod-view.js';
 import { EVERYTHING, visibilityFor, visiblePods, visibleSummary, type ReadOnlyOptions } from './read-only-view.js';
 import { StatsSummary, type SummaryDeps } from './summary.js';
 import { sendSystemLog } from './system-logs.js';
@@ -295,7 +297,7 @@ export class KubeletServer implements Service {
     socket: Duplex,
     head: Buffer,
     kind: 'exec' | 'attach',
-    { pod, observed }: { readonly pod: Pod; readonly observed: Observed },
+    { pod, observed, held }: FoundPod,
     name: string,
     query: URLSearchParams,
   ): void {
@@ -308,9 +310,11 @@ export class KubeletServer implements Service {
     }
     const [container] = instancesOf(observed, name);
     const spec = podContainers(pod).find((one) => one.spec.name === name)?.spec;
-    if (container?.state !== 'running') {
-      return refuse(socket, '500 Internal Server Error', `container not found ("${name}")`);
-    }
+    const isFromStart = kind === 'attach' && pod.metadata.annotations?.[AWAIT_ATTACH] === 'true';
+    const early = isFromStart && held?.name === name ? held : undefined;
+    const isThere = container?.state === 'running' || (isFromStart && container?.state === 'exited');
+    const id = early?.id ?? (isThere ? container.id : undefined);
+    if (id === undefined) return refuse(socket, '500 Internal Server Error', `container not found ("${name}")`);
     const flag = (...names: string[]) => names.some((one) => ['1', 'true'].includes(query.get(one) ?? ''));
     const tty = kind === 'attach' ? (spec?.tty ?? flag('tty')) : flag('tty');
     const options = {
@@ -320,7 +324,6 @@ export class KubeletServer implements Service {
       tty,
     };
     const { runtime } = this.deps;
-    const { id } = container;
     return serveRemoteCommand(
       request,
       socket,
@@ -329,7 +332,9 @@ export class KubeletServer implements Service {
       async (streams) => {
         const shared = { tty, ...streams };
         if (kind === 'exec') return runtime.exec(id, { command: query.getAll('command'), ...shared });
-        await attachToContainer(this.deps, container, shared);
+        if (early) await attachToHeld(runtime, early, shared);
+        else if (isFromStart) await attachFromLog(runtime, id, shared);
+        else if (container) await attachToContainer(this.deps, container, shared);
         return 0;
       },
       this.deps.clock,

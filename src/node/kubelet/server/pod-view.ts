@@ -1,12 +1,14 @@
 /** The kubelet's pods as its servers see them. */
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { ProbeCount } from '../../probes/prober.js';
-import type { Observed } from '../pod-model.js';
+import type { PodState } from '../pod-state.js';
+
+export type FoundPod = Readonly<Pick<PodState, 'pod' | 'observed' | 'held'>>;
 
 /** What the server shows: the kubelet. */
 export interface PodView {
   list(): Pod[];
-  find(namespace: string, name: string): { readonly pod: Pod; readonly observed: Observed } | undefined;
+  find(namespace: string, name: string): FoundPod | undefined;
   /** The probe results of running containers so far. */
   probeCounts?(): readonly ProbeCount[];
 }

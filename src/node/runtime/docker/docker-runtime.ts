@@ -71,7 +71,7 @@ import {
 import { readDiskUse } from './disk-use.js';
 import { readCgroup } from '../cgroup-use.js';
 import { readStats } from './stats.js';
-import { readLogs, runAttach, runExec } from './streams.js';
+import { dialAttach, readLogs, relay, runAttach, runExec } from './streams.js';
 import { StrictUsers, userOfProcess } from './users.js';
 
 export interface DockerRuntimeOptions {
@@ -314,6 +314,12 @@ export class DockerRuntime implements Runtime {
   async attach(id: string, options: Omit<ExecOptions, 'command'>): Promise<void> {
     const seen = await this.inspections.known(id);
     await runAttach(this.engine, this.deps.clock, id, seen.Config.Tty, options);
+  }
+
+  async attachBeforeStart(id: string, options: Omit<ExecOptions, 'command'>, onAttached: () => void): Promise<void> {
+    const connection = await dialAttach(this.engine, id, options);
+    onAttached();
+    await relay(this.engine, connection, (docker) => docker.getContainer(id), options);
   }
 
   async portForward(sandboxId: string, port: number): Promise<Duplex> {

@@ -145,6 +145,13 @@ async function killExec(engine: DockerEngine, clock: Clock, execId: string): Pro
 /** How long an attach waits for output of a container that has stopped. */
 const STOPPED_OUTPUT_MS = 250;
 
+export function dialAttach(engine: DockerEngine, id: string, options: Pick<ExecOptions, 'stdin'>): Promise<Duplex> {
+  const query = { stream: true, stdout: true, stderr: true, stdin: options.stdin !== undefined };
+  // This avoids `attach`, which also sends its options as a body that the engine passes to the container as input.
+  const request = { method: 'POST', path: `/containers/${id}/attach`, query, answer: 'connection' } as const;
+  return engine.dial<Duplex>(request, { code: 'ERR_EXEC' });
+}
+
 /** Connects to the main process of a container until it ends or the signal aborts. */
 export async function runAttach(
   engine: DockerEngine,
@@ -153,10 +160,7 @@ export async function runAttach(
   tty: boolean,
   options: Omit<ExecOptions, 'command'>,
 ): Promise<void> {
-  const query = { stream: true, stdout: true, stderr: true, stdin: options.stdin !== undefined };
-  // This avoids `attach`, which also sends its options as a body that the engine passes to the container as input.
-  const request = { method: 'POST', path: `/containers/${id}/attach`, query, answer: 'connection' } as const;
-  const connection = await engine.dial<Duplex>(request, { code: 'ERR_EXEC' });
+  const connection = await dialAttach(engine, id, options);
   const done = new AbortController();
   const signal = AbortSignal.any([options.signal, done.signal]);
   const output = { isSeen: false };
@@ -185,7 +189,7 @@ const isStopped = (engine: DockerEngine, id: string): Promise<boolean> =>
 type Terminal = (docker: Docker) => { resize(options: object): Promise<unknown> };
 
 /** Copies both ways until the engine closes its side. */
-async function relay(
+export async function relay(
   engine: DockerEngine,
   connection: Duplex,
   terminal: Terminal,

@@ -1,0 +1,134 @@
+/** `skein run`: a one-off container with the image, variables and volumes that the files give a service. */
+import { Option, type Command } from 'commander';
+import { PODS } from '../../api/resource.js';
+import type { Pod } from '../../api/types/core-v1.js';
+import { safeSuffix, systemRandom } from '../../base/random.js';
+import type { Project } from '../../compose/read/project.js';
+import { child, itemsOf, textOf } from '../../compose/read/tree.js';
+import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
+import { objectName } from '../../compose/translate/names.js';
+import type { KubeObject } from '../../api/object.js';
+import { openProject, type DeployedProject } from '../compose/operations/deployed.js';
+import { OneOffSession } from '../compose/operations/one-off-session.js';
+import { setUp, type Setup } from '../compose/operations/one-off-setup.js';
+import { oneOffObjects, oneOffPod, withOverrides } from '../compose/operations/one-off.js';
+import { addProjectOptions, repeated, timeoutOf, variablesOf, type ProjectFlags } from '../compose/project-flags.js';
+import { explained, loadProject } from '../compose/project.js';
+import { addConnectionOptions } from '../connection.js';
+import type { CliContext } from '../context.js';
+import { CliError, SilentExit, UsageError } from '../failure.js';
+import { printable } from '../printers/printable.js';
+import { wantsTerminal } from '../remote-command.js';
+
+interface Flags extends ProjectFlags {
+  readonly rm?: true;
+  readonly detach?: true;
+  readonly tty?: boolean;
+  readonly env?: string[];
+  readonly user?: string;
+  readonly workdir?: string;
+  readonly entrypoint?: string;
+  readonly deps: boolean;
+  readonly build?: true;
+  readonly storageClass: string;
+  readonly timeout: string;
+}
+
+export function configure(command: Command, context: CliContext): void {
+  // What follows the name of the service is its command, flags included.
+  command.parent?.enablePositionalOptions();
+  addProjectOptions(command)
+    .passThroughOptions()
+    .description(
+      'Run a command in a new container of a Compose service, and exit with its code: `skein run --rm web rake db:migrate`. ' +
+        'The container has the variables and volumes of the service, and gets none of its traffic.',
+    )
+    .argument('<service>', 'The service; its profiles are enabled')
+    .argument('[command...]', "The command (default: the service's)")
+    .option('--rm', 'Delete the container when it exits')
+    .option('-d, --detach', "Print the pod's name, and leave it running")
+    .option('-t, --tty', 'Allocate a TTY (default on a terminal)')
+    .option('-T, --no-tty', 'Allocate no TTY')
+    .addOption(new Option('-i, --interactive').hideHelp())
+    .option('-e, --env <name=value>', 'Set a variable; repeatable', repeated)
+    .option('-u, --user <user>', 'Run as this user, or USER:GROUP')
+    .option('-w, --workdir <dir>', 'Working directory')
+    .option('--entrypoint <command>', "Replace the image's entrypoint")
+    .option('--no-deps', 'Do not start the services that it depends on')
+    .option('--build', 'Build the image even if one is deployed')
+    .option('--profile <name>', 'Enable the services of a profile; repeatable', repeated)
+    .option('--storage-class <name>', 'Storage class of new volumes', DEFAULT_STORAGE_CLASS)
+    .option('--timeout <duration>', 'How long the container and its dependencies may take to start', '5m');
+  addConnectionOptions(command).action((service: string, words: string[], flags: Flags) =>
+    run(service, words[0] === '--' ? words.slice(1) : words, flags, context),
+  );
+}
+
+/** The project with the profiles of the service enabled. */
+function projectFor(key: string, flags: Flags, context: CliContext): Project {
+  const project = loadProject(flags, context, () => undefined);
+  if (child(child(project.model, 'services'), key)) return project;
+  const own = itemsOf(child(project.disabled.get(key), 'profiles'), 'profiles').map((one) => textOf(one, 'a profile'));
+  if (own.length === 0) throw new CliError(printable(`the project ${project.name} has no service ${key}`));
+  const enabled = flags.profile ?? (project.lookup('COMPOSE_PROFILES') ?? '').split(',').map((one) => one.trim());
+  return loadProject({ ...flags, profile: [...enabled, ...own] }, context, () => undefined);
+}
+
+async function run(key: string, command: readonly string[], flags: Flags, context: CliContext): Promise<void> {
+  const timeoutMs = timeoutOf(flags);
+  if (flags.rm && flags.detach) throw new UsageError('--rm cannot be used with --detach; skein down deletes the pod');
+  const isAttached = !flags.detach;
+  const tty = isAttached && wantsTerminal(flags.tty, true, context);
+  const overrides = { ...flags, command, variables: variablesOf(flags.env, context) };
+  const written = projectFor(key, flags, context);
+  const project = explained(() => withOverrides(written, key, overrides));
+  const deployed = await openProject({ ...flags, projectName: project.name }, context);
+  // Standard output belongs to the command.
+  const setup = await setUp(deployed, project, key, { ...flags, timeoutMs }, { ...context, stdout: context.stderr });
+  const name = `${objectName(key)}-run-${safeSuffix(systemRandom, 5)}`;
+  const { items } = await deployed.http.list<Pod>(PODS, { namespace: deployed.client.namespace });
+  const pod = oneOffPod(setup.service, { name, stdin: isAttached, tty, isAttached }, items);
+  const exitCode = await runPod(deployed, pod, setup, flags, context);
+  if (exitCode !== 0) throw new SilentExit(exitCode);
+}
+
+/** The pod is deleted if its command did not run to its end, and with `--rm` in any case. */
+async function runPod(
+  deployed: DeployedProject,
+  wanted: Pod,
+  { service, translation, claims }: Setup,
+  flags: Flags,
+  context: CliContext,
+): Promise<number> {
+  const { client, http } = deployed;
+  const [timeoutMs, interrupted] = [timeoutOf(flags), new AbortController()];
+  const { signal } = interrupted;
+  const stopListening = context.onInterrupt?.((exitCode) => interrupted.abort(new SilentExit(exitCode)));
+  const owned: KubeObject[] = [];
+  let isKept = false;
+  try {
+    const pod = await http.create(PODS, wanted);
+    for (const object of oneOffObjects(pod, service, translation, await client.objects()))
+      owned.push(await client.apply(object));
+    signal.throwIfAborted();
+    await client.patch(pod, { spec: { schedulingGates: null } });
+    const session = new OneOffSession(deployed, pod, { claims, timeoutMs, signal }, context);
+    if (flags.detach) {
+      await session.untilStarted();
+      context.stdout.write(`${pod.metadata.name}\n`);
+    }
+    const exitCode = flags.detach ? 0 : await session.attach(flags);
+    isKept = !flags.rm;
+    return exitCode;
+  } catch (error) {
+    signal.throwIfAborted();
+    throw error;
+  } finally {
+    if (signal.aborted) context.stderr.write(`Stopping ${wanted.metadata.name}.\n`);
+    // A request that failed may still have created the pod.
+    const pod = isKept ? undefined : await client.find(wanted);
+    if (pod) await client.remove([pod], timeoutMs);
+    if (pod) await client.remove(owned, timeoutMs);
+    stopListening?.();
+  }
+}

@@ -1,0 +1,124 @@
+/**
+ * A project as it runs in the cluster, for the commands that take the names of services. The files give only the
+ * project's name, so `--project-name` does as well. A service is a container of that name, because some share a pod.
+ */
+import { isForbidden, isNotFound } from '../../../api/errors.js';
+import type { KubeObject } from '../../../api/object.js';
+import { isReady } from '../../../api/readiness.js';
+import { PODS } from '../../../api/resource.js';
+import type { Pod } from '../../../api/types/core-v1.js';
+import type { HttpClient } from '../../../client/http-client.js';
+import { NoProjectError } from '../../../compose/problems.js';
+import type { Project } from '../../../compose/read/project.js';
+import { child } from '../../../compose/read/tree.js';
+import { objectName, ONE_OFF_LABEL } from '../../../compose/translate/names.js';
+import { connect } from '../../connection.js';
+import type { CliContext } from '../../context.js';
+import { CliError, UsageError } from '../../failure.js';
+import { printable } from '../../printers/printable.js';
+import { containersOf } from '../changes.js';
+import { statusesOf } from '../progress.js';
+import { isWorkload, ProjectClient } from '../project-client.js';
+import { namesProject, type ProjectFlags } from '../project-flags.js';
+import { loadProject, namespaceOf } from '../project.js';
+
+export const isOneOff = ({ metadata }: Pod): boolean => metadata.labels?.[ONE_OFF_LABEL] !== undefined;
+
+/** By name, with `db-2` before `db-10`. */
+export const inOrder = (pods: readonly Pod[]): Pod[] =>
+  pods.toSorted((a, b) => (a.metadata.name ?? '').localeCompare(b.metadata.name ?? '', 'en', { numeric: true }));
+
+export const containerNamesOf = (workloads: readonly KubeObject[]): string[] => [
+  ...new Set(workloads.flatMap(containersOf).map(({ name }) => name)),
+];
+
+export class DeployedProject {
+  constructor(
+    readonly http: HttpClient,
+    readonly client: ProjectClient,
+  ) {}
+
+  /** The workloads of these services, or of all. Throws if one is not deployed. */
+  async workloads(services: readonly string[]): Promise<KubeObject[]> {
+    const { project, namespace } = this.client;
+    const all = (await this.client.running()).filter(isWorkload);
+    if (all.length === 0)
+      throw new CliError(`the project ${printable(project)} is not up in the namespace ${namespace}`);
+    const [known, names] = [containerNamesOf(all), services.map(objectName)];
+    const unknown = services.find((one) => !known.includes(objectName(one)));
+    if (unknown !== undefined)
+      throw new CliError(printable(`the service ${unknown} is not deployed; these are: ${known.sort().join(', ')}`));
+    return all.filter((one) => names.length === 0 || containersOf(one).some(({ name }) => names.includes(name)));
+  }
+
+  /** The replica with this number, counted from 1 in the order of `skein ps`; else the first that is ready. */
+  async replica(service: string, index: string | undefined): Promise<{ pod: Pod; container: string }> {
+    if (index !== undefined && !/^[1-9]\d{0,8}$/.test(index)) throw new UsageError('--index must be a number from 1');
+    await this.workloads([service]);
+    const container = objectName(service);
+    const statusIn = (pod: Pod) => statusesOf(pod).find(({ name }) => name === container);
+    const replicas = inOrder(await this.client.pods()).filter(
+      (pod) => !isOneOff(pod) && !pod.metadata.deletionTimestamp && statusIn(pod),
+    );
+    const chosen = index === undefined ? replicas : replicas.slice(Number(index) - 1, Number(index));
+    const running = chosen.filter((one) => statusIn(one)?.state?.running);
+    const pod = running.find(isReady) ?? running[0];
+    if (pod) return { pod, container };
+    const what = `${index === undefined ? '' : `replica ${index} of `}the service ${printable(service)}`;
+    throw new CliError(`${what} is not running; see skein ps --all`);
+  }
+}
+
+async function open(name: string, flags: ProjectFlags, context: CliContext): Promise<DeployedProject> {
+  const namespace = namespaceOf(flags, name);
+  const { client: http } = await connect(flags, context);
+  return new DeployedProject(http, new ProjectClient(http, context.clock, name, namespace));
+}
+
+export const openProject = (flags: ProjectFlags, context: CliContext): Promise<DeployedProject> =>
+  open(flags.projectName ?? loadProject(flags, context, () => undefined).name, flags, context);
+
+/** The project in the working directory; or why it cannot be read; or undefined if there is none. */
+function projectHere(context: CliContext): Project | CliError | undefined {
+  try {
+    return loadProject({}, context, () => undefined);
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    return error.cause instanceof NoProjectError ? undefined : error;
+  }
+}
+
+async function isPod(name: string, flags: ProjectFlags, context: CliContext): Promise<boolean> {
+  const { client, namespace } = await connect(flags, context);
+  return client.get(PODS, flags.namespace ?? namespace, name).then(
+    () => true,
+    (error: unknown) => (isNotFound(error) || isForbidden(error) ? false : Promise.reject(error as Error)),
+  );
+}
+
+/**
+ * For `logs` and `exec`, which also take pods: the project if `name` means one of its services, or if there is no name.
+ * Unless a flag names the project, a pod of that name comes first, as it always has.
+ */
+export async function projectMeant(
+  name: string | undefined,
+  flags: ProjectFlags,
+  context: CliContext,
+): Promise<DeployedProject | undefined> {
+  if (namesProject(flags)) return openProject(flags, context);
+  const project = name?.includes('/') ? undefined : projectHere(context);
+  if (!project) return undefined;
+  if (project instanceof CliError) {
+    if (name === undefined) throw project;
+    if (await isPod(name, flags, context)) return undefined;
+    context.stderr.write(
+      `Warning: the Compose project here cannot be read, so no service is known: ${project.message}\n`,
+    );
+    return undefined;
+  }
+  if (name !== undefined) {
+    const isService = child(child(project.model, 'services'), name) !== undefined || project.disabled.has(name);
+    if (!isService || (await isPod(name, flags, context))) return undefined;
+  }
+  return open(project.name, flags, context);
+}

@@ -1,0 +1,182 @@
+/**
+ * The pod of `skein run`, and the objects that live as long as it does. Pure.
+ *
+ * The pod lacks its service's label, so no Service sends it traffic and no workload adopts it. It therefore needs
+ * NetworkPolicies of its own. It also has its own variables and files, which an `up` cannot delete meanwhile.
+ */
+import { AWAIT_ATTACH, AWAITED_PORTS, DNS_ALIASES, RESTART } from '../../../api/docker-annotations.js';
+import type { KubeObject } from '../../../api/object.js';
+import type { Container, Pod, PodSpec, Volume } from '../../../api/types/core-v1.js';
+import type { NetworkPolicy, NetworkPolicyPeer } from '../../../api/types/networking-v1.js';
+import type { Project } from '../../../compose/read/project.js';
+import { commandWords } from '../../../compose/read/short-forms.js';
+import { child, withEntries, withFields, without, type Tree } from '../../../compose/read/tree.js';
+import { HOSTNAME } from '../../../compose/translate/constraints.js';
+import { present } from '../../../compose/translate/draft.js';
+import { objectName, ONE_OFF_LABEL, PROJECT_LABEL, VERSION_ANNOTATION } from '../../../compose/translate/names.js';
+import { identityOf, type ServicePlan, type Translation } from '../../../compose/translate/translate.js';
+import { anonymousClaimOf, REPLICA } from '../../../compose/translate/unnamed-volumes.js';
+import { containersOf, isData, serviceOf, templateOf } from '../changes.js';
+
+/** What the command line replaces in the service. */
+export interface Overrides {
+  readonly command: readonly string[];
+  readonly entrypoint?: string | undefined;
+  readonly user?: string | undefined;
+  readonly workdir?: string | undefined;
+  readonly variables: readonly (readonly [string, string])[];
+}
+
+export function withOverrides(project: Project, key: string, overrides: Overrides): Project {
+  const { command, entrypoint, user, workdir, variables } = overrides;
+  const services = child(project.model, 'services');
+  const written = child(services, key);
+  if (!services || !written) return project;
+  const at = { file: 'the command line', line: 0 };
+  const list = (words: readonly string[]): Tree => ({ at, value: words.map((value) => ({ at, value })) });
+  const set = variables.map(([name, value]) => [name, { at, value }] as const);
+  let service = withFields(written, { user, working_dir: workdir });
+  service = withEntries(service, [['environment', withEntries(child(service, 'environment') ?? list([]), set)]]);
+  // As in Docker, the service's command is meant for its own entrypoint.
+  if (entrypoint !== undefined)
+    service = withEntries(without(service, 'command'), [
+      ['entrypoint', list(commandWords(entrypoint, at, () => undefined))],
+    ]);
+  if (command.length > 0) service = withEntries(service, [['command', list(command)]]);
+  return { ...project, model: withEntries(project.model, [['services', withEntries(services, [[key, service]])]]) };
+}
+
+/** The services that `service` needs, directly or through others. */
+export function dependenciesOf(service: ServicePlan, { services }: Translation): ServicePlan[] {
+  const names = new Set([service.name]);
+  for (const name of names)
+    for (const one of services.find((plan) => plan.name === name)?.dependencies ?? []) names.add(one.service);
+  return services.filter(({ name }) => name !== service.name && names.has(name));
+}
+
+export interface OneOffWish {
+  readonly name: string;
+  readonly stdin: boolean;
+  readonly tty: boolean;
+  readonly isAttached: boolean;
+}
+
+const claimsIn = (volumes: readonly Volume[] = []) =>
+  volumes.flatMap(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName ?? []);
+
+/** As in Docker, a one-off container gets new anonymous volumes, and shares all others. */
+export function oneOffVolumes({ name: key, workload }: ServicePlan): Volume[] {
+  const mounts = containersOf(workload).find(({ name }) => name === objectName(key))?.volumeMounts ?? [];
+  return (templateOf(workload)?.spec?.volumes ?? [])
+    .filter(({ name, persistentVolumeClaim }) => persistentVolumeClaim ?? mounts.some((one) => one.name === name))
+    .map((one) =>
+      one.persistentVolumeClaim?.claimName === anonymousClaimOf({ key }) ? { name: one.name, emptyDir: {} } : one,
+    );
+}
+
+/** Whatever a volume's class allows, the pod may run only where its volumes are in use already. */
+function affinityOf({ affinity }: PodSpec, volumes: readonly Volume[], pods: readonly Pod[]): PodSpec['affinity'] {
+  const claims = claimsIn(volumes);
+  const users = pods.filter(
+    ({ spec, status }) =>
+      status?.phase !== 'Succeeded' &&
+      status?.phase !== 'Failed' &&
+      claimsIn(spec?.volumes).some((one) => claims.includes(one)),
+  );
+  const values = [...new Set(users.flatMap(({ spec }) => spec?.nodeName ?? []))];
+  if (values.length === 0) return affinity;
+  const terms = affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [{}];
+  const nodeSelectorTerms = terms.map(({ matchExpressions = [] }) => ({
+    matchExpressions: [...matchExpressions, { key: HOSTNAME, operator: 'In' as const, values }],
+  }));
+  return { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } } };
+}
+
+function containerOf({ name: key, workload }: ServicePlan, { stdin, tty }: OneOffWish): Container {
+  const name = objectName(key);
+  const own: Container = { ...containersOf(workload).find((one) => one.name === name), name };
+  for (const field of ['ports', 'startupProbe', 'readinessProbe', 'restartPolicy'] as const) delete own[field];
+  const env = own.env?.map((one) => (one.name === REPLICA ? { name: REPLICA, value: '0' } : one));
+  return { ...own, ...present({ env }), stdin, stdinOnce: stdin, tty };
+}
+
+/** Its scheduling gate holds it until the objects exist that it owns. `pods` are those of the namespace. */
+export function oneOffPod(service: ServicePlan, wish: OneOffWish, pods: readonly Pod[]): Pod {
+  const { workload } = service;
+  const { metadata, spec = { containers: [] } } = templateOf(workload) ?? {};
+  // The service's names must lead to its replicas, not to this pod.
+  const dropped = [DNS_ALIASES, RESTART, AWAITED_PORTS, VERSION_ANNOTATION];
+  const annotations = Object.entries(metadata?.annotations ?? {}).filter(
+    ([key]) => !dropped.some((one) => key === one || key.startsWith(`${one}.`)),
+  );
+  const volumes = oneOffVolumes(service);
+  return {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: {
+      name: wish.name,
+      namespace: workload.metadata.namespace ?? '',
+      labels: { [PROJECT_LABEL]: metadata?.labels?.[PROJECT_LABEL] ?? '', [ONE_OFF_LABEL]: wish.name },
+      annotations: { ...Object.fromEntries(annotations), ...(wish.isAttached && { [AWAIT_ATTACH]: 'true' }) },
+    },
+    spec: {
+      ...spec,
+      ...present({ affinity: affinityOf(spec, volumes, pods) }),
+      initContainers: [],
+      containers: [containerOf(service, wish)],
+      volumes,
+      restartPolicy: 'Never',
+      schedulingGates: [{ name: ONE_OFF_LABEL }],
+    },
+  };
+}
+
+/** A policy isolates the pods that it selects, so another service's is extended only where it is `existing`. */
+function policiesOf(pod: Pod, service: ServicePlan, { services }: Translation, existing: readonly KubeObject[]) {
+  const { name = '' } = pod.metadata;
+  const podSelector = { matchLabels: { [ONE_OFF_LABEL]: name } };
+  const admits = (peers: readonly NetworkPolicyPeer[] = []) =>
+    peers.some((peer) => peer.podSelector?.matchExpressions?.[0]?.values?.includes(serviceOf(service.workload)));
+  const all = services.flatMap(({ objects }) => objects).filter(({ kind }) => kind === 'NetworkPolicy');
+  return (all as NetworkPolicy[]).flatMap((policy): NetworkPolicy[] => {
+    const { spec } = policy;
+    const live = existing.find((one) => identityOf(one) === identityOf(policy)) as NetworkPolicy | undefined;
+    const has = (type: 'Ingress' | 'Egress') => live?.spec?.policyTypes?.includes(type) === true;
+    const isEntered = has('Ingress') && spec?.ingress?.some(({ from }) => admits(from)) === true;
+    const isLeft = has('Egress') && spec?.egress?.some(({ to }) => admits(to)) === true;
+    const extension = {
+      podSelector: spec?.podSelector ?? podSelector,
+      policyTypes: [...(isEntered ? ['Ingress' as const] : []), ...(isLeft ? ['Egress' as const] : [])],
+      ...(isEntered && { ingress: [{ from: [{ podSelector }] }] }),
+      ...(isLeft && { egress: [{ to: [{ podSelector }] }] }),
+    };
+    return [
+      ...(service.objects.includes(policy) ? [{ ...policy, metadata: { name }, spec: { ...spec, podSelector } }] : []),
+      ...(isEntered || isLeft
+        ? [{ ...policy, metadata: { name: `${name}.${serviceOf(policy)}` }, spec: extension }]
+        : []),
+    ];
+  });
+}
+
+/** `pod` has been created. The names of the translation's ConfigMaps and Secrets must be new. */
+export function oneOffObjects(
+  pod: Pod,
+  service: ServicePlan,
+  translation: Translation,
+  existing: readonly KubeObject[],
+): KubeObject[] {
+  const { name = '', uid = '' } = pod.metadata;
+  const { containers = [], volumes = [] } = pod.spec ?? {};
+  const sources = volumes.flatMap(({ projected }) => projected?.sources ?? []);
+  const used = [
+    ...containers.flatMap(({ envFrom = [] }) => envFrom.map(({ secretRef }) => secretRef?.name)),
+    ...sources.map(({ secret, configMap }) => (secret ?? configMap)?.name),
+  ];
+  const data = service.objects.filter((one) => isData(one) && used.includes(one.metadata.name));
+  const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name, uid }];
+  return [...data, ...policiesOf(pod, service, translation, existing)].map((one) => ({
+    ...one,
+    metadata: { name: one.metadata.name ?? '', labels: { [ONE_OFF_LABEL]: name }, ownerReferences },
+  }));
+}

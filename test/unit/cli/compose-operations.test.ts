@@ -1,0 +1,136 @@
+/** The decisions of `skein run`, `rollback`, `ps` and `logs` for Compose projects. */
+import assert from 'node:assert/strict';
+import type { Pod } from '../../../src/api/types/core-v1.js';
+import { containerRows } from '../../../src/cli/compose/operations/containers.js';
+import { oneOffObjects, oneOffPod } from '../../../src/cli/compose/operations/one-off.js';
+import { staleHomes, translationOf } from '../../../src/cli/compose/operations/rollback-plan.js';
+import { LogPosition } from '../../../src/cli/compose/operations/service-logs.js';
+import { objectsOf } from '../../../src/compose/translate/translate.js';
+import { translated, type Json } from '../compose/project.js';
+
+const DIGEST = `sha256:${'a'.repeat(64)}`;
+const podOf = ({ spec }: Json, nodeName: string, status: Json = {}): Pod => ({
+  metadata: { ...spec.template.metadata, name: 'pod' },
+  spec: { ...spec.template.spec, nodeName },
+  status,
+});
+
+describe('a one-off container', () => {
+  const { translation, workload } = translated(`services:
+  db: {image: db, volumes: ["data:/data", /scratch], ports: ["127.0.0.1:5432:5432"], networks: [back], environment: [A=b]}
+  web: {image: web, networks: [front, back]}
+  proxy: {image: proxy, networks: [front]}
+volumes: {data: {x-skein: {storage_class: shared}}}
+networks: {front: , back: {internal: true}}`);
+  const planOf = (name: string) => translation.services.find((one) => one.name === name)!;
+  const podFor = (name: string, pods: Pod[] = []): Json =>
+    oneOffPod(planOf(name), { name: 'once', stdin: true, tty: false, isAttached: true }, pods);
+
+  it('runs only on the machine that uses its volumes, whatever their class', () => {
+    const pods = [podOf(workload('db'), 'h2'), podOf(workload('db'), 'h3', { phase: 'Failed' })];
+    assert.deepEqual(podFor('db', pods).spec.affinity.nodeAffinity, {
+      requiredDuringSchedulingIgnoredDuringExecution: {
+        nodeSelectorTerms: [{ matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['h2'] }] }],
+      },
+    });
+  });
+
+  it("has none of its service's labels, names, ports and anonymous volumes", () => {
+    const { metadata, spec } = podFor('db');
+    assert.equal(metadata.labels['compose.skein.dev/service'], undefined);
+    assert.equal(metadata.annotations['skein.dev/dns-aliases'], undefined);
+    assert.equal(spec.containers[0].ports, undefined);
+    assert.deepEqual(spec.volumes, [
+      { name: 'data', persistentVolumeClaim: { claimName: 'data' } },
+      { name: 'db-anonymous', emptyDir: {} },
+    ]);
+  });
+
+  it("is on its service's networks, and isolates no other service", () => {
+    const owned = (name: string, existing = objectsOf(translation)) =>
+      oneOffObjects(podFor(name), planOf(name), translation, existing).map(
+        ({ kind, metadata, spec }: Json) => `${spec?.policyTypes ?? kind} ${metadata.name}`,
+      );
+    assert.deepEqual(owned('web'), ['Ingress,Egress once.db', 'Ingress once.proxy']);
+    assert.deepEqual(owned('db', []), ['Secret db-env-1', 'Ingress,Egress once']);
+  });
+});
+
+describe('a rollback', () => {
+  const image = { reference: 'db:1', id: `docker.io/library/db@${DIGEST}`, isPinned: false };
+  const deployed = (service: string, isPinned = false) =>
+    translated(`services: {db: ${service}}`, {}, { knownImages: new Map([['db', { ...image, isPinned }]]) });
+  const versionOf = (service: string, id = image.id) => ({
+    services: deployed(service).translation.services.map((one) => ({ ...one, imageIds: { db: id } })),
+    others: [],
+    time: '',
+  });
+
+  it('names the digest that ran, as the next up will', () => {
+    const { services, claims } = translationOf(versionOf('{image: "db:1", volumes: [/data]}'), []);
+    assert.deepEqual(services[0]?.workload, deployed('{image: "db:1", volumes: [/data]}', true).workload('db'));
+    assert.deepEqual([services[0]?.images[0]?.reference, claims], [`db:1@${DIGEST}`, []]);
+  });
+
+  it('does not replace the pods of an unchanged service', () => {
+    const live = deployed('{image: "db:1"}').workload('db');
+    assert.deepEqual(translationOf(versionOf('{image: "db:1"}'), [live]).services[0]?.workload, live);
+  });
+
+  it("names no digest that is not one of the image's own repository", () => {
+    for (const id of [DIGEST, `docker.io/library/mydb@${DIGEST}`])
+      assert.equal(translationOf(versionOf('{image: "db:1"}', id), []).services[0]?.images[0]?.reference, 'db:1');
+  });
+
+  it('does not return a service to the older files of another machine', () => {
+    const on = (node: string, tag: number) =>
+      `{image: "db:${tag}", volumes: ["/srv:/srv"], deploy: {placement: {constraints: [node.hostname == ${node}]}}}`;
+    const problems = (name: string, node: string) => {
+      const live = translated(`services: {${name}: ${on(node, 2)}}`).workload(name);
+      const machines = { nodes: [], pods: [podOf(live, node)], homes: [] };
+      return staleHomes(translationOf(versionOf(on('h1', 1)), [live]), [live], machines).join();
+    };
+    assert.equal(problems('db', 'h1'), '');
+    for (const name of ['db', 'renamed'])
+      assert.match(problems(name, 'h2'), /^db: its host paths are on h2 now, .* older files on h1/);
+  });
+});
+
+describe('the list of containers', () => {
+  const web = translated('services: {web: {image: web, healthcheck: {test: "true"}}}').workload('web');
+  const statusOf = (container: Json, ready = 'False') => {
+    const status = { conditions: [{ type: 'Ready', status: ready }], containerStatuses: [{ name: 'web', ...container }] };
+    return containerRows([web], [podOf(web, 'h1', status)], Date.parse('2026-01-01T00:00:09Z'))[0]?.Status;
+  };
+  const time = '2026-01-01T00:00:00Z';
+  const state = { running: { startedAt: time } };
+
+  it('shows health and crashes, and does not call a container on a lost machine healthy', () => {
+    assert.equal(statusOf({ state, ready: true }, 'True'), 'Up 9s (healthy)');
+    assert.equal(statusOf({ state, started: true, restartCount: 2 }), 'Up 9s (unhealthy), restarted 2 times');
+    assert.equal(statusOf({ lastState: { terminated: { exitCode: 3, finishedAt: time } } }), 'Restarting (3) 9s ago');
+    assert.equal(statusOf({ state, ready: true }), 'Unknown: its machine does not answer');
+    assert.equal(containerRows([web], [], 0)[0]?.Status, 'No pod');
+  });
+});
+
+describe('a followed log', () => {
+  const ms = (minute: number) => Date.UTC(2026, 0, 1, 0, minute);
+  const line = (minute: number, pod: string, missingNode?: string) => {
+    return { time: new Date(ms(minute)).toISOString(), pod, container: 'web', text: '', missingNode };
+  };
+
+  it('gets what a machine wrote while it was missing, and repeats nothing', () => {
+    const position = new LogPosition(0);
+    position.connect();
+    const taken = (...lines: ReturnType<typeof line>[]) => lines.map((one) => position.take(one));
+    assert.deepEqual(taken(line(10, 'a'), line(11, '', 'h1'), line(30, 'b')), [true, true, true]);
+    assert.equal(position.connect(), ms(9));
+    assert.deepEqual(taken(line(31, '', 'h1'), line(30, 'b')), [false, false]);
+    position.caughtUp();
+    assert.equal(position.connect(), ms(9));
+    assert.deepEqual(taken(line(10, 'a'), line(20, 'a'), line(30, 'b')), [false, true, false]);
+    position.caughtUp();
+    assert.equal(position.connect(), ms(29));
+  });
+});
