@@ -3,14 +3,14 @@ import type { Command } from 'commander';
 import type { KubeObject } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Translation } from '../../compose/translate/translate.js';
-import { changesText, planChanges } from '../compose/changes.js';
+import { changesText, claimsOf, planChanges } from '../compose/changes.js';
 import { lossesOf, refuseLosses } from '../compose/container-data.js';
-import { rollOut, stateOf } from '../compose/deployment.js';
+import { missingClaims, rollOut, stateOf } from '../compose/deployment.js';
 import { refuseUnfinished } from '../compose/import/marks.js';
 import { inspectImages, planInspections } from '../compose/inspection.js';
 import { recordHomes } from '../compose/machines.js';
 import { openProject } from '../compose/operations/deployed.js';
-import { claimsOf, differs, staleHomes, translationOf } from '../compose/operations/rollback-plan.js';
+import { differs, staleHomes, translationOf } from '../compose/operations/rollback-plan.js';
 import { isSameTemplate, readVersions, recordVersion, type Version } from '../compose/operations/versions.js';
 import { isWorkload, type ProjectClient } from '../compose/project-client.js';
 import { addProjectOptions, timeoutOf, type ProjectFlags } from '../compose/project-flags.js';
@@ -54,16 +54,6 @@ async function chooseVersion(client: ProjectClient, existing: readonly KubeObjec
   throw new CliError(`no earlier version of ${where} is recorded; run skein up with the earlier files`);
 }
 
-async function missingClaims(client: ProjectClient, { services }: Translation): Promise<string[]> {
-  const problems: string[] = [];
-  for (const name of new Set(services.flatMap(({ workload }) => claimsOf(workload)))) {
-    const claim = await client.find({ kind: 'PersistentVolumeClaim', metadata: { name } });
-    if (!claim || claim.metadata.deletionTimestamp)
-      problems.push(`that version needs the volume ${name}, which has been deleted; restore it first`);
-  }
-  return problems;
-}
-
 /** Pulls the images before anything stops. One without a digest can only be compared with the one that ran. */
 async function movedImages(
   client: ProjectClient,
@@ -95,7 +85,10 @@ async function rollback(flags: Flags, context: CliContext): Promise<void> {
     live && isWorkload(live) && !isSameTemplate(live, wanted) ? [live] : [],
   );
   const leaving = [...replaced, ...changes.obsolete.filter(isWorkload)];
-  refuse([...(await missingClaims(client, translation)), ...staleHomes(translation, leaving, machines)]);
+  const deleted = (await missingClaims(client, translation)).map(
+    (name) => `that version needs the volume ${name}, which has been deleted; restore it first`,
+  );
+  refuse([...deleted, ...staleHomes(translation, leaving, machines)]);
   if (!flags.dryRun) {
     refuse(await movedImages(client, { version, translation, pods: machines.pods }, timeoutMs, context));
     if (!flags.discardContainerData) refuseLosses(await lossesOf(client, leaving, [], context), 'rollback');

@@ -12,7 +12,7 @@ import { objectsOf, translate, type TranslateOptions, type Translation } from '.
 import { Warnings } from '../../compose/warnings.js';
 import { changesText, planChanges, serviceOf } from '../compose/changes.js';
 import { heldServices, heldText, lossesOf, refuseLosses, withoutHeld } from '../compose/container-data.js';
-import { deployedImages, rollOut, stateOf } from '../compose/deployment.js';
+import { deployedImages, missingClaims, rollOut, stateOf } from '../compose/deployment.js';
 import { refuseUnfinished } from '../compose/import/marks.js';
 import { inspectImages, planInspections } from '../compose/inspection.js';
 import { recordHomes } from '../compose/machines.js';
@@ -144,6 +144,11 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   if (!flags.discardContainerData && !flags.dryRun) {
     const affected = existing.filter((object) => !disabled.has(serviceOf(object)));
     refuseLosses(await lossesOf(client, affected, whole.services, context), 'up');
+  }
+  for (const name of await missingClaims(client, whole)) {
+    const text = `the external volume ${name} is no claim in the namespace ${namespace}, so its services cannot start`;
+    const at = child(project.model, 'volumes')?.at ?? project.model.at;
+    warnings.add(at, `${text}; create that claim, or remove external`, { isAboutData: true });
   }
   printWarnings(warnings, context);
   if (!existing.some(isWorkload)) context.stderr.write(`${generalDifferences(whole).join('\n')}\n`);

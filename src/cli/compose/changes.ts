@@ -38,6 +38,9 @@ export function containersOf(workload: KubeObject | undefined): Container[] {
   return [...initContainers, ...containers];
 }
 
+export const claimsOf = (workload: KubeObject): string[] =>
+  (templateOf(workload)?.spec?.volumes ?? []).flatMap((one) => one.persistentVolumeClaim?.claimName ?? []);
+
 export const hasFailed = ({ kind, status }: KubeObject): boolean =>
   kind === 'Job' &&
   ((status as { conditions?: { type: string; status: string }[] } | undefined)?.conditions ?? []).some(

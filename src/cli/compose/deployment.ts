@@ -6,7 +6,7 @@ import type { Home } from '../../compose/translate/options.js';
 import type { Translation } from '../../compose/translate/translate.js';
 import type { CliContext } from '../context.js';
 import { describeFailure, SilentExit } from '../failure.js';
-import { containersOf } from './changes.js';
+import { claimsOf, containersOf } from './changes.js';
 import { readMachines, restoreHomes } from './machines.js';
 import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
 import { Rollout, type RolloutPlan } from './rollout.js';
@@ -25,6 +25,17 @@ export function deployedImages({ builds }: Translation, existing: readonly KubeO
       return image?.startsWith(`${CLUSTER_REGISTRY}/`) ? [[service, image]] : [];
     }),
   );
+}
+
+/** The claims that the services mount, and that neither exist nor will be created. */
+export async function missingClaims(client: ProjectClient, { services, claims }: Translation): Promise<string[]> {
+  const missing: string[] = [];
+  for (const name of new Set(services.flatMap(({ workload }) => claimsOf(workload)))) {
+    if (claims.some(({ object }) => object.metadata.name === name)) continue;
+    const claim = await client.find({ kind: 'PersistentVolumeClaim', metadata: { name } });
+    if (!claim || claim.metadata.deletionTimestamp) missing.push(name);
+  }
+  return missing;
 }
 
 /** Reports a failure, takes the changes back if `rollback` is set, and then throws. */

@@ -202,7 +202,8 @@ export function bindMount(draft: Draft, mount: Field, directories: ProjectDirect
     !(facts && context.options.importsDirectories)
   ) {
     mount.warnOfData(
-      `${directories.shown(path)} ${facts ? 'is empty' : 'does not exist'}, so it becomes the volume ${claimName}`,
+      `${directories.shown(path)} ${facts ? 'is empty' : 'does not exist'}, so it becomes the volume ${claimName}; ` +
+        'to exchange files with this machine, mount a path outside the project',
     );
   }
   attachLocation(draft, directories.shown(root), location, placement, subPath ? undefined : options);

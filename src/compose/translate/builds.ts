@@ -25,6 +25,9 @@ export function buildOf(key: string, service: Field, context: Context): Build | 
   if (directory.startsWith('service:'))
     throw build.get('context').error("another service's image cannot be the context");
   const tag = service.get('image').text() ?? `${context.project.name}-${key}`.toLowerCase();
+  // Only a name with a slash can be that of a project's published image.
+  if (tag.includes('/') && !['build', 'never'].includes(service.get('pull_policy').text() ?? ''))
+    build.warn(`it is always built, whereas Docker would first try to pull ${tag}; remove build to use that image`);
   const args = [`--tag=${tag}`];
   const pass = (flag: string, ...values: (string | undefined)[]) => {
     for (const value of values) if (value !== undefined) args.push(`--${flag}=${value}`);

@@ -198,11 +198,12 @@ const preferredBy = ({ spec }: Pod) =>
 
 /**
  * Only the machine of a pod opens its ports on 127.0.0.1, and passes on the addresses of its clients. So an update
- * leaves a single replica with ports where its users expect it. It may still fail over.
+ * leaves a single replica with ports where its users expect it. It may still fail over. One with the host's network
+ * starts on the same machine, since it is often a proxy for the others' ports on 127.0.0.1.
  */
 function prefer({ drafts }: Group, { nodes = [], pods }: Machines): void {
   const members = drafts.flatMap((draft) => [draft, ...draft.guests]);
-  if (!members.some(({ isPublished, run }) => isPublished && run.replicas === 1)) return;
+  if (!members.some(({ isPublished, pod, run }) => (isPublished || pod.hostNetwork) && run.replicas === 1)) return;
   const own = pods.filter(({ metadata }) => drafts.some(({ name }) => metadata.labels?.[SERVICE_LABEL] === name));
   const hasLoopback = members.some(({ container }) => container.ports);
   const values = firstOf(

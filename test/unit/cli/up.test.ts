@@ -76,6 +76,13 @@ describe('skein up on an API server', function () {
     assert.equal((await cli('up -p my_app --dry-run=server')).out, 'No changes.\n');
   });
 
+  it('warns of an external volume that does not exist', async () => {
+    const text = 'services: {db: {image: db, volumes: ["kept:/a", "own:/b"]}}\nvolumes: {kept: {external: true}, own: }';
+    writeFileSync(join(dir, 'external.yaml'), text);
+    const { err } = await cli(`up -p external --dry-run=server -f ${join(dir, 'external.yaml')}`);
+    assert.deepEqual(err.match(/the external volume \w+ is no claim/g), ['the external volume kept is no claim']);
+  });
+
   it("shows each problem on one line, whatever the user's text contains", async () => {
     const errorsOf = async (services: object) => {
       writeFileSync(join(dir, 'odd.yaml'), JSON.stringify({ services }));

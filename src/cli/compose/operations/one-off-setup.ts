@@ -19,7 +19,7 @@ import { Warnings } from '../../../compose/warnings.js';
 import type { CliContext } from '../../context.js';
 import { CliError } from '../../failure.js';
 import { printable } from '../../printers/printable.js';
-import { changesText, containersOf, planChanges, serviceOf } from '../changes.js';
+import { changesText, claimsOf, containersOf, planChanges, serviceOf } from '../changes.js';
 import { deployedImages, rollOut, stateOf } from '../deployment.js';
 import { refuseUnfinished } from '../import/marks.js';
 import { inspectImages, planInspections } from '../inspection.js';
@@ -29,7 +29,6 @@ import { diskFiles, explained, printWarnings } from '../project.js';
 import { predecessorsOf } from '../rollout.js';
 import type { DeployedProject } from './deployed.js';
 import { dependenciesOf, oneOffVolumes } from './one-off.js';
-import { claimsOf } from './rollback-plan.js';
 
 export interface SetupOptions {
   /** Whether to start the dependencies. */

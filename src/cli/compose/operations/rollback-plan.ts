@@ -70,9 +70,6 @@ export const differs = ({ changed, obsolete }: Changes): boolean =>
   obsolete.length > 0 ||
   [...changed.values()].some(({ live, fields }) => !live || fields.some(({ path }) => path !== 'spec.replicas'));
 
-export const claimsOf = (workload: KubeObject): string[] =>
-  (templateOf(workload)?.spec?.volumes ?? []).flatMap((one) => one.persistentVolumeClaim?.claimName ?? []);
-
 /**
  * Why a service must not return to its earlier machine: it would see its host paths as they were when it left.
  * `leaving` has the workloads that the rollback replaces or deletes.
