@@ -81,13 +81,18 @@ function relay(
   };
   const close = () => socket.terminate();
   signal?.addEventListener('abort', close, { once: true });
+  let hasTerminal = false;
   const restore = () => {
     signal?.removeEventListener('abort', close);
+    // A refused connection must leave the input to the next one.
+    if (!hasTerminal) return;
+    hasTerminal = false;
     context.stdin.off('data', onInput).off('end', onInputEnd).pause();
     process.off('SIGWINCH', onResize);
     if (tty) process.stdin.setRawMode(false);
   };
   socket.on('open', () => {
+    hasTerminal = true;
     if (tty) {
       process.stdin.setRawMode(true);
       process.on('SIGWINCH', onResize);

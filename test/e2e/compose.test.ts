@@ -83,8 +83,8 @@ describe('a Compose project', function () {
     assert.equal(await inWeb('touch /site/new && test ! -L /site/index.html && cat /run/secrets/key'), 'hidden');
   });
 
-  it("runs a one-off command with a service's volume and user, and passes on all of its output", async () => {
-    const script = 'cat /data/written; id -u >&2; exit 7';
+  it("runs a one-off command with a service's volume and user, and passes on its output and the end of its input", async () => {
+    const script = 'cat - /data/written; id -u >&2; exit 7';
     const { code, stdout, stderr } = await project.skein('run', '--rm', 'my_store', 'sh', '-c', script);
     assert.deepEqual([code, stdout, stderr.split('\n').at(-2)], [7, 'kept\n', '70']);
     assert.doesNotMatch(await kubectl('get', 'pods', '-o', 'name'), /-run-/);

@@ -56,12 +56,12 @@ describe('the operation of a Compose project on two hosts', function () {
   const kubectl = (...args: string[]) => cluster.kubectlMust(1, ['-n', 'notes', ...args]);
   const leftovers = () => kubectl('get', 'pods,secrets,cm,netpol', '-l', 'compose.skein.dev/one-off', '-o', 'name');
 
-  function start(line: string, { host = 1, cwd = project.directory(), onTerminal = false } = {}) {
+  function start(line: string, { host = 1, cwd = project.directory, onTerminal = false } = {}) {
     typed.add(line);
     const shell = onTerminal ? ['script', '-qec', `exec ${line}`, '/dev/null'] : ['sh', '-c', `exec ${line}`];
     const { program, args, env } = cluster.lab.commandOn(host, ['env', '-C', cwd, ...shell]);
     const own = {
-      PATH: `${join(project.directory(), '.bin')}:${process.env['PATH']}`,
+      PATH: `${join(project.directory, '.bin')}:${process.env['PATH']}`,
       KUBECONFIG: cluster.agent(host).kubeconfig,
       DOCKER_HOST: cluster.lab.dockerHost(host),
     };
@@ -103,7 +103,7 @@ describe('the operation of a Compose project on two hosts', function () {
       Dockerfile: dockerfile(1),
       '.bin/skein': `#!/bin/sh\nexec ${commandLine(MAIN).join(' ')} "$@"\n`,
     });
-    await chmod(join(project.directory(), '.bin/skein'), 0o755);
+    await chmod(join(project.directory, '.bin/skein'), 0o755);
   });
   afterEach(() => children.forEach((child) => child.kill('SIGKILL')));
 

@@ -28,7 +28,6 @@ export function useProject(cluster: Cluster) {
     },
     skein,
     skeinOf,
-    directory: () => directory,
     async must(command: string, ...flags: string[]): Promise<Result> {
       const result = await skein(command, ...flags);
       assert.equal(result.code, 0, result.stdout + result.stderr);

@@ -49,7 +49,8 @@ describe('the operation of a Compose project', function () {
   }
   const write = (services: object, more: object = {}) =>
     writeFileSync(join(dir, 'compose.yaml'), JSON.stringify({ name: 'shop', services, ...more }));
-  const list = async (kind: string): Promise<Json[]> => (await cluster.api.get(`/api/v1/namespaces/shop/${kind}`)).items;
+  const list = async (kind: string): Promise<Json[]> =>
+    (await cluster.api.get(`/api/v1/namespaces/shop/${kind}`)).items;
   const names = async (kind: string) => (await list(kind)).map(({ metadata }) => String(metadata.name));
   const web = (mode: string) => ({ ...service, environment: { MODE: mode } });
   const lastMode = async () => (await must('logs -n shop deploy/my-web')).trim();
@@ -87,7 +88,7 @@ describe('the operation of a Compose project', function () {
     const { code, out } = await cli(['run', '--rm', '-e', 'MORE=x', 'my_web', 'sh', '-c', 'echo $MODE $MORE; exit 3']);
     assert.deepEqual([code, out], [3, 'first x\n']);
 
-    let interrupt = (_: number) => {};
+    let interrupt: (exitCode: number) => void = () => undefined;
     const onInterrupt = (listener: typeof interrupt) => ((interrupt = listener), () => undefined);
     const running = cli('run my_web', { onInterrupt });
     await until(async () => (await must('ps -q --status running')).includes('-run-'));
@@ -106,7 +107,10 @@ describe('the operation of a Compose project', function () {
     assert.match(await must('up'), /^No changes/m);
     process.chdir(tmpdir());
     const text = await must('rollback -p shop');
-    assert.match(text, /~ variable MODE\n {4}- file \/blob\n[^]*create deployment\/worker\nData in volumes is not rolled back/);
+    assert.match(
+      text,
+      /~ variable MODE\n {4}- file \/blob\n[^]*create deployment\/worker\nData in volumes is not rolled back/,
+    );
     await until(async () => (await lastMode()) === 'mode first');
     assert.match(await must('rollback -p shop'), /^delete deployment\/worker$/m);
     await until(async () => (await lastMode()) === 'mode second');

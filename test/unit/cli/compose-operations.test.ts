@@ -99,7 +99,10 @@ describe('a rollback', () => {
 describe('the list of containers', () => {
   const web = translated('services: {web: {image: web, healthcheck: {test: "true"}}}').workload('web');
   const statusOf = (container: Json, ready = 'False') => {
-    const status = { conditions: [{ type: 'Ready', status: ready }], containerStatuses: [{ name: 'web', ...container }] };
+    const status = {
+      conditions: [{ type: 'Ready', status: ready }],
+      containerStatuses: [{ name: 'web', ...container }],
+    };
     return containerRows([web], [podOf(web, 'h1', status)], Date.parse('2026-01-01T00:00:09Z'))[0]?.Status;
   };
   const time = '2026-01-01T00:00:00Z';

@@ -77,7 +77,8 @@ describe('skein up on an API server', function () {
   });
 
   it('warns of an external volume that does not exist', async () => {
-    const text = 'services: {db: {image: db, volumes: ["kept:/a", "own:/b"]}}\nvolumes: {kept: {external: true}, own: }';
+    const text =
+      'services: {db: {image: db, volumes: ["kept:/a", "own:/b"]}}\nvolumes: {kept: {external: true}, own: }';
     writeFileSync(join(dir, 'external.yaml'), text);
     const { err } = await cli(`up -p external --dry-run=server -f ${join(dir, 'external.yaml')}`);
     assert.deepEqual(err.match(/the external volume \w+ is no claim/g), ['the external volume kept is no claim']);

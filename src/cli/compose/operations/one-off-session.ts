@@ -62,7 +62,7 @@ export class OneOffSession {
 
   /** False while the machine does not have the container yet. */
   private async tryAttach(pod: Pod, connection: ConnectionFlags): Promise<boolean> {
-    const [{ name: container = '', stdin = false, tty = false } = {}] = pod.spec?.containers ?? [];
+    const { name: container, stdin = false, tty = false } = pod.spec?.containers[0] ?? { name: '' };
     const { signal } = this.options;
     if (!pod.spec?.nodeName) return false;
     try {

@@ -4,7 +4,7 @@
  * The pod lacks its service's label, so no Service sends it traffic and no workload adopts it. It therefore needs
  * NetworkPolicies of its own. It also has its own variables and files, which an `up` cannot delete meanwhile.
  */
-import { AWAIT_ATTACH, AWAITED_PORTS, DNS_ALIASES, RESTART } from '../../../api/docker-annotations.js';
+import { AWAIT_ATTACH, AWAITED_PORTS, DNS_ALIASES, MAX_RESTARTS, RESTART } from '../../../api/docker-annotations.js';
 import type { KubeObject } from '../../../api/object.js';
 import type { Container, Pod, PodSpec, Volume } from '../../../api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer } from '../../../api/types/networking-v1.js';
@@ -105,7 +105,7 @@ export function oneOffPod(service: ServicePlan, wish: OneOffWish, pods: readonly
   const { workload } = service;
   const { metadata, spec = { containers: [] } } = templateOf(workload) ?? {};
   // The service's names must lead to its replicas, not to this pod.
-  const dropped = [DNS_ALIASES, RESTART, AWAITED_PORTS, VERSION_ANNOTATION];
+  const dropped = [DNS_ALIASES, RESTART, MAX_RESTARTS, AWAITED_PORTS, VERSION_ANNOTATION];
   const annotations = Object.entries(metadata?.annotations ?? {}).filter(
     ([key]) => !dropped.some((one) => key === one || key.startsWith(`${one}.`)),
   );

@@ -15,7 +15,13 @@ import { safeSuffix, systemRandom } from '../../../base/random.js';
 import { sameJson } from '../../../base/same-json.js';
 import { compareText } from '../../../base/text-order.js';
 import { recordedImages } from '../../../compose/translate/images.js';
-import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL, shortHash, VERSION_ANNOTATION } from '../../../compose/translate/names.js';
+import {
+  objectName,
+  PROJECT_ANNOTATION,
+  PROJECT_LABEL,
+  shortHash,
+  VERSION_ANNOTATION,
+} from '../../../compose/translate/names.js';
 import { identityOf, type ServicePlan } from '../../../compose/translate/translate.js';
 import type { CliContext } from '../../context.js';
 import { CliError } from '../../failure.js';
@@ -178,7 +184,10 @@ function imageHolder({ services }: Version, { metadata: { name = '', uid = '' } 
   return {
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',
-    metadata: { name: `version-images-${shortHash(uid)}`, ownerReferences: [{ apiVersion: 'v1', kind: 'Secret', name, uid }] },
+    metadata: {
+      name: `version-images-${shortHash(uid)}`,
+      ownerReferences: [{ apiVersion: 'v1', kind: 'Secret', name, uid }],
+    },
     spec: { replicas: 0, selector: { matchLabels: labels }, template: { metadata: { labels }, spec: { containers } } },
   };
 }
