@@ -75,6 +75,8 @@ export interface Verdict {
 export interface Suspension {
   /** Seconds that its containers get at most to stop. */
   readonly graceSeconds: number;
+  /** The pod fails with this instead, if a container has to be stopped. */
+  readonly verdict?: Verdict;
 }
 
 export interface PlanInput {

@@ -52,6 +52,8 @@ export interface PodState {
   admitted: boolean;
   verdict: Verdict | undefined;
   suspension: Suspension | undefined;
+  /** The ids of the containers that a shutdown has stopped; undefined until the pod's file has been read. */
+  interrupted: readonly string[] | undefined;
   /** The pod is suspended, none of its containers runs, and its claims are released. */
   isAtRest: boolean;
   /** Whether the pod has ended and its volumes have been released. */

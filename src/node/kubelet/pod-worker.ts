@@ -18,6 +18,7 @@ import { NOTE, RESTART_BACKOFF, type BackoffRule } from './container-notes.js';
 import { ContainerKiller } from './container-killer.js';
 import { ContainerStarter, type NodeContext, type StarterDeps } from './container-starter.js';
 import type { EndpointDrain } from './endpoint-drain.js';
+import { Interruptions } from './interruptions.js';
 import { planPod, type Action, type ProbeResults } from './plan.js';
 import { identityOf, isTerminalPhase, podContainers, podText, statusOf, type Observed } from './pod-model.js';
 import type { Resizer } from './resizer.js';
@@ -58,6 +59,7 @@ const REPEATED: readonly Action['type'][] = ['note-backoff', 'clean', 'release',
 export class PodWorker {
   private readonly starter: ContainerStarter;
   private readonly killer: ContainerKiller;
+  private readonly interruptions: Interruptions;
   private readonly statuses: StatusWriter;
   private readonly terminationMessages = new Map<string, string>();
   /** Containers that the node itself ended, by id. */
@@ -69,12 +71,14 @@ export class PodWorker {
   ) {
     this.starter = new ContainerStarter(deps);
     this.killer = new ContainerKiller(deps);
+    this.interruptions = new Interruptions(deps);
     this.statuses = new StatusWriter(deps);
   }
 
   async sync(state: PodState): Promise<SyncResult> {
     state.observed = await this.observe(state);
     await this.deps.resizer.adopt(state);
+    await this.interruptions.adopt(state);
     for (;;) {
       const { sandboxes } = state.observed;
       const result = await this.step(state);
@@ -91,7 +95,8 @@ export class PodWorker {
     resizer.decide(state);
     const { pod, resize, suspension } = state;
     const resizes = resizer.plan(state);
-    const restarts = findRestarts(pod, state.observed, resize.restarting);
+    const isInterrupting = this.interruptions.note(state);
+    const restarts = findRestarts(pod, state.observed, new Set([...resize.restarting, ...(state.interrupted ?? [])]));
     const { observed, round } = restarts;
     this.watchProbes(state, observed, ending || state.verdict !== undefined || suspension !== undefined);
     const plan = planPod({
@@ -131,6 +136,7 @@ export class PodWorker {
       this.statuses.report(state, this.deps.devices?.withHealth(pod, status) ?? status);
       if (changesPlan(pod, status)) this.deps.again(state.uid);
     }
+    if (isInterrupting) await this.interruptions.save(state);
     await resizer.save(state);
     await resizer.actuate(state, resizes);
     for (const action of plan.actions) await this.act(state, action);
@@ -355,6 +361,7 @@ export function newPodState(pod: Pod, removed: boolean): PodState {
     admitted: false,
     verdict: undefined,
     suspension: undefined,
+    interrupted: undefined,
     isAtRest: false,
     freed: false,
     failures: new Map(),

@@ -74,20 +74,20 @@ export interface Restarts {
 
 const roundOf = ({ annotations }: Container): number => Number(annotations[NOTE.round]) || 0;
 
-/** `resized` are the ids of containers that are restarted for a resize: their exit is no failure. */
-export function findRestarts(pod: Pod, observed: Observed, resized: ReadonlySet<string>): Restarts {
+/** `stopped` are the ids of containers that the node stops for a resize or a shutdown: they restart in any case. */
+export function findRestarts(pod: Pod, observed: Observed, stopped: ReadonlySet<string>): Restarts {
   const newest = Math.max(0, ...observed.containers.map(roundOf));
   const restartingAll = podContainers(pod).some(({ spec }) => {
     const [last] = spec.restartPolicyRules ? instancesOf(observed, spec.name) : [];
-    if (last?.state !== 'exited' || roundOf(last) !== newest || resized.has(last.id)) return false;
+    if (last?.state !== 'exited' || roundOf(last) !== newest || stopped.has(last.id)) return false;
     return actionOn(spec, last.exitCode) === 'RestartAllContainers';
   });
   const round = restartingAll ? newest + 1 : newest;
-  if (round === 0 && resized.size === 0) return { observed, round, restartingAll };
+  if (round === 0 && stopped.size === 0) return { observed, round, restartingAll };
   const containers = observed.containers.map((container) => {
     const marked = (notes: object) => ({ ...container, annotations: { ...container.annotations, ...notes } });
     if (roundOf(container) < round) return marked({ [FORCED]: 'all' });
-    return resized.has(container.id) ? marked({ [FORCED]: 'resize', [NOTE.backoffMs]: '0' }) : container;
+    return stopped.has(container.id) ? marked({ [FORCED]: 'stopped', [NOTE.backoffMs]: '0' }) : container;
   });
   return { observed: { ...observed, containers }, round, restartingAll };
 }

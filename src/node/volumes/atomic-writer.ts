@@ -34,8 +34,13 @@ const NEW_DATA = '..data_tmp';
 const MASK = process.umask();
 
 /** Writes a file that has this very mode afterwards; one that was there has it already. */
-export async function writeWithMode(path: string, data: Uint8Array | string, mode: number): Promise<void> {
-  await writeFile(path, data, { mode });
+export async function writeWithMode(
+  path: string,
+  data: Uint8Array | string,
+  mode: number,
+  flush = false,
+): Promise<void> {
+  await writeFile(path, data, { mode, flush });
   if ((mode & MASK) !== 0) await chmod(path, mode);
 }
 

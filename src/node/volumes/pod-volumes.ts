@@ -62,7 +62,7 @@ export interface PodFiles {
   /** See {@link ClaimMounter.endedAtMs}. */
   endedAtMs(pod: Pod): Promise<number>;
   /** Writes a file of the pod's own, in place: containers have the file itself mounted. Returns its path. */
-  write(uid: string, file: string, text: string, mode: number): Promise<string>;
+  write(uid: string, file: string, text: string, mode: number, options?: { readonly flush: boolean }): Promise<string>;
   /** What {@link write} wrote; empty when it cannot be read. */
   read(uid: string, file: string): Promise<string>;
   /** The end of a file, at most `bytes` of it; empty when it cannot be read. */
@@ -169,15 +169,15 @@ export class PodVolumes implements PodFiles {
     return this.deps.claims?.endedAtMs(pod) ?? Promise.resolve(0);
   }
 
-  async write(uid: string, file: string, text: string, mode: number): Promise<string> {
+  async write(uid: string, file: string, text: string, mode: number, { flush = false } = {}): Promise<string> {
     if (!relativeSegments(file)) throw new VolumeError(`not a file of the pod: ${file}`);
     const path = join(this.podDirectory(uid), file);
     try {
-      await writeWithMode(path, text, mode);
+      await writeWithMode(path, text, mode, flush);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
       await mkdir(dirname(path), { recursive: true });
-      await writeWithMode(path, text, mode);
+      await writeWithMode(path, text, mode, flush);
     }
     return path;
   }

@@ -172,6 +172,59 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
     });
   });
 
+  describe('a container that exits with 0 when a shutdown stops it', () => {
+    const verdict = { reason: 'Terminated', message: 'The node shuts down.', disruption: true };
+    beforeEach(() => void (programs = () => ({ stopExitCode: 0 })));
+
+    async function interrupt(nextBoot?: string): Promise<void> {
+      kubelet.suspend(pod(), { graceSeconds: 10 });
+      await pass();
+      assert.ok(kubelet.isAtRest(pod()));
+      await stop();
+      await start(nextBoot);
+      await pass();
+    }
+
+    it('starts again under OnFailure, and its next exit counts', async () => {
+      programs = ({ attempt }) => (attempt < 2 ? { stopExitCode: 0 } : { exitAfterMs: 5_000 });
+      await create({ restartPolicy: 'OnFailure', containers: [container('web')] });
+      for (const restarts of [1, 2]) {
+        await interrupt(`boot ${restarts}`);
+        assert.deepEqual([pod().status?.phase, statusOf().ready, statusOf().restartCount], ['Running', true, restarts]);
+      }
+      await pass(10);
+      assert.equal(pod().status?.phase, 'Succeeded');
+    });
+
+    it('starts again after a cancelled shutdown, unlike one that had finished before', async () => {
+      programs = ({ name }) => (name === 'done' ? { exitAfterMs: 500 } : { stopExitCode: 0 });
+      const metadata = { namespace: 'default', name: 'p', annotations: { 'skein.dev/restart': 'on-failure' } };
+      const containers = [container('done'), container('web')];
+      await client.create<Pod>(PODS, { metadata, spec: { nodeName: 'a', containers } });
+      await pass();
+      await interrupt();
+      assert.deepEqual(
+        created.map(({ name }) => name),
+        ['done', 'web', 'web'],
+      );
+    });
+
+    it('fails its pod, although only the next kubelet can say so', async () => {
+      await create({ restartPolicy: 'Never', containers: [container('backup')] });
+      const { status } = pod();
+      kubelet.suspend(pod(), { graceSeconds: 10, verdict });
+      await pass();
+      await stop();
+      // The API was out of reach, and still has the earlier status.
+      await client.updateStatus(PODS, { ...pod(), status });
+      assert.equal(pod().status?.phase, 'Running');
+      await start('next boot');
+      await pass();
+      assert.deepEqual([pod().status?.phase, pod().status?.reason, created.length], ['Failed', 'Terminated', 1]);
+      assert.equal(conditionOf('DisruptionTarget')?.status, 'True');
+    });
+  });
+
   describe('resize', () => {
     it('changes the limits of the running container and reports them', async () => {
       await create({ containers: [container('web', { resources: sized('100m') })] });
