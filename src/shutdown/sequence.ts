@@ -26,7 +26,7 @@ const POLL_MS = 100;
 const BOOT_MS = 10 * 60_000;
 /** Machines that are shut down together learn of each other in this time, and so move no pods to each other. */
 const COMPANY_MS = 1_000;
-/** How long a pod's fate may wait for the API. */
+/** How long a pod's fate, or the news of a released Lease, may wait for the API. */
 const LOOKUP_MS = 2_000;
 /** How long other nodes get to take over roles, pods and volumes. */
 const TAKEOVER_MS = 10_000;
@@ -74,7 +74,8 @@ export class Shutdown {
     await this.releaseVolumes(deadlines.end);
     await this.until(() => this.isTakenOver(), Math.min(this.elapsedMs + TAKEOVER_MS, deadlines.end));
     const changedMs = this.moved.volumes.size > 0 ? this.elapsedMs : announcedMs;
-    await this.until(() => !this.isNeededForMajority(changedMs), deadlines.end);
+    await this.until(() => !this.isNeededForMajority(changedMs) && !this.awaitsFinalCopy(), deadlines.end);
+    this.noteVolumes();
     for (const problem of this.problems) log.warn(`the shutdown is incomplete: ${problem}`);
     const { moved, elapsedMs } = this;
     log.info('ready for the shutdown', { pods: pods.length, moved: moved.pods.size, tookMs: Math.round(elapsedMs) });
@@ -107,10 +108,13 @@ export class Shutdown {
     const volumes = await this.volumesOf(pod, Math.min(LOOKUP_MS, (deadlineMs - this.elapsedMs) / 4));
     const containers = kubelet.running().find((one) => one.pod.metadata.uid === pod.metadata.uid)?.containers ?? [];
     const isRunning = containers.some(({ state }) => state === 'running');
-    const fate = fateOf(pod, { isRunning, volumes, others: this.others, hasMajority: this.hasMajority });
+    const situation = { isRunning, volumes, others: this.others, hasMajority: this.hasMajority };
+    const fate = fateOf(pod, situation);
     const graceSeconds = graceSecondsWithin(deadlineMs - this.elapsedMs);
     if (fate === 'fail') kubelet.evict(pod, TERMINATED);
-    kubelet.suspend(pod, { graceSeconds });
+    // A container may be starting at this moment, which only the kubelet can tell.
+    const failsIfRunning = fateOf(pod, { ...situation, isRunning: true }) === 'fail';
+    kubelet.suspend(pod, { graceSeconds, ...(failsIfRunning ? { verdict: TERMINATED } : {}) });
     if (fate === 'move') void this.move(pod, volumes ?? [], Math.min(graceOf(pod), graceSeconds));
   }
 
@@ -152,11 +156,26 @@ export class Shutdown {
   private async releaseVolumes(deadlineMs: number): Promise<void> {
     const { leases, servesNfs } = this.parts.volumes;
     await this.until(() => !servesNfs(), deadlineMs);
-    const own = () =>
-      [...leases.holders()].flatMap(([volume, node]) => (node === this.settings.nodeName ? volume : []));
-    await this.until(() => !this.hasMajority || !own().some((volume) => leases.isHeld(volume)), deadlineMs);
-    // The last machine of a cluster has nobody to hand its volumes to.
-    if (this.others.some(isReady)) this.note('these volumes were not handed over', own());
+    await this.until(() => !this.hasMajority || !this.ownVolumes.some((volume) => leases.isHeld(volume)), deadlineMs);
+    const seenMs = Math.min(this.elapsedMs + LOOKUP_MS, deadlineMs);
+    await this.until(() => !this.hasMajority || this.ownVolumes.length === 0, seenMs);
+  }
+
+  private noteVolumes(): void {
+    const { leases } = this.parts.volumes;
+    // The last machine of a cluster has nobody to hand a volume to, which matters only if there are older copies.
+    const isMissed = (volume: string) => this.others.some(isReady) || leases.homesOf(volume).length > 1;
+    this.note('these volumes were not handed over', this.ownVolumes.filter(isMissed));
+    this.note('no other machine has the last writes of these volumes', leases.undelivered());
+  }
+
+  /** Whether a node that shuts down too has yet to release a volume of which this one has a copy. */
+  private awaitsFinalCopy(): boolean {
+    const { nodes, volumes } = this.parts;
+    const { nodeName } = this.settings;
+    const isAwaited = ([volume, holder]: readonly [string, string]) =>
+      holder !== nodeName && isShuttingDown(nodes.get('', holder)) && volumes.leases.homesOf(volume).includes(nodeName);
+    return this.hasMajority && [...volumes.leases.holders()].some(isAwaited);
   }
 
   /** The other of two peers can recreate a StatefulSet's pod and take its volume only while this one votes. */
@@ -197,6 +216,13 @@ export class Shutdown {
 
   private get elapsedMs(): number {
     return this.deps.clock.monotonicMs() - this.beganMs;
+  }
+
+  /** The volumes whose Lease names this node. */
+  private get ownVolumes(): string[] {
+    return [...this.parts.volumes.leases.holders()].flatMap(([volume, node]) =>
+      node === this.settings.nodeName ? volume : [],
+    );
   }
 
   private get others(): Node[] {

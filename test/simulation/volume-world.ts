@@ -3,6 +3,7 @@
  * node lifecycle and scheduler are reduced to what it sees of them. Nothing refuses a clone here, as if the mesh had not noticed it.
  */
 import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
+import { formatMaintenance, isShuttingDown, MAINTENANCE, SHUTTING_DOWN } from '../../src/api/maintenance.js';
 import { isReady } from '../../src/api/readiness.js';
 import { COPIES, SKEIN_DRIVER, usableCopies } from '../../src/api/storage/claims.js';
 import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
@@ -12,13 +13,14 @@ import { rfc3339 } from '../../src/base/clock.js';
 import { silentLogger, type Logger } from '../../src/base/log.js';
 import { seededRandom } from '../../src/base/random.js';
 import { OUTDATED_MS } from '../../src/node/volumes/replicated/copy-tracker.js';
-import { finalSnapshotOf, isIncomplete } from '../../src/node/volumes/replicated/lease-plan.js';
+import { finalSnapshotOf, isIncomplete, VOLUME_RENEW_MS } from '../../src/node/volumes/replicated/lease-plan.js';
 import { MemoryClient } from '../../src/testing/memory-client.js';
 import { SimClock } from '../../src/testing/sim-clock.js';
 import { DiskImage, includes, written, type Content } from '../../src/testing/sim-snapshot-disk.js';
 import { SIM_VOLUME, VolumeMachine, type VolumeWorld } from '../../src/testing/sim-volume-machine.js';
 
 const NOT_READY_MS = 5_000;
+const SHUTDOWN_MS = 90_000;
 /** A copy of this age may be passed over for an older one: see `CopyTracker.least`. */
 const MAY_BE_LOST_MS = OUTDATED_MS + 15_000;
 
@@ -51,6 +53,8 @@ export class World implements VolumeWorld {
   private promises: Promised[] = [];
   private arrivals: { readonly content: Content; readonly atMs: number }[] = [];
   private readonly seenMs = new Map<string, number>();
+  /** The machines that shut down: when they said so, and when their pod has stopped. */
+  private readonly leaving = new Map<VolumeMachine, { readonly sinceMs: number; readonly stopsMs: number }>();
   private takenOverBy: string | undefined;
   private lastLease: Lease | undefined;
   private hasBeenSteady = false;
@@ -169,20 +173,53 @@ export class World implements VolumeWorld {
     this.deleted.delete(name);
   }
 
+  /** An orderly shutdown, with the waits of `src/shutdown/sequence.ts`. Its pod writes for `graceMs` more. */
+  shutDown(machine: VolumeMachine, graceMs: number): void {
+    const sinceMs = this.clock.monotonicMs();
+    this.leaving.set(machine, { sinceMs, stopsMs: sinceMs + graceMs });
+    this.note('shutdown', machine.label);
+    if (!this.hasMajority(machine)) return;
+    const mark = formatMaintenance({ reason: 'shutdown', until: this.clock.nowMs() + 600_000 });
+    const lastTransitionTime = rfc3339(this.clock.nowMs());
+    const status = { conditions: [{ type: 'Ready', status: 'False', message: SHUTTING_DOWN, lastTransitionTime }] };
+    void this.api.patch(NODES, '', machine.name, 'merge', { metadata: { annotations: { [MAINTENANCE]: mark } } });
+    void this.api.updateStatus(NODES, { metadata: { name: machine.name }, status });
+  }
+
+  private finishShutdowns(nowMs: number): void {
+    const holder = this.lease?.spec?.holderIdentity ?? '';
+    for (const [machine, { sinceMs, stopsMs }] of this.leaving) {
+      const isNeeded = isShuttingDown(this.node(holder)) || nowMs - sinceMs < 2 * VOLUME_RENEW_MS;
+      if (machine.wantsPod && nowMs < stopsMs) continue;
+      if (this.hasMajority(machine) && isNeeded && nowMs - sinceMs < SHUTDOWN_MS) continue;
+      const { volume } = machine.image;
+      if (volume && holder === machine.name) this.promise({ content: volume, why: 'was written before a shutdown' });
+      if (machine.agent?.replicator.undelivered().length) this.note('undelivered');
+      this.leaving.delete(machine);
+      machine.switchOff(true);
+    }
+  }
+
   private tick(): void {
     const nowMs = this.clock.monotonicMs();
+    this.finishShutdowns(nowMs);
     const connected = this.connected();
     for (const { name } of connected) this.seenMs.set(name, nowMs);
     if (this.isQuorate) {
       for (const name of this.peers) {
         const ready = nowMs - (this.seenMs.get(name) ?? 0) < NOT_READY_MS;
-        if (ready !== this.isReady(name)) this.setReady(name, ready);
+        const isLeaving = isShuttingDown(this.node(name));
+        // The condition of a shutdown stays until the machine is silent or has booted.
+        if (isLeaving && ready && !connected.some((one) => one.name === name && !this.leaving.has(one))) continue;
+        if (isLeaving || ready !== this.isReady(name)) this.setReady(name, ready);
       }
       const placed = this.schedule();
-      for (const one of connected) Object.assign(one, { wantsPod: one.name === placed, peers: this.peers });
+      for (const one of connected)
+        if (!this.leaving.has(one)) Object.assign(one, { wantsPod: one.name === placed, peers: this.peers });
     } else this.steadySinceMs = nowMs;
     const sinceMs = Math.max(this.writer?.runsSinceMs ?? nowMs, this.steadySinceMs);
     this.hasBeenSteady ||= nowMs - sinceMs > 8_000;
+    for (const [machine, { stopsMs }] of this.leaving) machine.wantsPod &&= nowMs < stopsMs;
     for (const machine of this.machines) machine.tick();
     this.checkWriters();
   }

@@ -23,6 +23,8 @@ describe('an orderly shutdown', function () {
   let records: Map<string, readonly string[]>;
   /** The holder of each volume's Lease. Simulated machines have no replicated volumes. */
   let holders: Map<string, string>;
+  let homes: readonly string[];
+  let undelivered: readonly string[];
 
   const list = <T>({ group, resource }: ResourceRef) =>
     (cluster.sim.leader ?? (cluster.sim.up[0] as SimPeer)).replica.list(group, resource) as unknown as readonly T[];
@@ -39,7 +41,7 @@ describe('an orderly shutdown', function () {
 
   async function open(peers: number): Promise<void> {
     cluster = new WholeCluster({ seed: 5, peers });
-    [records, holders] = [new Map(), new Map()];
+    [records, holders, homes, undelivered] = [new Map(), new Map(), [], []];
     const { sim } = cluster;
     await sim.found();
     await wait('the nodes are ready', () => sim.isMeshed() && sim.peers.every((peer) => isReady(nodeOf(peer))));
@@ -55,7 +57,7 @@ describe('an orderly shutdown', function () {
     await wait(`${name} is ready`, () => isReady(podNamed(name)));
   }
 
-  function shutdownOf(peer: SimPeer) {
+  function shutdownOf(peer: SimPeer, { asWorker = false } = {}) {
     const { id, life } = peer;
     assert.ok(life);
     const { client, membership, replica, node } = cluster.agentOf(peer);
@@ -65,7 +67,12 @@ describe('an orderly shutdown', function () {
         ...change,
       });
     const { roles } = createShutdown(life, { replica, mesh: { describe, transport: { self: { id: peer.peerId } } } });
-    const leases = { holders: () => holders, isHeld: (volume: string) => holders.get(volume) === id };
+    const leases = {
+      holders: () => holders,
+      isHeld: (volume: string) => holders.get(volume) === id,
+      homesOf: () => homes,
+      undelivered: () => undelivered,
+    };
     const record = {
       read: () => Promise.resolve(records.get(id)),
       write: (problems: readonly string[]) => Promise.resolve(void records.set(id, problems)),
@@ -73,7 +80,7 @@ describe('an orderly shutdown', function () {
     };
     return createNodeShutdown(
       { client, clock: life.clock, log: cluster.sim.logger(id) },
-      { ...node, roles, volumes: { leases, servesNfs: () => false } },
+      { ...node, roles: asWorker ? undefined : roles, volumes: { leases, servesNfs: () => false } },
       { nodeName: id, shutdownSeconds: BUDGET_S, dataDir: '/' },
       {
         record,
@@ -171,6 +178,27 @@ describe('an orderly shutdown', function () {
     await boot(...sim.peers);
     await wait('the replicas run again', () => ready().length === REPLICAS);
     assert.deepEqual(uids(), before);
+  });
+
+  it('keeps a worker with a copy up for the final copy, and reports volumes whose last writes no copy has', async () => {
+    await open(3);
+    const { sim } = cluster;
+    const [writer, copy, third] = sim.peers as [SimPeer, SimPeer, SimPeer];
+    holders.set('data', writer.id);
+    [homes, undelivered] = [[writer.id, copy.id], ['logs']];
+    const ended: string[] = [];
+    for (const peer of sim.peers) {
+      void shutdownOf(peer, { asWorker: peer !== writer })
+        .run()
+        .then(() => ended.push(peer.id));
+    }
+    await sim.clock.run(10_000);
+    assert.deepEqual(ended, [third.id]);
+    await wait('all have ended', () => ended.length === 3);
+    assert.deepEqual(records.get(writer.id), [
+      'these volumes were not handed over: data',
+      'no other machine has the last writes of these volumes: logs',
+    ]);
   });
 
   it('does not wait for its volumes without a majority', async () => {

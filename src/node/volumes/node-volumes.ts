@@ -46,6 +46,10 @@ export interface NodeVolumes {
     holders(): ReadonlyMap<string, string>;
     /** Whether this node may still write to the volume, and has therefore not been fenced. */
     isHeld(volume: string): boolean;
+    /** The nodes that have the volume or a copy of it. */
+    homesOf(volume: string): readonly string[];
+    /** The volumes that this node has released, and whose final copy no other machine has received. */
+    undelivered(): readonly string[];
   };
   /** Whether this node runs an NFS server for any volume. */
   readonly servesNfs: () => boolean;
@@ -140,7 +144,12 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       volumes,
     ],
     data: { ...known, stateOf: (volume) => stateOf(replicated, dataDir, volume) },
-    leases: { holders: () => replicated.holders(), isHeld: (volume) => replicated.leases.holding().has(volume) },
+    leases: {
+      holders: () => replicated.holders(),
+      isHeld: (volume) => replicated.leases.holding().has(volume),
+      homesOf: (name) => replicated.homesOf(name),
+      undelivered: () => replicated.replicator.undelivered(),
+    },
     servesNfs: nfs.isServing,
     use: (namespace, claim) => usage.of(namespace, claim),
     importFiles: lazyImporter(known, replicated),

@@ -3,6 +3,7 @@ import type { Node } from '../../../api/types/core-v1.js';
 import { zoneOf } from '../../../api/node-lans.js';
 import { isReady, readyCondition } from '../../../api/readiness.js';
 import { takesVolumeCopies } from '../../../api/workers/nodes.js';
+import { receivesCopies } from './departures.js';
 
 export interface CopyPlan {
   /** Machines to send to now: all that live, and new ones in place of those given up. */
@@ -52,11 +53,11 @@ export function planCopies(
   const byName = new Map(nodes.map((node) => [node.metadata.name ?? '', node]));
   // A worker that the volume's pod has left gets nothing that is written afterwards.
   const others = homes.filter((home) => home !== self && byName.has(home) && takesVolumeCopies(byName.get(home)));
-  const living = others.filter((home) => isReady(byName.get(home)));
+  const living = others.filter((home) => receivesCopies(byName.get(home)));
   const givenUp = others.filter(
     (home) =>
       refusals.lasting.includes(home) ||
-      isNotReadyFor(byName.get(home), REPLACE_MS, nowMs) ||
+      isAwayFor(byName.get(home), REPLACE_MS, nowMs) ||
       (isUrgent && (!living.includes(home) || refusals.all.includes(home))),
   );
   const kept = others.filter((home) => !givenUp.includes(home));
@@ -97,6 +98,10 @@ export const lastCopiesAfter = (plan: CopyPlan, reached: readonly string[]): str
 /** Whether a machine has not been ready for this long, in milliseconds. */
 export const isNotReadyFor = (node: Node | undefined, ms: number, nowMs: number): boolean =>
   !isReady(node) && awayMs(node, nowMs) >= ms;
+
+/** The same, except for a machine that still receives copies while it shuts down. */
+export const isAwayFor = (node: Node | undefined, ms: number, nowMs: number): boolean =>
+  !receivesCopies(node) && awayMs(node, nowMs) >= ms;
 
 function awayMs(node: Node | undefined, nowMs: number): number {
   const since = readyCondition(node)?.lastTransitionTime;

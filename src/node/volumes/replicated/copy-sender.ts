@@ -8,7 +8,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
 import type { CopyTracker } from './copy-tracker.js';
-import { isNotReadyFor } from './copy-plan.js';
+import { isAwayFor } from './copy-plan.js';
 import { TRANSFER_MS } from '../subvolumes/pace.js';
 import { commonNumber, compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { SnapshotStore } from './replica-disk.js';
@@ -69,7 +69,7 @@ export class CopySender {
   giveUpWhoIsAway(): void {
     const { nodes, clock } = this.deps;
     for (const { target, abort } of this.sending) {
-      if (isNotReadyFor(nodes.get('', target), GIVE_UP_MS, clock.nowMs()))
+      if (isAwayFor(nodes.get('', target), GIVE_UP_MS, clock.nowMs()))
         abort.abort(new Error(`node ${target} is not ready`));
     }
   }

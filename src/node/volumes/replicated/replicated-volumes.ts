@@ -152,6 +152,11 @@ export class ReplicatedVolumes implements Receiver {
     return holders;
   }
 
+  homesOf(name: string): readonly string[] {
+    const volume = this.deps.volumes.get('', name);
+    return volume ? nodesOfVolume(volume) : [];
+  }
+
   leaseOf(volume: string): Lease | undefined {
     return this.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
   }

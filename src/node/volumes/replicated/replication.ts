@@ -13,6 +13,7 @@ import type { EventRecorder } from '../../../client/event-recorder.js';
 import { Informer } from '../../../client/informer.js';
 import { warnClaim } from './claim-events.js';
 import type { WriterGuard } from '../../../host/writer-guard.js';
+import { mayBeCutShort } from './departures.js';
 import type { OnDisk } from './held-lease.js';
 import { LEASE_NAMESPACE } from './lease-plan.js';
 import { LocalReplica } from './local-replica.js';
@@ -43,7 +44,7 @@ export interface Replication {
   readonly informer: Informer<Lease>;
   readonly leases: WriteLeases;
   readonly replica: LocalReplica;
-  readonly replicator: Pick<Replicator, 'copyNow'>;
+  readonly replicator: Pick<Replicator, 'copyNow' | 'undelivered'>;
 }
 
 /** Whether the volume belongs to a CSI driver, whose data all machines reach. */
@@ -82,6 +83,10 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
       ownerOf: (volume) => {
         const { name = '', uid } = volumes.get('', volume)?.metadata ?? {};
         return uid === undefined ? undefined : { apiVersion: 'v1', kind: 'PersistentVolume', name, uid };
+      },
+      mayBeCutShort: (name) => {
+        const volume = volumes.get('', name);
+        return volume !== undefined && mayBeCutShort(deps, node, volume);
       },
       isGone,
       // A worker does not know the registered peers.

@@ -9,7 +9,7 @@ import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
-import { isOffOnPurpose } from '../../../api/maintenance.js';
+import { isShuttingDown } from '../../../api/maintenance.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
@@ -19,12 +19,13 @@ import type { Lister } from '../../../client/informer.js';
 import { CopyTracker } from './copy-tracker.js';
 import { copiesAfter, lastCopiesAfter, planCopies, type CopyPlan } from './copy-plan.js';
 import { CopySender, type CopySenderDeps } from './copy-sender.js';
+import { mayBeCutShort, type DepartureDeps } from './departures.js';
 import { mostBehindMs, type LastCopy } from './lag.js';
 import { compareNumbers, newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { SnapshotStore } from './replica-disk.js';
 import type { WriteLeases } from './write-leases.js';
 
-export interface ReplicatorDeps extends CopySenderDeps {
+export interface ReplicatorDeps extends CopySenderDeps, Pick<DepartureDeps, 'registeredPeers'> {
   readonly client: Client;
   readonly metrics: Metrics;
   readonly volumes: Lister<PersistentVolume>;
@@ -97,6 +98,8 @@ export class Replicator implements Service {
   readonly name = 'volumes/replicator';
   private readonly progress = new Map<string, Progress>();
   private readonly deliveries = new Map<string, Delivery>();
+  /** The final snapshots that had reached none of their volume's other machines when it was released. */
+  private readonly unsent = new Map<string, SnapshotNumber>();
   private readonly abort = new AbortController();
   private cancel: Cancel | undefined;
   private ticking = false;
@@ -137,6 +140,15 @@ export class Replicator implements Service {
     return () => this.copyState(name, sinceMs);
   }
 
+  /** The volumes that this node has released, and whose final copy no other machine has received. */
+  undelivered(): string[] {
+    const returned = this.deps.leases.returned();
+    return [...this.unsent].flatMap(([name, number]) => {
+      const final = returned.get(name);
+      return final && compareNumbers(final, number) === 0 ? [name] : [];
+    });
+  }
+
   private copyState(name: string, sinceMs: number): CopyState {
     const [state, volume] = [this.progress.get(name), this.deps.volumes.get('', name)];
     if (!state || !volume) return 'pending';
@@ -173,7 +185,7 @@ export class Replicator implements Service {
         const state = this.stateOf(name, now);
         this.show(volume, state, now);
         void this.tell(volume, state, now);
-        const least = this.areCopiesOff(volume)
+        const least = mayBeCutShort(this.deps, this.node, volume)
           ? { term: term + 1, count: 0 }
           : state.tracker.least(term, settingsOf(volume).syncMs, now);
         if (least) this.deps.leases.demand(name, least);
@@ -190,17 +202,18 @@ export class Replicator implements Service {
   }
 
   /**
-   * Copies on machines that were shut down count as outdated at once. If the whole cluster goes down, this node loses
-   * the majority before it can say so, and those machines must not take over when they are the first to boot.
+   * One of these machines must have the final copy. Those that are slower, unavailable or without a copy so far get it
+   * later, unless this machine shuts down.
    */
-  private areCopiesOff(volume: PersistentVolume): boolean {
-    const { clock, nodes } = this.deps;
-    const others = nodesOfVolume(volume).filter((home) => home !== this.node);
-    return others.length > 0 && others.every((home) => isOffOnPurpose(nodes.get('', home), clock.nowMs()));
+  private awaited({ targets, kept }: CopyPlan, tracker: CopyTracker): string[] {
+    if (!isShuttingDown(this.deps.nodes.get('', this.node))) return targets.filter((target) => kept.includes(target));
+    const { lasting } = tracker.refusals(this.deps.clock.monotonicMs());
+    return targets.filter((target) => !lasting.includes(target));
   }
 
   private deliverAll(): void {
     const returned = this.deps.leases.returned();
+    for (const name of this.unsent.keys()) if (!this.deps.volumes.get('', name)) this.unsent.delete(name);
     for (const name of this.deliveries.keys()) if (!returned.has(name)) this.deliveries.delete(name);
     const now = this.deps.clock.monotonicMs();
     for (const [name, number] of returned) {
@@ -236,6 +249,7 @@ export class Replicator implements Service {
       const isCopy = missing.length > 0 && !(await this.deps.isHere(name));
       const shipment = { volume: name, number, isNew: false, isCopy, isAnyWaiting: () => waiting().length > 0 };
       const { reached } = await this.sender.send(shipment, missing, tracker);
+      if (having().length > 0) this.unsent.delete(name);
       if (reached.length < missing.length) delivery.nextMs = clock.monotonicMs() + REDELIVER_MS;
       const isNews = missing.length > 0 || having().length !== delivery.noted;
       if (!isNews || !this.deps.leases.returned().has(name)) return;
@@ -301,9 +315,7 @@ export class Replicator implements Service {
     try {
       if (deletionTimestamp && leaving) return await this.deps.leases.release(name, undefined, leaving.grants);
       const plan = this.plan(volume, tracker);
-      // One of these machines must have the final copy. Those that are slower, unavailable or without a copy so far get
-      // it later.
-      const awaited = plan.targets.filter((target) => plan.kept.includes(target));
+      const awaited = this.awaited(plan, tracker);
       const targets = this.sender.free(name, leaving ? awaited : plan.targets, tracker);
       if (targets.length === 0 && (!leaving || awaited.length > 0)) {
         // The first machine that is back gets its copy at once.
@@ -351,8 +363,9 @@ export class Replicator implements Service {
       // Where the copies are is for the next holder to say.
       if (!isRecorded || !this.deps.leases.holding().has(name)) return;
       await this.noteHomes(volume, others, leaving || reached.length > 0 ? reached : following);
-      if (leaving && (reached.length > 0 || awaited.length === 0))
-        await this.deps.leases.release(name, number, leaving.grants);
+      if (!leaving || (reached.length === 0 && awaited.length > 0)) return;
+      if (reached.length === 0 && others.length > 0) this.unsent.set(name, number);
+      await this.deps.leases.release(name, number, leaving.grants);
     } catch (error) {
       log.warn('failed to replicate a volume', { volume: name, error: errorText(error) });
     }

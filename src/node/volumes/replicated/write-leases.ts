@@ -38,6 +38,8 @@ export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps {
   readonly isGone: (node: string) => boolean;
   /** Whether no registered peer has that name. False where that is not known. */
   readonly isRemoved: (node: string) => boolean;
+  /** Whether a shutdown may keep this node from sending what it writes to the volume. */
+  readonly mayBeCutShort?: (volume: string) => boolean;
   /** Clears away the volume itself, so that it can be made from this snapshot. */
   readonly discard: (volume: string, from: SnapshotNumber) => Promise<void>;
   /** Makes the volume from a snapshot. */
@@ -209,7 +211,9 @@ export class WriteLeases implements Service {
     // concurrently with this write.
     await this.held.get(volume)?.end(lease);
     const askedMs = this.deps.clock.monotonicMs();
-    const written = await this.writer.hold(volume, lease, { term, lineage, least, isUnfenced: false });
+    // This write may be the last one that finds a majority.
+    const demanded = !local.isShared && this.deps.mayBeCutShort?.(volume) ? { term: term + 1, count: 0 } : least;
+    const written = await this.writer.hold(volume, lease, { term, lineage, least: demanded, isUnfenced: false });
     if (written) await this.track(volume, written).taken(askedMs, local.isShared === true);
     const last = lastHolderOf(lease) ?? this.node;
     if (written && last !== this.node && least?.term === term) this.deps.onFailedOver?.(volume, last);
