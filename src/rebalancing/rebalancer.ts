@@ -24,6 +24,8 @@ import { workloadsOf, type Workload } from './workloads.js';
 const SURVEY_MS = 30_000;
 /** The interval at which a move is checked, in milliseconds. */
 const FOLLOW_MS = 2_000;
+/** One move holds up the others for at most this long, in milliseconds. No move that began here takes longer. */
+const TURN_MS = 12 * 60_000;
 /** How many workloads the scheduler is asked about in one search. */
 const MAX_QUESTIONS = 100;
 /** How many pods or workloads are read before the event loop gets a turn. */
@@ -45,16 +47,26 @@ export interface RebalancerView {
 export class Rebalancer {
   private readonly moves: Moves;
   private readonly settled = new SettledNodes();
-  /** When each uneven workload was last considered, by the uid of its ReplicaSet and the monotonic clock. */
+  /** When each workload was last considered, by the uid of its ReplicaSet and the monotonic clock. */
   private askedMs = new Map<string | undefined, number>();
   private targets: ReadonlySet<string> = new Set();
   private surveyAtMs = 0;
+  /**
+   * The pods whose moves hold up the others: the last one created here, or those found at first. A user can mark any
+   * pod as moving, and must not stop rebalancing with that.
+   */
+  private turn: { readonly keys: ReadonlySet<string>; readonly untilMs: number };
 
   constructor(
     private readonly deps: Pick<SharedDeps, 'client' | 'clock' | 'log' | 'majority' | 'events'>,
     private readonly view: RebalancerView,
   ) {
     this.moves = new Moves(deps);
+    this.turn = this.turnOf(view.starting);
+  }
+
+  private turnOf(keys: Iterable<string>) {
+    return { keys: new Set(keys), untilMs: this.deps.clock.monotonicMs() + TURN_MS };
   }
 
   /** Does what is due, and returns the milliseconds until the next call. */
@@ -81,7 +93,7 @@ export class Rebalancer {
     return isOn() ? pauseOf(nodes.list(), absentPeers(), this.deps.clock.nowMs()) : 'rebalancing was switched off';
   }
 
-  /** Takes the next step of every move, and returns whether there was one. A failed step holds up no other. */
+  /** Takes the next step of every move, and returns whether one has the turn. A failed step holds up no other. */
   private async followAll(): Promise<boolean> {
     const { pods, nodes, starting } = this.view;
     let isMoving = false;
@@ -96,7 +108,8 @@ export class Rebalancer {
         pause ?? (isAvailable(nodes.get('', node)) ? undefined : `the node ${node} is not available`);
       const progress = { pod, mark, workload: this.workloadOf(pod), interruption, nowMs: this.deps.clock.nowMs() };
       const step = nextStep(progress);
-      isMoving ||= step.type !== 'release' && step.type !== 'delete';
+      const hasTurn = this.turn.keys.has(key) && this.deps.clock.monotonicMs() < this.turn.untilMs;
+      isMoving ||= hasTurn && step.type !== 'release' && step.type !== 'delete';
       if (step.type === 'finish') this.askedMs.delete(progress.workload?.replicaSet.metadata.uid);
       await this.moves
         .take(step, progress)
@@ -143,7 +156,9 @@ export class Rebalancer {
       const move = uneven && planMove(uneven, scheduler);
       if (!move || !isAvailable(nodes.get('', move.to)) || this.pause() !== undefined) continue;
       const created = await this.moves.begin(move, scheduler);
-      if (created) return this.deps.log.info('moving a pod', { pod: keyOf(move.pod), to: move.to });
+      if (!created) continue;
+      this.turn = this.turnOf([keyOf(created)]);
+      return this.deps.log.info('moving a pod', { pod: keyOf(move.pod), to: move.to });
     }
   }
 
@@ -164,7 +179,8 @@ export class Rebalancer {
       if (one && one.movable.length > 0) uneven.push(one);
     }
     const uidOf = ({ workload }: Uneven) => workload.replicaSet.metadata.uid;
-    const uids = new Set(uneven.map(uidOf));
+    // A workload that rests keeps its place at the end of the line.
+    const uids = new Set(workloads.map(({ replicaSet }) => replicaSet.metadata.uid));
     this.askedMs = new Map([...this.askedMs].filter(([uid]) => uids.has(uid)));
     const askedMs = (one: Uneven) => this.askedMs.get(uidOf(one)) ?? -SETTLE_MS;
     return uneven

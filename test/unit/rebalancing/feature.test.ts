@@ -3,7 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadConfig } from '../../../src/agent/config.js';
-import type { KubeObject } from '../../../src/api/object.js';
+import { ApiError } from '../../../src/api/errors.js';
+import { controllerOf, type KubeObject } from '../../../src/api/object.js';
 import { formatMove, isSwitchedOn, MOVE, switchConfigMap } from '../../../src/api/rebalancing.js';
 import { CONFIGMAPS, NODES, PODS, REPLICASETS } from '../../../src/api/resource.js';
 import type { ReplicaSet } from '../../../src/api/types/apps-v1.js';
@@ -15,7 +16,7 @@ import { podOf, replicaSetController } from '../../../src/control/controllers/re
 import { enrol } from '../../../src/joining/enrolment.js';
 import { writeFoundingFacts } from '../../../src/joining/founding-file.js';
 import { firstSetting } from '../../../src/rebalancing/first-setting.js';
-import { Rebalancer } from '../../../src/rebalancing/rebalancer.js';
+import { Rebalancer, type RebalancerView } from '../../../src/rebalancing/rebalancer.js';
 import { rebalancingController } from '../../../src/rebalancing/starter.js';
 import { rebalancingStatus } from '../../../src/rebalancing/status.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
@@ -64,6 +65,48 @@ describe('rebalancing among the controllers', () => {
     await h.clock.advance(1_000);
     assert.equal(active(), 2);
   });
+
+  for (const [when, delayMs] of [
+    ['before', 0],
+    ['after', 60_000],
+  ] as const) {
+    it(`is not held up by a user who marks a pod as moving ${when} it starts, and renews the mark`, async () => {
+      const [web, evil] = [workload('web', ['a', 'a']), workload('evil', ['a', 'b'])];
+      const lister = <T extends KubeObject>(list: () => T[]) => ({
+        list,
+        get: (_: string, name: string) => list().find(({ metadata }) => metadata.name === name),
+        byIndex: (_: unknown, uid: string) => list().filter((one) => controllerOf(one)?.uid === uid),
+      });
+      const forged = () => {
+        const mark = formatMove({ phase: 'starting', replaces: 'evil-0', until: h.clock.nowMs() + 600_000 });
+        const metadata = { ...evil.pods[0]?.metadata, name: 'extra', uid: 'extra', annotations: { [MOVE]: mark } };
+        return { ...evil.pods[0], metadata, status: { phase: 'Running' } };
+      };
+      const starting = new Set(delayMs === 0 ? ['default/extra'] : []);
+      const view = {
+        nodes: lister(() => [readyNode('a'), readyNode('b')]),
+        pods: lister(() => [...web.pods, ...evil.pods, forged()]),
+        replicaSets: lister(() => [web.replicaSet, evil.replicaSet]),
+        deployments: lister(() => [web.deployment, evil.deployment]),
+        namespaces: lister(() => []),
+        policies: lister(() => []),
+        starting,
+        isOn: () => true,
+        absentPeers: () => [],
+      };
+      const asked: string[] = [];
+      const createSubresource = (_: unknown, __: string, name: string) =>
+        Promise.reject((asked.push(name), new ApiError(429, 'TooManyRequests', 'the budget')));
+      await h.clock.step(NOW - h.clock.nowMs());
+      const deps = { ...h, client: { createSubresource } as unknown as Harness['client'] };
+      const rebalancer = new Rebalancer(deps, view as unknown as RebalancerView);
+      for (let passedMs = 0; passedMs < (delayMs === 0 ? 13 : 6) * 60_000; passedMs += 30_000) {
+        if (passedMs === delayMs) starting.add('default/extra');
+        await Promise.all([rebalancer.run(new AbortController().signal), h.clock.advance(30_000)]);
+      }
+      assert.match(asked.join(), /^web-\d$/);
+    });
+  }
 
   it("is not switched on over an administrator's choice", async () => {
     let isDone = false;
