@@ -1,10 +1,12 @@
 /** Volumes on whole agents that are killed at any step of making, using and deleting them: each claim has its data, and none is left over. */
 import assert from 'node:assert/strict';
-import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STATEFULSETS } from '../../src/api/resource.js';
+import { LEASES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STATEFULSETS } from '../../src/api/resource.js';
 import type { KubeObject } from '../../src/api/object.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../src/api/types/core-v1.js';
 import { seededRandom } from '../../src/base/random.js';
-import { nodesOfVolume } from '../../src/api/storage/claims.js';
+import type { Lease } from '../../src/api/types/coordination-v1.js';
+import { isReady } from '../../src/api/readiness.js';
+import { ANNOTATION, annotationOf, nodesOfVolume } from '../../src/api/storage/claims.js';
 import { WholeCluster } from '../../src/testing/sim-agent.js';
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
 
@@ -36,6 +38,35 @@ const set = {
 
 describe('volumes on whole agents', function () {
   this.timeout(300_000);
+
+  it('are made elsewhere within half a minute when the selected machine dies first, and stay there', async () => {
+    const cluster = new WholeCluster({ seed: 1, peers: 3 });
+    const { sim } = cluster;
+    const list = <T>({ group, resource }: { group: string; resource: string }) =>
+      (sim.leader ?? (sim.up[0] as SimPeer)).replica.list(group, resource) as unknown as readonly T[];
+    const homes = () => list<PersistentVolume>(PERSISTENTVOLUMES).flatMap((volume) => nodesOfVolume(volume));
+    const areReady = () => list<Pod>(PODS).filter(isReady).length === REPLICAS;
+    try {
+      await sim.found();
+      await sim.clock.run(() => sim.isMeshed(), { what: 'a mesh' });
+      await sim.clock.run(5_000);
+      // A scheduler that takes over would select again anyway.
+      const scheduler = list<Lease>(LEASES).find(({ metadata }) => metadata.name === 'skein-scheduler');
+      const victim = sim.peers.find(({ id }) => id !== scheduler?.spec?.holderIdentity) as SimPeer;
+      const isSelected = () =>
+        list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS).some((claim) => annotationOf(claim, ANNOTATION.selectedNode) === victim.id);
+      await sim.until(cluster.clientOf(victim).create(STATEFULSETS, set));
+      await sim.clock.run(isSelected, { what: 'the machine is selected' });
+      await cluster.losePower(victim);
+      await sim.clock.run(areReady, { limitMs: 30_000, what: 'all members are ready' });
+      const before = homes();
+      await sim.until(victim.start());
+      await sim.clock.run(15_000);
+      assert.deepEqual([homes(), before.length, before.includes(victim.id), areReady()], [before, REPLICAS, false, true]);
+    } finally {
+      for (const peer of sim.peers) peer.crash();
+    }
+  });
 
   for (const seed of SEEDS) {
     it(`are there once for each claim, and gone with it, whoever is killed when (seed ${seed})`, async () => {

@@ -27,7 +27,7 @@ import { ClusterState } from './cluster-state.js';
 import { DynamicResources } from './devices/dynamic-resources.js';
 import { filtersWith } from './filters/default-filters.js';
 import { podAffinity } from './filters/pod-affinity.js';
-import { reachable } from './filters/reachable.js';
+import { isLost, reachable } from './filters/reachable.js';
 import { volumeBinding } from './filters/volume-binding.js';
 import { volumeLimits } from './filters/volume-limits.js';
 import { volumeRestrictions } from './filters/volume-restrictions.js';
@@ -116,12 +116,14 @@ class Scheduler implements Service {
     this.volumes = new VolumeView(deps);
     this.devices = new DynamicResources(deps);
     const isAlive = (name: string) => this.state.node(name) !== undefined && !deps.unreachable?.().has(name);
-    this.volumeBinder = new VolumeBinder(deps, this.volumes, isAlive, options.volumeTimeoutMs);
+    const isGivenUp = (name: string) => isLost(this.state.node(name)) && deps.hasMajority?.() !== false;
+    const mayProvision = (name: string) => isAlive(name) && !isGivenUp(name);
+    this.volumeBinder = new VolumeBinder(deps, this.volumes, { mayProvision, isGivenUp }, options.volumeTimeoutMs);
     const ordinary = filtersWith(
       nodeKind({ ...this.informers, volumes: this.volumes }),
       volumeRestrictions(this.volumes),
       volumeLimits(this.volumes),
-      volumeBinding(this.volumes, isAlive),
+      volumeBinding(this.volumes, isAlive, mayProvision),
     ).concat(this.devices.filter);
     const filters = deps.unreachable ? [reachable(deps.unreachable), ...ordinary] : ordinary;
     this.queue = new SchedulingQueue(deps.clock, filters, options);

@@ -11,7 +11,11 @@ const LACKS = {
   room: refuse('node(s) did not have enough free storage', false),
 };
 
-export const volumeBinding = (view: VolumeLister, isAlive: (node: string) => boolean): Filter => ({
+export const volumeBinding = (
+  view: VolumeLister,
+  isAlive: (node: string) => boolean,
+  mayProvision: (node: string) => boolean,
+): Filter => ({
   name: 'VolumeBinding',
   helpedBy: ['node-changed', 'volume-changed', 'pod-removed'],
   prepare({ pod, namespace }, state) {
@@ -38,7 +42,7 @@ export const volumeBinding = (view: VolumeLister, isAlive: (node: string) => boo
       check: (node) => {
         if (reaches && !reaches(node)) return ELSEWHERE;
         if (beside && !beside.has(node.name)) return IN_USE;
-        const offer = open.length > 0 && offerOf(open, node, view, isAlive);
+        const offer = open.length > 0 && offerOf(open, node, view, mayProvision);
         return typeof offer === 'string' ? LACKS[offer] : OK;
       },
     };

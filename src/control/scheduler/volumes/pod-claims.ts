@@ -23,6 +23,7 @@ import {
   willBeSharedOverNfs,
 } from '../../../api/storage/claims.js';
 import { findMatchingVolume } from '../../../api/storage/match.js';
+import { trashIdOf } from '../../../api/storage/trash.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { VolumeLister } from './volume-view.js';
@@ -80,13 +81,13 @@ export interface VolumeOffer {
 
 /**
  * Or what the node lacks for one of them.
- * @param isAlive whether a node that was selected for a claim may still make its volume.
+ * @param mayProvision whether a node that was selected for a claim may still make its volume.
  */
 export function offerOf(
   open: readonly PersistentVolumeClaim[],
   node: SelectableNode,
   view: VolumeLister,
-  isAlive: (node: string) => boolean,
+  mayProvision: (node: string) => boolean,
 ): VolumeOffer | 'volume' | 'room' {
   const matched: { claim: PersistentVolumeClaim; volume: PersistentVolume }[] = [];
   const toMake: PersistentVolumeClaim[] = [];
@@ -94,7 +95,9 @@ export function offerOf(
   const place = { name: node.name, labels: node.labels };
   for (const claim of open) {
     const selected = annotationOf(claim, ANNOTATION.selectedNode);
-    if (selected !== undefined && selected !== node.name && isAlive(selected)) return 'volume';
+    const isElsewhere = selected !== undefined && selected !== node.name;
+    // Only the selected node has the data of a claim that is restored from the trash.
+    if (isElsewhere && (mayProvision(selected) || trashIdOf(claim) !== undefined)) return 'volume';
     const volume =
       selected === undefined ? findMatchingVolume(claim, view.volumes.list(), { node: place, taken }) : undefined;
     if (volume) {

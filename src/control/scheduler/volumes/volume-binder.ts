@@ -4,6 +4,11 @@
  * (upstream's Reserve and PreBind).
  *
  * What was reserved is free again when it fails; a provisioner refuses a node by taking the annotation away.
+ *
+ * The wait also ends when the node is given up, so that another can be selected. If the first node provisions after
+ * all, both create a PersistentVolume of the same name, so only one exists: the pod follows it, and the other node
+ * removes its empty volume. A node that is only cut off may provision on its own side, which leaves the merge with two
+ * volumes for one claim (ADR 49). A minority therefore goes on waiting.
  */
 import type { Clock } from '../../../base/clock.js';
 import { isConflict } from '../../../api/errors.js';
@@ -18,6 +23,15 @@ import type { VolumeView } from './volume-view.js';
 
 /** A scheduler that has lost its role gets a conflict for every write, without any wait in between. */
 const SELECT_TRIES = 5;
+/** The interval at which a waiting pod's node is checked, in milliseconds. */
+const NODE_CHECK_MS = 1_000;
+
+export interface NodeStanding {
+  /** Whether a claim for which the node is selected must keep it. */
+  readonly mayProvision: (node: string) => boolean;
+  /** Whether a majority has given the node up. That takes longer than a restart of its agent. */
+  readonly isGivenUp: (node: string) => boolean;
+}
 
 /** A pod's volumes on the way. */
 export interface Reservation {
@@ -29,7 +43,7 @@ export class VolumeBinder {
   constructor(
     private readonly deps: { readonly client: Client; readonly clock: Clock },
     private readonly view: VolumeView,
-    private readonly isAlive: (node: string) => boolean,
+    private readonly nodes: NodeStanding,
     /** How long volumes may take to be bound, in milliseconds. */
     private readonly timeoutMs: number,
   ) {}
@@ -41,7 +55,7 @@ export class VolumeBinder {
   reserve(pod: Pod, node: SelectableNode): Reservation | undefined {
     const claims = readPodClaims(pod, this.view);
     if (!claims || 'barred' in claims || claims.open.length === 0) return undefined;
-    const offer = offerOf(claims.open, node, this.view, this.isAlive);
+    const offer = offerOf(claims.open, node, this.view, this.nodes.mayProvision);
     if (typeof offer === 'string') return { bind: () => Promise.reject(new Error('the volumes of the pod are taken')) };
     const names = offer.matched.map(({ volume }) => volume.metadata.name ?? '');
     for (const name of names) this.view.taken.add(name);
@@ -106,7 +120,12 @@ export class VolumeBinder {
     signal: AbortSignal,
   ): Promise<void> {
     const timeoutMessage = 'binding volumes: context deadline exceeded';
-    const wait = { clock: this.deps.clock, view: this.view, signal, timeoutMs: this.timeoutMs, timeoutMessage };
+    const { clock } = this.deps;
+    const onChange = (listener: () => void) => {
+      const ends = [this.view.onChange(listener), clock.interval(NODE_CHECK_MS, listener)];
+      return () => ends.forEach((end) => end());
+    };
+    const wait = { clock, view: { onChange }, signal, timeoutMs: this.timeoutMs, timeoutMessage };
     return untilAll(wait, 'bound', () => open.map((claim) => this.stateOf(claim, node, selected)));
   }
 
@@ -130,6 +149,6 @@ export class VolumeBinder {
     if (isShown && annotationOf(current, ANNOTATION.selectedNode) !== node.name) {
       return new Error(`binding volumes: provisioning failed for PVC "${name}"`);
     }
-    return 'open';
+    return this.nodes.isGivenUp(node.name) ? new Error(`binding volumes: node "${node.name}" is lost`) : 'open';
   }
 }

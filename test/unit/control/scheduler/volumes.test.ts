@@ -17,6 +17,7 @@ import {
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../../src/api/types/core-v1.js';
 import type { CSIDriver, CSINode, CSIStorageCapacity, StorageClass } from '../../../../src/api/types/storage-v1.js';
 import { createScheduler } from '../../../../src/control/scheduler/scheduler.js';
+import { ManualClock } from '../../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../../src/testing/memory-client.js';
 import { claim, onNode, podWith, refersTo, storageClass, volume } from '../../api/storage/objects.js';
 import { node } from './objects.js';
@@ -220,6 +221,74 @@ describe('the scheduler and volumes', () => {
     assert.ok(present);
     await client.update(PERSISTENTVOLUMECLAIMS, { ...present, metadata: { ...present.metadata, annotations: {} } });
     await until('selected again', () => claimNamed('data')?.metadata.annotations?.[SELECTED] !== undefined);
+  });
+
+  describe('with a selected node that is lost before it has provisioned', () => {
+    const selected = () => claimNamed('data')?.metadata.annotations?.[SELECTED];
+    const other = (name: string) => (name === 'a' ? 'b' : 'a');
+    const taint = (name: string, ...effects: string[]) =>
+      client.patch(NODES, '', name, 'merge', {
+        spec: { taints: effects.map((effect) => ({ key: 'node.kubernetes.io/unreachable', effect })) },
+      });
+    const provisionOn = (name: string) => {
+      client.seed<PersistentVolume>(PERSISTENTVOLUMES, volume('v', '1Gi', { ...refersTo('data'), ...onNode(name) }));
+      return bind('data', 'v');
+    };
+    let clock: ManualClock;
+    let hasMajority: boolean;
+    beforeEach(async () => {
+      await scheduler.stop();
+      [clock, hasMajority] = [new ManualClock(), true];
+      scheduler = createScheduler({ ...deps, clock, client, hasMajority: () => hasMajority });
+      await scheduler.start();
+    });
+    async function begin(spec: PersistentVolumeClaim['spec'] = {}): Promise<string> {
+      client.seed<PersistentVolumeClaim>(
+        PERSISTENTVOLUMECLAIMS,
+        claim('data', '1Gi', { storageClassName: 'local', ...spec }),
+      );
+      client.seed<Pod>(PODS, podWith('web', 'data'));
+      await clock.advance(1_000);
+      return selected() ?? assert.fail('no node is selected');
+    }
+
+    it("selects another once that node's pods are evicted and a majority is held", async () => {
+      const first = await begin();
+      await taint(first, 'NoSchedule');
+      await clock.advance(60_000);
+      hasMajority = false;
+      await taint(first, 'NoSchedule', 'NoExecute');
+      await clock.advance(60_000);
+      assert.equal(selected(), first);
+      hasMajority = true;
+      await clock.advance(3_000);
+      assert.equal(selected(), other(first));
+      await provisionOn(other(first));
+      await clock.advance(1_000);
+      assert.equal(nodeOf('web'), other(first));
+    });
+
+    it('follows the volume if the first node returns and provisions it after all', async () => {
+      const first = await begin();
+      await taint(first, 'NoSchedule', 'NoExecute');
+      await clock.advance(3_000);
+      assert.equal(selected(), other(first));
+      await taint(first);
+      await provisionOn(first);
+      await clock.advance(5_000);
+      assert.equal(nodeOf('web'), first);
+    });
+
+    it('keeps the node of a claim that is restored from its trash', async () => {
+      const first = await begin({ dataSourceRef: { apiGroup: 'volumes.skein.dev', kind: 'TrashEntry', name: 'x' } });
+      await taint(first, 'NoSchedule', 'NoExecute');
+      await clock.advance(60_000);
+      assert.equal(selected(), first);
+      await taint(first);
+      await provisionOn(first);
+      await clock.advance(15_000);
+      assert.equal(nodeOf('web'), first);
+    });
   });
 
   it('gives two pods at once two volumes, each where its volume is', async () => {
