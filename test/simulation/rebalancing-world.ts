@@ -174,7 +174,9 @@ async function restart(world: RebalancingWorld, peer: SimPeer, down: (peer: SimP
 async function isolate(world: RebalancingWorld, peer: SimPeer): Promise<void> {
   const { network, peers } = world.sim;
   network.partition([[peer.id], peers.filter((other) => other !== peer).map(({ id }) => id)]);
-  await world.run(2_000 + world.random.int(60_000));
+  // The cut ends before the node's pods are evicted, or after they are replaced. If it ended in between, the evicted pods
+  // would stop before their replacements run, with or without a move.
+  await world.run(world.random.int(3) === 0 ? 500 + world.random.int(3_000) : 10_000 + world.random.int(50_000));
   network.heal();
 }
 
