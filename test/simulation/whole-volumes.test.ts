@@ -54,7 +54,9 @@ describe('volumes on whole agents', function () {
       const scheduler = list<Lease>(LEASES).find(({ metadata }) => metadata.name === 'skein-scheduler');
       const victim = sim.peers.find(({ id }) => id !== scheduler?.spec?.holderIdentity) as SimPeer;
       const isSelected = () =>
-        list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS).some((claim) => annotationOf(claim, ANNOTATION.selectedNode) === victim.id);
+        list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS).some(
+          (claim) => annotationOf(claim, ANNOTATION.selectedNode) === victim.id,
+        );
       await sim.until(cluster.clientOf(victim).create(STATEFULSETS, set));
       await sim.clock.run(isSelected, { what: 'the machine is selected' });
       await cluster.losePower(victim);
@@ -62,7 +64,10 @@ describe('volumes on whole agents', function () {
       const before = homes();
       await sim.until(victim.start());
       await sim.clock.run(15_000);
-      assert.deepEqual([homes(), before.length, before.includes(victim.id), areReady()], [before, REPLICAS, false, true]);
+      assert.deepEqual(
+        [homes(), before.length, before.includes(victim.id), areReady()],
+        [before, REPLICAS, false, true],
+      );
     } finally {
       for (const peer of sim.peers) peer.crash();
     }

@@ -5,6 +5,7 @@
 import { maxRestartsOf, RESTART } from '../../api/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
+import { moveOf } from '../../api/rebalancing.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { VERSION_ANNOTATION } from '../../compose/translate/names.js';
 import type { ServicePlan } from '../../compose/translate/translate.js';
@@ -92,7 +93,8 @@ export class ProgressJudge {
       (pod) => serviceOf(pod) === serviceOf(workload) && !pod.metadata.deletionTimestamp,
     );
     const pods = ofService.filter(({ metadata }) => metadata.annotations?.[VERSION_ANNOTATION] === version);
-    for (const pod of pods) {
+    // The failure of a pod that rebalancing has added only ends that move.
+    for (const pod of pods.filter((one) => moveOf(one)?.phase !== 'starting')) {
       const text = this.failureOf(pod, workload.kind === 'Job', nowMs);
       if (text !== undefined) return { stage: 'failed', text, pod };
     }
