@@ -67,7 +67,7 @@ describe('orderly shutdowns around a replicated volume', function () {
     it(`send the final copy to a machine that shuts down too, after a grace period of ${graceMs} ms`, async () => {
       const { world, writer, homes } = await running(1, 3);
       await shutDown(world, world.machines, graceMs);
-      assert.ok(writer.image.volume && homes[0]?.image.has(writer.image.volume));
+      assert.equal(writer.image.volume && homes[0]?.image.has(writer.image.volume), true);
       assert.equal(world.tally.get('undelivered'), undefined);
       await bootWriterLast(world, writer);
     });
