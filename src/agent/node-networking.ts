@@ -9,7 +9,7 @@ import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { KernelEvents, RULES } from '../node/network/kernel-events.js';
 import { NetlinkProgram } from '../node/network/netlink/program.js';
 import { NodeNetwork } from '../node/network/network.js';
-import { createProxy } from '../node/proxy/proxy.js';
+import { createProxy, type IngressClaims } from '../node/proxy/proxy.js';
 import { DnsHeartbeat } from '../node/proxy/dns-heartbeat.js';
 import { runsPods, machinePorts } from './config-values.js';
 import { type NodeDeps } from '../node/kubelet/node-kubelet.js';
@@ -23,6 +23,7 @@ export interface NodeNetworkingDeps extends NodeDeps {
   readonly nodes: Informer<Node>;
   /** Ports that the Ingress proxy listens on, for the firewall check. */
   readonly servedPorts: () => Promise<Iterable<number>>;
+  readonly ingressClaims: IngressClaims | undefined;
   /** The pod network has become usable. */
   readonly onReady: () => void;
 }
@@ -37,7 +38,7 @@ export interface NodeNetworking {
 }
 
 export function createNodeNetworking(
-  { nodes, servedPorts, onReady, ...deps }: NodeNetworkingDeps,
+  { nodes, servedPorts, ingressClaims, onReady, ...deps }: NodeNetworkingDeps,
   settings: NodeSettings,
 ): NodeNetworking {
   const { config, nodeName, address } = settings;
@@ -97,6 +98,7 @@ export function createNodeNetworking(
       nodes,
       recorder,
       ingressPorts: servedPorts,
+      ingressClaims,
     },
     {
       mode: config.proxyMode,
@@ -105,6 +107,7 @@ export function createNodeNetworking(
       serviceCidr: settings.serviceCidr,
       machinePorts: [...machinePorts(config), config.proxyHealthPort],
       loopbackPorts: [config.registryPort, config.criImagePort],
+      stateDir: join(config.dataDir, 'proxy'),
       peerPort: config.p2pPort,
       wireguardPort: config.wireguardPort,
       healthPort: config.proxyHealthPort,

@@ -49,7 +49,10 @@ export async function createNode(deps: NodeDeps, settings: NodeSettings): Promis
   const routing = config.ingress ? await import('./ingress.js') : undefined;
   const ingress = await routing?.createIngress(deps, { config, nodeName, command: launchedCommand, nodes, hosts });
   const servedPorts = async () => (await ingress?.ports()) ?? [];
-  const networking = createNodeNetworking({ ...deps, nodes, servedPorts, onReady: onStatusChange }, settings);
+  const networking = createNodeNetworking(
+    { ...deps, nodes, servedPorts, ingressClaims: ingress, onReady: onStatusChange },
+    settings,
+  );
   const { network, ruleEvents, dns, proxy } = networking;
   const engine = measuredRuntime(await createRuntime(deps, config, nodeName, network), deps);
   const policies =

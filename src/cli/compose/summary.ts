@@ -18,11 +18,13 @@ function publishedAt({ metadata, spec, status }: Service, pods: readonly Pod[]):
   if (direct.length === 0) return [`${ports} at ${isOnAll ? 'every node' : ips.join(', ') || 'no address yet'}`];
   const isForwarded = others.length > 0 && spec?.externalTrafficPolicy !== 'Local';
   const more = isForwarded ? `; also at ${others.join(', ')}, where the service does not see the client's address` : '';
+  // Only a machine knows its Ingress ports; these are the defaults.
+  const isHttp = spec?.ports?.some(({ port, protocol }) => protocol === 'TCP' && (port === 80 || port === 443));
   const localhost =
     spec?.type !== 'LoadBalancer'
       ? ''
       : metadata.annotations?.[LOCALHOST_PORTS]
-        ? ' and at localhost there'
+        ? ` and at localhost there${isHttp ? ' (except the ports kept for Ingresses)' : ''}`
         : ", but not at localhost, which the namespace's Pod Security level forbids";
   return [`${ports} at ${direct.join(', ')}${localhost}${more}`];
 }

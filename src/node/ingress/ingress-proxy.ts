@@ -8,6 +8,8 @@ import type { Command } from '../../host/command.js';
 import type { Service as Running } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
+import { sameJson } from '../../base/same-json.js';
+import type { Gateway } from '../../api/types/gateway-v1.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Client } from '../../client/client.js';
 import { Controller, type ReconcileResult } from '../../client/controller.js';
@@ -64,6 +66,8 @@ export class IngressProxy implements Running {
   private warnedOwners = new Set<string>();
   /** True until the first sync has shown otherwise: an earlier agent may have left HAProxy running. */
   private active = true;
+  private claimed: readonly number[] | undefined;
+  private readonly claimListeners = new Set<() => void>();
 
   constructor(
     private readonly deps: IngressProxyDeps,
@@ -102,9 +106,28 @@ export class IngressProxy implements Running {
     return this.active ? this.haproxy.ports() : new Set();
   }
 
+  /** The ports that HAProxy needs or may need at any moment. Undefined until the Gateways have been read. */
+  get claimedPorts(): readonly number[] | undefined {
+    return this.claimed;
+  }
+
+  onClaimsChange(listener: () => void): () => void {
+    this.claimListeners.add(listener);
+    return () => void this.claimListeners.delete(listener);
+  }
+
+  private claim(gateways: readonly Gateway[]): void {
+    const ofGateways = gateways.flatMap(({ spec }) => spec.listeners.map(({ port }) => port));
+    const ports = [...new Set([this.options.httpPort, this.options.httpsPort, ...ofGateways])];
+    if (sameJson(ports, this.claimed)) return;
+    this.claimed = ports;
+    for (const listener of this.claimListeners) listener();
+  }
+
   private async sync(): Promise<ReconcileResult | void> {
     const { work, sources } = this;
     const admitted = await work.run(sources.admitted(work.isQuarantined));
+    this.claim(admitted.gateways);
     const wanted = await work.charging(admitted.suspect, () => work.run(sources.table(admitted)));
     if (!wanted) {
       if (this.active) await this.haproxy.stop();

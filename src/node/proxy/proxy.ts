@@ -3,6 +3,7 @@
  * as they must be. Changes are gathered for a short window; everything is rewritten on an interval, since other
  * programs change rules too.
  */
+import { join } from 'node:path';
 import type { Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
 import { parseAddress, parseNetwork } from '../../base/ip-address.js';
@@ -51,6 +52,13 @@ export interface ProxyDeps extends ProblemReporterDeps, SharedWorkDeps {
   readonly hosts?: EndpointHosts;
   /** TCP ports at which this node serves Ingresses and Gateways now. */
   readonly ingressPorts?: () => Promise<Iterable<number>>;
+  /** TCP ports that Ingresses and Gateways may need on this node, served or not; undefined until they are known. */
+  readonly ingressClaims?: IngressClaims | undefined;
+}
+
+export interface IngressClaims {
+  readonly claimedPorts: readonly number[] | undefined;
+  onClaimsChange(listener: () => void): () => void;
 }
 
 export interface ProxyOptions {
@@ -65,6 +73,8 @@ export interface ProxyOptions {
   readonly machinePorts?: Iterable<number>;
   /** TCP ports that the agent opens on loopback when it needs them, which no Service may take there. */
   readonly loopbackPorts?: readonly number[];
+  /** Where the proxy keeps what must outlast a restart; nowhere by default. */
+  readonly stateDir?: string;
   /** The TCP port at which peers talk, which no Service may take at any external address. */
   readonly peerPort?: number;
   /** The same for the UDP port of WireGuard, which host ports may not take either. */
@@ -261,8 +271,9 @@ class NodeProxy implements Proxy {
       this.tracker.markAll();
       wake();
     };
-    const { ipv6, rules, place, hosts } = this.deps;
+    const { ipv6, rules, place, hosts, ingressClaims } = this.deps;
     const ignore = [ipv6?.onChange(wake), rules?.onChange(rewrite), place?.onChange(moved), hosts?.onChange(moved)];
+    ignore.push(ingressClaims?.onClaimsChange(wake));
     this.ignoreEvents = () => ignore.forEach((stop) => stop?.());
     wake();
     for (const informer of [this.services, this.slices, this.pods]) await informer.start();
@@ -302,7 +313,10 @@ class NodeProxy implements Proxy {
     const state6 = await this.syncIpv6(reserved, full);
     this.health.syncSucceeded();
     const rejected = [...(this.proxier.rejected ?? []), ...(this.ipv6?.rejected ?? [])];
-    const unserved = await this.serveHealthChecks([...(state6?.healthChecks ?? []), ...state.healthChecks]);
+    const checks = [...(state6?.healthChecks ?? []), ...state.healthChecks];
+    // This comes first, since it releases the ports that health checks need.
+    const notOnLocalhost = await this.serveLocalhost(state, checks, reserved);
+    const unserved = await this.serveHealthChecks(checks);
     this.problems.report([
       ...rejected.flatMap(([owner, why]) =>
         this.problemOf(owner, 'RulesRejected', `this node cannot apply its rules: ${why}`),
@@ -310,14 +324,15 @@ class NodeProxy implements Proxy {
       ...state.problems,
       ...(state6?.problems ?? []),
       ...unserved,
-      ...(await this.serveLocalhost(state, reserved)),
+      ...notOnLocalhost,
     ]);
     const now = clock.monotonicMs();
     this.seconds.observe((now - began) / 1000);
     this.lastSync.set(clock.nowMs() / 1000);
     // With very many Services a full sync takes seconds: it may cost a fiftieth of the time, no more.
     this.fullDueMs = full ? now + Math.max(resyncIntervalMs, 50 * (now - began)) : due;
-    return { requeueAfterMs: this.work.nextPassInMs(Math.max(1, this.fullDueMs - now)) };
+    const nextMs = Math.min(this.fullDueMs - now, this.localhost?.retryInMs ?? Infinity);
+    return { requeueAfterMs: this.work.nextPassInMs(Math.max(1, nextMs)) };
   }
 
   private async isIntact(): Promise<boolean> {
@@ -362,12 +377,32 @@ class NodeProxy implements Proxy {
     });
   }
 
-  private async serveLocalhost({ services }: TrackedState, reserved: Reservations): Promise<Problem[]> {
+  private async serveLocalhost(
+    { services }: TrackedState,
+    checks: readonly HealthCheck[],
+    reserved: Reservations,
+  ): Promise<Problem[]> {
     const ports = services.filter(({ isOnLocalhost }) => isOnLocalhost);
     if (ports.length === 0 && !this.localhost) return [];
-    this.localhost ??= new (await import('./localhost-ports.js')).LocalhostPorts(this.deps.clock);
-    const own = (this.options.loopbackPorts ?? []).map((port) => portName(port, 'TCP'));
-    const unserved = await this.localhost.serve(ports, new Set([...own, ...reserved.machinePorts]));
+    const { clock, log, ingressClaims } = this.deps;
+    const { loopbackPorts = [], stateDir } = this.options;
+    const ofIngresses = ingressClaims ? ingressClaims.claimedPorts : [];
+    if (!ofIngresses) return [];
+    this.localhost ??= new (await import('./localhost-ports.js')).LocalhostPorts({
+      clock,
+      log,
+      services: this.services,
+      pods: this.pods,
+      file: stateDir && join(stateDir, 'localhost-refusals.json'),
+    });
+    const own = [
+      ...[...loopbackPorts, ...ofIngresses, ...checks.map(({ port }) => port)].map((port) => portName(port, 'TCP')),
+      ...services.flatMap(({ nodePort, protocol }) => (nodePort > 0 ? portName(nodePort, protocol) : [])),
+    ];
+    const unserved = await this.localhost.serve(
+      ports,
+      new Set([...own, ...reserved.machinePorts, ...reserved.ingressPorts]),
+    );
     return unserved.flatMap(({ service, message }) => this.problemOf(`Service ${service}`, 'NotOnLocalhost', message));
   }
 

@@ -1,13 +1,17 @@
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { connect, createServer, type AddressInfo, type Server } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import type { Service } from '../../../../src/api/types/core-v1.js';
+import type { Pod, Service } from '../../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { requireAddress, requireNetwork } from '../../../../src/base/ip-address.js';
-import { LocalhostPorts } from '../../../../src/node/proxy/localhost-ports.js';
+import { silentLogger } from '../../../../src/base/log.js';
+import { HANDOVER_MS, LocalhostPorts } from '../../../../src/node/proxy/localhost-ports.js';
 import { servicePorts, type ServicePortState } from '../../../../src/node/proxy/model.js';
 import { freePort } from '../../../support/ports.js';
 
@@ -26,11 +30,36 @@ function stateOf(port: number, nodeName = 'here', annotations: Record<string, st
 }
 
 describe('published ports at localhost', () => {
-  const ports = new LocalhostPorts(systemClock);
+  let ports: LocalhostPorts;
+  let directory: string;
+  let service: Service;
+  let pods: Pod[];
+  let nowMs = 0;
+  const clock = Object.assign(Object.create(systemClock) as typeof systemClock, { monotonicMs: () => nowMs });
+  const file = () => join(directory, 'refusals.json');
+  const create = () =>
+    new LocalhostPorts({
+      clock,
+      log: silentLogger,
+      services: { get: () => service },
+      pods: { list: () => pods },
+      file: file(),
+    });
+  const restart = async () => {
+    await ports.stop();
+    ports = create();
+  };
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'skein-localhost-'));
+    service = { metadata: { uid: 'first', annotations: BOTH } };
+    pods = [];
+    ports = create();
+  });
   const servers: Server[] = [];
   afterEach(async () => {
     await ports.stop();
     for (const server of servers.splice(0)) server.close();
+    await rm(directory, { recursive: true });
   });
 
   async function answering(answer: string, port = 0): Promise<Server> {
@@ -77,15 +106,60 @@ describe('published ports at localhost', () => {
     }
   });
 
-  it('leave a port to the program that has it, and take it once it is free', async () => {
+  it('leave a port to the program that has it, and take it if it is released during the handover', async () => {
     const port = await freePort();
     const [program, state] = [await answering('program', port), leadingTo(port, await answering('pod'))];
     assert.match((await ports.serve([state], NONE))[0]?.message ?? '', /is not served at 127.0.0.1: .*EADDRINUSE/);
     assert.equal(await ask(port), 'program');
+    assert.ok(ports.retryInMs < HANDOVER_MS);
     await once(program.close(), 'close');
     assert.deepEqual(await ports.serve([state], NONE), []);
     assert.equal(await ask(port), 'pod');
+    await restart();
+    assert.deepEqual(await ports.serve([state], NONE), []);
+    assert.equal(await ask(port), 'pod');
   });
+
+  for (const [what, change] of Object.entries({ annotated: { annotations: { a: 'b' } }, recreated: { uid: 'second' } }))
+    it(`leave a port to a program that restarts, until the Service is ${what}`, async () => {
+      const port = await freePort();
+      const [program, state] = [await answering('program', port), leadingTo(port, await answering('pod'))];
+      const isLeft = async () => {
+        assert.match((await ports.serve([state], NONE))[0]?.message ?? '', /kubectl -n shop annotate .*service web /);
+        await assert.rejects(ask(port), { code: 'ECONNREFUSED' });
+      };
+      await ports.serve([state], NONE);
+      nowMs += HANDOVER_MS;
+      await once(program.close(), 'close');
+      await isLeft();
+      assert.equal(ports.retryInMs, Infinity);
+      // After a reboot the Service has no pod here at first, and its status may have changed.
+      await restart();
+      service = { metadata: { ...service.metadata, resourceVersion: '2' }, status: {} };
+      await ports.serve([], NONE);
+      await isLeft();
+      service = { metadata: { ...service.metadata, ...change } };
+      assert.deepEqual(await ports.serve([state], NONE), []);
+      assert.equal(await ask(port), 'pod');
+    });
+
+  it('are served although the file of refusals is damaged', async () => {
+    await writeFile(file(), '{"shop');
+    assert.deepEqual(await ports.serve([leadingTo(await freePort(), await answering('pod'))], NONE), []);
+  });
+
+  for (const namespace of ['shop', 'other'])
+    it(`yield to the host port of a pod in the namespace ${namespace}`, async () => {
+      const port = await freePort();
+      const state = leadingTo(port, await answering('pod'));
+      await ports.serve([state], NONE);
+      const containers = [{ name: 'main', ports: [{ containerPort: port, hostPort: port }] }];
+      pods = [{ metadata: { namespace }, spec: { hostNetwork: true, containers } }];
+      assert.match((await ports.serve([state], NONE))[0]?.message ?? '', /a pod has it as a host port/);
+      await assert.rejects(ask(port), { code: 'ECONNREFUSED' });
+      pods = [];
+      assert.equal((await ports.serve([state], NONE)).length, namespace === 'shop' ? 0 : 1);
+    });
 
   it("are not opened for the agent's ports, without an address, or with source ranges", async () => {
     const port = await freePort();
