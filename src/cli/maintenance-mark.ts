@@ -1,19 +1,24 @@
-/** Marks a node as away on purpose while a command works on it, so that its absence raises no alert. */
+/**
+ * Marks a node as away on purpose while a command works on it, so that its absence raises no alert and no round of
+ * reboots takes another machine down.
+ */
 import { isForbidden, isNotFound } from '../api/errors.js';
 import { formatMaintenance, inMaintenance, MAINTENANCE, maintenanceOf, type Maintenance } from '../api/maintenance.js';
+import { REBOOTS_PATH, type RebootStatus } from '../api/reboots.js';
 import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';
+import type { HttpClient } from '../client/http-client.js';
 import type { CliContext } from './context.js';
-import { systemText } from './failure.js';
+import { CliError, systemText } from './failure.js';
 
 /** The peer that the client asks may have just restarted. */
-const REMOVAL_TRIES = 5;
+const TRIES = 5;
 const RETRY_MS = 1_000;
 
 /**
  * Runs `work` with the mark set, and removes the mark whether it succeeds or fails. Another's mark is left alone. The
- * mark only silences alerts and expires by itself, so a failure to write it is a warning.
+ * mark expires by itself, and a failure to write it is a warning.
  */
 export async function whileMarked<T>(
   client: Pick<Client, 'get' | 'patch'>,
@@ -37,12 +42,12 @@ export async function whileMarked<T>(
   try {
     return await work();
   } finally {
-    for (let tries = 1; tries <= REMOVAL_TRIES; tries++) {
+    for (let tries = 1; tries <= TRIES; tries++) {
       try {
         if ((await read()).metadata.annotations?.[MAINTENANCE] === mark) await write(null);
         break;
       } catch (error) {
-        if (tries < REMOVAL_TRIES && !isNotFound(error) && !isForbidden(error)) await clock.sleep(RETRY_MS);
+        if (tries < TRIES && !isNotFound(error) && !isForbidden(error)) await clock.sleep(RETRY_MS);
         else {
           warn('removed', error);
           break;
@@ -50,4 +55,45 @@ export async function whileMarked<T>(
       }
     }
   }
+}
+
+type Cluster = Pick<Client, 'get' | 'patch' | 'list'> & { readonly connection: Pick<HttpClient['connection'], 'json'> };
+
+/** Returns a sentence about a reboot or a shutdown that is under way, if there is one. */
+async function otherMaintenance(client: Cluster, nowMs: number): Promise<string | undefined> {
+  const status = await client.connection.json<RebootStatus>({ path: REBOOTS_PATH }).catch((error: unknown) => {
+    // An earlier release has no rounds.
+    if (isNotFound(error)) return undefined;
+    throw error;
+  });
+  if (status?.round?.current) return 'a round of reboots is in progress (see `skein reboot --status`)';
+  const { items } = await client.list<Node>(NODES);
+  const away = items.find((node) => inMaintenance(node, nowMs) && maintenanceOf(node)?.reason !== 'upgrade');
+  const mark = away && maintenanceOf(away);
+  return mark && `node ${away.metadata.name} is away for a ${formatMaintenance(mark)}`;
+}
+
+/**
+ * Runs the upgrade of one node, unless a reboot or a shutdown is under way. The mark is set before the check, so a
+ * round that starts at the same time is either seen here or waits for the mark.
+ */
+export function whileUpgrading<T>(
+  client: Cluster,
+  { node, limitMs }: { readonly node: string; readonly limitMs: number },
+  context: Pick<CliContext, 'clock' | 'stderr'>,
+  work: () => Promise<T>,
+): Promise<T> {
+  const { clock } = context;
+  const check = (tries: number): Promise<string | undefined> =>
+    otherMaintenance(client, clock.nowMs()).catch(async (error: unknown) => {
+      if (tries === TRIES || isForbidden(error)) throw error;
+      await clock.sleep(RETRY_MS);
+      return check(tries + 1);
+    });
+  return whileMarked(client, { node, reason: 'upgrade', limitMs }, context, async () => {
+    const other = await check(1);
+    if (other !== undefined)
+      throw new CliError(`${node} was not upgraded, because ${other}: run this again afterwards`);
+    return work();
+  });
 }

@@ -15,7 +15,7 @@ import type { UpgradeState } from '../../installation/upgrade.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
-import { whileMarked } from '../maintenance-mark.js';
+import { whileUpgrading } from '../maintenance-mark.js';
 import { connectToPeer, connectToWorker } from '../peer-client.js';
 import { progress } from '../service.js';
 
@@ -90,7 +90,7 @@ async function upgradeAll(archives: readonly Archive[], flags: ConnectionFlags, 
   /** Archive to the peer that has it. */
   const sources = new Map<string, string>();
   const upgradeOne = (target: Target) =>
-    whileMarked(client, { node: target.name, reason: 'upgrade', limitMs: 2 * PEER_LIMIT_MS }, context, () =>
+    whileUpgrading(client, { node: target.name, limitMs: 2 * PEER_LIMIT_MS }, context, () =>
       upgradePeer(target, archives, sources, context),
     );
   for (const { name } of peers) {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { forbidden, serviceUnavailable } from '../../../src/api/errors.js';
+import { forbidden, notFound, serviceUnavailable } from '../../../src/api/errors.js';
 import { formatMaintenance, MAINTENANCE, maintenanceOf } from '../../../src/api/maintenance.js';
 import { NODES } from '../../../src/api/resource.js';
 import type { Node } from '../../../src/api/types/core-v1.js';
 import { systemClock as clock } from '../../../src/base/clock.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { whileMarked } from '../../../src/cli/maintenance-mark.js';
+import { whileMarked, whileUpgrading } from '../../../src/cli/maintenance-mark.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
 
 function world(annotations = {}) {
@@ -16,7 +16,11 @@ function world(annotations = {}) {
   const reason = () => maintenanceOf(client.all<Node>(NODES)[0] as Node)?.reason;
   const upgrade = (work = () => Promise.resolve(reason())) =>
     whileMarked(client, { node: 'a', reason: 'upgrade', limitMs: 60_000 }, context, work);
-  return { client, warnings, reason, upgrade };
+  const guarded = (reboots: () => Promise<object>) => {
+    const cluster = Object.assign(client, { connection: { json: reboots as never } });
+    return whileUpgrading(cluster, { node: 'a', limitMs: 60_000 }, context, () => Promise.resolve('upgraded'));
+  };
+  return { client, warnings, reason, upgrade, guarded };
 }
 
 describe('the maintenance mark of `skein upgrade`', () => {
@@ -36,6 +40,31 @@ describe('the maintenance mark of `skein upgrade`', () => {
       [MAINTENANCE]: formatMaintenance({ reason: 'reboot', until: clock.nowMs() + 60_000 }),
     });
     assert.deepEqual([await upgrade(), reason()], ['reboot', 'reboot']);
+  });
+
+  it('is set before the check for a round of reboots, which refuses the upgrade', async () => {
+    const { reason, guarded } = world();
+    const seen: unknown[] = [];
+    const active = () => {
+      seen.push(reason());
+      return Promise.resolve({ round: { current: { node: 'b', phase: 'waiting' } } });
+    };
+    await assert.rejects(guarded(active), /a was not upgraded, because a round of reboots is in progress/);
+    assert.deepEqual([seen, reason()], [['upgrade'], undefined]);
+    assert.equal(await guarded(() => Promise.resolve({ round: { outcome: 'done' } })), 'upgraded');
+    assert.equal(await guarded(() => Promise.reject(notFound(NODES, ''))), 'upgraded');
+  });
+
+  it('refuses the upgrade while any node is away for a reboot or a shutdown', async () => {
+    const beside = (reason: 'reboot' | 'shutdown' | 'upgrade', leftMs: number) => {
+      const { client, guarded } = world();
+      const annotations = { [MAINTENANCE]: formatMaintenance({ reason, until: clock.nowMs() + leftMs }) };
+      client.seed(NODES, { metadata: { name: 'b', annotations } });
+      return guarded(() => Promise.resolve({}));
+    };
+    await assert.rejects(beside('reboot', 60_000), /node b is away for a reboot until/);
+    await assert.rejects(beside('shutdown', 60_000), /node b is away for a shutdown until/);
+    assert.deepEqual([await beside('upgrade', 60_000), await beside('reboot', -1)], ['upgraded', 'upgraded']);
   });
 
   it('does not stop the work if it cannot be written', async () => {
