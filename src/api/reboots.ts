@@ -36,7 +36,7 @@ export interface RebootRequest {
 
 export interface RebootFailure {
   readonly node: string;
-  readonly reason: 'CannotBeSpared' | 'DrainBlocked' | 'CommandFailed' | 'NotRebooted' | 'NotReturned';
+  readonly reason: 'CannotBeSpared' | 'DrainBlocked' | 'CommandFailed' | 'NotRebooted' | 'NotReturned' | 'PodsNotReady';
   /** The cause and the fix. */
   readonly message: string;
 }

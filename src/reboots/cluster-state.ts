@@ -21,7 +21,7 @@ export interface ClusterState {
   /** The pods that have not ended. */
   readonly pods: readonly Pod[];
   readonly volumes: readonly { readonly volume: PersistentVolume; readonly lease: Lease | undefined }[];
-  /** Returns the controller of an object, if it is of a kind that has replicas. */
+  /** Returns the controller of an object, if it is of a built-in kind that replaces pods. */
   readonly controllerOf: (object: KubeObject) => KubeObject | undefined;
 }
 
@@ -30,6 +30,7 @@ export type ReplicaView = Pick<Replica, 'registry' | 'view'> & Pick<ObjectReader
 const CONTROLLERS: ReadonlyMap<string, { readonly group: string; readonly resource: string }> = new Map([
   ['Deployment', { group: 'apps', resource: 'deployments' }],
   ['ReplicaSet', { group: 'apps', resource: 'replicasets' }],
+  ['Job', { group: 'batch', resource: 'jobs' }],
   ['StatefulSet', { group: 'apps', resource: 'statefulsets' }],
   ['ReplicationController', { group: '', resource: 'replicationcontrollers' }],
 ]);

@@ -85,7 +85,8 @@ export class Coordinator {
     const { clock, calls, log } = this.deps;
     const [target] = round.queue;
     if (!target) return;
-    const what = `${round.id} ${target.node} ${round.phase}`;
+    // A cancellation restarts the watch, because a command that was sent just before it may still arrive.
+    const what = `${round.id} ${target.node} ${round.phase} ${round.isCancelled === true}`;
     if (this.watched.what !== what) this.watched = { what, sinceMs: clock.monotonicMs() };
     const watchedMs = clock.monotonicMs() - this.watched.sinceMs;
     const next = step(round, { cluster, machine, watchedMs, refusals: this.refusals });

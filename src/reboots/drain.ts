@@ -1,9 +1,8 @@
 /**
  * Decides which pods leave a node next. Pure.
  *
- * A pod stays, and restarts after the boot, if nothing would replace it on another node: a pod without a controller,
- * that of a DaemonSet, and one that its volume binds to the node. A workload loses one ready pod at a time, also if it
- * has no disruption budget.
+ * A pod stays, and restarts after the boot, if nothing would replace it on another node (see refuges.ts). A workload
+ * loses one ready pod at a time, also if it has no disruption budget.
  */
 import { controllerOf, keyOf } from '../api/object.js';
 import { isReady } from '../api/readiness.js';
@@ -11,7 +10,10 @@ import type { ReplicaSet } from '../api/types/apps-v1.js';
 import type { Pod } from '../api/types/core-v1.js';
 import { groupBy } from '../base/group-by.js';
 import { replicasOf, type ClusterState } from './cluster-state.js';
-import { claimsOf, isReplaceable, type Sparing } from './sparing.js';
+import type { ReadyPod } from './record.js';
+import { isOfJob, isServing, ownerOf } from './recovery.js';
+import { claimsOf, isReplaceable } from './refuges.js';
+import type { Sparing } from './sparing.js';
 import { surgingSetOf } from './stand-ins.js';
 
 /** How long a drain waits for a workload to be complete before it makes do with one ready pod on another node. */
@@ -21,6 +23,9 @@ export const JOB_PATIENCE_MS = 5 * 60_000;
 
 /** How long a drain waits for new pods to be ready. They may need the majority that the reboot takes away. */
 export const ARRIVAL_PATIENCE_MS = 3 * 60_000;
+
+/** A pod that appears on the node later than this in the drain has bypassed the cordon, and so would its successor. */
+const CORDON_DELAY_MS = 10_000;
 
 export interface Drain {
   readonly evict: readonly Pod[];
@@ -36,9 +41,10 @@ export interface DrainOptions {
   readonly allowDowntime: boolean;
   /** The reason why the API last refused to evict or duplicate a pod, by the pod's uid. */
   readonly refusals: ReadonlyMap<string, string>;
+  readonly readyBefore?: readonly ReadyPod[];
 }
 
-const ownerOf = (pod: Pod) => controllerOf(pod)?.uid ?? '';
+const createdMs = ({ metadata }: Pod) => Date.parse(metadata.creationTimestamp ?? '');
 const isActive = (pod: Pod) => pod.metadata.deletionTimestamp === undefined;
 
 /** Returns the replicas that were created during the drain, and can be expected to become ready. */
@@ -46,21 +52,22 @@ function arriving(cluster: ClusterState, elapsedMs: number): Pod[] {
   const { pods, nowMs } = cluster;
   if (elapsedMs >= ARRIVAL_PATIENCE_MS) return [];
   // Creation times are whole seconds.
-  const isNew = ({ metadata }: Pod) => Date.parse(metadata.creationTimestamp ?? '') > nowMs - elapsedMs - 1_000;
+  const isNew = (pod: Pod) => createdMs(pod) > nowMs - elapsedMs - 1_000;
   // A pod with a claim is unschedulable until its volume has been released.
   const fitsNowhere = (pod: Pod) =>
     claimsOf(pod).length === 0 &&
     pod.status?.conditions?.some(({ type, status }) => type === 'PodScheduled' && status === 'False');
   const isStarting = (pod: Pod) => !isReady(pod) && isActive(pod) && !fitsNowhere(pod);
-  return pods.filter((pod) => isStarting(pod) && isNew(pod) && replicasOf(cluster, pod) !== undefined);
+  return pods.filter((pod) => isStarting(pod) && isNew(pod) && isReplaceable(pod) && !isOfJob(pod));
 }
 
 export function planDrain(cluster: ClusterState, spare: Sparing, options: DrainOptions): Drain {
-  const { node, elapsedMs, allowDowntime, refusals } = options;
+  const { node, elapsedMs, allowDowntime, refusals, readyBefore = [] } = options;
   const here = cluster.pods.filter(({ spec }) => spec?.nodeName === node);
-  const leaves = (pod: Pod) =>
-    spare.hasRefuge && isReplaceable(pod) && !claimsOf(pod).some((claim) => spare.boundClaims.has(claim));
-  const active = groupBy(cluster.pods.filter(isActive), ownerOf);
+  const hasReturned = (pod: Pod) => createdMs(pod) > cluster.nowMs - elapsedMs + CORDON_DELAY_MS;
+  const leaves = (pod: Pod) => spare.movable.has(pod) && !hasReturned(pod);
+  const byOwner = groupBy(cluster.pods, ownerOf);
+  const formerSizes = new Map(readyBefore.map(({ owner, readyOfOwner }) => [owner, readyOfOwner]));
   const drain = { evict: [] as Pod[], duplicate: [] as Drain['duplicate'][number][], waitingFor: [] as string[] };
   const losing = new Set<string>();
   const refusalOf = ({ metadata }: Pod) => {
@@ -71,20 +78,29 @@ export function planDrain(cluster: ClusterState, spare: Sparing, options: DrainO
   /** Returns what the eviction of a ready pod waits for. */
   const obstacleOf = (pod: Pod): string | undefined => {
     const owner = controllerOf(pod);
-    if (owner?.kind === 'Job') return elapsedMs < JOB_PATIENCE_MS ? `pod ${keyOf(pod)} of a Job to finish` : undefined;
-    const siblings = (active.get(ownerOf(pod)) ?? []).filter((one) => one !== pod);
-    const ready = siblings.filter(isReady).length;
+    const siblings = (byOwner.get(ownerOf(pod)) ?? []).filter((one) => one !== pod);
+    const ready = siblings.filter(isServing).length;
     const replicaSet = surgingSetOf(cluster, pod);
-    const isComplete = ready >= (replicaSet ? 1 : (replicasOf(cluster, pod) ?? 0) - 1);
+    const replicas = replicasOf(cluster, pod);
+    // An operator's size is not known, and it may not yet have replaced a pod that is gone.
+    const isComplete =
+      replicas === undefined
+        ? ready === siblings.length && ready >= (formerSizes.get(ownerOf(pod)) ?? 0) - 1
+        : ready >= (replicaSet ? 1 : replicas - 1);
     const isTolerable = elapsedMs >= REPLICAS_PATIENCE_MS && (ready > 0 || allowDowntime);
     if (!losing.has(ownerOf(pod)) && (isComplete || isTolerable)) return undefined;
     if (!replicaSet) return `the other pods of ${owner?.kind} ${pod.metadata.namespace}/${owner?.name} to be ready`;
-    if (siblings.length === 0) drain.duplicate.push({ pod, replicaSet });
+    if (!siblings.some(isActive)) drain.duplicate.push({ pod, replicaSet });
     return `a replacement of pod ${keyOf(pod)} to be ready on another node${refusalOf(pod)}`;
   };
 
-  for (const pod of here.filter(leaves)) {
-    const obstacle = isActive(pod) && isReady(pod) ? obstacleOf(pod) : undefined;
+  for (const pod of here) {
+    if (isOfJob(pod) && isActive(pod) && elapsedMs < JOB_PATIENCE_MS) {
+      drain.waitingFor.push(`pod ${keyOf(pod)} of a Job to finish`);
+      continue;
+    }
+    if (!leaves(pod)) continue;
+    const obstacle = isServing(pod) && !isOfJob(pod) ? obstacleOf(pod) : undefined;
     const isEvicted = isActive(pod) && obstacle === undefined;
     if (isEvicted) drain.evict.push(pod);
     if (isEvicted && isReady(pod)) losing.add(ownerOf(pod));

@@ -14,6 +14,15 @@ export interface Target {
   readonly boot: string;
 }
 
+export interface ReadyPod {
+  /** `namespace/name`. */
+  readonly key: string;
+  /** The uid of the pod's controller; empty if it has none. */
+  readonly owner: string;
+  /** How many ready pods that controller had on all nodes. */
+  readonly readyOfOwner: number;
+}
+
 export interface Round {
   readonly id: string;
   readonly startedMs: number;
@@ -26,7 +35,11 @@ export interface Round {
   /** When the phase began. */
   readonly sinceMs: number;
   readonly waitingFor: readonly string[];
-  /** The round ends when the current machine is back. */
+  /** The pods that were ready on the current machine at the beginning or the end of its drain. */
+  readonly readyBefore?: readonly ReadyPod[];
+  /** What kept the command from being sent when that was last considered. */
+  readonly withheldFor?: readonly string[];
+  /** No command is sent any more, and the round ends when the current machine is known to be up. */
   readonly isCancelled?: true;
   /** One entry for each node, including those from earlier rounds. */
   readonly failures: readonly RebootFailure[];

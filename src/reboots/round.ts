@@ -6,11 +6,14 @@
  * | `waiting` | is untouched | the cluster can spare it | `draining` | 1 h, `CannotBeSpared` |
  * | `draining` | is cordoned and marked | its pods have left | `rebooting` | 10 min, `DrainBlocked` |
  * | `rebooting` | runs the command | it is ready in a new boot | `settling` | 15 min, `NotRebooted` or `NotReturned` |
- * | `settling` | is only marked | 20 s have passed | `waiting` or `done` | |
+ * | `settling` | is only marked | its pods are ready again | `waiting` or `done` | 10 min, `PodsNotReady` |
  *
- * A command that fails ends the round at once, as `CommandFailed`. A machine that has booted by itself since the
- * request is not rebooted. A cancellation ends `waiting` and `draining` at once; a machine that may have received the
- * command keeps its turn until it is back, so that no other round overlaps with it.
+ * `settling` lasts at least 20 s. A command that fails ends the round at once, as `CommandFailed`; one that is withheld
+ * because the cluster can no longer spare the machine ends it after 7 min, as `CannotBeSpared`. A machine that has
+ * booted by itself since the request is not rebooted.
+ *
+ * A cancellation ends `waiting` and `draining` at once, and no command is sent after it. So that no other round
+ * overlaps with a reboot, the machine keeps its turn until it is back, or has shown for 2 min that it got no command.
  */
 import type { RebootFailure } from '../api/reboots.js';
 import { isReady } from '../api/readiness.js';
@@ -18,11 +21,14 @@ import type { ResultOf } from '../client/node-calls/calls.js';
 import { nodeNamed, type ClusterState } from './cluster-state.js';
 import { planDrain, type Drain } from './drain.js';
 import { isActive, type Round, type Target } from './record.js';
+import { readyPodsOn, unreadyPodsOn, unrecovered } from './recovery.js';
 import { sparing, type Sparing } from './sparing.js';
 
 const MINUTE = 60_000;
 /** How long each phase may last, in milliseconds. */
-export const LIMITS_MS = { waiting: 60 * MINUTE, draining: 10 * MINUTE, rebooting: 15 * MINUTE, settling: 20_000 };
+export const LIMITS_MS = { waiting: 60 * MINUTE, draining: 10 * MINUTE, rebooting: 15 * MINUTE, settling: 10 * MINUTE };
+/** Until a node has been back for this long, the status of its pods may date from before the boot. */
+const MIN_SETTLING_MS = 20_000;
 /** The command is sent only in this first part of `rebooting`, so that the machine has the rest to return. */
 export const COMMAND_PERIOD_MS = 5 * MINUTE;
 /** How long a round that accepts downtime waits for copies of volumes. */
@@ -68,8 +74,9 @@ const waits = (round: Round, waitingFor: readonly string[]): Round => ({ ...roun
 /** Passes the turn on. A node that was deleted does not count as rebooted. */
 function advance(round: Round, { node }: Target, isRebooted: boolean, nowMs: number): Round {
   const queue = round.queue.slice(1);
+  const { readyBefore: _, withheldFor: __, ...rest } = round;
   const next = {
-    ...round,
+    ...rest,
     queue,
     rebooted: isRebooted ? [...round.rebooted, node] : round.rebooted,
     failures: round.failures.filter((failure) => failure.node !== node),
@@ -96,6 +103,8 @@ const isBack = ({ cluster, machine }: Observed, node: string) =>
   isReady(nodeNamed(cluster, node)) &&
   cluster.peers.every(({ name, isPresent }) => name !== node || isPresent);
 
+const toBeReady = (pods: readonly string[]) => pods.map((key) => `pod ${key} to be ready`);
+
 const retry = (node: string) => `run \`skein reboot ${node}\` again, or \`skein reboot --cancel\` to dismiss this`;
 
 function waiting(round: Round, target: Target, observed: Observed): Step {
@@ -103,7 +112,11 @@ function waiting(round: Round, target: Target, observed: Observed): Step {
   const { cluster, machine } = observed;
   const { nowMs } = cluster;
   const elapsedMs = nowMs - round.sinceMs;
-  if (isBack(observed, node) && machine?.boot !== boot) return { round: advance(round, target, true, nowMs) };
+  if (isBack(observed, node) && machine?.boot !== boot) {
+    // It is not known which pods were ready before this boot, so one that stays unready is no failure.
+    const starting = elapsedMs < LIMITS_MS.settling ? unreadyPodsOn(cluster, node) : [];
+    return { round: starting.length > 0 ? waits(round, toBeReady(starting)) : advance(round, target, true, nowMs) };
+  }
   if (elapsedMs >= LIMITS_MS.waiting) {
     const cause = round.waitingFor.join('; ') || 'a majority of the peers';
     const message = `The reboot of ${node} was given up after waiting an hour for ${cause}. Fix that and ${retry(node)}`;
@@ -113,13 +126,14 @@ function waiting(round: Round, target: Target, observed: Observed): Step {
     ...(isBack(observed, node) ? [] : [`node ${node} to be ready`]),
     ...obstaclesOf(sparing(cluster, node), round.allowDowntime, elapsedMs < COPIES_PATIENCE_MS),
   ];
-  return { round: obstacles.length > 0 ? waits(round, obstacles) : enter(round, 'draining', nowMs) };
+  if (obstacles.length > 0) return { round: waits(round, obstacles) };
+  return { round: enter({ ...round, readyBefore: readyPodsOn(cluster, node) }, 'draining', nowMs) };
 }
 
 function draining(round: Round, { node, boot }: Target, observed: Observed): Step {
   const { cluster, machine, refusals } = observed;
   const { nowMs } = cluster;
-  const { allowDowntime } = round;
+  const { allowDowntime, readyBefore = [] } = round;
   const elapsedMs = nowMs - round.sinceMs;
   if (machine && machine.boot !== boot) return { round: enter(round, 'rebooting', nowMs) };
   if (elapsedMs >= LIMITS_MS.draining) {
@@ -135,9 +149,36 @@ function draining(round: Round, { node, boot }: Target, observed: Observed): Ste
     ...obstaclesOf(spare, allowDowntime, false),
   ];
   if (obstacles.length > 0) return { round: waits(round, obstacles) };
-  const drain = planDrain(cluster, spare, { node, elapsedMs, allowDowntime, refusals });
+  const drain = planDrain(cluster, spare, { node, elapsedMs, allowDowntime, refusals, readyBefore });
   const left = [...drain.waitingFor, ...(elapsedMs < COPIES_PATIENCE_MS ? spare.copies : [])];
-  return left.length > 0 ? { round: waits(round, left), drain } : { round: enter(round, 'rebooting', nowMs) };
+  if (left.length > 0) return { round: waits(round, left), drain };
+  return { round: enter({ ...round, readyBefore: readyPodsOn(cluster, node, readyBefore) }, 'rebooting', nowMs) };
+}
+
+/** The part of `rebooting` in which the machine runs the same boot and knows of no command. */
+function commanding(round: Round, node: string, { cluster, watchedMs }: Observed): Step {
+  const { nowMs } = cluster;
+  const elapsedMs = nowMs - round.sinceMs;
+  const hasWatched = watchedMs >= WATCH_MS;
+  const { withheldFor, ...unhindered } = round;
+  if (round.isCancelled)
+    return { round: hasWatched ? enter(round, 'cancelled', nowMs) : waits(round, ['any command under way to expire']) };
+  if (elapsedMs < COMMAND_PERIOD_MS) {
+    // Another machine may have failed since the drain ended.
+    const obstacles = obstaclesOf(sparing(cluster, node), round.allowDowntime, false);
+    if (obstacles.length > 0) return { round: waits({ ...round, withheldFor: named(obstacles) }, obstacles) };
+    return { round: waits(unhindered, [`node ${node} to shut down`]), reboot: true };
+  }
+  if (hasWatched && withheldFor && elapsedMs >= COMMAND_PERIOD_MS + WATCH_MS) {
+    const cause = `Node ${node} was drained but not rebooted, because the round was waiting for ${withheldFor.join('; ')}`;
+    return fail(round, { node, reason: 'CannotBeSpared', message: `${cause}. Fix that and ${retry(node)}` }, nowMs);
+  }
+  if (hasWatched && elapsedMs >= LIMITS_MS.rebooting) {
+    const cause = `Node ${node} has not rebooted within 15 minutes of its drain, and its agent knows of no command`;
+    const message = `${cause}. Check \`skein status\` and \`journalctl -u skein\`, and ${retry(node)}`;
+    return fail(round, { node, reason: 'NotRebooted', message }, nowMs);
+  }
+  return { round };
 }
 
 function rebooting(round: Round, { node, boot }: Target, observed: Observed): Step {
@@ -147,6 +188,7 @@ function rebooting(round: Round, { node, boot }: Target, observed: Observed): St
   const isSameBoot = machine?.boot === boot;
   if (!isSameBoot && isBack(observed, node)) return { round: enter(round, 'settling', nowMs) };
   const attempt = isSameBoot && machine.attempt?.round === round.id ? machine.attempt : undefined;
+  if (isSameBoot && !attempt) return commanding(round, node, observed);
   if (attempt?.failure !== undefined) {
     const cause = `The reboot command of ${node} failed: ${attempt.failure.slice(0, 500)}`;
     const message = `${cause}. Check its setting rebootCommand and ${retry(node)}`;
@@ -162,11 +204,19 @@ function rebooting(round: Round, { node, boot }: Target, observed: Observed): St
     const fix = "Look at the machine's console, and run `skein reboot --cancel` when it is repaired";
     return fail(round, { node, reason: 'NotReturned', message: `${cause}. ${fix}` }, nowMs);
   }
-  const awaited = waits(round, [isSameBoot ? `node ${node} to shut down` : `node ${node} to return`]);
-  if (!isSameBoot || attempt || elapsedMs >= COMMAND_PERIOD_MS) return { round: awaited };
-  // Another machine may have failed since the drain ended.
-  const obstacles = obstaclesOf(sparing(cluster, node), round.allowDowntime, false);
-  return obstacles.length > 0 ? { round: waits(round, obstacles) } : { round: awaited, reboot: true };
+  return { round: waits(round, [isSameBoot ? `node ${node} to shut down` : `node ${node} to return`]) };
+}
+
+function settling(round: Round, target: Target, { cluster, watchedMs }: Observed): Step {
+  const { node } = target;
+  const { nowMs } = cluster;
+  const pods = round.isCancelled ? [] : unrecovered(cluster, round.readyBefore);
+  if (pods.length === 0 && watchedMs >= MIN_SETTLING_MS) return { round: advance(round, target, true, nowMs) };
+  if (nowMs - round.sinceMs < LIMITS_MS.settling || watchedMs < WATCH_MS)
+    return { round: waits(round, toBeReady(pods)) };
+  const cause = `These pods are not ready 10 minutes after the reboot of ${node}: ${named(pods).join(', ')}`;
+  const fix = 'No other machine is rebooted. Run `skein reboot --cancel` when they are repaired';
+  return fail(round, { node, reason: 'PodsNotReady', message: `${cause}. ${fix}` }, nowMs);
 }
 
 /** Returns the next state of a round, and what to do in it. */
@@ -185,7 +235,7 @@ export function step(round: Round, observed: Observed): Step {
     case 'rebooting':
       return rebooting(round, target, observed);
     case 'settling':
-      return { round: observed.watchedMs < LIMITS_MS.settling ? round : advance(round, target, true, nowMs) };
+      return settling(round, target, observed);
   }
 }
 

@@ -1,12 +1,12 @@
 /** Decides whether the majority, the volumes and the workloads can do without one machine for a while. Pure. */
 import { inMaintenance, maintenanceOf } from '../api/maintenance.js';
-import { controllerOf, keyOf } from '../api/object.js';
 import { isReady } from '../api/readiness.js';
-import { annotationOf, BEHIND, claimNamesOf, nodesOfVolume } from '../api/storage/claims.js';
+import { annotationOf, BEHIND, nodesOfVolume } from '../api/storage/claims.js';
 import { copyStateOf } from '../api/storage/current-copies.js';
-import type { PersistentVolume, Pod } from '../api/types/core-v1.js';
+import type { Pod } from '../api/types/core-v1.js';
 import { takesVolumeCopies } from '../api/workers/nodes.js';
 import { nameOf, nodeNamed, type ClusterState } from './cluster-state.js';
+import { claimOf, claimsOf, refugesFrom } from './refuges.js';
 
 export interface Sparing {
   /** What must happen first, whatever the request accepts. Each entry completes "waiting for". */
@@ -15,21 +15,10 @@ export interface Sparing {
   readonly copies: readonly string[];
   /** The downtime that no waiting avoids, as sentences. */
   readonly downtime: readonly string[];
-  /** The claims (`namespace/name`) whose pods cannot run on another node now. */
-  readonly boundClaims: ReadonlySet<string>;
-  /** The claims whose volume the node writes, and must hand over when their pods have left. */
+  /** The claims (`namespace/name`) whose volume the node writes, and must hand over when their pods have left. */
   readonly heldClaims: ReadonlySet<string>;
-  /** Whether another node takes new pods. */
-  readonly hasRefuge: boolean;
-}
-
-export const claimsOf = (pod: Pod): string[] => claimNamesOf(pod).map((name) => `${pod.metadata.namespace}/${name}`);
-const claimOf = ({ spec }: PersistentVolume) => `${spec?.claimRef?.namespace}/${spec?.claimRef?.name}`;
-
-/** Whether a controller would replace the pod on another node. */
-export function isReplaceable(pod: Pod): boolean {
-  const kind = controllerOf(pod)?.kind;
-  return kind !== undefined && kind !== 'DaemonSet' && kind !== 'Node';
+  /** The pods of the node that their controllers would replace on another node. */
+  readonly movable: ReadonlySet<Pod>;
 }
 
 function majorityWithout({ peers }: ClusterState, node: string): Pick<Sparing, 'blockers' | 'downtime'> {
@@ -59,6 +48,9 @@ function volumesWithout(cluster: ClusterState, node: string) {
       if (homes.length > 1) continue;
       boundClaims.add(claim);
       if (used.has(claim)) downtime.push(`claim ${claim} is in use, and its volume is only on ${node}`);
+    } else if (!lease && homes.length === 1 && !used.has(claim)) {
+      // Only the holder of a Lease makes copies, so waiting is futile. A restore or a load fills a volume without one.
+      downtime.push(`claim ${claim} may have data only on ${node}, and gets no copy until a pod mounts it`);
     } else if (state.writer !== node) {
       // A new writer is behind until it has fetched the last snapshot.
       const isFetching = annotationOf(volume, BEHIND)?.split(',').includes(state.writer) === true;
@@ -76,23 +68,17 @@ function volumesWithout(cluster: ClusterState, node: string) {
 }
 
 export function sparing(cluster: ClusterState, node: string): Sparing {
-  const { nodes, nowMs, pods } = cluster;
+  const { nodes, nowMs } = cluster;
   const majority = majorityWithout(cluster, node);
-  const volumes = volumesWithout(cluster, node);
-  const others = nodes.filter((one) => nameOf(one) !== node);
-  const hasRefuge = others.some((one) => isReady(one) && !one.spec?.unschedulable);
+  const { boundClaims, ...volumes } = volumesWithout(cluster, node);
+  const refuges = refugesFrom(cluster, node, boundClaims);
   const away = nodes
     .filter((one) => inMaintenance(one, nowMs) && (nameOf(one) !== node || maintenanceOf(one)?.reason !== 'reboot'))
     .map((one) => `the ${maintenanceOf(one)?.reason} of node ${nameOf(one)} to end`);
-  const stranded = hasRefuge ? undefined : pods.find((pod) => pod.spec?.nodeName === node && isReplaceable(pod));
   return {
     ...volumes,
-    hasRefuge,
+    movable: refuges.movable,
     blockers: [...majority.blockers, ...away],
-    downtime: [
-      ...majority.downtime,
-      ...(stranded ? [`no other node can take the pods of ${node}, such as ${keyOf(stranded)}`] : []),
-      ...volumes.downtime,
-    ],
+    downtime: [...majority.downtime, ...refuges.downtime, ...volumes.downtime],
   };
 }

@@ -10,7 +10,7 @@ import type { Pod } from '../api/types/core-v1.js';
 import { limitsOf } from '../control/controllers/deployment/limits.js';
 import { podOf } from '../control/controllers/replicaset/controller.js';
 import type { ClusterState } from './cluster-state.js';
-import { claimsOf } from './sparing.js';
+import { claimsOf } from './refuges.js';
 
 /** With the suffix, a pod's name is still a valid host name. */
 const MAX_PREFIX_LENGTH = 55;
@@ -21,9 +21,7 @@ export function surgingSetOf({ controllerOf: ownerOf }: ClusterState, pod: Pod):
   const replicaSet = ownerOf(pod) as ReplicaSet | undefined;
   if (replicaSet?.spec?.replicas !== 1 || controllerOf(replicaSet)?.kind !== 'Deployment') return undefined;
   const deployment = ownerOf(replicaSet) as Deployment | undefined;
-  // A pod whose template names its node can run nowhere else.
-  const isPinned = Boolean(replicaSet.spec.template?.spec?.nodeName);
-  return deployment && !isPinned && limitsOf(deployment).maxSurge > 0 ? replicaSet : undefined;
+  return deployment && limitsOf(deployment).maxSurge > 0 ? replicaSet : undefined;
 }
 
 /** The name is the same for each attempt of a round, so a new pod that fails is not created again and again. */

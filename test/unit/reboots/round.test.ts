@@ -101,6 +101,65 @@ describe('the state machine of a round of reboots', () => {
     assert.equal(next(round('draining', { allowDowntime: true }), state).round.phase, 'rebooting');
   });
 
+  describe('after the boot', () => {
+    const db = (name: string, nodeName: string, isReady = true) => pod(name, nodeName, 'StatefulSet/db', { isReady });
+    const broken = pod('broken', 'a', '', { isReady: false });
+    const drained = next(round('waiting', { allowDowntime: true }), {
+      pods: [db('db-0', 'a'), db('db-1', 'b'), broken],
+    });
+    const back = next(next(drained.round, { nodes: CORDONED }).round, {}, NEW_BOOT).round;
+    const settle = (pods: ClusterState['pods'], minutes: number, from = back) =>
+      next(from, { pods, ...after(minutes) }, { ...NEW_BOOT, watchedMs: minutes * MINUTE });
+    const recovering = [db('db-0', 'a', false), db('db-1', 'b'), broken];
+
+    it('keeps the turn until the pods that were ready are ready again', () => {
+      const { phase, waitingFor } = settle(recovering, 9).round;
+      assert.deepEqual([phase, waitingFor], ['settling', ['pod ns/db-0 to be ready']]);
+      const passed = settle([db('db-0', 'a'), db('db-1', 'b'), broken], 1).round;
+      assert.deepEqual([passed.phase, passed.readyBefore], ['waiting', undefined]);
+    });
+
+    it('waits for the successor of a pod that is gone, but not for a workload that has shrunk', () => {
+      assert.deepEqual(settle([db('new', '', false), db('db-1', 'b')], 1).round.waitingFor, ['pod ns/new to be ready']);
+      assert.equal(settle([db('db-1', 'b')], 1).round.phase, 'waiting');
+    });
+
+    it('fails after 10 minutes and names the pods, unless it is cancelled', () => {
+      const failed = settle(recovering, 10);
+      assert.deepEqual(outcome(failed), ['failed', 'PodsNotReady']);
+      assert.match(`${failed.round.failures[0]?.message}`, /: ns\/db-0\. /);
+      assert.deepEqual(outcome(settle(recovering, 1, cancelRound(back, NOW))), ['cancelled']);
+    });
+
+    it('gives the pods of a machine that has booted by itself 10 minutes', () => {
+      assert.deepEqual(settle(recovering, 9, round('waiting')).round.rebooted, []);
+      assert.deepEqual(settle(recovering, 10, round('waiting')).round.rebooted, ['a']);
+    });
+  });
+
+  it('sends no command after a cancellation, and ends when none can arrive any more', () => {
+    const cancelled = cancelRound(round('rebooting'), NOW);
+    const early = next(cancelled, {}, { watchedMs: MINUTE });
+    assert.deepEqual([early.reboot, early.round.phase], [undefined, 'rebooting']);
+    const watched = { watchedMs: 2 * MINUTE };
+    const ended = next(cancelled, {}, watched);
+    assert.deepEqual([ended.reboot, ended.round.rebooted, outcome(ended)], [undefined, [], ['cancelled']]);
+    for (const machine of [undefined, { boot: 'a1', nowMs: 0, attempt: { round: 'r' } }])
+      assert.equal(next(cancelled, {}, { ...watched, machine }).round.phase, 'rebooting');
+  });
+
+  it('blames rebootCommand only if the machine has run it', () => {
+    const failure = (from: Round, minutes: number, more = {}) => {
+      const [first] = next(from, after(minutes), { watchedMs: 2 * MINUTE, ...more }).round.failures;
+      return `${first?.reason} ${first?.message}`;
+    };
+    const withheld = next(round('rebooting'), { peers: peers('a b -c') }).round;
+    assert.match(failure(withheld, 7), /^CannotBeSpared .*peer c to return/);
+    assert.match(failure(next(withheld).round, 15), /^NotRebooted (?!.*rebootCommand)/);
+    const machine = { boot: 'a1', nowMs: 0, attempt: { round: 'r' } };
+    assert.match(failure(withheld, 15, { machine }), /^NotRebooted .*rebootCommand/);
+  });
+
   it('skips a machine that was removed', () => {
     const { rebooted, queue } = next(round('draining'), { nodes: [node('b')], peers: peers('b') }).round;
     assert.deepEqual([rebooted, queue[0]?.node], [[], 'b']);

@@ -3,6 +3,7 @@ import { formatMaintenance, MAINTENANCE } from '../../../src/api/maintenance.js'
 import type { Pod } from '../../../src/api/types/core-v1.js';
 import type { ClusterState } from '../../../src/reboots/cluster-state.js';
 import { planDrain } from '../../../src/reboots/drain.js';
+import { readyPodsOn } from '../../../src/reboots/recovery.js';
 import { sparing } from '../../../src/reboots/sparing.js';
 import { cluster, MINUTE, node, NOW, peers, pod, replicas, volume } from './states.js';
 
@@ -43,6 +44,14 @@ describe('whether a machine can be spared', () => {
     ]);
   });
 
+  it('does not wait for the copy of a volume that was never mounted, but does not take it for empty', () => {
+    const volumes = [{ ...volume('a', { copies: 'a' }), lease: undefined }];
+    assert.deepEqual(objections({ volumes }), [
+      'downtime: claim ns/data may have data only on a, and gets no copy until a pod mounts it',
+    ]);
+    assert.match(objections({ volumes, pods: [DB] }).join(), /^a current copy of claim/);
+  });
+
   it('waits until another ready node has the data of a replicated volume', () => {
     const waits = (state: Partial<ClusterState>) => sparing(cluster({ pods: [DB], ...state }), 'a').copies.length > 0;
     const written = [volume('a', { copies: 'a,b' })];
@@ -70,6 +79,71 @@ describe('the drain before a reboot', () => {
       isDrained({ pods: [pod('bare', 'a', ''), pod('daemon', 'a', 'DaemonSet/d'), DB], volumes: [volume('a')] }),
     );
     assert.ok(isDrained({ pods: [web('w1', 'a')], nodes: [node('a'), node('b', { cordoned: true })] }));
+  });
+
+  const withSpec = (one: Pod, spec: Partial<Pod['spec']>): Pod => ({
+    ...one,
+    spec: { containers: [], ...one.spec, ...spec },
+  });
+  const labelled = (name: string) => ({ ...node(name), metadata: { name, labels: { host: name } } });
+
+  it('leaves a pod that fits on no other node, and calls that downtime', () => {
+    const nodes = ['a', 'b', 'c'].map(labelled);
+    const tainted = { ...node('b'), spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' as const }] } };
+    const template = { spec: { nodeName: 'a' } };
+    const on = (host: string) => [withSpec(DB, { nodeSelector: { host } })];
+    for (const state of [
+      { nodes, pods: on('a') },
+      { nodes, pods: on('c'), volumes: [volume('a', { copies: 'a,b' })] },
+      { nodes: [node('a'), tainted], pods: [DB] },
+      { pods: [DB], controllerOf: () => ({ metadata: {}, spec: { replicas: 1, template } }) },
+    ]) {
+      assert.deepEqual(objections(state), ['downtime: pod ns/db can run on no other node than a']);
+      assert.ok(isDrained(state));
+    }
+    const free = { nodes, pods: on('b'), volumes: [volume('a', { copies: 'a,b' })], ...replicas(1) };
+    assert.deepEqual([objections(free), drain(free).evict], [[], ['db']]);
+  });
+
+  it('leaves a pod that tolerates the cordon, which is downtime unless a replica runs elsewhere', () => {
+    const tolerant = withSpec(web('w1', 'a'), { tolerations: [{ operator: 'Exists' }] });
+    const pods = [tolerant, web('w2', 'b')];
+    assert.deepEqual([isDrained({ pods }), objections({ pods })], [true, []]);
+    assert.match(objections({ pods: [tolerant] }).join(), /^downtime: pod ns\/w1 tolerates the cordon/);
+  });
+
+  it('does not evict a pod that has come back to the cordoned node', () => {
+    const one = pod('pg', 'a', 'Cluster/pg');
+    const pods = [{ ...one, metadata: { ...one.metadata, creationTimestamp: new Date(NOW).toISOString() } }];
+    const state = { pods, controllerOf: () => undefined };
+    assert.deepEqual([drain(state, 1_000).evict, drain(state, MINUTE).waitingFor], [['pg'], []]);
+  });
+
+  it("paces an operator's pods, and waits for their successors", () => {
+    const pg = (name: string, nodeName: string, options = {}) => pod(name, nodeName, 'Cluster/pg', options);
+    const state = (...others: Pod[]) => ({
+      pods: [pg('p2', 'a'), pg('p3', 'c'), ...others],
+      controllerOf: () => undefined,
+    });
+    assert.deepEqual(drain(state(pg('p1', 'b'))).evict, ['p2']);
+    assert.deepEqual(drain(state(pg('p1', 'a', { ending: true }))).evict, []);
+    const starting = pg('p1', 'b', { isReady: false });
+    const metadata = { ...starting.metadata, creationTimestamp: new Date(NOW).toISOString() };
+    assert.deepEqual(drain(state({ ...starting, metadata })).waitingFor, [
+      'the other pods of Cluster ns/pg to be ready',
+      'pod ns/p1 to be ready',
+    ]);
+    const readyBefore = readyPodsOn(cluster(state(pg('p1', 'a'))), 'a');
+    const gap = cluster(state());
+    const options = { node: 'a', elapsedMs: 0, allowDowntime: false, refusals: new Map(), readyBefore };
+    assert.deepEqual(planDrain(gap, sparing(gap, 'a'), options).evict, []);
+  });
+
+  it("gives a Job's pod its time also if it is not ready, or cannot move", () => {
+    const pods = [pod('job', 'a', 'Job/j', { isReady: false })];
+    assert.deepEqual([drain({ pods }, 4 * MINUTE).evict, drain({ pods }, 5 * MINUTE).evict], [[], ['job']]);
+    const alone = { pods, nodes: [node('a')] };
+    assert.deepEqual([isDrained(alone), drain(alone, 5 * MINUTE).waitingFor], [false, []]);
   });
 
   it('takes one ready pod of a workload at a time, while its other pods are ready', () => {

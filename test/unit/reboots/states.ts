@@ -10,7 +10,7 @@ export const MINUTE = 60_000;
 const ready = (isReady: boolean) => ({ conditions: [{ type: 'Ready', status: isReady ? 'True' : 'False' }] });
 
 export const node = (name: string, { isReady = true, cordoned = false, annotations = {} } = {}): Node => ({
-  metadata: { name, annotations, resourceVersion: '7' },
+  metadata: { name, labels: { 'kubernetes.io/hostname': name }, annotations, resourceVersion: '7' },
   spec: cordoned ? { unschedulable: true } : {},
   status: ready(isReady),
 });
