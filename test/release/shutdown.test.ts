@@ -1,6 +1,8 @@
 /** Real hosts shut down while a pod writes to a replicated volume. Run by `scripts/release-check shutdown`. */
 import assert from 'node:assert/strict';
 import { Agent as Connections, get } from 'node:http';
+import type { Lease } from '../../src/api/types/coordination-v1.js';
+import { leastOf } from '../../src/node/volumes/replicated/lease-plan.js';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { eventually } from '../support/eventually.js';
@@ -110,8 +112,7 @@ describe('machines that shut down', function () {
       copy = annotations['volumes.skein.dev/copies']
         .split(',')
         .find((one: string) => one !== lease.spec.holderIdentity);
-      const least = lease.metadata.annotations['volumes.skein.dev/least-snapshot'] ?? '0';
-      return copy !== undefined && !annotations['volumes.skein.dev/behind'] && !/\b0+$/.test(least);
+      return copy !== undefined && !annotations['volumes.skein.dev/behind'] && Boolean(leastOf(lease as Lease)?.count);
     });
     return Number(copy?.slice(1));
   }
@@ -241,6 +242,9 @@ describe('machines that shut down', function () {
     await boot(host);
     await writesGoOn();
     assert.equal(writes.lost, 0);
+    await until('the machine reports that it kept the volume', async () =>
+      (await read('/skein/v1/status')).warnings.join().includes('these volumes were not handed over'),
+    );
   });
 
   it('a machine that loses its power loses its last writes', async () => {
