@@ -46,6 +46,13 @@ function unkept(paths: readonly string[], workload: KubeObject, containers = con
   return paths.filter((path) => kept.every(({ mountPath }) => mountPath !== path));
 }
 
+/** An earlier release made each anonymous volume an emptyDir. This one does so only with a warning. */
+function anonymousPaths(workload: KubeObject, container: Container): string[] {
+  if (!isEarlier(workload)) return [];
+  const written = (container.volumeMounts ?? []).filter(({ readOnly }) => !readOnly).map(({ mountPath }) => mountPath);
+  return unkept(written, workload, [container]);
+}
+
 /** A digest that only this release adds to a tag is no change. */
 function essenceOf(workload: KubeObject, { images }: ServicePlan) {
   const programs = containersOf(workload).map(({ image = '', command, args, envFrom }) => {
@@ -127,9 +134,11 @@ export async function lossesOf(
     return { wish, isPulled: false, specs, isOptional: true };
   });
   const known = await inspectImages(client, inspections, new Map(), READING_MS, context);
-  return leaving.flatMap(({ workload, own }, at) => {
+  return leaving.flatMap(({ workload, own }, at): Loss[] => {
     const volumes = known.get(`${own.name}-${at}`)?.settings?.Volumes;
-    const paths = volumes && unkept(volumes, workload, [own]);
+    const anonymous = anonymousPaths(workload, own);
+    if (!volumes && anonymous.length > 0) return [{ service: own.name, paths: [...anonymous, UNKNOWN_PATHS] }];
+    const paths = volumes && [...new Set([...anonymous, ...unkept(volumes, workload, [own])])];
     // This release warned when it started a container without reading its image.
     return (paths ? paths.length > 0 : isEarlier(workload)) ? [{ service: own.name, paths }] : [];
   });

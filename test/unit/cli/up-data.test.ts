@@ -92,6 +92,8 @@ describe('the data of a Compose project on an API server', function () {
   async function runEarlier(image: string, services = `{old: {image: ${image}}}`): Promise<void> {
     await cluster.client.create(NODES, { metadata: { name: 'h1' } });
     const workload = translated(`services: ${services}`, {}, { namespace }).workload(services.slice(1).split(':')[0]!);
+    for (const volume of workload.spec.template.spec.volumes ?? [])
+      if (volume.name === 'old-anonymous') Object.assign(volume, { persistentVolumeClaim: undefined, emptyDir: {} });
     const kind = workload.kind === 'Deployment' ? DEPLOYMENTS : STATEFULSETS;
     await cluster.client.create(kind, { ...workload, metadata: { ...workload.metadata, annotations: {} } });
     const { metadata, spec } = workload.spec.template;
@@ -109,6 +111,15 @@ describe('the data of a Compose project on an API server', function () {
       assert.match(err, /^error: old: what it wrote to \/rows is only in its container.* --discard-container-data/);
       assert.deepEqual([code, await deployments()], [1, ['old']]);
       assert.deepEqual([(await cli(`down ${flag}`)).code, await deployments()], [0, []]);
+    });
+  }
+
+  for (const line of ['restart --timeout 1ms', 'down', 'up --timeout 3s']) {
+    it(`is not deleted with an anonymous volume of an earlier release by ${line}`, async () => {
+      await runEarlier('plain', '{old: {image: plain, volumes: [/data], tmpfs: [/run]}}');
+      const { code, err } = await cli(line, 'services: {new: {image: plain}}');
+      assert.match(err, /^error: old: what it wrote to \/data is only in its container/);
+      assert.equal(code, 1);
     });
   }
 
