@@ -46,6 +46,24 @@ networks: {front: , back: {internal: true}}`);
     ]);
   });
 
+  it("gets a new volume for the image's VOLUME inside a shared one", () => {
+    const settings = { Volumes: ['/lib/rows'], ExposedPorts: [] };
+    const image = { reference: 'db', id: 'db', isPinned: false, settings };
+    const file = 'services: {db: {image: db, volumes: ["data:/lib"]}}\nvolumes: {data: }';
+    const [db] = translated(file, {}, { knownImages: new Map([['db', image]]) }).translation.services;
+    const { metadata, spec }: Json = oneOffPod(db!, { name: 'once', stdin: false, tty: false, isAttached: false }, []);
+    const { name } = spec.volumes.at(-1);
+    assert.deepEqual(spec.volumes, [
+      { name: 'data', persistentVolumeClaim: { claimName: 'data' } },
+      { name, emptyDir: {} },
+    ]);
+    assert.deepEqual(spec.containers[0].volumeMounts, [
+      { name: 'data', mountPath: '/lib' },
+      { name, mountPath: '/lib/rows' },
+    ]);
+    assert.equal(metadata.annotations['skein.dev/fill-from-image'], `data,data:/lib/rows,${name}`);
+  });
+
   it("is on its service's networks, and isolates no other service", () => {
     const owned = (name: string, existing = objectsOf(translation)) =>
       oneOffObjects(podFor(name), planOf(name), translation, existing).map(

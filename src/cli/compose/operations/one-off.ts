@@ -4,16 +4,30 @@
  * The pod lacks its service's label, so no Service sends it traffic and no workload adopts it. It therefore needs
  * NetworkPolicies of its own. It also has its own variables and files, which an `up` cannot delete meanwhile.
  */
-import { AWAIT_ATTACH, AWAITED_PORTS, DNS_ALIASES, MAX_RESTARTS, RESTART } from '../../../api/docker-annotations.js';
+import {
+  AWAIT_ATTACH,
+  AWAITED_PORTS,
+  DNS_ALIASES,
+  FILLED_VOLUMES,
+  MAX_RESTARTS,
+  RESTART,
+} from '../../../api/docker-annotations.js';
 import type { KubeObject } from '../../../api/object.js';
-import type { Container, Pod, PodSpec, Volume } from '../../../api/types/core-v1.js';
+import type { Container, Pod, PodSpec, Volume, VolumeMount } from '../../../api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer } from '../../../api/types/networking-v1.js';
 import type { Project } from '../../../compose/read/project.js';
 import { commandWords } from '../../../compose/read/short-forms.js';
 import { child, withEntries, withFields, without, type Tree } from '../../../compose/read/tree.js';
+import { pathBelow } from '../../../compose/translate/attach.js';
 import { HOSTNAME } from '../../../compose/translate/constraints.js';
 import { present } from '../../../compose/translate/draft.js';
-import { objectName, ONE_OFF_LABEL, PROJECT_LABEL, VERSION_ANNOTATION } from '../../../compose/translate/names.js';
+import {
+  objectName,
+  ONE_OFF_LABEL,
+  PROJECT_LABEL,
+  shortHash,
+  VERSION_ANNOTATION,
+} from '../../../compose/translate/names.js';
 import { identityOf, type ServicePlan, type Translation } from '../../../compose/translate/translate.js';
 import { anonymousClaimOf, REPLICA } from '../../../compose/translate/unnamed-volumes.js';
 import { containersOf, isData, serviceOf, templateOf } from '../changes.js';
@@ -64,14 +78,31 @@ export interface OneOffWish {
 const claimsIn = (volumes: readonly Volume[] = []) =>
   volumes.flatMap(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName ?? []);
 
+const mountsOf = ({ name: key, workload }: ServicePlan) =>
+  containersOf(workload).find(({ name }) => name === objectName(key))?.volumeMounts ?? [];
+
+/**
+ * New mounts for the image's `VOLUME`s that the service keeps inside another volume. In Docker they are anonymous
+ * volumes, so a one-off database is no second writer there. `unnamedPaths` also has the paths of other containers.
+ */
+function innerMounts(service: ServicePlan): VolumeMount[] {
+  const mounts = mountsOf(service);
+  const isInner = ({ name, mountPath }: VolumeMount) =>
+    mounts.some((outer) => outer.name === name && pathBelow(outer.mountPath, mountPath) !== undefined);
+  return mounts
+    .filter((mount) => service.unnamedPaths.includes(mount.mountPath) && isInner(mount))
+    .map(({ mountPath }) => ({ name: `anonymous-${shortHash(mountPath)}`, mountPath }));
+}
+
 /** As in Docker, a one-off container gets new anonymous volumes, and shares all others. */
-export function oneOffVolumes({ name: key, workload }: ServicePlan): Volume[] {
-  const mounts = containersOf(workload).find(({ name }) => name === objectName(key))?.volumeMounts ?? [];
-  return (templateOf(workload)?.spec?.volumes ?? [])
+export function oneOffVolumes(service: ServicePlan): Volume[] {
+  const [{ name: key, workload }, mounts] = [service, mountsOf(service)];
+  const volumes = (templateOf(workload)?.spec?.volumes ?? [])
     .filter(({ name, persistentVolumeClaim }) => persistentVolumeClaim ?? mounts.some((one) => one.name === name))
     .map((one) =>
       one.persistentVolumeClaim?.claimName === anonymousClaimOf({ key }) ? { name: one.name, emptyDir: {} } : one,
     );
+  return [...volumes, ...innerMounts(service).map(({ name }) => ({ name, emptyDir: {} }))];
 }
 
 /** Whatever a volume's class allows, the pod may run only where its volumes are in use already. */
@@ -92,12 +123,15 @@ function affinityOf({ affinity }: PodSpec, volumes: readonly Volume[], pods: rea
   return { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } } };
 }
 
-function containerOf({ name: key, workload }: ServicePlan, { stdin, tty }: OneOffWish): Container {
-  const name = objectName(key);
+function containerOf(service: ServicePlan, { stdin, tty }: OneOffWish): Container {
+  const [{ workload }, name, inner] = [service, objectName(service.name), innerMounts(service)];
   const own: Container = { ...containersOf(workload).find((one) => one.name === name), name };
   for (const field of ['ports', 'startupProbe', 'readinessProbe', 'restartPolicy'] as const) delete own[field];
   const env = own.env?.map((one) => (one.name === REPLICA ? { name: REPLICA, value: '0' } : one));
-  return { ...own, ...present({ env }), stdin, stdinOnce: stdin, tty };
+  const volumeMounts = own.volumeMounts?.map(
+    (one) => inner.find(({ mountPath }) => mountPath === one.mountPath) ?? one,
+  );
+  return { ...own, ...present({ env, volumeMounts }), stdin, stdinOnce: stdin, tty };
 }
 
 /** Its scheduling gate holds it until the objects exist that it owns. `pods` are those of the namespace. */
@@ -109,6 +143,9 @@ export function oneOffPod(service: ServicePlan, wish: OneOffWish, pods: readonly
   const annotations = Object.entries(metadata?.annotations ?? {}).filter(
     ([key]) => !dropped.some((one) => key === one || key.startsWith(`${one}.`)),
   );
+  const filled = innerMounts(service).map(({ name }) => name);
+  if (filled.length > 0)
+    annotations.push([FILLED_VOLUMES, [metadata?.annotations?.[FILLED_VOLUMES] ?? [], filled].flat().join(',')]);
   const volumes = oneOffVolumes(service);
   return {
     apiVersion: 'v1',
