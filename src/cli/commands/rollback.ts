@@ -10,10 +10,10 @@ import { refuseUnfinished } from '../compose/import/marks.js';
 import { inspectImages, planInspections } from '../compose/inspection.js';
 import { recordHomes } from '../compose/machines.js';
 import { openProject } from '../compose/operations/deployed.js';
-import { differs, staleHomes, translationOf } from '../compose/operations/rollback-plan.js';
+import { differs, staleHomes, translationOf, withoutRiskyJobs } from '../compose/operations/rollback-plan.js';
 import { isSameTemplate, readVersions, recordVersion, type Version } from '../compose/operations/versions.js';
 import { isWorkload, type ProjectClient } from '../compose/project-client.js';
-import { addProjectOptions, timeoutOf, type ProjectFlags } from '../compose/project-flags.js';
+import { addProjectOptions, repeated, timeoutOf, type ProjectFlags } from '../compose/project-flags.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
@@ -22,6 +22,7 @@ import { printable } from '../printers/printable.js';
 interface Flags extends ProjectFlags {
   readonly timeout: string;
   readonly dryRun?: true;
+  readonly rerun?: string[];
   readonly discardContainerData?: true;
 }
 
@@ -32,6 +33,7 @@ export function configure(command: Command, context: CliContext): void {
         'is not rolled back. A second rollback undoes the first. With -p, no file is needed.',
     )
     .option('--dry-run', 'Show the changes, and change nothing')
+    .option('--rerun <service>', 'Run this Job again although it may overwrite data; repeatable', repeated)
     .option('--timeout <duration>', 'How long services may take to become healthy', '5m')
     .option('--discard-container-data', 'Replace containers although they hold data that is in no volume');
   addConnectionOptions(command).action((flags: Flags) => rollback(flags, context));
@@ -76,7 +78,11 @@ async function rollback(flags: Flags, context: CliContext): Promise<void> {
   const { client } = await openProject(flags, context);
   const { existing, machines, claims } = await stateOf(client);
   refuseUnfinished(claims);
-  const { version, isLast } = await chooseVersion(client, existing);
+  const { version: whole, isLast } = await chooseVersion(client, existing);
+  const { rerun = [] } = flags;
+  const jobs = whole.services.filter(({ workload }) => workload.kind === 'Job').map(({ name }) => name);
+  refuse(rerun.filter((name) => !jobs.includes(name)).map((name) => `--rerun: that version has no Job ${name}`));
+  const { version, leftOut } = withoutRiskyJobs(whole, existing, rerun);
   const translation = translationOf(version, existing);
   const changes = await changesFor(client, version, translation, existing);
   const why = isLast ? 'The project has changed since its last successful up. ' : '';
@@ -94,6 +100,8 @@ async function rollback(flags: Flags, context: CliContext): Promise<void> {
     if (!flags.discardContainerData) refuseLosses(await lossesOf(client, leaving, [], context), 'rollback');
   }
   context.stdout.write(changesText(changes, existing));
+  for (const name of leftOut.map(printable))
+    context.stderr.write(`Warning: ${name} is not run again, because it may overwrite data; --rerun ${name} runs it\n`);
   const used = translation.services.flatMap(({ workload }) => claimsOf(workload));
   for (const name of new Set(leaving.flatMap(claimsOf).filter((one) => !used.includes(one))))
     context.stderr.write(`Warning about data: that version does not mount the volume ${printable(name)}; it is kept\n`);

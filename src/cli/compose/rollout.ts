@@ -33,7 +33,7 @@ export interface RolloutPlan {
 }
 
 /** Claims and host paths that a workload writes to. */
-function storageOf(workload: KubeObject | undefined): string[] {
+export function storageOf(workload: KubeObject | undefined): string[] {
   const { volumes = [] } = (workload && templateOf(workload)?.spec) ?? {};
   const mounts = containersOf(workload).flatMap(({ volumeMounts = [] }) => volumeMounts);
   return volumes

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { Pod } from '../../../src/api/types/core-v1.js';
 import { containerRows } from '../../../src/cli/compose/operations/containers.js';
 import { oneOffObjects, oneOffPod } from '../../../src/cli/compose/operations/one-off.js';
-import { staleHomes, translationOf } from '../../../src/cli/compose/operations/rollback-plan.js';
+import { staleHomes, translationOf, withoutRiskyJobs } from '../../../src/cli/compose/operations/rollback-plan.js';
 import { LogPosition } from '../../../src/cli/compose/operations/service-logs.js';
 import { objectsOf } from '../../../src/compose/translate/translate.js';
 import { translated, type Json } from '../compose/project.js';
@@ -98,6 +98,30 @@ describe('a rollback', () => {
   it("names no digest that is not one of the image's own repository", () => {
     for (const id of [DIGEST, `docker.io/library/mydb@${DIGEST}`])
       assert.equal(translationOf(versionOf('{image: "db:1"}', id), []).services[0]?.images[0]?.reference, 'db:1');
+  });
+
+  it('runs a Job that may overwrite data only on request', () => {
+    const withSeed = (seed: string) =>
+      translated(`services:
+  db: {image: db}
+  seed: {${seed}, restart: "no", depends_on: [db]}
+  web: {image: web, depends_on: {seed: {condition: service_completed_successfully}}}
+volumes: {data: }`);
+    const plan = (seed: string, live: string | undefined, rerun: string[] = []) => {
+      const services = withSeed(seed).translation.services.map((one) => ({ ...one, imageIds: {} }));
+      const existing = live ? [withSeed(live).workload('seed')] : [];
+      return withoutRiskyJobs({ services, others: [], time: '' }, existing, rerun);
+    };
+    const writer = 'image: a, volumes: ["data:/data"]';
+    const { version, leftOut } = plan(writer, 'image: b');
+    assert.deepEqual([leftOut, version.others], [['seed'], ['seed']]);
+    assert.deepEqual(
+      version.services.map(({ name, dependencies }) => [name, ...dependencies.map(({ service }) => service)]),
+      [['db'], ['web', 'db']],
+    );
+    assert.deepEqual(plan('image: a', undefined).leftOut, ['seed']);
+    for (const one of [plan(writer, undefined, ['seed']), plan(writer, writer), plan('image: a', 'image: b')])
+      assert.deepEqual([one.leftOut, one.version.services.length], [[], 3]);
   });
 
   it('does not return a service to the older files of another machine', () => {

@@ -4,9 +4,11 @@ import type { Container } from '../../../api/types/core-v1.js';
 import { imageRecord, recordedImages } from '../../../compose/translate/images.js';
 import { IMAGES_ANNOTATION, objectName, shortHash, VERSION_ANNOTATION } from '../../../compose/translate/names.js';
 import type { Machines } from '../../../compose/translate/options.js';
-import type { ServicePlan, Translation } from '../../../compose/translate/translate.js';
-import { containersOf, serviceOf, templateOf, type Changes } from '../changes.js';
+import { identityOf, type ServicePlan, type Translation } from '../../../compose/translate/translate.js';
+import { containersOf, hasFailed, serviceOf, templateOf, type Changes } from '../changes.js';
 import { dataPathsOf, homesOf, tiedNodesOf } from '../machines.js';
+import { isWorkload } from '../project-client.js';
+import { storageOf } from '../rollout.js';
 import { isSameTemplate, type RecordedService, type Version } from './versions.js';
 
 /** The digest under which the registry of `image` has the image with this id, if the id says so. */
@@ -60,6 +62,38 @@ export function translationOf(version: Version, existing?: readonly KubeObject[]
     return { ...service, ...unrecorded, workload: candidate, images, dependencies };
   });
   return { claims: [], services, builds: [], homes: [] };
+}
+
+/** What waited for `job` now waits for what that waited for. */
+function withoutJob(services: readonly RecordedService[], job: string): RecordedService[] {
+  const inherited = services.find(({ name }) => name === job)?.dependencies ?? [];
+  return services
+    .filter(({ name }) => name !== job)
+    .map((one) => {
+      const all = one.dependencies.flatMap((other) => (other.service === job ? inherited : [other]));
+      return { ...one, dependencies: [...new Set(all)] };
+    });
+}
+
+/**
+ * Leaves out the Jobs that would run again and could overwrite data, unless `rerun` names them: those with writable
+ * storage, and those that have left the project, as a one-time restore does. A later form of such a Job stays if it
+ * has ended, because the next `up` would otherwise run it again.
+ */
+export function withoutRiskyJobs(version: Version, existing: readonly KubeObject[], rerun: readonly string[]) {
+  const liveOf = (job: KubeObject) => existing.filter((one) => isWorkload(one) && serviceOf(one) === serviceOf(job));
+  const jobs = version.services.filter(({ name, workload }) => {
+    const live = liveOf(workload);
+    const hasRun = live.some((one) => identityOf(one) === identityOf(workload) && !hasFailed(one));
+    const isRisky = live.length === 0 || storageOf(workload).length > 0;
+    return workload.kind === 'Job' && !hasRun && isRisky && !rerun.includes(name);
+  });
+  const hasEnded = ({ kind, status }: KubeObject) =>
+    kind === 'Job' && !(status as { active?: number } | undefined)?.active;
+  const kept = jobs.map(({ workload }) => liveOf(workload)).filter((live) => live.every(hasEnded));
+  const leftOut = jobs.map(({ name }) => name);
+  const services = leftOut.reduce<readonly RecordedService[]>(withoutJob, version.services);
+  return { version: { ...version, services, others: [...version.others, ...kept.flat().map(serviceOf)] }, leftOut };
 }
 
 /**
