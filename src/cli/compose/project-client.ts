@@ -7,6 +7,7 @@ import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '
 import type { KubeObject } from '../../api/object.js';
 import * as resources from '../../api/resource.js';
 import type { Event, Node, PersistentVolumeClaim, Pod, Secret } from '../../api/types/core-v1.js';
+import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { isUnreachable } from '../../client/http-connection.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../../compose/translate/names.js';
@@ -84,6 +85,12 @@ export class ProjectClient {
   async secrets(labelSelector: string): Promise<readonly Secret[]> {
     const options = { namespace: this.namespace, labelSelector };
     return (await this.retried(() => this.client.list<Secret>(resources.SECRETS, options))).items;
+  }
+
+  /** NetworkPolicies in the namespace, whoever made them. */
+  async policies(labelSelector: string): Promise<readonly NetworkPolicy[]> {
+    const options = { namespace: this.namespace, labelSelector };
+    return (await this.retried(() => this.client.list<NetworkPolicy>(resources.NETWORKPOLICIES, options))).items;
   }
 
   /** A merge patch. Its fields belong to another manager, so the next `up` keeps them. */
@@ -242,7 +249,7 @@ export const namespaceObject = (name: string): KubeObject => ({
   metadata: { name },
 });
 
-const unless =
+export const unless =
   (isExpected: (error: unknown) => boolean) =>
   (error: unknown): undefined => {
     if (!isExpected(error)) throw error;

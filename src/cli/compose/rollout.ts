@@ -12,6 +12,7 @@ import { printable } from '../printers/printable.js';
 import { containersOf, hasFailed, isData, isOutdatedClaim, serviceOf, templateOf, type Changes } from './changes.js';
 import { ClaimWatch } from './claim-watch.js';
 import { Journal } from './journal.js';
+import { trimExtensions } from './one-off-policies.js';
 import { isStopped, ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
 import { isClaim, isWorkload, POLL_MS, type ProjectClient } from './project-client.js';
 
@@ -92,6 +93,10 @@ export class Rollout {
     const { translation, changes, timeoutMs } = this.plan;
     const { clock } = this.context;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const staying = this.plan.existing.filter(
+      (one) => !changes.obsolete.includes(one) && !changes.changed.has(identityOf(one)),
+    );
+    await trimExtensions(this.client, [...staying, ...Array.from(changes.changed.values(), ({ wanted }) => wanted)]);
     // Names must resolve before anything starts; a published port may pass from one service to another.
     await this.journal.remove(
       changes.obsolete.filter((one) => (one as Service).spec?.type === 'LoadBalancer' || one.kind === 'NetworkPolicy'),
@@ -128,6 +133,7 @@ export class Rollout {
   async rollBack(): Promise<boolean> {
     const { clock } = this.context;
     let isHealthy = true;
+    await trimExtensions(this.client, this.plan.existing);
     await this.journal.undo(async (workload) => {
       const expected = {
         mayFinish: false,

@@ -9,6 +9,7 @@ import {
   DEPLOYMENTS,
   EVENTS,
   NAMESPACES,
+  NETWORKPOLICIES,
   NODES,
   PERSISTENTVOLUMECLAIMS,
   PODS,
@@ -16,6 +17,7 @@ import {
 } from '../../../src/api/resource.js';
 import type { ConfigMap, Event, Pod } from '../../../src/api/types/core-v1.js';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
+import { ONE_OFF_LABEL, PROJECT_LABEL } from '../../../src/compose/translate/names.js';
 import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
 import { translated, type Json } from '../compose/project.js';
 import { skein } from './terminal.js';
@@ -185,6 +187,28 @@ describe('the data of a Compose project on an API server', function () {
     assert.match((await cli('up --timeout 1ms', on('h2'))).err, /The update was rolled back/);
     const { data } = await cluster.client.get<ConfigMap>(CONFIGMAPS, namespace, 'shop.machines');
     assert.deepEqual(JSON.parse(data?.['homes'] ?? ''), [{ service: 'app', paths: ['/srv'], nodes: ['h1'] }]);
+  });
+
+  it('is not cut off by the NetworkPolicy of a one-off container', async () => {
+    const up = (networks: string) => cli('up --timeout 1ms --no-rollback', networks);
+    const divided = 'services: {db: {image: x, networks: [back]}, web: {image: x}}\nnetworks: ';
+    await up(`${divided}{back: {internal: true}}`);
+    const labels = { [ONE_OFF_LABEL]: 'once' };
+    const containers = [{ name: 'web', image: 'x' }];
+    const metadata = { namespace, name: 'once', labels: { ...labels, [PROJECT_LABEL]: 'shop' } };
+    await cluster.client.create<Pod>(PODS, { metadata, spec: { containers } });
+    const spec = { podSelector: {}, policyTypes: ['Ingress', 'Egress'] };
+    await cluster.client.create<Json>(NETWORKPOLICIES, { metadata: { namespace, name: 'once.db', labels }, spec });
+    const types = async () =>
+      (await cluster.client.list<Json>(NETWORKPOLICIES, { namespace, labelSelector: ONE_OFF_LABEL })).items.map(
+        (one) => one.spec.policyTypes,
+      );
+    await up(`${divided}{back: {internal: true}}`);
+    assert.deepEqual(await types(), [['Ingress', 'Egress']]);
+    await up(`${divided}{back: }`);
+    assert.deepEqual(await types(), [['Ingress']]);
+    await up('services: {db: {image: x}, web: {image: x}}');
+    assert.deepEqual(await types(), []);
   });
 
   it('ends up long before its timeout when a claim is refused', async () => {
