@@ -25,7 +25,8 @@ interface Group {
 const ADVICE = 'choose one with the constraint node.hostname == NAME';
 
 const distinct = (items: readonly string[]) => [...new Set(items)].sort();
-const overlap = (some: readonly string[], others: readonly string[]) =>
+/** Whether a path of one list equals or contains a path of the other. */
+export const overlap = (some: readonly string[], others: readonly string[]) =>
   some.some((a) => others.some((b) => a === b || (pathBelow(a, b) ?? pathBelow(b, a)) !== undefined));
 
 /** A backup service in a profile will need its volumes on one machine too. */

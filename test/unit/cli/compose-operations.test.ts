@@ -125,16 +125,17 @@ volumes: {data: }`);
   });
 
   it('does not return a service to the older files of another machine', () => {
-    const on = (node: string, tag: number) =>
-      `{image: "db:${tag}", volumes: ["/srv:/srv"], deploy: {placement: {constraints: [node.hostname == ${node}]}}}`;
-    const problems = (name: string, node: string) => {
-      const live = translated(`services: {${name}: ${on(node, 2)}}`).workload(name);
+    const on = (node: string, tag: number, path = '/srv/db') =>
+      `{image: "db:${tag}", volumes: ["${path}:/srv"], deploy: {placement: {constraints: [node.hostname == ${node}]}}}`;
+    const problems = (name: string, node: string, path?: string) => {
+      const live = translated(`services: {${name}: ${on(node, 2, path)}}`).workload(name);
       const machines = { nodes: [], pods: [podOf(live, node)], homes: [] };
       return staleHomes(translationOf(versionOf(on('h1', 1)), [live]), [live], machines).join();
     };
     assert.equal(problems('db', 'h1'), '');
     for (const name of ['db', 'renamed'])
-      assert.match(problems(name, 'h2'), /^db: its host paths are on h2 now, .* older files on h1/);
+      for (const path of ['/srv/db', '/srv', '/srv/db/rows'])
+        assert.match(problems(name, 'h2', path), /^db: its host paths are on h2 now, .* older files on h1/);
   });
 });
 

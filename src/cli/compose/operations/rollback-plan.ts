@@ -4,6 +4,7 @@ import type { Container } from '../../../api/types/core-v1.js';
 import { imageRecord, recordedImages } from '../../../compose/translate/images.js';
 import { IMAGES_ANNOTATION, objectName, shortHash, VERSION_ANNOTATION } from '../../../compose/translate/names.js';
 import type { Machines } from '../../../compose/translate/options.js';
+import { overlap } from '../../../compose/translate/placement.js';
 import { identityOf, type ServicePlan, type Translation } from '../../../compose/translate/translate.js';
 import { containersOf, hasFailed, serviceOf, templateOf, type Changes } from '../changes.js';
 import { dataPathsOf, homesOf, tiedNodesOf } from '../machines.js';
@@ -115,7 +116,7 @@ export function staleHomes({ services }: Translation, leaving: readonly KubeObje
     const [paths, nodes] = [dataPathsOf(spec), tiedNodesOf(spec)];
     if (images.length === 0 || workload.kind === 'DaemonSet') return [];
     const recorded = machines.homes.filter(({ service }) => objectName(service) === serviceOf(workload));
-    const sharing = [...current, ...recorded].filter((home) => home.paths.some((path) => paths.includes(path)));
+    const sharing = [...current, ...recorded].filter((home) => overlap(home.paths, paths));
     const own = sharing.filter(({ service }) => objectName(service) === serviceOf(workload));
     // A service without a pod may run under another name now.
     const isRunning = current.some((home) => own.includes(home));
