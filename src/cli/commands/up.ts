@@ -14,7 +14,7 @@ import { changesText, planChanges, serviceOf } from '../compose/changes.js';
 import { heldServices, heldText, lossesOf, refuseLosses, withoutHeld } from '../compose/container-data.js';
 import { deployedImages, missingClaims, rollOut, stateOf } from '../compose/deployment.js';
 import { refuseUnfinished } from '../compose/import/marks.js';
-import { inspectImages, planInspections } from '../compose/inspection.js';
+import { inspectImages, isReceiver, planInspections } from '../compose/inspection.js';
 import { recordHomes } from '../compose/machines.js';
 import { recordVersion } from '../compose/operations/versions.js';
 import { isWorkload, namespaceObject, ProjectClient } from '../compose/project-client.js';
@@ -101,7 +101,7 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   const { client: http } = await connect(flags, context);
   const client = new ProjectClient(http, context.clock, project.name, namespace);
   let state = await stateOf(client);
-  // Before the pulls, which would end the pods of an import that is still running.
+  // Before the pods of an import are deleted, because it may still be running.
   if (!flags.import) refuseUnfinished(state.claims);
   const draft = translated(state);
   const hasNamespace = await client.hasNamespace();
@@ -113,6 +113,8 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
       flags.import &&
       new (await import('../compose/import/import.js')).Import({ client, context, project, flags, timeoutMs });
     await data?.prepare(draft);
+    // An interrupted import has left these, and they hold its claims.
+    for (const pod of state.machines.pods.filter(isReceiver)) await client.discard(pod);
     if (!hasNamespace) await client.createNamespace();
     const { buildImages } = await import('../compose/images.js');
     images = await buildImages(draft.builds, http.connection, namespace, context);

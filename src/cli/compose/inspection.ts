@@ -21,7 +21,7 @@ import { containersOf, serviceOf, templateOf } from './changes.js';
 import { rejectionText } from './progress.js';
 import { POLL_MS, type ProjectClient } from './project-client.js';
 
-/** A pod that an interrupted `up` left behind ends after this, and the next `up` or `down` deletes it. */
+/** A pod that an interrupted `up` left behind ends after this. The next inspection then deletes it. */
 const DEADLINE_SECONDS = 3_600;
 /**
  * The timeout for scheduling a pod. If it gets no machine, the service will not either, and the rollout reports why.
@@ -37,6 +37,15 @@ export interface Inspection {
 }
 
 export const isInspection = ({ metadata }: Pod): boolean => metadata.annotations?.[INSPECT_IMAGE] !== undefined;
+
+/** The pod of an import, which holds claims and has no deadline. */
+export const isReceiver = (pod: Pod): boolean =>
+  isInspection(pod) && pod.spec?.volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim) === true;
+
+const hasExpired = (pod: Pod, nowMs: number) =>
+  isInspection(pod) &&
+  !isReceiver(pod) &&
+  nowMs - Date.parse(pod.metadata.creationTimestamp ?? '') > DEADLINE_SECONDS * 1_000;
 
 /** `own` is the service's container, and `fields` are those of its pod that matter here. */
 export function inspectionSpec(
@@ -144,7 +153,9 @@ export async function inspectImages(
 ): Promise<Map<string, KnownImage>> {
   const known = new Map(before);
   const waiting = new Map<string, Inspection>();
-  for (const pod of (await client.pods()).filter(isInspection)) await client.discard(pod);
+  // Other commands may be inspecting images at the same time.
+  const own = new Set<string | undefined>();
+  for (const pod of await client.pods()) if (hasExpired(pod, clock.nowMs())) await client.discard(pod);
   try {
     for (const inspection of inspections) {
       const { service, reference } = inspection.wish;
@@ -153,6 +164,7 @@ export async function inspectImages(
         const name = `${objectName(service)}-pull-${safeSuffix(systemRandom, 5)}`;
         const labels = { [PROJECT_LABEL]: objectName(client.project) };
         const metadata = { name, namespace: client.namespace, labels, annotations: { [INSPECT_IMAGE]: 'true' } };
+        own.add(name);
         if (await client.create({ apiVersion: 'v1', kind: 'Pod', metadata, spec })) waiting.set(name, inspection);
       }
     }
@@ -176,7 +188,7 @@ export async function inspectImages(
       }
     }
   } finally {
-    for (const pod of (await client.pods()).filter(isInspection)) await client.discard(pod);
+    for (const pod of await client.pods()) if (own.has(pod.metadata.name)) await client.discard(pod);
   }
   return known;
 }

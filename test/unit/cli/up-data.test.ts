@@ -75,11 +75,12 @@ describe('the data of a Compose project on an API server', function () {
   }
 
   /** Each pause of the command takes a second on its clock, in which the cluster does its work. */
-  function cli(line: string, compose = '', meanwhile = answerInspections) {
+  function cli(line: string, compose = '', meanwhile = answerInspections, laterMs = 0) {
     writeFileSync(join(dir, 'compose.yaml'), compose);
     let nowMs = 0;
     const clock: Clock = Object.assign(Object.create(systemClock), {
       monotonicMs: () => nowMs,
+      nowMs: () => systemClock.nowMs() + laterMs,
       async sleep() {
         nowMs += 1_000;
         await meanwhile();
@@ -209,6 +210,21 @@ describe('the data of a Compose project on an API server', function () {
     assert.deepEqual(await types(), [['Ingress']]);
     await up('services: {db: {image: x}, web: {image: x}}');
     assert.deepEqual(await types(), []);
+  });
+
+  it("is inspected without deleting another command's pods, except those of an interrupted import", async () => {
+    await cluster.client.create(NODES, { metadata: { name: 'h1' } });
+    const marks = { namespace, labels: { [PROJECT_LABEL]: 'shop' }, annotations: { [INSPECT_IMAGE]: 'true' } };
+    const containers = [{ name: 'image', image: 'plain' }];
+    const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
+    await cluster.client.create<Pod>(PODS, { metadata: { ...marks, name: 'pull' }, spec: { containers } });
+    await cluster.client.create<Pod>(PODS, { metadata: { ...marks, name: 'import' }, spec: { containers, volumes } });
+    const pods = async () =>
+      (await cluster.client.list(PODS, { namespace })).items.map(({ metadata }) => metadata.name);
+    assert.match((await cli('up --timeout 3s', 'services: {app: {image: plain}}')).out, /^app: pulling plain$/m);
+    assert.deepEqual(await pods(), ['pull']);
+    await cli('up --timeout 3s', 'services: {app: {image: plain}}', answerInspections, 2 * 3_600_000);
+    assert.deepEqual(await pods(), []);
   });
 
   it('ends up long before its timeout when a claim is refused', async () => {
