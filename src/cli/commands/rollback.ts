@@ -30,7 +30,8 @@ export function configure(command: Command, context: CliContext): void {
   addProjectOptions(command)
     .description(
       'Return a Compose project to the images, variables, files and services of its previous successful up. Data in volumes ' +
-        'is not rolled back. A second rollback undoes the first. With -p, no file is needed.',
+        'is not rolled back. After a failed up or a change by hand, it restores the last successful up, which cannot be ' +
+        'undone by another rollback. With -p, no file is needed.',
     )
     .option('--dry-run', 'Show the changes, and change nothing')
     .option('--rerun <service>', 'Run this Job again although it may overwrite data; repeatable', repeated)
