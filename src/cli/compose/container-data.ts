@@ -77,7 +77,9 @@ export function heldServices(
     const live = existing.find((one) => isWorkload(one) && isOwn(one));
     const isRunning = pods.some((pod) => isOwn(pod) && pod.status?.phase === 'Running');
     if (!live || !isRunning || isRead(live)) return [];
-    const paths = unkept(service.unnamedPaths, live);
+    // The files may now give an anonymous volume a name, or no longer have it.
+    const anonymous = containersOf(live).flatMap((container) => anonymousPaths(live, container));
+    const paths = [...new Set([...unkept(service.unnamedPaths, live), ...anonymous])];
     // The first `up` of this release replaces most pods, whether their files have changed or not.
     if (isEarlier(live) && !isRead(service.workload) && !isDryRun) paths.push(UNKNOWN_PATHS);
     const isChanged = essenceOf(live, service) !== essenceOf(service.workload, service);

@@ -126,6 +126,19 @@ describe('the data of a Compose project on an API server', function () {
     });
   }
 
+  for (const [what, compose] of [
+    ['names', 'services: {old: {image: plain, volumes: ["data:/data"]}}\nvolumes: {data: {}}'],
+    ['drops', 'services: {old: {image: plain}}'],
+  ] as const) {
+    it(`stays in its container if the file now ${what} an anonymous volume of an earlier release`, async () => {
+      await runEarlier('plain', '{old: {image: plain, volumes: [/data]}}');
+      const before = await cluster.client.list(DEPLOYMENTS, { namespace });
+      const { err } = await cli('up --timeout 3s', compose);
+      assert.match(err, /what it wrote to \/data is only in its container/);
+      assert.deepEqual((await cluster.client.list(DEPLOYMENTS, { namespace })).items, before.items);
+    });
+  }
+
   it('does not hold up down if the image has no VOLUME', async () => {
     await runEarlier('plain');
     assert.deepEqual(await cli('down'), { code: 0, out: 'deployment/old deleted\n', err: '' });
