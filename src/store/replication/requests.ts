@@ -36,7 +36,7 @@ interface Read {
   readonly n: number;
   sentTo: Epoch | undefined;
   sentMs: number;
-  readonly waiting: { resolve: (revision: Revision) => void; reject: (error: unknown) => void; cancel: Cancel }[];
+  readonly waiting: Set<{ resolve: (revision: Revision) => void; reject: (error: unknown) => void; cancel: Cancel }>;
 }
 
 /**
@@ -107,13 +107,15 @@ export class Requests {
   readRevision(): Promise<Revision> {
     return new Promise((resolve, reject) => {
       const fresh = !this.next;
-      this.next ??= { n: ++this.readSequence, sentTo: undefined, sentMs: 0, waiting: [] };
+      this.next ??= { n: ++this.readSequence, sentTo: undefined, sentMs: 0, waiting: new Set() };
       const read = this.next;
       const cancel = this.context.clock.timer(this.context.options.requestMs, () => {
-        this.dropRead(read);
+        read.waiting.delete(waiter);
+        if (read.waiting.size === 0) this.dropRead(read);
         reject(new StoreUnavailable('no sequencer answered in time', true));
       });
-      read.waiting.push({ resolve, reject, cancel });
+      const waiter = { resolve, reject, cancel };
+      read.waiting.add(waiter);
       if (fresh && !this.asked) this.ask();
     });
   }
