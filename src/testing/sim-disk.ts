@@ -25,6 +25,8 @@ export interface SimDiskOptions {
 }
 
 export class SimDisk {
+  /** While set, this replaces `writeMs`. */
+  slowWriteMs: number | undefined;
   private durable = new Map<string, Uint8Array>();
   /** Written to the operating system, in order, not yet forced to the medium. */
   private cached: DiskOperation[][] = [];
@@ -64,7 +66,7 @@ export class SimDisk {
             this.underWay = operations;
             this.begun += 1;
           }
-          await this.clock.sleep(this.options.writeMs * (1 + this.random.next()));
+          await this.clock.sleep((this.slowWriteMs ?? this.options.writeMs) * (1 + this.random.next()));
           // A dead process waits for ever: nobody is left to hear of it.
           if (!alive()) await new Promise(() => undefined);
           check();

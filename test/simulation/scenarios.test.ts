@@ -95,6 +95,52 @@ describe('a cluster of replicas', function () {
     assert.equal(scenario.leader.replica.view?.epoch.n, 1);
   });
 
+  it('gets a sequencer for all peers even if every disk takes longer than an election', async () => {
+    const times: number[] = [];
+    for (let seed = 1; seed <= 12; seed++) {
+      const scenario = await Scenario.of([3, 4, 5][seed % 3] as number, seed);
+      const { cluster, leader, others } = scenario;
+      await scenario.settled();
+      for (const { disk } of cluster.peers) disk.slowWriteMs = seed % 2 === 0 ? 750 : 1_500;
+      leader.crash();
+      times.push(await scenario.settled(60_000, others));
+      const { epoch } = scenario.leader.replica.view ?? {};
+      await cluster.clock.run(20_000);
+      // A request waits for several writes in a row, which can take longer than its 10 s.
+      for (const { disk } of cluster.peers) disk.slowWriteMs = undefined;
+      await scenario.create(others[0] as SimPeer, 'x');
+      assert.deepEqual(scenario.leader.replica.view?.epoch, epoch, `seed ${seed}`);
+    }
+    report('a sequencer on slow disks', times);
+  });
+
+  it('answers each read that is still waiting when a sequencer appears, although older ones have timed out', async () => {
+    const scenario = await Scenario.of(2);
+    const { cluster, leader } = scenario;
+    const other = scenario.others[0] as SimPeer;
+    await scenario.settled();
+    await cluster.clock.run(2_000);
+    other.disk.slowWriteMs = 12_000;
+    leader.crash();
+    const reads: Promise<boolean>[] = [];
+    do {
+      await cluster.clock.run(1_000);
+      other.disk.slowWriteMs = undefined;
+      reads.push(
+        other.replica.barrier().then(
+          () => true,
+          () => false,
+        ),
+      );
+    } while (!other.replica.view);
+    const answered = await cluster.until(Promise.all(reads));
+    assert.equal(answered[0], false);
+    assert.deepEqual(
+      answered.slice(-9),
+      Array.from({ length: 9 }, () => true),
+    );
+  });
+
   it('takes the next write at most 2 s after the cable of the sequencer was cut', async () => {
     const times: number[] = [];
     for (const seed of seeds) {

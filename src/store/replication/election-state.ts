@@ -13,6 +13,7 @@ import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js'
 import { laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import { CaughtUp } from './caught-up.js';
 import type { ReplicaContext } from './context.js';
+import { DiskDelay } from './disk-delay.js';
 import type { LeaderTerm } from './leader-term.js';
 import { holdsMajority, MAJORITY_SETTLE_MS, REGISTRY_KEY, registryOf } from './peer-registry.js';
 import { isRevoked } from './revoked-peer.js';
@@ -35,6 +36,7 @@ export interface ElectionStateEvents {
 
 export class ElectionState {
   mode: ReplicaMode = 'idle';
+  readonly diskDelay: DiskDelay;
   /** The highest epoch that this peer promised to follow; lower ones are refused. */
   promised: Epoch = NO_EPOCH;
   highestSeen: Epoch = NO_EPOCH;
@@ -76,7 +78,9 @@ export class ElectionState {
     /** An empty replica may found the state. */
     public mayFound: boolean,
     private readonly events: ElectionStateEvents,
-  ) {}
+  ) {
+    this.diskDelay = new DiskDelay(context.clock);
+  }
 
   /** Restores the state that earlier runs left on disk. */
   start(): void {
@@ -131,7 +135,7 @@ export class ElectionState {
   async promise(epoch: Epoch): Promise<void> {
     this.promised = epoch;
     this.see(epoch);
-    await this.context.storage.promise(epoch);
+    await this.diskDelay.measure(this.context.storage.promise(epoch));
   }
 
   /** The way from one mode to another: remembers the group that is left, unless this peer had not come up to it. */

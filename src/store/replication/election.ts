@@ -50,14 +50,15 @@ export class Election {
       ({ size, leader }) => size > 0 && leader !== self && alive.includes(leader),
     );
     // Somebody leads already: it will take us in.
-    if (led && waited < options.inviteMs) return;
+    const diskMs = electionState.diskDelay.ms;
+    if (led && waited < options.inviteMs + diskMs) return;
     const complete = storage.current.peers.every((peer) => alive.includes(peer));
     if (!complete && !electionState.hadView && now - this.startedMs < options.bootGraceMs) return;
     const order = successionOrder(
       alive.filter((peer) => !context.isWitness(peer)),
       (peer) => (peer === self ? state.head : electionState.peerStates.get(peer)?.head),
     );
-    if (waited >= order.indexOf(self) * options.successionMs) this.stand(null);
+    if (waited >= order.indexOf(self) * (options.successionMs + 2 * diskMs)) this.stand(null);
   }
 
   /**
@@ -70,10 +71,12 @@ export class Election {
     electionState.enter('candidate');
     const epoch = nextEpoch(context.self, electionState.promised, electionState.highestSeen);
     const asked = context.alive().filter((peer) => peer !== context.self);
-    const gather = () =>
-      context.clock.timer(context.options.gatherMs, () => {
+    // A peer that knows its disk to be slow has already given way, and no other has taken over.
+    const isSlow = electionState.diskDelay.ms > 0;
+    const gather = (moreMs = 0) =>
+      context.clock.timer(context.options.gatherMs + moreMs, () => {
         // Giving up for a slow disk only helps if another peer can lead. A new candidacy would have to write again.
-        if (candidacy.ready || this.hasRival()) this.conclude(candidacy);
+        if (candidacy.ready || (this.hasRival() && !isSlow)) this.conclude(candidacy);
         else cancel = gather();
       });
     let cancel = gather();
@@ -83,10 +86,11 @@ export class Election {
       () => {
         if (this.candidacy !== candidacy) return;
         candidacy.ready = true;
-        if (!this.hasRival()) {
-          // A witness gets the full time to answer, however long the disk took.
+        const diskMs = electionState.diskDelay.ms;
+        if (!this.hasRival() || diskMs > 0) {
+          // The others get the full time to answer, however long this disk took, and time for their own.
           cancel();
-          cancel = gather();
+          cancel = gather(2 * diskMs);
         }
         for (const peer of asked) electionState.prepare(peer, epoch, component, succeeds);
         this.check();

@@ -47,7 +47,7 @@ export class Follower {
     const state = electionState.peerStates.get(following);
     const gaveUp = followedView !== undefined && state !== undefined && state.leader !== following;
     if (lost || gaveUp) electionState.becomeIdle(lost ? 'the sequencer is gone' : 'the sequencer stepped down');
-    else if (!followedView && waited > context.options.inviteMs) {
+    else if (!followedView && waited > context.options.inviteMs + 3 * electionState.diskDelay.ms) {
       electionState.becomeIdle('the promised view did not come');
     }
   }
