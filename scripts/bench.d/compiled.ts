@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { build, type Plugin } from 'esbuild';
+import { build, transform, type Plugin } from 'esbuild';
 
 const THREAD = /new Worker\(new URL\('(\.[^']+)\.js'/g;
 
@@ -16,7 +16,9 @@ const placed: Plugin = {
       for (const [start, name = ''] of text.matchAll(THREAD)) {
         text = text.replace(start, `new Worker(new URL(${JSON.stringify(await compiled(name, place))}`);
       }
-      return { contents: text.replaceAll(/import\.meta\.url/g, JSON.stringify(place)), loader: 'ts' };
+      if (!text.includes('import.meta.url')) return { contents: text, loader: 'ts' };
+      const define = { 'import.meta.url': JSON.stringify(place) };
+      return { contents: (await transform(text, { loader: 'ts', define })).code, loader: 'js' };
     });
   },
 };

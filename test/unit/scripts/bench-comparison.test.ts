@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import type { Figure } from '../../../scripts/bench.d/bench.js';
 import { compareRounds, regressionsOf, renderComparison } from '../../../scripts/bench.d/comparison.js';
 
@@ -52,5 +55,13 @@ describe('a benchmark against an earlier commit', () => {
   it('prints both figures and the change', () => {
     const table = renderComparison('writes', 'abc', rounds('lower', [200, 150]));
     assert.ok(table.includes('| a row | 200 ms | 150 ms | 25 % better | ok |'), table);
+  });
+});
+
+describe('scripts/bench', () => {
+  it('compiles, and lists its benchmarks', async function () {
+    this.timeout(120_000);
+    const script = fileURLToPath(new URL('../../../scripts/bench', import.meta.url));
+    assert.match((await promisify(execFile)(script, ['--help'])).stdout, /^ {2}writes /m);
   });
 });
