@@ -59,14 +59,16 @@ async function measure(checkout: string, bench: string, { seconds, signal }: Set
 /** Runs the rounds, and three times as many if the first ones show a regression, which may be noise. */
 async function alternate(earlier: string, bench: string, settings: Settings): Promise<Round[]> {
   const rounds: Round[] = [];
-  const suspect = () =>
+  const isSuspect = () =>
     regressionsOf(rounds).length > 0 && rounds.every(({ now, before }) => !(now.failure ?? before.failure));
-  while (rounds.length < settings.rounds || (rounds.length < settings.rounds * 3 && suspect())) {
+  // Stopping at the first good verdict would favour it, so all further rounds run.
+  for (let wanted = settings.rounds; rounds.length < wanted;) {
     // The order changes, so that neither commit always runs on a machine that the other has just left.
     const nowFirst = rounds.length % 2 === 1;
     const first = await measure(nowFirst ? ROOT : earlier, bench, settings);
     const second = await measure(nowFirst ? earlier : ROOT, bench, settings);
     rounds.push(nowFirst ? { now: first, before: second } : { before: first, now: second });
+    if (rounds.length === settings.rounds && isSuspect()) wanted *= 3;
   }
   return rounds;
 }

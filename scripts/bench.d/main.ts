@@ -150,7 +150,9 @@ if (values.against !== undefined) {
   const names = chosen.map(({ name }) => name);
   const comparing = benchAgainst(commit, names, { rounds, seconds, signal: ending.signal });
   cleanups.push(() => (ending.abort(), Promise.allSettled([comparing])));
-  const regressions = await comparing;
+  const regressions = await comparing.catch((error: unknown) =>
+    ending.signal.aborted ? stopWith('bench: interrupted\n', 130) : Promise.reject(error as Error),
+  );
   if (regressions.length > 0) stopWith(`${regressions.map((line) => `bench: ${line}`).join('\n')}\n`, 1);
   stopWith(`No row is more than 10 % worse than at ${commit}.\n`, 0);
 }
