@@ -41,7 +41,8 @@ function recordOf(key: string, revision: number, data: object | null = { n: Stri
 
 const RECORDS = Array.from({ length: 300 }, (_, i) => recordOf(`/configmaps/default/c${i}`, 100 + i));
 const HEADER: BackupHeader = {
-  clusterId: 'one',
+  // Long enough not to appear in a ciphertext by chance.
+  clusterId: 'the-cluster-of-this-backup',
   revision: 400,
   epoch: { n: 7, leader: 'a' },
   createdMs: 1_700_000_000_000,
