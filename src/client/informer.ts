@@ -90,6 +90,10 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     return this.isSynced;
   }
 
+  get size(): number {
+    return this.objects.size;
+  }
+
   /** Adds a handler; one added after the start gets the present objects at once. */
   addHandler(handler: InformerHandler<T>): void {
     this.handlers.push(handler);
@@ -129,6 +133,10 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
 
   byIndex(index: string, value: string): T[] {
     return this.indexes.get(index)?.find(value) ?? [];
+  }
+
+  countByIndex(index: string, value: string): number {
+    return this.indexes.get(index)?.count(value) ?? 0;
   }
 
   private async run(signal: AbortSignal): Promise<void> {

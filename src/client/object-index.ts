@@ -12,11 +12,11 @@ export class ObjectIndex<T> {
   ) {}
 
   find(value: string): T[] {
-    if (!this.buckets) {
-      this.buckets = new Map();
-      for (const [key, object] of this.objects) this.add(this.buckets, key, object, this.valuesOf(object));
-    }
-    return [...(this.buckets.get(value)?.values() ?? [])];
+    return [...(this.bucketOf(value)?.values() ?? [])];
+  }
+
+  count(value: string): number {
+    return this.bucketOf(value)?.size ?? 0;
   }
 
   /** The object of that key has changed: absent before it is new, absent after it is gone. */
@@ -32,6 +32,14 @@ export class ObjectIndex<T> {
       if (bucket?.size === 0) buckets.delete(value);
     }
     if (after !== undefined) this.add(buckets, key, after, values);
+  }
+
+  private bucketOf(value: string): Map<string, T> | undefined {
+    if (!this.buckets) {
+      this.buckets = new Map();
+      for (const [key, object] of this.objects) this.add(this.buckets, key, object, this.valuesOf(object));
+    }
+    return this.buckets.get(value);
   }
 
   private add(buckets: Map<string, Map<string, T>>, key: string, object: T, values: readonly string[]): void {

@@ -21,6 +21,27 @@ export const BY_OWNER = 'owner';
 export const ORPHANS = 'orphans';
 /** Index, pods only: by `spec.nodeName`. */
 export const BY_NODE = 'node';
+/** Index: objects by each of their labels within their namespace. */
+const BY_LABEL = 'label';
+
+const labelKeys = (namespace: string | undefined, labels: Readonly<Record<string, string>> = {}) =>
+  Object.entries(labels).map(([key, value]) => `${namespace ?? ''}/${key}=${value}`);
+
+/** Returns the objects of a namespace that have all of these labels, in time proportional to the rarest label's. */
+export function withLabels<T extends KubeObject>(
+  informer: Informer<T>,
+  namespace: string,
+  labels: Readonly<Record<string, string>>,
+): T[] {
+  const [rarest] = labelKeys(namespace, labels).toSorted(
+    (a, b) => informer.countByIndex(BY_LABEL, a) - informer.countByIndex(BY_LABEL, b),
+  );
+  if (rarest === undefined) return informer.byIndex(BY_NAMESPACE, namespace);
+  const wanted = Object.entries(labels);
+  return informer
+    .byIndex(BY_LABEL, rarest)
+    .filter(({ metadata }) => wanted.every(([key, value]) => metadata.labels?.[key] === value));
+}
 
 /**
  * Returns the objects that may belong to an owner: those that it controls, and those without a controller. Using its
@@ -54,6 +75,7 @@ export class InformerSet implements Service {
           return uid === undefined ? [] : [uid];
         },
         [ORPHANS]: (object) => (object.metadata.namespace && !controllerOf(object) ? [object.metadata.namespace] : []),
+        [BY_LABEL]: ({ metadata }) => labelKeys(metadata.namespace, metadata.labels),
         [BY_OWNER]: ({ metadata }) => (metadata.ownerReferences ?? []).map((owner) => owner.uid),
         ...(resource.kind === 'Pod' ? { [BY_NODE]: nodeOf } : {}),
       },

@@ -6,9 +6,9 @@ import { ENDPOINTS, PODS, SERVICES } from '../../../api/resource.js';
 import type { Endpoints, Pod, Service } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
-import { BY_NAMESPACE } from '../informer-set.js';
+import { withLabels } from '../informer-set.js';
 import { planEndpoints } from './plan.js';
-import { hasSelector, selects } from './service-pods.js';
+import { hasSelector } from './service-pods.js';
 import { onServicePods } from './wake.js';
 
 export interface EndpointsOptions {
@@ -47,7 +47,7 @@ export function endpointsController(deps: SharedDeps, options: EndpointsOptions 
       return;
     }
     if (!hasSelector(service) || service.metadata.deletionTimestamp) return;
-    const behind = pods.byIndex(BY_NAMESPACE, namespace).filter((pod) => selects(service, pod.metadata.labels));
+    const behind = withLabels(pods, namespace, service.spec?.selector ?? {});
     const wanted = planEndpoints(service, behind, present);
     if (!present) {
       try {

@@ -7,9 +7,9 @@ import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
 import { servesFeature } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
-import { hasSelector, selects } from '../endpoints/service-pods.js';
+import { hasSelector } from '../endpoints/service-pods.js';
 import { onServicePods } from '../endpoints/wake.js';
-import { BY_NAMESPACE } from '../informer-set.js';
+import { withLabels } from '../informer-set.js';
 import { SeenWrites } from '../seen-writes.js';
 import { executeSlices } from './execute.js';
 import { isTopologyAuto, weightOf, withTopology } from './hints.js';
@@ -70,7 +70,7 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
   async function reconcile(key: string): Promise<ReconcileResult | void> {
     const { namespace, name } = splitKey(key);
     const service = services.get(namespace, name);
-    const existing = slices.byIndex(BY_NAMESPACE, namespace).filter((slice) => serviceOf(slice) === key);
+    const existing = withLabels(slices, namespace, { [SERVICE_NAME]: name }).filter((slice) => serviceOf(slice) === key);
     if (!service || service.metadata.deletionTimestamp || !hasSelector(service)) {
       // Without a selector, a Service's slices are managed by users, except those created here.
       seen.forget(key);
@@ -80,7 +80,7 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
       return;
     }
     if (!seen.allSeen(key)) return { requeueAfterMs: 1_000 };
-    const behind = pods.byIndex(BY_NAMESPACE, namespace).filter((pod) => selects(service, pod.metadata.labels));
+    const behind = withLabels(pods, namespace, service.spec?.selector ?? {});
     const hasNodeHints = servesFeature(deps.client, 'PreferSameTrafficDistribution');
     const topology = { node: (one: string) => nodes.get('', one), nodes: () => nodes.list(), hasNodeHints };
     const plan = planSlices({
