@@ -18,6 +18,10 @@ import type { Rebalancer } from './rebalancer.js';
 
 export type LoadRebalancer = () => Promise<{ readonly Rebalancer: typeof Rebalancer }>;
 
+/** Each node beyond these delays the reaction to a node's change by a millisecond. */
+const FEW_NODES = 25;
+const MAX_GATHER_MS = 1_000;
+
 const availabilityOf = (node: Node | undefined) =>
   [readyCondition(node)?.status, node?.spec?.unschedulable, node?.metadata.annotations?.[MAINTENANCE]].join();
 
@@ -42,7 +46,7 @@ export function rebalancingController(
     name: 'rebalancing',
     waitFor: [maps, ...Object.values(informers)],
     async reconcile(_, signal) {
-      if (starting.size === 0 && (!isOn() || informers.nodes.list().length < 2)) return (rebalancer = undefined);
+      if (starting.size === 0 && (!isOn() || informers.nodes.size < 2)) return (rebalancer = undefined);
       rebalancer ??= new (await load()).Rebalancer(deps, { ...informers, starting, isOn, absentPeers });
       return { requeueAfterMs: await rebalancer.run(signal) };
     },
@@ -50,9 +54,12 @@ export function rebalancingController(
   const wake = () => controller.queue.add('rebalancing');
   const onMap = ({ metadata }: ConfigMap) => metadata.name === SWITCH_NAME && wake();
   maps.addHandler({ onUpsert: onMap, onDelete: onMap });
+  // Each run reads all nodes, so in a large cluster their changes are gathered.
+  const onNode = () =>
+    controller.queue.addAfter('rebalancing', Math.min(MAX_GATHER_MS, informers.nodes.size - FEW_NODES));
   informers.nodes.addHandler({
-    onUpsert: (node, previous) => (!previous || availabilityOf(node) !== availabilityOf(previous)) && wake(),
-    onDelete: wake,
+    onUpsert: (node, previous) => (!previous || availabilityOf(node) !== availabilityOf(previous)) && onNode(),
+    onDelete: onNode,
   });
   informers.pods.addHandler({
     onUpsert(pod) {
