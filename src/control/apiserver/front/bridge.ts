@@ -13,6 +13,7 @@ import {
 } from '../http/exchange.js';
 import { LocalFanOut, sendWithin } from '../http/fan-out.js';
 import { FlushSchedule } from '../http/flush-schedule.js';
+import { SlicedWriter } from './sliced-writer.js';
 import { WriteBatcher } from './write-batcher.js';
 import {
   BODY_WINDOW,
@@ -104,8 +105,23 @@ interface Exchange {
   answered: boolean;
   readonly outgoing: Outgoing;
   readonly incoming: IncomingBytes | undefined;
+  /** Present once a part of an HTTP response has been written. */
+  writer?: SlicedWriter;
   /** Absent once the protocol has changed. */
   readonly http?: { readonly request: ApiRequest; readonly response: ApiResponse };
+}
+
+function writerOf(exchange: Exchange): SlicedWriter {
+  const { outgoing } = exchange;
+  return (exchange.writer ??= new SlicedWriter({
+    write(bytes, callback) {
+      try {
+        outgoing.write(bytes, callback);
+      } catch {
+        outgoing.destroy();
+      }
+    },
+  }));
 }
 
 export class Bridge {
@@ -214,7 +230,8 @@ export class Bridge {
     }
   }
 
-  private answer({ outgoing, incoming, http }: Exchange, message: Answer): void {
+  private answer(open: Exchange, message: Answer): void {
+    const { outgoing, incoming, http } = open;
     switch (message[0]) {
       case 'answer':
         if (http) sendWhole(http.response, message[2], message[3], bufferOf(message[4]));
@@ -227,14 +244,15 @@ export class Bridge {
         break;
       case 'write': {
         const [, exchange, bytes] = message;
-        outgoing.write(bytes, () => {
+        (http ? writerOf(open) : outgoing).write(bytes, () => {
           const known = this.exchanges.get(exchange);
           if (known && !known.answered) this.mailbox.post(['taken', exchange, bytes.length]);
         });
         break;
       }
       case 'end':
-        outgoing.end();
+        if (open.writer) open.writer.afterAll(() => outgoing.end());
+        else outgoing.end();
         break;
       case 'destroy':
         if (!http && outgoing instanceof Duplex && outgoing.writableEnded) {
@@ -270,12 +288,14 @@ export class Bridge {
   }
 
   private feed([what, number, exchange]: Reading): void {
-    const response = this.exchanges.get(exchange)?.http?.response;
+    const open = this.exchanges.get(exchange);
+    const response = open?.http?.response;
     const known = this.feeds.get(number);
     if (what === 'join') {
       const feed = known ?? { fanOut: this.fanOut(), readers: 0 };
       this.feeds.set(number, feed);
       feed.readers += 1;
+      if (open) writerOf(open).stopSlicing();
       if (response) feed.fanOut.join(response);
       return;
     }
