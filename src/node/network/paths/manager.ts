@@ -226,8 +226,7 @@ export class PathManager {
     // This is announced only now, so that the probes of a node that sees the announcement are answered.
     mesh.setAttribute('tunnel', this.announcement);
     for (const remote of remotes) {
-      this.prober.hurry(remote);
-      this.tunnels.advance(remote);
+      if (this.prober.hurry(remote)) this.tunnels.advance(remote);
       this.review(remote);
     }
     await this.file.save(this.remotes.toSave());
@@ -241,8 +240,7 @@ export class PathManager {
     const { clock, mesh, wake } = this.deps;
     const tick = () => {
       if (!this.isActive) return;
-      this.prober.tick();
-      for (const remote of this.remotes.byName.values()) this.tunnels.advance(remote);
+      for (const remote of this.prober.tick()) this.tunnels.advance(remote);
     };
     let members = '';
     const meshNews = this.gather(() => {

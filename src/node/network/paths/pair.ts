@@ -48,8 +48,6 @@ const overdue = ({ missed, rttMs = 0 }: Health) => missed - Math.floor(rttMs / T
 export interface TickContext {
   /** Nodes that could relay, best first. */
   readonly relays: () => readonly string[];
-  /** A path that works is probed at every so many ticks. */
-  readonly spacing: number;
 }
 
 export class Pair {
@@ -109,7 +107,7 @@ export class Pair {
   }
 
   /** Returns the paths to send a probe on. */
-  tick({ relays, spacing }: TickContext): readonly Path[] {
+  tick({ relays }: TickContext): readonly Path[] {
     if (!this.agreedPolicy.probed) return [];
     this.ticks++;
     const wanted = new Set<Path>(this.path === undefined ? [] : [this.path]);
@@ -130,7 +128,7 @@ export class Pair {
       const health = this.healthOf(path);
       const isFine = health.rttMs !== undefined && overdue(health) <= 0;
       health.stableTicks = isFine ? health.stableTicks + 1 : 0;
-      const every = path === 'direct' ? 2 * spacing : spacing;
+      const every = path === 'direct' ? 2 : 1;
       if (isFine && path === this.path && this.ticks % every !== 0) return false;
       health.missed++;
       return true;

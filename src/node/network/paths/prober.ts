@@ -11,6 +11,7 @@ import type { Endpoint } from '../wireguard/endpoints.js';
 import { MtuSearch } from './mtu-search.js';
 import { isRelay, relayOf, type Path } from './pair.js';
 import { decodeProbe, encodeProbe, type Probe } from './probe.js';
+import { ProbeSchedule } from './probe-schedule.js';
 import { announcementOf, relayLegOf, type Remote } from './remote.js';
 
 export interface ProberDeps {
@@ -29,34 +30,40 @@ export interface ProberDeps {
 
 /** An older answer says nothing about the path now. */
 const MAX_ANSWER_AGE_MS = 3_000;
-/** Working paths are probed less often for every so many nodes, which bounds an idle node's work. */
-const NODES_PER_SPACING = 25;
 
 const runOf = (probeKey: string | undefined) => probeKey?.slice(0, 8) ?? '';
 
 export class Prober {
+  private readonly schedule: ProbeSchedule;
+
   constructor(
     private readonly deps: ProberDeps,
     private readonly self: { readonly name: string; readonly probeKey: string },
-  ) {}
+  ) {
+    this.schedule = new ProbeSchedule(deps.remotes);
+  }
 
-  tick(): void {
-    const { remotes, touched } = this.deps;
-    const spacing = Math.ceil(remotes.size / NODES_PER_SPACING);
+  /** Returns the nodes whose turn it was. */
+  tick(): readonly Remote[] {
+    const { touched } = this.deps;
+    const due = this.schedule.next();
     let relays: readonly string[] | undefined;
-    for (const remote of remotes.values()) {
+    for (const remote of due) {
       const { pair, peer } = remote;
       const others = () => (relays ??= this.relays()).filter((name) => name !== peer.name);
-      for (const path of pair.tick({ relays: others, spacing })) this.ping(remote, path);
+      for (const path of pair.tick({ relays: others })) this.ping(remote, path);
       remote.silentTicks = remote.isRunning && !pair.works(pair.current) ? remote.silentTicks + 1 : 0;
       this.measure(remote);
       touched(remote);
     }
+    return due;
   }
 
-  /** Probes, ahead of the next tick, the paths that have not been answered yet. */
-  hurry(remote: Remote): void {
+  /** Probes, ahead of the next tick, the paths that have not been answered yet. False if the node must wait. */
+  hurry(remote: Remote): boolean {
+    if (!this.schedule.isUrgent(remote)) return false;
     for (const path of remote.pair.probed) if (!remote.pair.works(path)) this.ping(remote, path);
+    return true;
   }
 
   receive(sender: Remote, carrier: Carrier, packet: Buffer): void {

@@ -25,12 +25,18 @@ class World {
   jitterMs = 0;
   loss = 0;
   mtu = 1420;
+  /** Packets by their sender. */
+  readonly sent = new Map<string, number>();
   private nowMs = 0;
   private inFlight: { readonly dueMs: number; readonly deliver: () => void }[] = [];
   private readonly random = seededRandom(2);
   private readonly nodes = new Map<string, { readonly prober: Prober; readonly remotes: Map<string, Remote> }>();
 
-  constructor(names: string, open: readonly string[], { link = '', modes = {} as Record<string, RouteMode> } = {}) {
+  constructor(
+    names: Iterable<string>,
+    open: readonly string[],
+    { link = '' as string | string[], workers = [] as string[], modes = {} as Record<string, RouteMode> } = {},
+  ) {
     for (const one of open) this.open.add(one);
     const clock = Object.assign(new ManualClock(), { monotonicMs: () => this.nowMs });
     const side = (name: string) => {
@@ -46,9 +52,10 @@ class World {
     };
     for (const name of names) {
       const remotes = new Map<string, Remote>();
-      for (const other of names.replace(name, '')) {
+      for (const other of [...names].filter((one) => one !== name)) {
         const peer = { name: other, address: requireAddress('192.0.2.1'), podCIDR: requireNetwork('10.244.0.0/24') };
         const remote = { ...newRemote(peer, new Pair(name < other, undefined)), key, says: side(other).says };
+        remote.isWorker = workers.includes(other);
         remote.link = link.includes(name) && link.includes(other) ? 'private' : 'none';
         remote.pair.setPolicy(policyOf(side(name), side(other), remote.link));
         remotes.set(other, remote);
@@ -100,6 +107,7 @@ class World {
   }
 
   private send(from: string, to: string, carrier: Carrier, packet: Buffer): void {
+    this.sent.set(from, (this.sent.get(from) ?? 0) + 1);
     if (!this.open.has(edge(from, to, carrier)) || packet.length + 28 > this.mtu || this.random.next() < this.loss)
       return;
     const deliver = () => {
@@ -256,5 +264,52 @@ describe('a probe', () => {
     for (const length of [0, 15, 16, 17, 100])
       assert.equal(decodeProbe(context, packet.subarray(0, length)), undefined);
     assert.equal(decodeProbe(context, Buffer.from(packet).fill(50, 40, 41)), undefined);
+  });
+});
+
+describe('the probes of a large cluster', function () {
+  this.timeout(60_000);
+
+  /** The peer `a` and workers, all with tunnels to each other. */
+  function cluster(size: number) {
+    const workers = Array.from({ length: size - 1 }, (_, at) => `w${String(at).padStart(3, '0')}`);
+    const names = ['a', ...workers];
+    const open = names.flatMap((one) => names.map((other) => edge(one, other, 'wireguard')));
+    const world = new World(names, open, { workers });
+    world.run(5_000);
+    const perSecond = (name: string, ms: number) => {
+      world.sent.clear();
+      world.run(ms);
+      return ((world.sent.get(name) ?? 0) * 1_000) / ms;
+    };
+    return { world, workers, perSecond };
+  }
+
+  it('cost a node no more packets as the cluster grows', () => {
+    const [small = 0, large = 0] = [26, 76].map((size) => cluster(size).perSecond('w000', 33_000));
+    assert.ok(large < 1.03 * small, `${small} and ${large} a second`);
+  });
+
+  it('leave the relay alone once dead nodes have been looked for', () => {
+    const { world, workers, perSecond } = cluster(76);
+    for (const name of workers.slice(-10)) world.stopped.add(name);
+    world.run(20_000);
+    // Each live node asks for each dead one at every third tick. The relay has its own probes besides.
+    const forwarded = (65 * 10 * 2) / 3;
+    const sent = perSecond('a', 6_000);
+    assert.ok(sent < forwarded + 150, `${sent} a second`);
+  });
+
+  it('move a pair to a relay within 3 s of its next turn, also while other nodes are dead', () => {
+    const { world, workers } = cluster(76);
+    for (const name of workers.slice(0, 30)) world.stopped.add(name);
+    world.run(35_000);
+    world.open.delete(edge('w050', 'w060', 'wireguard'));
+    world.run(3 * TICK_MS + 3_000);
+    assert.equal(world.agreedPolicy('w050', 'w060'), 'relay:a');
+    world.run(30_000);
+    world.open.add(edge('w050', 'w060', 'wireguard'));
+    world.run(4 * 3 * TICK_MS);
+    assert.equal(world.agreedPolicy('w050', 'w060'), 'wireguard');
   });
 });

@@ -22,7 +22,7 @@ describe('the other nodes of the pod network', () => {
     const onlyPathIs = (path: Path) => {
       const { pair } = remotes.byName.get('b') ?? assert.fail('b is unknown');
       for (let tick = 0; tick < 8; tick++) {
-        pair.tick({ relays: () => [], spacing: 1 });
+        pair.tick({ relays: () => [] });
         pair.answered(path, 10);
       }
       assert.equal(pair.current, path);
