@@ -67,6 +67,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
       managed: eviction.managed,
       refusal: (pod) => eviction.manager.refusal(pod),
       claims: volumes.claims,
+      ...(settings.isWorker ? { watchedNode: () => nodes.get('', nodeName) } : {}),
       ...(devices ? { devices } : {}),
       ...(proxy.slices ? { endpointDrain: new EndpointDrain(deps.clock, proxy.slices) } : {}),
       ...(network ? { networkProblem: () => (network.ready ? undefined : 'the pod network is not ready') } : {}),

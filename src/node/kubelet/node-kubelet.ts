@@ -44,6 +44,8 @@ export interface NodeKubeletDeps
   readonly managed?: ManagedImages;
   /** Undefined while the pod network works, else why it does not. */
   readonly networkProblem?: () => string | undefined;
+  /** On a worker, saves its peer a read at each check of the node's status. */
+  readonly watchedNode?: () => Node | undefined;
 }
 
 /** Address and resolvers are read again each time: they change while the agent runs. */

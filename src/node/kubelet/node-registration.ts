@@ -44,6 +44,8 @@ interface Deps {
   readonly log: Logger;
   /** Undefined while the pod network works, else why it does not. */
   readonly networkProblem?: () => string | undefined;
+  /** The Node as a watch last showed it. While that is the version last read or written, it is not read again. */
+  readonly watchedNode?: () => Node | undefined;
 }
 
 /**
@@ -66,6 +68,7 @@ export class NodeRegistration implements Service {
   private cancelRetry: Cancel | undefined;
   /** The error of the last write, if it failed. It is logged once: a worker may be without a peer for days. */
   private problem: string | undefined;
+  private hasFailed = false;
   private again = false;
   private stopped = false;
   private isShuttingDown = false;
@@ -140,8 +143,11 @@ export class NodeRegistration implements Service {
   private async sync(): Promise<void> {
     for (let tries = 1; ; tries++) {
       try {
-        return await this.write();
+        await this.write();
+        this.hasFailed = false;
+        return;
       } catch (error) {
+        this.hasFailed = true;
         if (!isConflict(error) || tries === CONFLICT_TRIES) throw error;
       }
     }
@@ -182,11 +188,18 @@ export class NodeRegistration implements Service {
     this.leasedUid = there ? uid : undefined;
   }
 
+  /** After a failed write the Node is always read, because the watch may be behind. */
+  private unchanged(): Node | undefined {
+    const version = this.deps.watchedNode?.()?.metadata.resourceVersion;
+    const isKnown = version !== undefined && version === this.current?.metadata.resourceVersion;
+    return isKnown && !this.hasFailed ? this.current : undefined;
+  }
+
   private async registered(): Promise<Node> {
     const { nodeName } = this.options;
     const { architecture } = this.deps.machine;
     try {
-      const present = await this.deps.client.get<Node>(NODES, '', nodeName);
+      const present = this.unchanged() ?? (await this.deps.client.get<Node>(NODES, '', nodeName));
       const patch = identityPatch(present, this.options, architecture);
       return patch ? await this.deps.client.patch<Node>(NODES, '', nodeName, 'merge', patch) : present;
     } catch (error) {

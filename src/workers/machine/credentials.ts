@@ -65,6 +65,7 @@ export class WorkerCredentials implements Service, TlsRenewals {
   }
 
   follow({ ca, issuer, servers }: FeedInfo): void {
+    if (sameJson(this.feedInfo, { ca, issuer, servers })) return;
     this.feedInfo = { ca, issuer, servers };
     this.controller.queue.add(KEY);
   }

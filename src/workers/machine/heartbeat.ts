@@ -19,6 +19,8 @@ export interface HeartbeatDeps extends ControllerDeps {
 
 /** The same renewal interval as Kubernetes' kubelet. */
 const RENEW_MS = 10_000;
+/** Renewals fall on multiples of this wall-clock time, so that the peers commit those of many workers in one batch. */
+const TOGETHER_MS = 1_000;
 const [LEASE, ANNOTATIONS] = ['lease', 'annotations'];
 
 export class Heartbeat implements Service {
@@ -65,7 +67,7 @@ export class Heartbeat implements Service {
       if (!isNotFound(error)) throw error;
       await ensureNodeLease(client, clock, node);
     }
-    return { requeueAfterMs: RENEW_MS };
+    return { requeueAfterMs: RENEW_MS - (clock.nowMs() % TOGETHER_MS) };
   }
 
   private async annotate({ metadata }: Node): Promise<void> {

@@ -82,6 +82,10 @@ export class Mirror {
     return { objects: objects.values(), version };
   }
 
+  size(resource: string): number {
+    return this.table(resource).objects.size;
+  }
+
   listen(resource: string, listener: MirrorListener): Cancel {
     const { listeners } = this.table(resource);
     listeners.add(listener);

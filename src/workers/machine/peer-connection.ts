@@ -3,7 +3,8 @@
  *
  * When the feed ends or is silent, the other addresses are tried, a little apart and without waiting for each other.
  * The silent feed stays open meanwhile, so a peer that was only busy loses no workers. After each silence it waits
- * longer for the next: the handshakes of a thousand workers would keep busy peers busy.
+ * longer for the next, and in a large cluster each worker waits for a different time: the handshakes of a thousand
+ * workers would keep busy peers busy.
  */
 import { PassThrough } from 'node:stream';
 import { createSecureContext, type SecureContext } from 'node:tls';
@@ -33,6 +34,8 @@ export interface PeerConnectionDeps {
   /** `host:port` of every peer. */
   readonly servers: () => readonly string[];
   readonly hello: () => FeedHello;
+  /** The longest additional wait before another peer is tried; none by default. */
+  readonly spreadMs?: () => number;
   readonly onMessage: (message: FeedMessage) => void;
   /** The peer in use is another, or none. */
   readonly onSwitch?: () => void;
@@ -84,6 +87,8 @@ export class PeerConnection implements Service {
   /** When feeds fell silent lately. */
   private silences: number[] = [];
   private silenceTimeoutMs = SILENT_MS;
+  /** This worker's place within the spread, from 0 to 1. */
+  private place: number | undefined;
   private lastServer: string | undefined;
   /** The last feed was closed for new certificates, not for a fault of its peer. */
   private wasRenewed = false;
@@ -151,6 +156,15 @@ export class PeerConnection implements Service {
     });
   }
 
+  private get spreadMs(): number {
+    return this.deps.spreadMs?.() ?? 0;
+  }
+
+  private get ownWaitMs(): number {
+    const { spreadMs } = this;
+    return spreadMs === 0 ? 0 : spreadMs * (this.place ??= this.deps.random.next());
+  }
+
   private needsAnother(): boolean {
     return !this.current || this.deps.clock.monotonicMs() - this.current.heardMs >= this.silenceTimeoutMs;
   }
@@ -160,7 +174,7 @@ export class PeerConnection implements Service {
     const nowMs = clock.monotonicMs();
     const needsAnother = this.needsAnother();
     for (const feed of [...this.attempts, this.current]) {
-      const isLate = feed !== undefined && nowMs - feed.heardMs > GIVE_UP_MS;
+      const isLate = feed !== undefined && nowMs - feed.heardMs > GIVE_UP_MS + this.ownWaitMs;
       if (isLate) this.problem = `${feed.server}: no answer`;
       if (feed && (isLate || (feed !== this.current && !needsAnother))) this.close(feed);
     }
@@ -168,7 +182,8 @@ export class PeerConnection implements Service {
       this.round = [];
       this.rounds = 0;
       this.silences = this.silences.filter((atMs) => nowMs - atMs < REMEMBER_MS);
-      this.silenceTimeoutMs = backoffMs(this.silences.length + 1, { baseMs: SILENT_MS, maxMs: MAX_SILENT_MS });
+      const commonMs = backoffMs(this.silences.length + 1, { baseMs: SILENT_MS, maxMs: MAX_SILENT_MS });
+      this.silenceTimeoutMs = commonMs + this.ownWaitMs;
       return this.lookIn(Math.max(0, this.silenceTimeoutMs - (nowMs - this.current.heardMs)));
     }
     if (this.current && this.rounds === 0) this.silences.push(nowMs);
@@ -179,7 +194,8 @@ export class PeerConnection implements Service {
     }
     const server = this.round.shift();
     if (server !== undefined && ![...this.attempts].some((feed) => feed.server === server)) void this.open(server);
-    this.lookIn(this.round.length > 0 ? STAGGER_MS : backoffMs(this.rounds, ROUNDS, random));
+    const pauseMs = this.round.length > 0 ? STAGGER_MS : backoffMs(this.rounds, ROUNDS, random);
+    this.lookIn(pauseMs + this.spreadMs / 4);
   }
 
   /**
@@ -229,7 +245,7 @@ export class PeerConnection implements Service {
     } finally {
       const wasInUse = feed !== undefined && feed === this.current;
       if (feed) this.close(feed);
-      if (wasInUse) this.lookIn(Math.max(0, beganMs + SHORT_FEED_MS - clock.monotonicMs()));
+      if (wasInUse) this.lookIn(Math.max(this.ownWaitMs, beganMs + SHORT_FEED_MS - clock.monotonicMs()));
       else if (this.round.length > 0) this.lookIn(0);
     }
   }

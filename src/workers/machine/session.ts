@@ -20,6 +20,7 @@ import { issuerHashOf, type WorkerIdentity } from './identity.js';
 import { claimIn, InstanceClaim } from './instance-claim.js';
 import { Mirror } from './mirror.js';
 import { PeerConnection } from './peer-connection.js';
+import { reconnectSpreadMs } from './reconnect-spread.js';
 import { WorkerClient, type WorkerClientDeps } from './worker-client.js';
 
 export interface SessionDeps extends ControllerDeps, Pick<WorkerClientDeps, 'tokens'> {
@@ -51,9 +52,9 @@ export class WorkerSession {
   constructor(
     private readonly deps: SessionDeps,
     identity: WorkerIdentity,
+    mirror = new Mirror(identity.nodeName),
   ) {
     const { nodeName } = identity;
-    const mirror = new Mirror(nodeName);
     const credentials = new WorkerCredentials(
       { ...deps, connection: () => link.client('requests').connection },
       identity,
@@ -63,6 +64,7 @@ export class WorkerSession {
       tls: () => credentials.clientTls,
       servers: () => [...credentials.identity.servers, ...identity.joinedAt],
       hello: () => ({ digests: mirror.digests }),
+      spreadMs: () => reconnectSpreadMs(mirror, this.info?.peers.length ?? 1),
       onMessage: (message) => this.receive(message),
       onSwitch: () => deps.onPeers?.(),
     });

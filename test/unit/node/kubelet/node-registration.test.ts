@@ -62,6 +62,29 @@ describe('the registration of a node', () => {
     }
   });
 
+  it('reads the Node again only when a watch shows another version, or none', async () => {
+    const own = new MemoryClient({ clock, random: seededRandom(3) });
+    const get = own.get.bind(own);
+    let reads = 0;
+    own.get = (resource, ...rest) => ((reads += resource === NODES ? 1 : 0), get(resource, ...rest));
+    const watchedNode = () => own.all<Node>(NODES)[0];
+    const worker = new NodeRegistration(
+      { client: own, clock, machine, runtime, log: silentLogger, watchedNode },
+      { nodeName: 'b', addresses: ['192.0.2.2'], kubeletVersion: 'v1', kubeletPort: 10_250 },
+    );
+    await worker.start();
+    await turn(60_000);
+    assert.equal(reads, 1);
+    await own.patch(NODES, '', 'b', 'merge', { status: { conditions: [] } }, { subresource: 'status' });
+    await turn(60_000);
+    assert.equal(reads, 2);
+    assert.equal(watchedNode()?.status?.conditions?.at(-1)?.reason, 'KubeletReady');
+    await own.delete(NODES, '', 'b');
+    await turn(10_000);
+    assert.equal(watchedNode()?.metadata.name, 'b');
+    await worker.stop();
+  });
+
   it('tries about once a second however long the API is away, and says so once', async () => {
     let [tries, warnings] = [0, 0];
     const get = () => {
