@@ -14,6 +14,7 @@ import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom } from '../../src/base/random.js';
 import type { Client, ListOptions, ObjectList } from '../../src/client/client.js';
 import { Informer, type InformerHandler } from '../../src/client/informer.js';
+import type { MachineFacts } from '../../src/host/machine-facts.js';
 import type { NodeRegistration } from '../../src/node/kubelet/node-registration.js';
 import { FakeRuntime } from '../../src/node/runtime/fake/fake-runtime.js';
 import { shellProgram } from '../../src/node/runtime/fake/shell-program.js';
@@ -32,6 +33,19 @@ const TOGETHER = 25;
 
 export const nameOf = (number: number) => `hollow-${number}`;
 export const addressOf = (number: number) => `172.${16 + (number >> 16)}.${(number >> 8) & 255}.${number & 255}`;
+
+export const machineAt = (address: string): MachineFacts => ({
+  architecture: 'amd64',
+  bootId: address,
+  machineId: address,
+  systemUuid: address,
+  kernelVersion: '6.1.0',
+  osImage: 'Hollow',
+  cpus: 32,
+  memoryBytes: 64 * 2 ** 30,
+  ephemeralStorageBytes: 100 * 2 ** 30,
+  pressure: () => Promise.resolve({ memory: false, disk: false, pids: false }),
+});
 
 const base = { clock: systemClock, log: silentLogger, metrics: noMetrics };
 
@@ -88,13 +102,12 @@ export async function runHollowNodes(port: MessagePort, count: number): Promise<
   }
 }
 
-/** `subnet` is the first three numbers of its pods' addresses. */
-export async function startNode(
+async function startNode(
   client: Client,
   number: number,
   nodes: Pick<Informer<Node>, 'addHandler'>,
-  subnet = `10.${number >> 8}.${number & 255}`,
 ): Promise<NodeRegistration> {
+  const subnet = `10.${number >> 8}.${number & 255}`;
   const random = seededRandom(number + 1);
   const address = addressOf(number);
   const taken = new Map<string, number>();
@@ -115,18 +128,7 @@ export async function startNode(
       client,
       nodes,
       runtime,
-      machine: {
-        architecture: 'amd64',
-        bootId: address,
-        machineId: address,
-        systemUuid: address,
-        kernelVersion: '6.1.0',
-        osImage: 'Hollow',
-        cpus: 32,
-        memoryBytes: 64 * 2 ** 30,
-        ephemeralStorageBytes: 100 * 2 ** 30,
-        pressure: () => Promise.resolve({ memory: false, disk: false, pids: false }),
-      },
+      machine: machineAt(address),
       files: (sources) => new SimFiles(new Map(), sources),
     },
     {

@@ -26,7 +26,8 @@ import { volumes } from './volumes.js';
 import { watch } from './watch.js';
 import { witness } from './witness.js';
 import { writes } from './writes.js';
-import { workerMemory, workers } from './workers.js';
+import { workerMemory } from './worker-memory.js';
+import { workers } from './workers.js';
 
 const BENCHES: readonly Bench[] = [
   kubernetes,

@@ -1,56 +1,68 @@
 /**
- * Three peers carry many simulated workers over the real protocol, and one real worker shows what a cluster of that size costs it.
- * The lab has no way out, since nodes probe the made-up addresses of the simulated ones. `SKEIN_BENCH_WORKERS` and `SKEIN_BENCH_PODS` give the size.
+ * Three peers carry a growing number of simulated workers over the real protocol, and one real worker shows what a
+ * cluster of that size costs it. The lab has no way out, since nodes probe the made-up addresses of the simulated ones.
+ * `SKEIN_BENCH_WORKERS` and `SKEIN_BENCH_PODS` give the final size.
  */
 import { spawn } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Agent } from '../../test/e2e/harness/agent.js';
 import type { Api, Json } from '../../test/e2e/harness/api.js';
 import { Cluster } from '../../test/e2e/harness/cluster.js';
-import { Sites, webPod } from '../../test/e2e/harness/sites.js';
+import { commandLine, MAIN } from '../../test/e2e/harness/program.js';
 import { eventually } from '../../test/support/eventually.js';
 import { round, type Bench, type Context, type Figure } from './bench.js';
 import { compiled } from './compiled.js';
-import { addressOf, nameOf } from './hollow-kubelets.js';
 import { cpuMsOf, usageOf } from './process-usage.js';
+import {
+  figure,
+  LIMIT_MS,
+  memoryOf,
+  PEER_FLAGS,
+  PODS,
+  PODS_PER_DEPLOYMENT,
+  REAL_PODS,
+  SETTLE_MS,
+  startPeers,
+  startRealWorker,
+  WORKERS,
+} from './worker-cluster.js';
 
-const WORKERS = Number(process.env['SKEIN_BENCH_WORKERS'] ?? 1_000);
-const PODS = Number(process.env['SKEIN_BENCH_PODS'] ?? 30 * WORKERS);
-const WORKERS_PER_PROCESS = 250;
-/** Each Deployment has a Service. */
-const PODS_PER_DEPLOYMENT = 100;
-const REAL_PODS = 10;
-/** The peers run no pods, so that the machine is left to the control plane and the real worker. */
-const PEER_FLAGS = ['--runtime', 'fake', '--proxy-mode', 'none'];
-const LIMIT_MS = 40 * 60_000;
-/** For the last Events and endpoints to be written. */
-const SETTLE_MS = 10_000;
-/** Kubernetes' own scalability tests keep to 3,000. */
-const PODS_PER_NAMESPACE = 3_000;
-
-function startHollowWorkers(context: Context, { lab }: Cluster, hollow: string, token: string): void {
-  for (let first = 0; first < WORKERS; first += WORKERS_PER_PROCESS) {
-    const count = Math.min(WORKERS_PER_PROCESS, WORKERS - first);
-    const { program, args, env } = lab.commandOn(1, [
-      process.execPath,
-      hollow,
-      token,
-      String(first + 1),
-      String(count),
-    ]);
-    const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: ['ignore', 'ignore', 'inherit'] });
-    context.defer(() => Promise.resolve(child.kill('SIGKILL')));
-  }
+interface Size {
+  readonly workers: number;
+  readonly pods: number;
 }
 
-async function deploy(api: Api): Promise<void> {
-  for (let done = 0; done < PODS; done += PODS_PER_DEPLOYMENT) {
-    const [name, replicas] = [`app-${done}`, Math.min(PODS_PER_DEPLOYMENT, PODS - done)];
-    const namespace = `load-${Math.floor(done / PODS_PER_NAMESPACE)}`;
-    if (done % PODS_PER_NAMESPACE === 0)
-      await api.call('POST', '/api/v1/namespaces', { metadata: { name: namespace } });
+interface Trial {
+  readonly context: Context;
+  readonly cluster: Cluster;
+  readonly peers: readonly Agent[];
+  readonly api: Api;
+  readonly token: string;
+}
+
+const SIZES: readonly Size[] = [...[100, 300].filter((workers) => workers < WORKERS), WORKERS].map((workers) => ({
+  workers,
+  pods: Math.round((PODS * workers) / WORKERS),
+}));
+/** Kubernetes' own scalability tests keep to 3,000. */
+const PODS_PER_NAMESPACE = 3_000;
+/** Longer than the 50 s after which a silent worker's pods are replaced. */
+const OBSERVE_MS = 60_000;
+
+const namespaceOf = (pod: number) => `load-${Math.floor(pod / PODS_PER_NAMESPACE)}`;
+
+function startHollowWorkers({ context, cluster, token }: Trial, hollow: string, from: number, to: number): void {
+  const command = [commandLine(MAIN)[0], hollow, token, String(from + 1), String(to - from)];
+  const { program, args, env } = cluster.lab.commandOn(1, command);
+  const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: ['ignore', 'ignore', 'inherit'] });
+  context.defer(() => Promise.resolve(child.kill('SIGKILL')));
+}
+
+async function deploy(api: Api, from: number, to: number): Promise<void> {
+  for (let done = from; done < to; done += PODS_PER_DEPLOYMENT) {
+    const [name, replicas, namespace] = [`app-${done}`, Math.min(PODS_PER_DEPLOYMENT, to - done), namespaceOf(done)];
+    await api.send('POST', '/api/v1/namespaces', { metadata: { name: namespace } });
     const labels = { app: name };
     const containers = [{ name: 'app', image: 'app:1', command: ['sleep', '86400'] }];
     const template = { metadata: { labels }, spec: { nodeSelector: { hollow: 'true' }, containers } };
@@ -85,80 +97,108 @@ async function switchMs({ lab }: Cluster, worker: Agent, peers: readonly Agent[]
   }
 }
 
-async function startPeers(cluster: Cluster, [first, ...others]: readonly [Agent, ...Agent[]]): Promise<void> {
-  await first.start(...PEER_FLAGS);
-  await cluster.ready(1);
-  const token = await first.createToken();
-  await Promise.all(others.map((peer) => peer.start(...PEER_FLAGS, '--join', token)));
-  await cluster.allReady();
+const readyWorkers = async (api: Api): Promise<number> =>
+  (await api.get('/skein/v1/status')).workers.filter(({ ready }: Json) => ready).length;
+
+const readyPods = async (api: Api): Promise<number> =>
+  (await api.list('/apis/apps/v1/deployments')).reduce((sum, { status }) => sum + (status.readyReplicas ?? 0), 0);
+
+/** The time until `probe` holds, and what the peers use meanwhile. */
+async function costOf({ context, peers }: Trial, what: string, probe: () => Promise<boolean>, work?: Promise<void>) {
+  context.log(what);
+  const pids = peers.map(({ pid }) => pid);
+  const cpuBefore = await cpuMsOf(pids);
+  const [{ tookMs }] = await Promise.all([eventually(what, LIMIT_MS, probe, { mostPollMs: 2_000 }), work]);
+  return { seconds: round(tookMs / 1000, 1), cpuMs: (await cpuMsOf(pids)) - cpuBefore };
 }
 
-async function memoryOf({ pid }: Agent) {
-  const status = await readFile(`/proc/${pid}/status`, 'utf8');
-  const mibOf = (field: string) => round(Number(new RegExp(`^${field}:\\s+(\\d+)`, 'm').exec(status)?.[1]) / 1024);
-  return { resident: mibOf('VmRSS'), own: mibOf('RssAnon') };
+/** The peers' CPU time in each second while nothing changes, and their memory afterwards. */
+async function restOf({ context, peers }: Trial) {
+  const pids = peers.map(({ pid }) => pid);
+  await sleep(SETTLE_MS);
+  context.log('at rest');
+  // A whole number of the periods in which workers renew their Leases.
+  const seconds = Math.ceil(context.seconds / 10) * 10;
+  const before = await cpuMsOf(pids);
+  await sleep(seconds * 1000);
+  const cpuMs = ((await cpuMsOf(pids)) - before) / seconds;
+  return { cpuMs, mib: (await Promise.all(pids.map(usageOf))).map(({ rssMiB }) => round(rssMiB)) };
 }
 
-const figure = (what: string, skein: number, unit: string, atMost?: number): Figure => ({
-  what,
-  unit,
-  better: 'lower',
-  skein,
-  ...(atMost === undefined ? {} : { goal: { text: `at most ${atMost} ${unit}`, atMost, of: 'value' } }),
-});
+const meanMiBOf = async ({ peers }: Trial) =>
+  (await Promise.all(peers.map(({ pid }) => usageOf(pid)))).reduce((sum, { rssMiB }) => sum + rssMiB, 0) / peers.length;
 
-/** Nodes without a kubelet, and Services whose endpoints are written by hand: all that a worker sees of other workers and their pods. */
-async function writeObjects(api: Api): Promise<void> {
-  for (let number = 1; number <= WORKERS; number++) {
-    const status = { addresses: [{ type: 'InternalIP', address: addressOf(number) }] };
-    await api.call('POST', '/api/v1/nodes', { metadata: { name: nameOf(number) }, status });
+/** Adds workers and then pods. Costs for each worker and pod are those of the added ones. */
+async function grow(trial: Trial, hollow: string, from: Size, to: Size): Promise<Figure[]> {
+  const { api } = trial;
+  const [workers, pods] = [to.workers - from.workers, to.pods - from.pods];
+  const mibBefore = await meanMiBOf(trial);
+  startHollowWorkers(trial, hollow, from.workers, to.workers);
+  const joining = await costOf(trial, `${to.workers} workers join`, async () => (await readyWorkers(api)) > to.workers);
+  const mibJoined = await meanMiBOf(trial);
+  const isReady = async () => (await readyPods(api)) === to.pods;
+  const starting = await costOf(trial, `${to.pods} pods start`, isReady, deploy(api, from.pods, to.pods));
+  const rest = await restOf(trial);
+  const kibEach = (mib: number, count: number) => round((mib * 1024) / count);
+  const figures = [
+    figure('the added workers have joined', joining.seconds, 's'),
+    figure('the added pods are ready', starting.seconds, 's'),
+    figure('CPU time of the three peers for a join', round(joining.cpuMs / workers), 'ms'),
+    figure('the same for a pod', round(starting.cpuMs / pods, 1), 'ms'),
+    figure('the same for a worker and a second at rest', round(rest.cpuMs / to.workers, 2), 'ms'),
+    figure("a peer's memory for a worker", kibEach(mibJoined - mibBefore, workers), 'KiB'),
+    figure('the same for a pod with its Events', kibEach((await meanMiBOf(trial)) - mibJoined, pods), 'KiB'),
+    { ...figure("the largest peer's memory", Math.max(...rest.mib), 'MiB'), note: `all: ${rest.mib.join(', ')}` },
+    figure('workers that are not ready afterwards', to.workers + 1 - (await readyWorkers(api)), '', 0),
+  ];
+  trial.context.log(figures.map(({ skein, unit }) => `${skein} ${unit}`).join(', '));
+  return figures.map((one) => ({ ...one, what: `${to.workers} workers, ${to.pods} pods: ${one.what}` }));
+}
+
+/** The version of each pod by its uid. */
+async function podVersions(api: Api): Promise<Map<string, string>> {
+  const versions = new Map<string, string>();
+  for (let first = 0; first < PODS; first += PODS_PER_NAMESPACE) {
+    for (const { metadata } of await api.list(`/api/v1/namespaces/${namespaceOf(first)}/pods`))
+      versions.set(metadata.uid, metadata.resourceVersion);
   }
-  for (let done = 0; done < PODS; done += PODS_PER_DEPLOYMENT) {
-    const name = `app-${done}`;
-    const endpoints = Array.from({ length: Math.min(PODS_PER_DEPLOYMENT, PODS - done) }, (_, at) => {
-      const node = 1 + ((done + at) % WORKERS);
-      return {
-        addresses: [`10.${244 + ((node + 1) >> 8)}.${(node + 1) & 255}.${2 + Math.floor((done + at) / WORKERS)}`],
-        conditions: { ready: true, serving: true, terminating: false },
-        nodeName: nameOf(node),
-        targetRef: { kind: 'Pod', name: `${name}-${at}`, uid: randomUUID() },
-      };
-    });
-    await api.call('POST', '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices', {
-      metadata: { name, labels: { 'kubernetes.io/service-name': name } },
-      addressType: 'IPv4',
-      ports: [{ name: '', port: 80 }],
-      endpoints,
-    });
-    await api.call('POST', '/api/v1/namespaces/default/services', {
-      metadata: { name },
-      spec: { ports: [{ port: 80 }] },
-    });
-  }
+  return versions;
 }
 
-async function runMemory(context: Context): Promise<Figure[]> {
-  const cluster = new Cluster();
-  context.defer(() => cluster.forgetLogs());
-  context.defer(() => cluster.close());
-  await cluster.openHosts(2, 'public:1,2');
-  const [peer, worker] = [cluster.agent(1), cluster.agent(2)];
-  await startPeers(cluster, [peer]);
-  await worker.start('--join', await peer.createToken('--worker'));
-  await cluster.ready(worker.host);
-  const sites = new Sites(cluster);
-  await Promise.all(
-    Array.from({ length: REAL_PODS }, (_, at) => sites.run(webPod(`real-${at}`, worker.host), LIMIT_MS)),
-  );
-  const alone = await memoryOf(worker);
-  context.log(`${WORKERS} Nodes and ${PODS} endpoints are written`);
-  await writeObjects(await cluster.api(1));
-  await sleep(SETTLE_MS + context.seconds * 1000);
-  const { resident, own } = await memoryOf(worker);
+/** Kills the peer that orders writes and runs the controllers, and starts it again. */
+async function restart(trial: Trial): Promise<Figure[]> {
+  const { context, cluster, peers } = trial;
+  const status = await trial.api.get('/skein/v1/status');
+  const sequencer = status.peers.find(({ id }: Json) => id === status.leader)?.name;
+  const killed = peers.find(({ name }) => name === sequencer);
+  const other = peers.find((peer) => peer !== killed);
+  if (!killed || !other) throw new Error(`the sequencer ${JSON.stringify(sequencer)} is no peer`);
+  const api = await cluster.api(other.host);
+  const before = await podVersions(api);
+  context.log(`${killed.name} restarts`);
+  await killed.kill();
+  await killed.start(...PEER_FLAGS);
+  const own = await cluster.api(killed.host);
+  const serves = async () => (await own.send('GET', '/readyz')).status === 200;
+  const [{ tookMs }] = await Promise.all([eventually('the peer serves again', LIMIT_MS, serves), sleep(OBSERVE_MS)]);
+  const after = await podVersions(api);
+  const count = (holds: (now: string | undefined, was: string) => boolean) =>
+    [...before].filter(([uid, was]) => holds(after.get(uid), was)).length;
   return [
-    figure(`a worker's memory with ${REAL_PODS} pods`, alone.resident, 'MiB', 100),
-    figure(`the same among ${WORKERS} Nodes and ${PODS} endpoints`, resident, 'MiB', 100),
-    figure('of that, not the code of Node.js', own, 'MiB'),
+    figure('the sequencer is killed and started: it serves again', round(tookMs / 1000, 1), 's'),
+    figure(
+      'pods that are lost',
+      count((now) => now === undefined),
+      '',
+      0,
+    ),
+    figure(
+      'pods that have changed at all',
+      count((now, was) => now !== was),
+      '',
+      0,
+    ),
+    figure('workers that are not ready a minute later', WORKERS + 1 - (await readyWorkers(api)), '', 0),
   ];
 }
 
@@ -169,69 +209,28 @@ async function run(context: Context): Promise<Figure[]> {
   await cluster.openHosts(4, 'public:1,2,3,4');
   const [peers, worker] = [[cluster.agent(1), cluster.agent(2), cluster.agent(3)] as const, cluster.agent(4)];
   await startPeers(cluster, peers);
-  const api = await cluster.api(1);
-  const token = await peers[0].createToken('--worker');
-  const readyWorkers = async () =>
-    (await api.get('/skein/v1/status')).workers.filter(({ ready }: Json) => ready).length;
-  const seconds = async (what: string, probe: () => Promise<boolean>) => {
-    context.log(what);
-    return round((await eventually(what, LIMIT_MS, probe, { mostPollMs: 2_000 })).tookMs / 1000, 1);
-  };
-  await worker.start('--join', token);
-  await seconds('a real worker joins', async () => (await readyWorkers()) === 1);
-  const sites = new Sites(cluster);
-  await Promise.all(
-    Array.from({ length: REAL_PODS }, (_, at) => sites.run(webPod(`real-${at}`, worker.host), LIMIT_MS)),
-  );
-  const alone = await usageOf(worker.pid);
-
-  const pids = peers.map(({ pid }) => pid);
+  const trial = { context, cluster, peers, api: await cluster.api(1), token: await peers[0].createToken('--worker') };
+  await startRealWorker(cluster, worker, trial.token);
+  const alone = await memoryOf(worker);
   const hollow = await compiled('hollow-workers');
-  const cpuAtStart = await cpuMsOf(pids);
-  startHollowWorkers(context, cluster, hollow, token);
-  const joined = await seconds(`${WORKERS} workers join`, async () => (await readyWorkers()) === WORKERS + 1);
-  const cpuJoined = await cpuMsOf(pids);
-  const [running] = await Promise.all([
-    seconds(`${PODS} pods start`, async () => {
-      const deployments = await api.list('/apis/apps/v1/deployments');
-      return deployments.reduce((sum: number, { status }) => sum + (status.readyReplicas ?? 0), 0) === PODS;
-    }),
-    deploy(api),
-  ]);
-  const cpuRunning = await cpuMsOf(pids);
-  await sleep(SETTLE_MS);
-  const cpuBefore = await cpuMsOf(pids);
-  await sleep(context.seconds * 1000);
-  const cpuPercent = ((await cpuMsOf(pids)) - cpuBefore) / (context.seconds * 10) / pids.length;
-  const peerMiB = Math.max(...(await Promise.all(pids.map(usageOf))).map(({ rssMiB }) => rssMiB));
+  const figures: Figure[] = [];
+  for (const [step, size] of SIZES.entries())
+    figures.push(...(await grow(trial, hollow, SIZES[step - 1] ?? { workers: 0, pods: 0 }, size)));
   const memory = await memoryOf(worker);
   return [
-    figure(`${WORKERS} workers have joined`, joined, 's'),
-    figure(`${PODS} pods are ready on them`, running, 's'),
-    figure('CPU time of the three peers for a join', round((cpuJoined - cpuAtStart) / WORKERS), 'ms'),
-    figure('the same for a pod', round((cpuRunning - cpuJoined) / PODS, 1), 'ms'),
-    figure('workers that are not ready afterwards', WORKERS + 1 - (await readyWorkers()), '', 0),
-    figure("a peer's CPU at rest", round(cpuPercent, 1), '%'),
-    figure("a peer's memory", round(peerMiB), 'MiB'),
-    figure(`a worker's memory with ${REAL_PODS} pods, alone with the peers`, round(alone.rssMiB), 'MiB', 100),
-    figure('the same in this cluster', memory.resident, 'MiB', 100),
+    ...figures,
+    figure(`a worker's memory with ${REAL_PODS} pods, alone with the peers`, alone.resident, 'MiB', 100),
+    figure('the same in the largest cluster', memory.resident, 'MiB', 100),
     figure('of that, not the code of Node.js', memory.own, 'MiB'),
+    ...(await restart(trial)),
     figure('a worker leaves a frozen peer for another', await switchMs(cluster, worker, peers), 'ms', 2_000),
   ];
 }
 
 export const workers: Bench = {
   name: 'workers',
-  about: `3 peers with ${WORKERS} simulated workers and ${PODS} pods over HTTPS, and the memory of a real worker among them`,
+  about: `3 peers with up to ${WORKERS} simulated workers and ${PODS} pods over HTTPS, a peer's restart, and one real worker`,
   hosts: true,
   limitSeconds: 3_600,
   run,
-};
-
-export const workerMemory: Bench = {
-  name: 'worker-memory',
-  about: `the memory of a real worker among ${WORKERS} Nodes and ${PODS} endpoints that are only objects`,
-  hosts: true,
-  limitSeconds: 900,
-  run: runMemory,
 };
