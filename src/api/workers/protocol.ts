@@ -3,7 +3,8 @@
  *
  * The feed is one POST that stays open in both directions, with a JSON value on each line. The worker begins with
  * {@link FeedHello}. The peer sends `info`, `begin`, the objects that differ, and `synced`; then changes as they
- * happen, and a `beat` twice a second. Both sides ignore messages that they do not know.
+ * happen, and a `beat` twice a second. The worker sends a `beat` now and then, in which it may ask for fewer. Both
+ * sides ignore messages that they do not know.
  */
 import { createHash } from 'node:crypto';
 import type { KubeObject } from '../object.js';
@@ -16,6 +17,7 @@ export const WORKER_CERTIFICATES_PATH = '/skein/v1/worker/certificates';
 /** The path that switches between peer and worker, on a peer's API port and a worker's kubelet port. */
 export const ROLE_PATH = '/skein/v1/role';
 export const BEAT_MS = 500;
+export const SLOWEST_BEAT_MS = 3_000;
 
 /**
  * `shared` is the same for all workers. `own` is what only this one gets; it is small, and is sent whole on each
@@ -82,7 +84,8 @@ export type FeedMessage =
     }
   | { readonly type: 'delete'; readonly key: string; readonly layer: Layer }
   | { readonly type: 'synced' }
-  | { readonly type: 'beat' }
+  /** `everyMs`, from a worker: it needs to hear from its peer only this often. */
+  | { readonly type: 'beat'; readonly everyMs?: number }
   | ({ readonly type: 'message' } & Envelope);
 
 export interface FeedHello {

@@ -59,6 +59,8 @@ interface Feed {
   /** What the worker reported to the peer that it has. */
   readonly hello: string;
   heardMs: number;
+  /** The interval of heartbeats that the peer was asked for. */
+  beatMs: number;
 }
 
 /** Two beats missed. */
@@ -165,6 +167,12 @@ export class PeerConnection implements Service {
     return spreadMs === 0 ? 0 : spreadMs * (this.place ??= this.deps.random.next());
   }
 
+  /** Asks for two heartbeats within the timeout. */
+  private askForBeats(feed: Feed): void {
+    const everyMs = BEAT_MS * (1 + Math.floor(this.ownWaitMs / (2 * BEAT_MS)));
+    if (everyMs !== feed.beatMs && this.write({ type: 'beat', everyMs })) feed.beatMs = everyMs;
+  }
+
   private needsAnother(): boolean {
     return !this.current || this.deps.clock.monotonicMs() - this.current.heardMs >= this.silenceTimeoutMs;
   }
@@ -183,7 +191,9 @@ export class PeerConnection implements Service {
       this.rounds = 0;
       this.silences = this.silences.filter((atMs) => nowMs - atMs < REMEMBER_MS);
       const commonMs = backoffMs(this.silences.length + 1, { baseMs: SILENT_MS, maxMs: MAX_SILENT_MS });
-      this.silenceTimeoutMs = commonMs + this.ownWaitMs;
+      // Until the peer has learnt of a shorter interval, it keeps to the longer one.
+      this.silenceTimeoutMs = commonMs + Math.max(this.ownWaitMs, 2 * (this.current.beatMs - BEAT_MS));
+      this.askForBeats(this.current);
       return this.lookIn(Math.max(0, this.silenceTimeoutMs - (nowMs - this.current.heardMs)));
     }
     if (this.current && this.rounds === 0) this.silences.push(nowMs);
@@ -225,7 +235,7 @@ export class PeerConnection implements Service {
         );
       const clients = { requests: lane('requests'), leases: lane('leases'), streams: lane('streams') };
       const hello = JSON.stringify(this.deps.hello());
-      feed = { server, clients, upload: new PassThrough(), hello, heardMs: clock.monotonicMs() };
+      feed = { server, clients, upload: new PassThrough(), hello, heardMs: clock.monotonicMs(), beatMs: BEAT_MS };
       this.attempts.add(feed);
       feed.upload.write(`${hello}\n`);
       const response = await clients.streams.connection.stream({

@@ -10,7 +10,7 @@ import { CONFIGMAPS, NODES, PODS, SECRETS, type ResourceRef } from '../../api/re
 import { VOLUMESNAPSHOTCONTENTS, VOLUMESNAPSHOTS } from '../../api/storage/snapshots.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { servesIngresses, workerIdOf, type WorkerName } from '../../api/workers/nodes.js';
-import { BEAT_MS, type FeedInfo, type FeedMessage } from '../../api/workers/protocol.js';
+import { BEAT_MS, SLOWEST_BEAT_MS, type FeedInfo, type FeedMessage } from '../../api/workers/protocol.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -44,6 +44,9 @@ interface Session {
   sent: ReadonlyMap<string, string | undefined>;
   hasIngresses: boolean;
   waitingBytes: number;
+  /** How often the worker must hear something, and for about how long it has not. */
+  beatMs: number;
+  quietMs: number;
 }
 
 /** How long changes are batched. */
@@ -109,7 +112,15 @@ export class FeedHub implements Service {
     if (earlier) this.end(earlier);
     this.isSharedDue = true;
     this.flush();
-    const session: Session = { worker, sink, sent: new Map(), hasIngresses: false, waitingBytes: 0 };
+    const session: Session = {
+      worker,
+      sink,
+      sent: new Map(),
+      hasIngresses: false,
+      waitingBytes: 0,
+      beatMs: BEAT_MS,
+      quietMs: 0,
+    };
     this.sessions.set(worker.name, session);
     const buckets = this.shared.differing(digests);
     const head = lineOf({ type: 'info', ...this.deps.info() }) + lineOf({ type: 'begin', buckets, observed });
@@ -117,6 +128,12 @@ export class FeedHub implements Service {
     this.refresh(session);
     this.write(session, [Buffer.from(lineOf({ type: 'synced' }))]);
     return () => this.end(session);
+  }
+
+  /** A worker in a large cluster asks for fewer heartbeats, which are most of what it costs at rest. */
+  pace({ name, id }: WorkerName, everyMs: number): void {
+    const session = this.sessions.get(name);
+    if (session?.worker.id === id) session.beatMs = Math.min(everyMs, SLOWEST_BEAT_MS);
   }
 
   /** False when that worker is not connected here. The message may be dropped all the same. */
@@ -185,8 +202,14 @@ export class FeedHub implements Service {
   private beat(): void {
     if (this.sessions.size === 0) return;
     const info = lineOf({ type: 'info', ...this.deps.info() });
-    this.broadcast(info === this.sentInfo ? BEAT : [Buffer.from(info)]);
-    this.sentInfo = info;
+    if (info !== this.sentInfo) {
+      this.sentInfo = info;
+      return this.broadcast([Buffer.from(info)]);
+    }
+    for (const session of this.sessions.values()) {
+      session.quietMs += BEAT_MS;
+      if (session.quietMs + BEAT_MS > session.beatMs) this.write(session, BEAT);
+    }
   }
 
   private broadcast(pieces: readonly Buffer[]): void {
@@ -232,6 +255,7 @@ export class FeedHub implements Service {
 
   private write(session: Session, pieces: readonly Buffer[]): void {
     if (this.sessions.get(session.worker.name) !== session) return;
+    session.quietMs = 0;
     session.waitingBytes = session.sink.write(pieces);
     if (session.waitingBytes > MAX_WAITING_BYTES) this.end(session);
   }

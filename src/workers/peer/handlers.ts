@@ -19,7 +19,7 @@ export interface WorkerHandlersDeps extends WorkerJoinDeps {
   readonly fresh: () => Promise<void>;
   readonly hasMajority: () => boolean;
   /** Started for the first feed. */
-  readonly hub: () => Promise<Pick<FeedHub, 'attach'>>;
+  readonly hub: () => Promise<Pick<FeedHub, 'attach' | 'pace'>>;
   readonly forward: (envelope: Envelope) => void;
 }
 
@@ -81,6 +81,8 @@ export function workerHandlers(deps: WorkerHandlersDeps): WorkerHandlers {
           if (detach) {
             const envelope = parseEnvelope(line);
             if (envelope) deps.forward({ ...envelope, from: worker.id });
+            else if (isRecord(line) && typeof line['everyMs'] === 'number')
+              (await deps.hub()).pace(worker, line['everyMs']);
             continue;
           }
           if (!isRecord(line) || !Array.isArray(line['digests'])) throw badRequest('a feed begins with digests');

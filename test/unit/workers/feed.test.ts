@@ -127,6 +127,25 @@ describe("a worker's feed", () => {
     assert.deepEqual(sentKeys(), ['nodes//w1']);
   });
 
+  it('has heartbeats as often as the worker asks, within limits', async () => {
+    connect();
+    await cluster.clock.advance(500);
+    const beatsIn = async (ms: number) => {
+      messages.length = 0;
+      await cluster.clock.advance(ms);
+      return messages.filter(({ type }) => type === 'beat').length;
+    };
+    assert.equal(await beatsIn(6_000), 12);
+    for (const [everyMs, beats] of [
+      [2_000, 3],
+      [1e9, 2],
+      [-1, 12],
+    ] as const) {
+      hub.pace(cluster.w1, everyMs);
+      assert.equal(await beatsIn(6_000), beats);
+    }
+  });
+
   it("is not sent another node's heartbeat", async () => {
     const beat = (lastHeartbeatTime: string) => {
       const status = { conditions: [{ type: 'Ready', status: 'True', lastHeartbeatTime }] };

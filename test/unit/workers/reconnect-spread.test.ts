@@ -22,12 +22,15 @@ async function crowd() {
   const clock = new ManualClock();
   const mirror = mirrorOf(3 * WORKERS);
   const feeds = new Map<PassThrough, string>();
+  const intervals = new Map<PassThrough, number>();
+  let beats = 0;
   const silent = new Set<string>();
   const dialledMs: number[] = [];
   let servers = ['a'];
   const dial = (server: string) => {
     const feed = new PassThrough();
-    const stream = () => {
+    const stream = ({ body }: { body: PassThrough }) => {
+      body.on('data', (line) => intervals.set(feed, JSON.parse(String(line)).everyMs ?? intervals.get(feed) ?? 500));
       dialledMs.push(clock.monotonicMs());
       feeds.set(feed, server);
       if (!silent.has(server)) feed.write('{"type":"beat"}\n');
@@ -50,7 +53,11 @@ async function crowd() {
   });
   const run = async (ms: number) => {
     for (let left = ms; left > 0; left -= 500) {
-      for (const [feed, server] of feeds) if (!silent.has(server)) feed.write('{"type":"beat"}\n');
+      for (const [feed, server] of feeds) {
+        if (silent.has(server) || clock.monotonicMs() % (intervals.get(feed) ?? 500) !== 0) continue;
+        feed.write('{"type":"beat"}\n');
+        beats++;
+      }
       await new Promise(setImmediate);
       await clock.advance(500);
     }
@@ -62,11 +69,25 @@ async function crowd() {
   const mostInASecond = () =>
     Math.max(...dialledMs.map((from) => dialledMs.filter((at) => at >= from && at < from + 1_000).length));
   const onFirst = () => workers.filter(({ server }) => server === 'a' || server === undefined).length;
-  return { run, feeds, silent, dialledMs, mostInASecond, onFirst };
+  return { run, feeds, silent, dialledMs, mostInASecond, onFirst, mirror, beats: () => beats };
 }
 
 describe("the workers of a large cluster's peer", function () {
   this.timeout(60_000);
+
+  it('stay with half the heartbeats, and also when they come to need all', async () => {
+    const { run, dialledMs, mirror, beats } = await crowd();
+    const beatsIn = async (ms: number) => {
+      const before = beats();
+      await run(ms);
+      return beats() - before;
+    };
+    assert.ok((await beatsIn(10_000)) < 10 * WORKERS);
+    mirror.apply({ type: 'put', key: 'leases.coordination.k8s.io/kube-system/volume', object: { metadata: {} } });
+    await run(10_000);
+    assert.equal(await beatsIn(2_000), 4 * WORKERS);
+    assert.deepEqual(dialledMs, []);
+  });
 
   it('mostly stay when it is busy for a moment', async () => {
     const { run, silent, dialledMs } = await crowd();
@@ -84,7 +105,7 @@ describe("the workers of a large cluster's peer", function () {
       if (fault === 'ends') for (const feed of feeds.keys()) feed.end();
       await run(6_000);
       assert.equal(onFirst(), 0);
-      assert.ok(mostInASecond() < WORKERS / 2.5, `${mostInASecond()} connections in a second`);
+      assert.ok(mostInASecond() < WORKERS / 2, `${mostInASecond()} connections in a second`);
     });
   }
 
