@@ -1,5 +1,6 @@
 /** Reads the executables and scripts of `native/`, which ship with the agent. Each is read on first use. */
 import { existsSync, readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 
 export type NativeProgram = 'pause' | 'start' | 'log-writer' | 'relay' | 'mounter' | 'cni' | 'unpacker';
 
@@ -12,14 +13,19 @@ const ARCHITECTURES = new Map([
   ['arm64', 'arm64'],
 ]);
 
-function read(path: string): Buffer {
-  return readFileSync(new URL(path, FOLDERS.find((folder) => existsSync(folder)) ?? FOLDERS[0]));
-}
+const placeOf = (path: string) => new URL(path, FOLDERS.find((folder) => existsSync(folder)) ?? FOLDERS[0]);
+const read = (path: string): Buffer => readFileSync(placeOf(path));
 
 /** The executable for an architecture; undefined for an architecture that skein is not built for. */
 export function nativeProgram(name: NativeProgram, architecture: string): Buffer | undefined {
   const folder = ARCHITECTURES.get(architecture);
   return folder === undefined ? undefined : read(`bin/${folder}/${name}`);
+}
+
+/** The file of a Node.js addon; undefined for an architecture that skein is not built for. */
+export function nativeAddonPath(name: 'trim', architecture: string): string | undefined {
+  const folder = ARCHITECTURES.get(architecture);
+  return folder === undefined ? undefined : fileURLToPath(placeOf(`bin/${folder}/${name}.node`));
 }
 
 const scripts = new Map<string, string>();

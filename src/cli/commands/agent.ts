@@ -6,6 +6,7 @@ import { agentConfigSchema, ConfigError, environmentName, loadConfig } from '../
 import { raisePriority } from '../../host/priority.js';
 import { systemClock } from '../../base/clock.js';
 import { keepCompiledCode } from '../../host/compiled-code.js';
+import { returnFreeMemory } from '../../host/free-memory.js';
 import { keepAllocatorToItself, restartFrugal, saveMemory } from '../../host/frugal-memory.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
@@ -134,6 +135,7 @@ async function runUntilStopped(
       : (await import('../../agent/watched-agent.js')).runWatchedAgent;
   systemd.progress();
   const stop = listenForStop({ process, command: systemCommand, systemd, warn }, config.shutdownSeconds);
+  const stopReturning = returnFreeMemory(systemClock);
   try {
     await runAgent(config, {
       signal: stop.signal,
@@ -146,6 +148,7 @@ async function runUntilStopped(
   } catch (error) {
     throw oneLine(error);
   } finally {
+    stopReturning();
     stop.close();
   }
 }
