@@ -5,7 +5,6 @@
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { isIP, isIPv4 } from 'node:net';
-import { parse as parseYaml } from 'yaml';
 import * as z from 'zod';
 import { hasJoined } from '../security/ca/has-identity.js';
 import { parseCidr } from '../base/ipv4.js';
@@ -20,6 +19,7 @@ import { readTextFile } from '../base/text.js';
 import { originPatternProblem } from '../control/apiserver/http/cross-origin.js';
 import { DEFAULT_DATA_DIR } from './config-values.js';
 import { nodeSettings } from './config-node.js';
+import { yaml } from '../base/yaml.js';
 
 const integer = z.coerce.number({ error: 'must be a number' }).int('must be a whole number');
 const port = integer.min(0, 'must be a port from 0 to 65535').max(65_535, 'must be a port from 0 to 65535');
@@ -502,7 +502,7 @@ function readConfigFile(file: string | undefined): Record<string, unknown> {
   if (file === undefined) return {};
   let content: unknown;
   try {
-    content = parseYaml(readTextFile(file));
+    content = yaml().parse(readTextFile(file));
   } catch (error) {
     throw new ConfigError(`cannot read the configuration ${file}: ${(error as Error).message.split('\n')[0]}`, {
       cause: error,

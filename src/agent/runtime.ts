@@ -1,10 +1,5 @@
-/** Creates the container runtime that the configuration names. */
+/** Creates the container runtime that the configuration names, and loads no other. */
 import { join } from 'node:path';
-import { ContainerdRuntime } from '../node/runtime/containerd/containerd-runtime.js';
-import { DockerRuntime } from '../node/runtime/docker/docker-runtime.js';
-import { FakeRuntime } from '../node/runtime/fake/fake-runtime.js';
-import { shellProgram } from '../node/runtime/fake/shell-program.js';
-import { ProcessRuntime } from '../node/runtime/process/process-runtime.js';
 import type { PodNetwork, Runtime } from '../node/runtime/runtime.js';
 import type { AgentConfig } from './config.js';
 import { type NodeDeps } from '../node/kubelet/node-kubelet.js';
@@ -22,12 +17,15 @@ export async function createRuntime(
 ): Promise<Runtime> {
   const stateDirectory = join(config.dataDir, 'runtime');
   switch (config.runtime) {
-    case 'docker':
+    case 'docker': {
+      const { DockerRuntime } = await import('../node/runtime/docker/docker-runtime.js');
       return new DockerRuntime(
         { ...deps, ...(network ? { network } : {}) },
         { dockerHost: config.dockerHost, stateDirectory, scope: nodeName },
       );
-    case 'containerd':
+    }
+    case 'containerd': {
+      const { ContainerdRuntime } = await import('../node/runtime/containerd/containerd-runtime.js');
       return new ContainerdRuntime(
         { ...deps, ...(network ? { network } : {}) },
         {
@@ -38,6 +36,7 @@ export async function createRuntime(
           handlers: handlersOf(config),
         },
       );
+    }
     case 'cri': {
       const { CriRuntime } = await import('../node/runtime/cri/cri-runtime.js');
       const { criEndpoint: endpoint, criImagePort: imagePort, cniBinDir, cniConfDir } = config;
@@ -46,9 +45,14 @@ export async function createRuntime(
         { endpoint, stateDirectory, scope: nodeName, imagePort, cniBinDir, cniConfDir },
       );
     }
-    case 'process':
+    case 'process': {
+      const { ProcessRuntime } = await import('../node/runtime/process/process-runtime.js');
       return new ProcessRuntime(deps, { stateDirectory });
-    case 'fake':
+    }
+    case 'fake': {
+      const { FakeRuntime } = await import('../node/runtime/fake/fake-runtime.js');
+      const { shellProgram } = await import('../node/runtime/fake/shell-program.js');
       return new FakeRuntime(deps, { programs: shellProgram });
+    }
   }
 }

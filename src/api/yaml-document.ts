@@ -4,7 +4,8 @@
  * its own check for duplicate keys and its alias resolution are quadratic, so both are done here in one pass over the
  * tree.
  */
-import { Composer, isAlias, isMap, isScalar, isSeq, LineCounter, Parser, type Scalar, type YAMLMap } from 'yaml';
+import type { LineCounter, Scalar, YAMLMap } from 'yaml';
+import { yaml } from '../base/yaml.js';
 import { isRecord } from '../base/is-record.js';
 import { badRequest } from './errors.js';
 import { exceededYamlLimit } from './yaml-limits.js';
@@ -64,14 +65,14 @@ class Converter {
 
   convert(node: unknown, depth: number): unknown {
     this.writtenNodes++;
-    if (isAlias(node)) return this.copy(this.anchored(node.source), depth);
-    if (!isScalar(node) && !isMap(node) && !isSeq(node)) return null;
+    if (yaml().isAlias(node)) return this.copy(this.anchored(node.source), depth);
+    if (!yaml().isScalar(node) && !yaml().isMap(node) && !yaml().isSeq(node)) return null;
     if (node.tag !== undefined && NOT_JSON.has(node.tag)) throw notJson();
     this.checkDepth(depth);
     const anchor = { value: undefined as unknown };
     if (node.anchor !== undefined) this.anchors.set(node.anchor, anchor);
-    if (isScalar(node)) anchor.value = this.scalar(node);
-    else if (isMap(node)) anchor.value = this.mapping(node, depth + 1);
+    if (yaml().isScalar(node)) anchor.value = this.scalar(node);
+    else if (yaml().isMap(node)) anchor.value = this.mapping(node, depth + 1);
     else anchor.value = node.items.map((item) => this.convert(item, depth + 1));
     return anchor.value;
   }
@@ -97,7 +98,7 @@ class Converter {
     const object: JsonObject = {};
     const written = new Set<string>();
     for (const { key, value } of items) {
-      if (isScalar(key) && typeof key.value === 'symbol') {
+      if (yaml().isScalar(key) && typeof key.value === 'symbol') {
         this.merge(object, this.convert(value, depth - 1));
         continue;
       }
@@ -126,7 +127,7 @@ class Converter {
 
   private reportDuplicate(name: string, key: unknown): void {
     if (this.duplicates.length >= MAX_DUPLICATES) return;
-    const offset = isScalar(key) || isAlias(key) ? key.range?.[0] : undefined;
+    const offset = yaml().isScalar(key) || yaml().isAlias(key) ? key.range?.[0] : undefined;
     const { line } = this.lines.linePos(offset ?? 0);
     this.duplicates.push(`yaml: unmarshal errors:\n  line ${line}: key ${JSON.stringify(name)} already set in map`);
   }
@@ -159,7 +160,7 @@ class Converter {
 }
 
 function firstDocument(text: string, lines: LineCounter) {
-  const composer = new Composer({
+  const composer = new (yaml().Composer)({
     version: '1.1',
     uniqueKeys: false,
     resolveKnownTags: false,
@@ -175,7 +176,7 @@ function firstDocument(text: string, lines: LineCounter) {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = 0;
   try {
-    const [document] = composer.compose(new Parser(lines.addNewLine).parse(text), true, text.length);
+    const [document] = composer.compose(new (yaml().Parser)(lines.addNewLine).parse(text), true, text.length);
     return document;
   } finally {
     Error.stackTraceLimit = stackTraceLimit;
@@ -190,7 +191,7 @@ export function readYamlDocument(text: string, limits: YamlLimits, readNumber: R
   if (exceeded === 'tokens') {
     throw badRequest(`the request body has more than ${tokens} YAML tokens: send it as JSON`);
   }
-  const lines = new LineCounter();
+  const lines = new (yaml().LineCounter)();
   const document = firstDocument(text, lines);
   const [error] = document?.errors ?? [];
   if (error) {

@@ -3,7 +3,7 @@
  * of the `yaml` package recurses for every level, and a regular expression that V8 compiles at the end of the stack
  * crashes the whole process.
  */
-import { Lexer } from 'yaml';
+import { yaml } from '../base/yaml.js';
 
 /**
  * The limit that the text exceeds, if any. Its depth is: open brackets, plus levels of indentation, plus the open
@@ -21,7 +21,7 @@ export function exceededYamlLimit(
   let indicators = 0;
   let atLineStart = true;
   let column = 0;
-  for (const token of new Lexer().lex(text)) {
+  for (const token of new (yaml().Lexer)().lex(text)) {
     const isLexerMark = token.length === 1 && token < ' ' && token !== '\n' && token !== '\t';
     if (!isLexerMark && ++tokens > limits.tokens) return 'tokens';
     if (atLineStart && !token.endsWith('\n')) {

@@ -3,11 +3,11 @@
  * as kubectl merges `$KUBECONFIG`: the first to define a name wins.
  */
 import { dirname, resolve } from 'node:path';
-import { parse as parseYaml } from 'yaml';
 import { readTextFile } from '../base/text.js';
 import type { ExecPlugin } from './exec-plugin.js';
 import { CliError, systemText } from './failure.js';
 import { isRecord } from '../base/is-record.js';
+import { yaml } from '../base/yaml.js';
 
 /** What a client needs to connect to a cluster as a user. PEM texts are decoded, and files are read. */
 export interface Credentials {
@@ -60,7 +60,7 @@ export function readKubeconfig(files: readonly string[]): Kubeconfig {
 function readFile(file: string): Fields {
   let content: unknown;
   try {
-    content = parseYaml(readTextFile(file));
+    content = yaml().parse(readTextFile(file));
   } catch (cause) {
     throw new CliError(`error loading config file "${file}": ${systemText(cause)}`, 1, { cause });
   }

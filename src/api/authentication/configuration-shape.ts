@@ -1,10 +1,16 @@
 /** The fields of upstream's `AuthenticationConfiguration`. */
-import * as z from 'zod';
+import { createRequire } from 'node:module';
+import type * as Zod from 'zod';
 
 const MAX_AUTHENTICATORS = 64;
 
-/** Built when needed: most clusters have no such ConfigMap. */
+let loaded: typeof Zod | undefined;
+
+/** Loaded when needed: most clusters have no such ConfigMap. */
+export const zod = (): typeof Zod => (loaded ??= createRequire(import.meta.url)('zod') as typeof Zod);
+
 export function configurationShape() {
+  const z = zod();
   const text = z.string().optional();
   const prefixed = z.strictObject({ claim: text, prefix: text, expression: text }).optional();
   const authenticator = z.strictObject({
@@ -37,4 +43,4 @@ export function configurationShape() {
   });
 }
 
-export type JwtAuthenticatorSpec = z.infer<ReturnType<typeof configurationShape>>['jwt'][number];
+export type JwtAuthenticatorSpec = Zod.infer<ReturnType<typeof configurationShape>>['jwt'][number];

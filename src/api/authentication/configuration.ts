@@ -3,19 +3,19 @@
  * the client that people sign in with under `login.yaml`. Unknown fields are errors, because a misspelled rule would
  * let in too many.
  */
-import * as z from 'zod';
+import type { ZodType } from 'zod';
 import { parseYamlBody } from '../body.js';
 import { ApiError } from '../errors.js';
 import type { FieldErrors } from '../validation/field-errors.js';
 import { compileAuthenticator, type JwtAuthenticator } from './jwt-authenticator.js';
 import type { ConfiguredLogin } from './provider-defaults.js';
-import { configurationShape } from './configuration-shape.js';
+import { configurationShape, zod } from './configuration-shape.js';
 
 export const CONFIG_KEY = 'config.yaml';
 export const LOGIN_KEY = 'login.yaml';
 const LIMITS = { maxBytes: 256 * 1024, maxDepth: 20 };
 
-const loginShape = () =>
+const loginShape = (z = zod()) =>
   z.strictObject({
     issuer: z.string().optional(),
     clientID: z.string().min(1),
@@ -25,7 +25,7 @@ const loginShape = () =>
     redirectPort: z.int().min(1).max(65535).optional(),
   });
 
-function decode<T>(errors: FieldErrors, key: string, text: string, shape: z.ZodType<T>): T | undefined {
+function decode<T>(errors: FieldErrors, key: string, text: string, shape: ZodType<T>): T | undefined {
   const at = `data[${key}]`;
   try {
     const { value, duplicates } = parseYamlBody(text, LIMITS);

@@ -1,12 +1,13 @@
 /** The formats of answers: what clients can be given, and how it is encoded. */
-import { stringify } from 'yaml';
 import { PROTOBUF_MEDIA_TYPE } from '../../../api/body.js';
 import { withZeroValues } from '../../../api/schema/zero-values.js';
 import * as json from './encoding.js';
 import * as protobuf from './protobuf-encoding.js';
+import { yaml } from '../../../base/yaml.js';
 
 /** No anchors, as upstream; strings that YAML 1.1 would read as something else (`yes`, `0644`) are quoted. */
-const toYaml = (value: object) => Buffer.from(stringify(value, { aliasDuplicateObjects: false, compat: 'yaml-1.1' }));
+const toYaml = (value: object) =>
+  Buffer.from(yaml().stringify(value, { aliasDuplicateObjects: false, compat: 'yaml-1.1' }));
 
 export type Format = 'json' | 'yaml' | 'protobuf';
 
