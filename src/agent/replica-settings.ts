@@ -13,6 +13,8 @@ const REPLIES = 10_000;
  * changes are already in the log.
  */
 const FLUSH_DELAY_MS = 500;
+/** Events expire as in Kubernetes, unless the administrator has asked for more of them than the default. */
+const EXPIRING_HISTORY = { events: 10_000, ms: 5 * 60_000 };
 
 export type ReplicaConfig = Pick<
   AgentConfig,
@@ -32,6 +34,7 @@ export const replicaSettings = (config: ReplicaConfig, mayFound: boolean): Repli
   ack: config.ack,
   fsync: config.fsync,
   historyEvents: config.historyEvents,
+  ...(config.historyEvents <= EXPIRING_HISTORY.events ? { historyMs: EXPIRING_HISTORY.ms } : {}),
   objectHistory: {
     ...HISTORY_LIMITS,
     changes: config.changesPerObject,

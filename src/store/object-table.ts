@@ -18,6 +18,10 @@ export interface TableLimits {
 
 /** Takeovers that a watch may reach back over. */
 const MAX_GAPS = 1_000;
+/** So many events are kept at any age. */
+export const LASTING_EVENTS = 1_000;
+/** How many times the revision is noted within the lifetime of events. */
+const MARKS = 10;
 
 export class ObjectTable {
   private contents = new TableContents();
@@ -30,6 +34,8 @@ export class ObjectTable {
    * The revisions since the oldest that this history never assigned: those between `after` and `before`, oldest first.
    */
   private gaps: { readonly after: Revision; readonly before: Revision }[] = [];
+  /** The revision at some recent times, oldest first. */
+  private marks: { readonly atMs: number; readonly revision: Revision }[] = [];
 
   constructor(
     private readonly limits: TableLimits,
@@ -81,6 +87,7 @@ export class ObjectTable {
     this.appliedRevision = revision;
     this.oldestRevision = revision;
     this.history = [];
+    this.marks = [];
     this.gaps = [];
   }
 
@@ -176,6 +183,22 @@ export class ObjectTable {
     this.watchers.end();
   }
 
+  /**
+   * Drops the events that were already there at a call at least `lifetimeMs` ago, and returns whether there were any.
+   * They hold the objects' earlier states, which after a busy time take more memory than the present ones.
+   */
+  expireEvents(nowMs: number, lifetimeMs: number): boolean {
+    if (nowMs - (this.marks.at(-1)?.atMs ?? -Infinity) < lifetimeMs / MARKS) return false;
+    const old = this.marks.findLast(({ atMs }) => nowMs - atMs >= lifetimeMs);
+    this.marks = [
+      ...this.marks.filter(({ atMs }) => nowMs - atMs < lifetimeMs),
+      { atMs: nowMs, revision: this.revision },
+    ];
+    const count = old ? Math.min(this.firstAfter(old.revision), this.history.length - LASTING_EVENTS) : 0;
+    if (count > 0) this.dropOldest(count);
+    return count > 0;
+  }
+
   /** The event of exactly that revision, while the history reaches back to it. */
   eventAt(revision: Revision): StoreEvent | undefined {
     const event = this.history[this.firstAfter(revision - 1)];
@@ -201,7 +224,11 @@ export class ObjectTable {
     this.history.push(...events);
     // Trimmed in large steps, so that the cost per event stays constant.
     if (this.history.length <= this.limits.historyEvents * 1.25) return;
-    const dropped = this.history.splice(0, this.history.length - this.limits.historyEvents);
+    this.dropOldest(this.history.length - this.limits.historyEvents);
+  }
+
+  private dropOldest(count: number): void {
+    const dropped = this.history.splice(0, count);
     const oldest = (dropped.at(-1) as StoreEvent).revision;
     this.oldestRevision = Math.max(this.oldestRevision, oldest);
     this.gaps = this.gaps.filter(({ before }) => before > this.oldestRevision);

@@ -31,6 +31,10 @@ export function rememberText(object: object, text: string): void {
   recent = new Map();
 }
 
+export function forgetTexts(): void {
+  [recent, earlier] = [new Map(), new Map()];
+}
+
 /** The JSON of an object. */
 export const jsonTextOf = (object: object): string =>
   recent.get(object) ?? earlier.get(object) ?? stringifyJson(object);

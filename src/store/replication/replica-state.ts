@@ -14,7 +14,7 @@ import type { KubeObject } from '../../api/object.js';
 import { ObjectHistory, type HistoryLimits } from '../object-history.js';
 import { ObjectTable, withRevision } from '../object-table.js';
 import { freezeObject } from '../frozen-object.js';
-import { rememberText } from '../object-text.js';
+import { forgetTexts, rememberText } from '../object-text.js';
 import { afterDelete, afterPut, atRevision, decodeRecord, type ObjectRecord } from '../record.js';
 import { isLive, RecordPacker, type HeldRecord } from '../packed-record.js';
 import { stampMs, type Stamp, type StampClock } from '../stamp.js';
@@ -47,6 +47,8 @@ const WATERMARK_STEP = 1 / 16;
 export interface StateLimits {
   /** Events kept for watches to resume from. */
   readonly historyEvents: number;
+  /** How long most of them are kept, in milliseconds; for any time by default. */
+  readonly historyMs?: number;
   /** Log kept for peers that catch up, in bytes. */
   readonly logBytes: number;
   /** The same limit, in frames. */
@@ -347,6 +349,12 @@ export class ReplicaState {
     const { recent = RECENT } = this.limits;
     this.log.compress(recent, COMPRESSED_AT_ONCE);
     this.history.compress(recent, COMPRESSED_AT_ONCE);
+  }
+
+  /** Frees the events from which no watch has needed to resume for a while. */
+  expireEvents(): void {
+    const { historyMs } = this.limits;
+    if (historyMs !== undefined && this.table.expireEvents(this.deps.clock.monotonicMs(), historyMs)) forgetTexts();
   }
 
   /** Writes what is still in memory only. */

@@ -374,6 +374,7 @@ export class Replica implements Service, ObjectStore {
     this.evaluate();
     this.requests.retry();
     if (calm) this.state.compress();
+    this.state.expireEvents();
     if (!this.stopped) this.keepPace(this.isCalm() ? this.settings.restMs : this.settings.tickMs);
   }
 

@@ -210,6 +210,23 @@ describe('the table', () => {
     assert.equal(seen.at(-1)?.revision, 21);
   });
 
+  it('lets events expire by age, except the newest thousand', () => {
+    const table = new ObjectTable({ historyEvents: 10_000 });
+    const write = (count: number) => {
+      for (let left = count; left > 0; left--) apply(table, recordOf('a', table.revision + 1));
+    };
+    const oldestAt = (seconds: number) => (table.expireEvents(seconds * 1_000, 300_000), table.oldest);
+    write(2_000);
+    assert.equal(oldestAt(0), 0);
+    write(1_500);
+    assert.deepEqual([oldestAt(100), oldestAt(299), oldestAt(330)], [0, 0, 2_000]);
+    assert.deepEqual([oldestAt(400), oldestAt(9_000)], [2_500, 2_500]);
+    assert.throws(() => table.watch('', 'configmaps', undefined, 2_499, watcher().watcher), RevisionGone);
+    const { seen, watcher: late } = watcher();
+    table.watch('', 'configmaps', undefined, 2_500, late);
+    assert.equal(seen.length, 1_000);
+  });
+
   it('shows a deletion with the last state and the revision of the deletion', () => {
     const table = new ObjectTable({ historyEvents: 10 });
     const { seen, watcher: all } = watcher();
