@@ -66,9 +66,13 @@ export function uuid(random: Random): string {
   const b = random.bytes(16);
   b[6] = ((b[6] ?? 0) & 0x0f) | 0x40;
   b[8] = ((b[8] ?? 0) & 0x3f) | 0x80;
-  let out = '';
-  for (let i = 0; i < 16; i++) out += (i === 4 || i === 6 || i === 8 || i === 10 ? '-' : '') + (HEX[b[i] ?? 0] ?? '');
-  return out;
+  // Joined, because a string that is built by `+` keeps all its parts: ten times the memory.
+  const parts: string[] = [];
+  for (let i = 0; i < 16; i++) {
+    if (i === 4 || i === 6 || i === 8 || i === 10) parts.push('-');
+    parts.push(HEX[b[i] ?? 0] ?? '');
+  }
+  return parts.join('');
 }
 
 /** The alphabet of Kubernetes' `rand.String`: no vowels and no look-alikes, so no words appear by chance. */

@@ -33,6 +33,10 @@ const LIFE_SECONDS = [
   0, 1800, 3600, 7200, 21600, 43200, 86400, 172800, 345600, 604800, 2592000, 7776000, 15552000, 31104000,
 ];
 
+/** A series lasts as long as the process, also after its definition is deleted. Further resources are `other`. */
+export const MAX_CUSTOM_RESOURCES = 1_000;
+const BUILT_IN_GROUP = /\.k8s\.io$|skein\.dev$/;
+
 const VERBS: Partial<Record<ApiVerb, string>> = {
   list: 'LIST',
   watch: 'WATCH',
@@ -61,6 +65,7 @@ export class RequestMetrics {
   private readonly terminations;
   private readonly certificates;
   private readonly running = { readOnly: 0, mutating: 0 };
+  private readonly customResources = new Set<string>();
   private readonly streams = new Map<string, number>();
 
   constructor(
@@ -108,9 +113,7 @@ export class RequestMetrics {
     const subresource = path && info?.subresources.has(path.subresource) ? path.subresource : '';
     const labels = {
       verb,
-      group: path?.group ?? '',
-      version: path?.version ?? '',
-      resource: path?.resource ?? '',
+      ...this.resourceLabels(path),
       subresource: target ? subresource : rootOf(url),
       scope: scopeOf(info ? target : undefined),
       component: 'apiserver',
@@ -137,6 +140,16 @@ export class RequestMetrics {
         this.terminations.inc({ ...labels, code: String(code) });
       },
     };
+  }
+
+  private resourceLabels(path: Target['path'] | undefined) {
+    const { group = '', version = '', resource = '' } = path ?? {};
+    if (!group.includes('.') || BUILT_IN_GROUP.test(group)) return { group, version, resource };
+    const key = `${group}/${version}/${resource}`;
+    if (this.customResources.size < MAX_CUSTOM_RESOURCES) this.customResources.add(key);
+    return this.customResources.has(key)
+      ? { group, version, resource }
+      : { group: 'other', version: '', resource: 'other' };
   }
 
   private answering(verb: string): () => void {

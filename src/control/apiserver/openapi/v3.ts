@@ -76,7 +76,9 @@ function pathParameters({ path }: DescribedPath) {
 }
 
 export class OpenApiV3 {
-  private readonly documents = new Map<string, { bytes: Buffer; hash: string; generation: number }>();
+  private readonly documents = new Map<string, { bytes: Buffer; hash: string; isCurrent: () => boolean }>();
+  /** The number of documents at which the outdated ones are discarded next. */
+  private pruneAt = 0;
 
   constructor(
     private readonly registry: KindRegistry,
@@ -111,13 +113,19 @@ export class OpenApiV3 {
     const [, core, group = '', version = core ?? ''] = match;
     const generation = this.registry.generationOf(group, version);
     const known = this.documents.get(path);
-    if (known?.generation === generation) return known;
+    if (known?.isCurrent()) return known;
     this.documents.delete(path);
     const bytes = Buffer.from(stringifyJson(this.build(group, version)));
     const hash = createHash('sha256').update(bytes).digest('hex').slice(0, 32).toUpperCase();
-    const built = { bytes, hash, generation };
+    const built = { bytes, hash, isCurrent: () => this.registry.generationOf(group, version) === generation };
     this.documents.set(path, built);
+    if (this.documents.size > this.pruneAt) this.prune();
     return built;
+  }
+
+  private prune(): void {
+    for (const [path, { isCurrent }] of this.documents) if (!isCurrent()) this.documents.delete(path);
+    this.pruneAt = 2 * this.documents.size;
   }
 
   private build(group: string, version: string): object {
