@@ -73,8 +73,10 @@ const besides = {
     // Engines behind SSH are never reached either.
     onResolve({ filter: /^ssh2$/ }, () => ({ path: 'ssh2', namespace: 'empty' }));
     onLoad({ filter: /.*/, namespace: 'empty' }, () => ({ contents: 'module.exports = {}' }));
+    // Its entry for Node.js loads a native helper if it finds one, which the tests would have and users would not.
+    onResolve({ filter: /^msgpackr$/ }, () => ({ path: join(root, 'node_modules/msgpackr/index.js') }));
     // Faster versions of what their packages have in JavaScript too, compiled at installation.
-    onResolve({ filter: /^(cpu-features|msgpackr-extract)$|sshcrypto\.node$/ }, ({ path }) => ({
+    onResolve({ filter: /^cpu-features$|sshcrypto\.node$/ }, ({ path }) => ({
       path,
       external: true,
     }));
