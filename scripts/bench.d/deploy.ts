@@ -183,7 +183,7 @@ async function run(context: Context): Promise<Figure[]> {
     skein: median(own.up),
     peer: { name, value: median(samples), samples },
   });
-  const both = (by: string, own: Times): Figure[] => [
+  const both = (by: string, own: Times, goal: number): Figure[] => [
     figure(
       own,
       `one pod${by}, request to Running`,
@@ -192,7 +192,7 @@ async function run(context: Context): Promise<Figure[]> {
       1.5,
       'a container without a network, until started',
     ),
-    figure(own, `${REPLICAS} replicas${by} on 3 hosts, request to all running`, 'up', 'Swarm', 0.8, address),
+    figure(own, `${REPLICAS} replicas${by} on 3 hosts, request to all running`, 'up', 'Swarm', goal, address),
     beside(by, own, 'Swarm with an overlay network', inOverlay),
     beside(by, own, 'the engines asked directly', byEngines),
     figure(
@@ -212,7 +212,7 @@ async function run(context: Context): Promise<Figure[]> {
       'until no host has a container of them',
     ),
   ];
-  return [...both('', mine), ...both(' on containerd alone', direct)];
+  return [...both('', mine, 1), ...both(' on containerd alone', direct, 0.6)];
 }
 
 export const deploy: Bench = {

@@ -25,7 +25,7 @@ async function measure(cluster: Cluster, state: string, context: Context): Promi
       better: 'lower',
       skein: Math.max(...rss),
       samples: rss,
-      goal: { text: '≤ 135 MiB', atMost: 135, of: 'value' },
+      goal: { text: '≤ 110 MiB', atMost: 110, of: 'value' },
       note: `all: ${rss.join(', ')}`,
     },
     {

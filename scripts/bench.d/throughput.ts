@@ -79,23 +79,25 @@ export async function throughput(context: Context, sites: Sites, path: Path): Pr
   const { lab } = sites.cluster;
   const atLeast = path === 'wireguard' ? 0.9 : 0.95;
   const figure = {
-    what: `pod to pod, ${path === 'wireguard' ? 'between sites' : 'on a LAN'}`,
+    what: `pod to pod, ${path === 'wireguard' ? 'between sites' : 'on a LAN'}, runs of 1 s`,
     unit: 'Mbit/s',
     better: 'higher',
     goal: { text: `≥ ${atLeast} ×`, atLeast, of: 'ratio' },
   } as const;
   if (!findProgram('iperf3')) return { ...figure, skein: undefined, note: 'needs iperf3' };
   await sites.pathIs(1, 2, path);
-  const lifeSeconds = context.rounds * 2 * (context.seconds + 5) + 30;
+  // Single runs differ by a fifth, however long they are, so there are many short ones.
+  const runs = context.rounds * context.seconds;
+  const lifeSeconds = runs * 2 * 5 + 30;
   const byHand = [
     await handMadeEnd(lab, 1, HAND_MTU[path], lifeSeconds),
     await handMadeEnd(lab, 2, HAND_MTU[path], lifeSeconds),
   ] as const;
   await connectByHand(lab, path);
   const [ours, theirs]: [number[], number[]] = [[], []];
-  while (ours.length < context.rounds) {
-    ours.push(await megabits(lab, { host: 1, ...sites.podOn(1) }, { host: 2, ...sites.podOn(2) }, context.seconds));
-    theirs.push(await megabits(lab, ...byHand, context.seconds));
+  while (ours.length < runs) {
+    ours.push(await megabits(lab, { host: 1, ...sites.podOn(1) }, { host: 2, ...sites.podOn(2) }, 1));
+    theirs.push(await megabits(lab, ...byHand, 1));
   }
   if (path === 'wireguard') for (const host of [1, 2]) await shell(lab, host, `ip link del hand${process.pid}h${host}`);
   const name = path === 'wireguard' ? 'WireGuard by hand' : 'routes by hand';
