@@ -86,6 +86,11 @@ export class Mirror {
     return this.table(resource).objects.size;
   }
 
+  /** Whether any object of that resource is meant for this worker alone. */
+  hasOwn(resource: string): boolean {
+    return [...this.table(resource).objects.keys()].some((key) => this.own.has(key));
+  }
+
   listen(resource: string, listener: MirrorListener): Cancel {
     const { listeners } = this.table(resource);
     listeners.add(listener);

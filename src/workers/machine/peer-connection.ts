@@ -131,6 +131,11 @@ export class PeerConnection implements Service {
     return this.write({ type: 'message', ...envelope });
   }
 
+  /** Must be called when the spread may have become shorter. */
+  reconsider(): void {
+    if (this.place !== undefined && !this.needsAnother()) this.lookIn(0);
+  }
+
   /** Connects again, with the present certificates. */
   renew(): void {
     this.wasRenewed = true;
@@ -168,9 +173,12 @@ export class PeerConnection implements Service {
   }
 
   /** Asks for two heartbeats within the timeout. */
-  private askForBeats(feed: Feed): void {
+  private askForBeats(feed: Feed, nowMs: number): void {
     const everyMs = BEAT_MS * (1 + Math.floor(this.ownWaitMs / (2 * BEAT_MS)));
-    if (everyMs !== feed.beatMs && this.write({ type: 'beat', everyMs })) feed.beatMs = everyMs;
+    if (everyMs === feed.beatMs || !this.write({ type: 'beat', everyMs })) return;
+    // The peer was allowed a longer silence until now.
+    if (everyMs < feed.beatMs) feed.heardMs = nowMs;
+    feed.beatMs = everyMs;
   }
 
   private needsAnother(): boolean {
@@ -191,9 +199,8 @@ export class PeerConnection implements Service {
       this.rounds = 0;
       this.silences = this.silences.filter((atMs) => nowMs - atMs < REMEMBER_MS);
       const commonMs = backoffMs(this.silences.length + 1, { baseMs: SILENT_MS, maxMs: MAX_SILENT_MS });
-      // Until the peer has learnt of a shorter interval, it keeps to the longer one.
+      this.askForBeats(this.current, nowMs);
       this.silenceTimeoutMs = commonMs + Math.max(this.ownWaitMs, 2 * (this.current.beatMs - BEAT_MS));
-      this.askForBeats(this.current);
       return this.lookIn(Math.max(0, this.silenceTimeoutMs - (nowMs - this.current.heardMs)));
     }
     if (this.current && this.rounds === 0) this.silences.push(nowMs);

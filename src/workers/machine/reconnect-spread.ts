@@ -10,9 +10,9 @@ const AT_ONCE = 25;
 const MS_PER_WORKER = 15;
 const MAX_MS = 5_000;
 
-export function reconnectSpreadMs(mirror: Pick<Mirror, 'size'>, peers: number): number {
-  // The Leases in a mirror let pods write to a volume or run in an exclusive namespace, and expire within seconds.
-  if (mirror.size(groupResourceOf(LEASES)) > 0) return 0;
+export function reconnectSpreadMs(mirror: Pick<Mirror, 'size' | 'hasOwn'>, peers: number): number {
+  // A worker's own Leases let pods write to a volume or run in an exclusive namespace, and expire within seconds.
+  if (mirror.hasOwn(groupResourceOf(LEASES))) return 0;
   const workers = mirror.size(NODES.resource) / Math.max(1, peers);
   return Math.min(MAX_MS, Math.max(0, workers - AT_ONCE) * MS_PER_WORKER);
 }

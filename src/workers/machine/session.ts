@@ -2,7 +2,7 @@
  * A worker's membership of its cluster, put together: the link to a peer, the mirror that it fills, and the client over
  * both.
  */
-import { LEASES, NODES } from '../../api/resource.js';
+import { groupResourceOf, LEASES, NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { CA_ANNOTATION, MESH_ANNOTATION } from '../../api/workers/nodes.js';
 import type { Envelope, FeedInfo, FeedMessage } from '../../api/workers/protocol.js';
@@ -85,6 +85,7 @@ export class WorkerSession {
       issuer = issuerHashOf(credentials.identity);
       link.renew();
     });
+    mirror.listen(groupResourceOf(LEASES), (_, before) => (before ? undefined : link.reconsider()));
     mirror.listen(NODES.resource, (node) => {
       if (node?.metadata.name !== nodeName) return;
       if (claim?.mustYieldTo(claimIn(node))) deps.instance?.onDuplicate();

@@ -69,14 +69,14 @@ async function crowd() {
   const mostInASecond = () =>
     Math.max(...dialledMs.map((from) => dialledMs.filter((at) => at >= from && at < from + 1_000).length));
   const onFirst = () => workers.filter(({ server }) => server === 'a' || server === undefined).length;
-  return { run, feeds, silent, dialledMs, mostInASecond, onFirst, mirror, beats: () => beats };
+  return { run, feeds, silent, dialledMs, mostInASecond, onFirst, mirror, workers, beats: () => beats };
 }
 
 describe("the workers of a large cluster's peer", function () {
   this.timeout(60_000);
 
   it('stay with half the heartbeats, and also when they come to need all', async () => {
-    const { run, dialledMs, mirror, beats } = await crowd();
+    const { run, dialledMs, mirror, workers, beats } = await crowd();
     const beatsIn = async (ms: number) => {
       const before = beats();
       await run(ms);
@@ -84,7 +84,8 @@ describe("the workers of a large cluster's peer", function () {
     };
     assert.ok((await beatsIn(10_000)) < 10 * WORKERS);
     mirror.apply({ type: 'put', key: 'leases.coordination.k8s.io/kube-system/volume', object: { metadata: {} } });
-    await run(10_000);
+    for (const worker of workers) worker.reconsider();
+    await run(500);
     assert.equal(await beatsIn(2_000), 4 * WORKERS);
     assert.deepEqual(dialledMs, []);
   });
@@ -111,6 +112,14 @@ describe("the workers of a large cluster's peer", function () {
 
   it('do not wait in a small cluster, or while a pod needs a Lease', () => {
     assert.equal(reconnectSpreadMs(mirrorOf(75), 3), 0);
+    const fenced = mirrorOf(900);
+    fenced.apply({
+      type: 'put',
+      key: 'leases.coordination.k8s.io/skein-system/shop',
+      hash: 1,
+      object: { metadata: {} },
+    });
+    assert.equal(reconnectSpreadMs(fenced, 3), 4_125);
     assert.equal(reconnectSpreadMs(mirrorOf(900, 'leases.coordination.k8s.io/kube-system/volume'), 3), 0);
   });
 });

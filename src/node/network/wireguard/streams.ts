@@ -22,9 +22,11 @@ export interface StreamsDeps {
 const PROTOCOL = 'wireguard';
 /** A bridge that has not worked for this long is closed; if it is needed, a new one is opened. */
 const IDLE_MS = 10_000;
+/** In a large cluster a pair's turns are further apart than that, and the bridge must see some probes first. */
+const IDLE_TURNS = 4;
 
 export class Streams {
-  private readonly bridges = new Map<Remote, { readonly bridge: StreamBridge; usefulMs: number }>();
+  private readonly bridges = new Map<Remote, { readonly bridge: StreamBridge; usefulMs: number; idleTurns: number }>();
   private readonly opening = new Set<Remote>();
   private isStopped = false;
 
@@ -54,8 +56,8 @@ export class Streams {
     if (!pair.leads) return;
     if (entry) {
       const nowMs = this.deps.clock.monotonicMs();
-      if (pair.works('stream')) entry.usefulMs = nowMs;
-      else if (nowMs - entry.usefulMs > IDLE_MS) entry.bridge.close();
+      if (pair.works('stream')) Object.assign(entry, { usefulMs: nowMs, idleTurns: 0 });
+      else if (++entry.idleTurns > IDLE_TURNS && nowMs - entry.usefulMs > IDLE_MS) entry.bridge.close();
     } else if (id !== undefined && isRunning && pair.probed.includes('stream') && !this.opening.has(remote)) {
       void this.attach(remote, () => this.deps.mesh.openStream(id, PROTOCOL));
     }
@@ -78,7 +80,7 @@ export class Streams {
         return;
       }
       this.bridgeTo(remote)?.close();
-      this.bridges.set(remote, { bridge, usefulMs: clock.monotonicMs() });
+      this.bridges.set(remote, { bridge, usefulMs: clock.monotonicMs(), idleTurns: 0 });
       wake();
     } catch (error) {
       stream?.destroy();
