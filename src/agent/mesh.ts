@@ -8,6 +8,7 @@ import { probeTcp } from '../p2p/libp2p/tcp-probe.js';
 import { Libp2pTransport } from '../p2p/libp2p/transport.js';
 import type { TcpProbe } from '../p2p/machine-watch.js';
 import { Membership } from '../p2p/membership.js';
+import { heapPauseMs } from '../host/heap-pauses.js';
 import { MeshDirectory } from '../p2p/mesh-directory.js';
 import { PeerExchange, type GossipedState } from '../p2p/peer-exchange.js';
 import type { PeerId } from '../p2p/transport.js';
@@ -53,7 +54,7 @@ export function createMesh(
   for (const { id, addresses } of peers) {
     transport.addAddresses({ ...(id === undefined ? {} : { id: id as PeerId }), addresses });
   }
-  const membership = new Membership(base, transport);
+  const membership = new Membership(base, transport, { pauseMs: () => heapPauseMs() });
   membership.setAttributes({ ...own, address: address.current, [CAPABILITIES.exactIntegers]: true });
   const describe = (change: Partial<PeerAttributes>) => {
     const present = membership.members().find(({ id }) => id === transport.self.id)?.attributes;

@@ -85,12 +85,18 @@ const MAX_ADDRESSES = 4;
 const MAX_ANNOUNCED = 16;
 const MAX_ANNOUNCED_CHARS = 2_000;
 
+/** With more silent machines, as when the workers cannot renew their Leases, at most 100 are probed in a second. */
+const FEW_MACHINES = 25;
+const MS_PER_MACHINE = 10;
+const GATHER_MS = 100;
+
 export class MachineWatch implements Service {
   readonly name = 'machine-watch';
   private readonly machines = new Map<string, Machine>();
   private readonly listeners = new Set<(name: string) => void>();
   private readonly shown = new Map<string, boolean>();
   private announced = '';
+  private cancelConclusion: Cancel | undefined;
   private cancel: Cancel | undefined;
 
   constructor(
@@ -106,6 +112,7 @@ export class MachineWatch implements Service {
 
   stop(): Promise<void> {
     this.cancel?.();
+    this.cancelConclusion?.();
     for (const machine of this.machines.values()) machine.cancel();
     this.machines.clear();
     return Promise.resolve();
@@ -175,10 +182,23 @@ export class MachineWatch implements Service {
     // `conclude` scans all machines, and a thousand may be silent at once.
     const isNews = machine.answered !== answered || (!answered && machine.darkSinceMs === undefined);
     machine.answered = answered;
-    if (isNews) this.conclude();
+    if (isNews) this.concludeSoon();
     const darkMs = clock.monotonicMs() - (machine.darkSinceMs ?? clock.monotonicMs());
     const waitMs = answered ? againMs : Math.min(Math.max(retryMs, darkMs / 4), maxRetryMs);
-    machine.cancel = clock.timer(waitMs, () => void this.tryAt(name, machine));
+    machine.cancel = clock.timer(Math.max(waitMs, this.crowdMs), () => void this.tryAt(name, machine));
+  }
+
+  /** The least interval between the probes of one machine, which limits their total rate. */
+  private get crowdMs(): number {
+    return this.machines.size > FEW_MACHINES ? this.machines.size * MS_PER_MACHINE : 0;
+  }
+
+  private concludeSoon(): void {
+    if (this.crowdMs === 0) return this.conclude();
+    this.cancelConclusion ??= this.deps.clock.timer(GATHER_MS, () => {
+      this.cancelConclusion = undefined;
+      this.conclude();
+    });
   }
 
   /** Puts together what this peer and the others found. */

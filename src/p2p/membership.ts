@@ -9,7 +9,7 @@ import { Packr } from 'msgpackr';
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import type { Logger } from '../base/log.js';
-import { RoundTripTime } from './round-trip-time.js';
+import { MAX_SLACK_MS, RoundTripTime } from './round-trip-time.js';
 import {
   decide,
   newMembershipState,
@@ -29,6 +29,8 @@ export interface MembershipOptions extends Partial<MembershipTiming> {
   readonly fullMeshUpTo?: number;
   /** How many neighbours on either side of the ring are watched beyond that; 4 by default. */
   readonly neighbours?: number;
+  /** How long a healthy peer may pause at present. It is allowed for like the delay of a long link, within the same limit. */
+  readonly pauseMs?: () => number;
 }
 
 /**
@@ -94,6 +96,7 @@ export class Membership implements Service, MembershipView {
   /** When the next heartbeats are due; this peer checks for silent members at the same time. */
   private beatMs = 0;
   private beats = 0;
+  private pauseMs = 0;
   /** A check that cannot wait for the next heartbeats. */
   private look: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
   private cancels: Cancel[] = [];
@@ -215,6 +218,7 @@ export class Membership implements Service, MembershipView {
   }
 
   private beat(): void {
+    this.pauseMs = Math.min(MAX_SLACK_MS, this.options.pauseMs?.() ?? 0);
     const toAll = ++this.beats % UNWATCHED_EVERY === 0;
     for (const peer of this.transport.peers()) if (toAll || this.watches(peer.id)) this.heartbeat(peer.id, null);
     const dueMs = this.beatMs;
@@ -260,7 +264,8 @@ export class Membership implements Service, MembershipView {
     const message = this.packr.unpack(bytes) as Message;
     const delay = this.delays.get(from);
     if (message[0] === 0) delay?.received(message[3], message[4], this.deps.clock.monotonicMs());
-    this.feed({ type: 'heard', id: from, slackMs: delay?.slackMs });
+    const slackMs = this.pauseMs > 0 ? Math.max(this.pauseMs, delay?.slackMs ?? 0) : delay?.slackMs;
+    this.feed({ type: 'heard', id: from, slackMs });
     switch (message[0]) {
       case 0:
         // The first heartbeat of a connection is answered at once, so that its delay is known after one round trip.

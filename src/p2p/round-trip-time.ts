@@ -14,7 +14,7 @@ const LOCAL_MS = 10;
 /** TCP doubles its timeout with each loss of a segment: three in a row take about this many timeouts. */
 const TIMEOUTS = 8;
 /** A dead sequencer must still be replaced before the write leases of volumes run out, in milliseconds. */
-const MAX_SLACK_MS = 2_000;
+export const MAX_SLACK_MS = 2_000;
 
 export class RoundTripTime {
   /** Undefined until the first sample. */
