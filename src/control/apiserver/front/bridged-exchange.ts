@@ -106,10 +106,10 @@ class ResponseFlow {
     private readonly exchange: number,
   ) {}
 
-  write(bytes: Uint8Array): void {
+  write(bytes: Uint8Array, isShared = false): void {
     const { mailbox } = this.line;
     this.waiting += bytes.length;
-    mailbox.post(['write', this.exchange, mailbox.bytes(bytes)]);
+    mailbox.post(['write', this.exchange, isShared ? mailbox.sharedBytes(bytes) : mailbox.bytes(bytes)]);
   }
 
   /** Like {@link write}, but calls back when there is room for more. */
@@ -211,6 +211,12 @@ export class BridgedResponse extends EventEmitter implements ApiResponse {
     if (this.corked) this.corked.push(bytes);
     else if (!this.closed) this.flow.write(bytes);
     return this.flow.waiting < ANSWER_WINDOW;
+  }
+
+  /** For bytes that never change, and that other responses may be given too. */
+  writeShared(bytes: Uint8Array): void {
+    if (!this.headersSent || this.corked || this.closed) this.write(bytes);
+    else this.flow.write(bytes, true);
   }
 
   end(bytes?: string | Uint8Array): this {

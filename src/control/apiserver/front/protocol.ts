@@ -119,6 +119,7 @@ export class Mailbox<Message extends readonly unknown[]> {
   private isDue = false;
   private waiting: Message[] = [];
   private transfers: ArrayBuffer[] = [];
+  private readonly copies = new Map<Uint8Array, Uint8Array>();
 
   constructor(
     private readonly clock: Clock,
@@ -148,7 +149,15 @@ export class Mailbox<Message extends readonly unknown[]> {
     return copy;
   }
 
+  /** The same for bytes that never change and go to many readers: one copy serves the whole batch. */
+  sharedBytes(bytes: Uint8Array): Uint8Array {
+    const copy = this.copies.get(bytes) ?? this.bytes(bytes);
+    this.copies.set(bytes, copy);
+    return copy;
+  }
+
   private flush(): void {
+    if (this.copies.size > 0) this.copies.clear();
     this.batch += 1;
     const { waiting, transfers } = this;
     this.waiting = [];

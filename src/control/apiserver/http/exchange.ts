@@ -167,9 +167,13 @@ export function sendPieces(response: ApiResponse, pieces: readonly Buffer[]): nu
     stream.write(whole.of(pieces));
     return stream.writableLength;
   }
+  if (response instanceof BridgedResponse) {
+    response.writeShared(whole.of(pieces));
+    return response.writableLength;
+  }
   if (!(response instanceof ServerResponse)) {
     response.write(whole.of(pieces));
-    return response instanceof BridgedResponse ? response.writableLength : 0;
+    return 0;
   }
   const { socket } = response;
   // What `response.write` does with chunks costs several times as much, and every reader of the same events gets the
