@@ -23,7 +23,7 @@ import { addressOf, machineAt, nameOf } from './hollow-kubelets.js';
 import { HollowMirror } from './hollow-mirror.js';
 import { hollowPods } from './hollow-pods.js';
 
-const TOGETHER = 3;
+const TOGETHER = 8;
 const NO_NETWORK = {
   reserve: () => Promise.resolve([]),
   attach: () => Promise.resolve([]),

@@ -6,7 +6,8 @@ import { Sites, webPod } from '../../test/e2e/harness/sites.js';
 import { round, type Figure } from './bench.js';
 
 export const WORKERS = Number(process.env['SKEIN_BENCH_WORKERS'] ?? 1_000);
-export const PODS = Number(process.env['SKEIN_BENCH_PODS'] ?? 30 * WORKERS);
+export const PODS_PER_WORKER = 30;
+export const PODS = Number(process.env['SKEIN_BENCH_PODS'] ?? PODS_PER_WORKER * WORKERS);
 /** Each Deployment has a Service. */
 export const PODS_PER_DEPLOYMENT = 100;
 export const REAL_PODS = 10;

@@ -21,6 +21,7 @@ import {
   PEER_FLAGS,
   PODS,
   PODS_PER_DEPLOYMENT,
+  PODS_PER_WORKER,
   REAL_PODS,
   SETTLE_MS,
   startPeers,
@@ -39,39 +40,59 @@ interface Trial {
   readonly peers: readonly Agent[];
   readonly api: Api;
   readonly token: string;
+  /** The errors of the benchmark's own writes. */
+  readonly failures: string[];
 }
 
 const SIZES: readonly Size[] = [...[100, 300].filter((workers) => workers < WORKERS), WORKERS].map((workers) => ({
   workers,
-  pods: Math.round((PODS * workers) / WORKERS),
+  pods: workers === WORKERS ? PODS : Math.min(PODS_PER_WORKER * workers, Math.floor(PODS * 0.75)),
 }));
 /** Kubernetes' own scalability tests keep to 3,000. */
 const PODS_PER_NAMESPACE = 3_000;
+/** No Deployment is created while so many pods are not ready. */
+const STARTING_PODS = 1_000;
+/** The period in which workers renew their Leases. */
+const RENEW_SECONDS = 10;
 /** Longer than the 50 s after which a silent worker's pods are replaced. */
 const OBSERVE_MS = 60_000;
 
 const namespaceOf = (pod: number) => `load-${Math.floor(pod / PODS_PER_NAMESPACE)}`;
 
 function startHollowWorkers({ context, cluster, token }: Trial, hollow: string, from: number, to: number): void {
-  const command = [commandLine(MAIN)[0], hollow, token, String(from + 1), String(to - from)];
+  // Real workers have CPUs of their own, and take none from the peers.
+  const command = ['nice', '-n', '5', commandLine(MAIN)[0], hollow, token, String(from + 1), String(to - from)];
   const { program, args, env } = cluster.lab.commandOn(1, command);
   const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: ['ignore', 'ignore', 'inherit'] });
   context.defer(() => Promise.resolve(child.kill('SIGKILL')));
 }
 
-async function deploy(api: Api, from: number, to: number): Promise<void> {
+/** Creates an object as a client would that tries again, and counts the attempts that failed. */
+async function create({ api, failures }: Trial, path: string, object: object): Promise<void> {
+  await eventually(`POST ${path}`, LIMIT_MS, async () => {
+    const { status, text } = await api
+      .send('POST', path, object)
+      .catch((error) => ({ status: 0, text: String(error) }));
+    if (status === 201 || status === 409) return true;
+    failures.push(text);
+    return false;
+  });
+}
+
+async function deploy(trial: Trial, from: number, to: number, ready: () => number): Promise<void> {
   for (let done = from; done < to; done += PODS_PER_DEPLOYMENT) {
+    await eventually('earlier pods are ready', LIMIT_MS, () => done - ready() < STARTING_PODS);
     const [name, replicas, namespace] = [`app-${done}`, Math.min(PODS_PER_DEPLOYMENT, to - done), namespaceOf(done)];
-    await api.send('POST', '/api/v1/namespaces', { metadata: { name: namespace } });
+    await create(trial, '/api/v1/namespaces', { metadata: { name: namespace } });
     const labels = { app: name };
     const containers = [{ name: 'app', image: 'app:1', command: ['sleep', '86400'] }];
     const template = { metadata: { labels }, spec: { nodeSelector: { hollow: 'true' }, containers } };
-    await api.call('POST', `/apis/apps/v1/namespaces/${namespace}/deployments`, {
+    await create(trial, `/apis/apps/v1/namespaces/${namespace}/deployments`, {
       metadata: { name },
       spec: { replicas, selector: { matchLabels: labels }, template },
     });
     const spec = { selector: labels, ports: [{ port: 80 }] };
-    await api.call('POST', `/api/v1/namespaces/${namespace}/services`, { metadata: { name }, spec });
+    await create(trial, `/api/v1/namespaces/${namespace}/services`, { metadata: { name }, spec });
   }
 }
 
@@ -112,17 +133,13 @@ async function costOf({ context, peers }: Trial, what: string, probe: () => Prom
   return { seconds: round(tookMs / 1000, 1), cpuMs: (await cpuMsOf(pids)) - cpuBefore };
 }
 
-/** The peers' CPU time in each second while nothing changes, and their memory afterwards. */
-async function restOf({ context, peers }: Trial) {
+/** The peers' CPU time in each second while nothing changes. */
+async function restingCpuMs({ peers }: Trial): Promise<number> {
   const pids = peers.map(({ pid }) => pid);
-  await sleep(SETTLE_MS);
-  context.log('at rest');
-  // A whole number of the periods in which workers renew their Leases.
-  const seconds = Math.ceil(context.seconds / 10) * 10;
+  await sleep(SETTLE_MS / 2);
   const before = await cpuMsOf(pids);
-  await sleep(seconds * 1000);
-  const cpuMs = ((await cpuMsOf(pids)) - before) / seconds;
-  return { cpuMs, mib: (await Promise.all(pids.map(usageOf))).map(({ rssMiB }) => round(rssMiB)) };
+  await sleep(RENEW_SECONDS * 1000);
+  return ((await cpuMsOf(pids)) - before) / RENEW_SECONDS;
 }
 
 const meanMiBOf = async ({ peers }: Trial) =>
@@ -135,20 +152,34 @@ async function grow(trial: Trial, hollow: string, from: Size, to: Size): Promise
   const mibBefore = await meanMiBOf(trial);
   startHollowWorkers(trial, hollow, from.workers, to.workers);
   const joining = await costOf(trial, `${to.workers} workers join`, async () => (await readyWorkers(api)) > to.workers);
+  const restMs = await restingCpuMs(trial);
   const mibJoined = await meanMiBOf(trial);
-  const isReady = async () => (await readyPods(api)) === to.pods;
-  const starting = await costOf(trial, `${to.pods} pods start`, isReady, deploy(api, from.pods, to.pods));
-  const rest = await restOf(trial);
+  let ready = from.pods;
+  const isReady = async () => {
+    const before = ready;
+    ready = await readyPods(api);
+    if (namespaceOf(ready) !== namespaceOf(before)) trial.context.log(`  ${ready} are ready`);
+    return ready === to.pods;
+  };
+  const starting = await costOf(
+    trial,
+    `${to.pods} pods start`,
+    isReady,
+    deploy(trial, from.pods, to.pods, () => ready),
+  );
+  await sleep(SETTLE_MS);
+  const mib = (await Promise.all(trial.peers.map(({ pid }) => usageOf(pid)))).map(({ rssMiB }) => round(rssMiB));
   const kibEach = (mib: number, count: number) => round((mib * 1024) / count);
   const figures = [
     figure('the added workers have joined', joining.seconds, 's'),
     figure('the added pods are ready', starting.seconds, 's'),
     figure('CPU time of the three peers for a join', round(joining.cpuMs / workers), 'ms'),
     figure('the same for a pod', round(starting.cpuMs / pods, 1), 'ms'),
-    figure('the same for a worker and a second at rest', round(rest.cpuMs / to.workers, 2), 'ms'),
+    figure('the same for a worker and a second at rest', round(restMs / to.workers, 2), 'ms'),
     figure("a peer's memory for a worker", kibEach(mibJoined - mibBefore, workers), 'KiB'),
     figure('the same for a pod with its Events', kibEach((await meanMiBOf(trial)) - mibJoined, pods), 'KiB'),
-    { ...figure("the largest peer's memory", Math.max(...rest.mib), 'MiB'), note: `all: ${rest.mib.join(', ')}` },
+    { ...figure("the largest peer's memory", Math.max(...mib), 'MiB'), note: `all: ${mib.join(', ')}` },
+    figure("the benchmark's writes that failed", trial.failures.splice(0).length, '', 0),
     figure('workers that are not ready afterwards', to.workers + 1 - (await readyWorkers(api)), '', 0),
   ];
   trial.context.log(figures.map(({ skein, unit }) => `${skein} ${unit}`).join(', '));
@@ -209,7 +240,14 @@ async function run(context: Context): Promise<Figure[]> {
   await cluster.openHosts(4, 'public:1,2,3,4');
   const [peers, worker] = [[cluster.agent(1), cluster.agent(2), cluster.agent(3)] as const, cluster.agent(4)];
   await startPeers(cluster, peers);
-  const trial = { context, cluster, peers, api: await cluster.api(1), token: await peers[0].createToken('--worker') };
+  const trial = {
+    context,
+    cluster,
+    peers,
+    failures: [],
+    api: await cluster.api(1),
+    token: await peers[0].createToken('--worker'),
+  };
   await startRealWorker(cluster, worker, trial.token);
   const alone = await memoryOf(worker);
   const hollow = await compiled('hollow-workers');
