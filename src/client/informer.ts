@@ -13,6 +13,7 @@ import type { Cancel, Clock } from '../base/clock.js';
 import { deferred } from '../base/deferred.js';
 import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
+import { WorkSlices } from '../base/work-slices.js';
 import type { KubeObject } from '../api/object.js';
 import { keyOf } from '../api/object.js';
 import { isExpired, isNotFound } from '../api/errors.js';
@@ -52,6 +53,8 @@ export interface InformerOptions<T> {
 
 /** A watch that ended sooner without an event counts as a failure, in milliseconds. */
 const SHORT_WATCH_MS = 1_000;
+/** A longer list is delivered in slices: a peer whose event loop stands for a second is taken for dead. */
+const LONG_LIST = 2_000;
 const RETRY = { baseMs: 50, maxMs: 5_000, jitter: 0.2 } as const;
 
 export class Informer<T extends KubeObject> implements Service, Lister<T> {
@@ -148,7 +151,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
       // once must not be retried in a tight loop.
       failures += 1;
       try {
-        revision ??= await this.relist();
+        revision ??= await this.relist(signal);
         watchingSinceMs = this.deps.clock.monotonicMs();
         for await (const event of this.deps.client.watch<T>(this.resource, {
           ...this.selection(),
@@ -193,15 +196,19 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     }
   }
 
-  private async relist(): Promise<string> {
+  private async relist(signal: AbortSignal): Promise<string> {
     const { items, resourceVersion } = await this.deps.client.list<T>(this.resource, {
       ...this.selection(),
       resourceVersion: '0',
     });
     const present = new Set<string>();
+    const slices = items.length > LONG_LIST ? new WorkSlices(this.deps.clock, Infinity) : undefined;
     for (const object of items) {
       present.add(keyOf(object));
       this.upsert(object);
+      if (!slices?.isOver()) continue;
+      await slices.pause();
+      signal.throwIfAborted();
     }
     for (const [key, object] of this.objects) if (!present.has(key)) this.remove(key, object);
     if (!this.isSynced) {

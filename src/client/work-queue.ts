@@ -7,6 +7,7 @@
  */
 import { backoffMs, type BackoffOptions } from '../base/backoff.js';
 import type { Cancel, Clock } from '../base/clock.js';
+import { WorkSlices } from '../base/work-slices.js';
 
 /** Hears of a queue's keys. */
 export interface QueueObserver {
@@ -17,6 +18,8 @@ export interface QueueObserver {
 
 /** Keys taken after which their places are given back, when they are half of all. */
 const MANY_TAKEN = 1_024;
+/** A queue with more keys is worked off in slices. */
+const LONG_QUEUE = 500;
 
 export class WorkQueue {
   /** The waiting keys, each with the time at which it began to wait. */
@@ -31,6 +34,8 @@ export class WorkQueue {
   private readonly failures = new Map<string, number>();
   private readonly delayed = new Map<string, { dueMs: number; cancel: Cancel }>();
   private takers: ((key: string | undefined) => void)[] = [];
+  private slices: WorkSlices | undefined;
+  private pausing: Promise<void> | undefined;
   private closed = false;
   private ignoreSteps: Cancel | undefined;
 
@@ -119,6 +124,8 @@ export class WorkQueue {
     if (this.closed) return Promise.resolve(undefined);
     const key = this.order[this.next];
     if (key === undefined) return new Promise((resolve) => this.takers.push(resolve));
+    const pause = this.order.length - this.next > LONG_QUEUE ? this.pauseIfDue() : undefined;
+    if (pause) return pause.then(() => this.take());
     this.next += 1;
     const left = this.order.length - this.next;
     if (left === 0 || (this.next >= MANY_TAKEN && left <= this.next)) this.forgetTaken();
@@ -127,6 +134,13 @@ export class WorkQueue {
     this.observer?.taken(this.clock.monotonicMs() - sinceMs, this.waiting.size);
     this.processing.add(key);
     return Promise.resolve(key);
+  }
+
+  /** Work that waits for nothing would otherwise keep the event loop until the queue is empty. All workers pause. */
+  private pauseIfDue(): Promise<void> | undefined {
+    const slices = (this.slices ??= new WorkSlices(this.clock, Infinity));
+    if (!this.pausing && slices.isOver()) this.pausing = slices.pause().finally(() => (this.pausing = undefined));
+    return this.pausing;
   }
 
   private forgetTaken(): void {

@@ -12,7 +12,7 @@ import { basename, dirname, join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
 import { systemClock, type Clock } from '../base/clock.js';
 import { deferred, type Deferred } from '../base/deferred.js';
-import { WorkSlices } from './work-slices.js';
+import { WorkSlices } from '../base/work-slices.js';
 import { DiskCorrupt, DiskUnavailable, type Disk, type DiskOperation } from './disk.js';
 import { isNoRoom, plainError } from './level/errors.js';
 import { checkFiles } from './level/files.js';

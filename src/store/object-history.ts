@@ -9,7 +9,7 @@
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { parseJson, stringifyJson } from '../base/json.js';
 import { lowMark } from '../base/oldest-first.js';
-import type { WorkSlices } from './work-slices.js';
+import type { WorkSlices } from '../base/work-slices.js';
 import type { KubeObject } from '../api/object.js';
 import type { VersionRange } from '../base/version-range.js';
 import type { DiskOperation } from './disk.js';

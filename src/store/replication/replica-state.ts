@@ -4,7 +4,7 @@
  */
 import { parseJson } from '../../base/json.js';
 import type { Clock } from '../../base/clock.js';
-import { WorkSlices } from '../work-slices.js';
+import { WorkSlices } from '../../base/work-slices.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { formatOf, type Entry, type Frame, type Position } from '../log-entry.js';
 import type { DigestTree } from '../digest-tree.js';

@@ -6,7 +6,7 @@
  * writes them in one batch at the end, for its disk must hold one line's state or the other's.
  */
 import type { Clock } from '../../base/clock.js';
-import { WorkSlices } from '../work-slices.js';
+import { WorkSlices } from '../../base/work-slices.js';
 import type { DiskOperation } from '../disk.js';
 import { unsealed } from '../log-entry.js';
 import type { ObjectHistory } from '../object-history.js';

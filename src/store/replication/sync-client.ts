@@ -1,6 +1,6 @@
 /** The peer's side of a synchronisation; see `sync-server.ts` for the conversation. */
 import { stringifyJson } from '../../base/json.js';
-import { WorkSlices } from '../work-slices.js';
+import { WorkSlices } from '../../base/work-slices.js';
 import { differingLeaves, leavesIn, type RecordState } from '../digest-tree.js';
 import { compareEpochs, type Epoch, type LoggedReply, type Position } from '../log-entry.js';
 import { keyString, parseKey } from '../object-store.js';

@@ -4,7 +4,7 @@
  * meanwhile.
  */
 import type { Clock } from '../../base/clock.js';
-import { WorkSlices } from '../work-slices.js';
+import { WorkSlices } from '../../base/work-slices.js';
 import type { Position } from '../log-entry.js';
 import { encodeChanges } from '../object-history.js';
 import { encodeHeld, PackedRecord, type HeldRecord } from '../packed-record.js';

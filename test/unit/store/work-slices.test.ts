@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { WorkSlices } from '../../../src/store/work-slices.js';
+import { WorkSlices } from '../../../src/base/work-slices.js';
 
 describe('work in slices', () => {
   let nowMs: number;

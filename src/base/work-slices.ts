@@ -9,7 +9,7 @@
  * }
  * ```
  */
-import type { Clock } from '../base/clock.js';
+import type { Clock } from './clock.js';
 
 /** How long others wait at most, but for the last step of a slice, in milliseconds. */
 const SLICE_MS = 8;
