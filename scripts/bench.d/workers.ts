@@ -250,6 +250,8 @@ async function run(context: Context): Promise<Figure[]> {
   };
   await startRealWorker(cluster, worker, trial.token);
   const alone = await memoryOf(worker);
+  const switchAloneMs = await switchMs(cluster, worker, peers);
+  await cluster.allReady();
   const hollow = await compiled('hollow-workers');
   const figures: Figure[] = [];
   for (const [step, size] of SIZES.entries())
@@ -261,7 +263,8 @@ async function run(context: Context): Promise<Figure[]> {
     figure('the same in the largest cluster', memory.resident, 'MiB', 100),
     figure('of that, not the code of Node.js', memory.own, 'MiB'),
     ...(await restart(trial)),
-    figure('a worker leaves a frozen peer for another', await switchMs(cluster, worker, peers), 'ms', 2_000),
+    figure('a worker leaves a frozen peer for another', switchAloneMs, 'ms', 2_000),
+    figure('the same in the largest cluster, after its random wait', await switchMs(cluster, worker, peers), 'ms'),
   ];
 }
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { systemClock } from '../../../src/base/clock.js';
 import { WorkQueue } from '../../../src/client/work-queue.js';
 import { ManualClock, settle } from '../../../src/testing/manual-clock.js';
 
@@ -14,6 +15,22 @@ describe('a work queue', () => {
     for (const key of ['a', 'b', 'a', 'c', 'b']) queue.add(key);
     assert.equal(queue.depth, 3);
     assert.deepEqual([await queue.take(), await queue.take(), await queue.take()], ['a', 'b', 'c']);
+  });
+
+  it('lets the event loop turn while its workers are busy with a long queue', async () => {
+    const long = new WorkQueue(systemClock);
+    for (let at = 0; at < 2_000; at++) long.add(String(at));
+    const taken: string[] = [];
+    const atTurn = new Promise<number>((resolve) => setImmediate(() => resolve(taken.length)));
+    const work = async () => {
+      for (let key = await long.take(); key !== undefined; key = await long.take()) {
+        if (taken.push(key) === 2_000) long.close();
+        for (const endMs = performance.now() + 0.05; performance.now() < endMs; );
+      }
+    };
+    await Promise.all([work(), work(), work()]);
+    assert.ok((await atTurn) < 500, `${await atTurn} keys in one turn`);
+    assert.deepEqual(taken, Array.from({ length: 2_000 }, (_, at) => String(at)));
   });
 
   it('gives a waiting taker what is added, one key to one taker', async () => {

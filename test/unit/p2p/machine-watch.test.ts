@@ -53,6 +53,16 @@ describe('the watch over silent machines', () => {
     assert.deepEqual(told, [['a']]);
   });
 
+  it('finds a thousand silent machines gone at once, and then probes a hundred in a second', async function () {
+    this.timeout(60_000);
+    fallSilent(...Array.from({ length: 1_000 }, (_, at) => `w${at}`));
+    await clock.advance(600);
+    assert.deepEqual([watch.traceOf('w0')?.answers, watch.traceOf('w999')?.answers], [false, false]);
+    knocks = 0;
+    await clock.advance(10_000);
+    assert.equal(knocks, 2 * 1_000);
+  });
+
   it('waits longer for an answer over a long link', async () => {
     silenced = [{ name: 'a', addresses: ['a:1'], slackMs: 1_000 }];
     watch.look();

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
+import { heapPauseMs } from '../../../src/host/heap-pauses.js';
 import { Membership, type MembershipOptions } from '../../../src/p2p/membership.js';
 import type { Liveness } from '../../../src/p2p/membership-view.js';
 import type { PeerId, Transport } from '../../../src/p2p/transport.js';
@@ -72,6 +73,18 @@ describe('Membership', () => {
       const tookMs = await untilSeen(0, 'dead');
       assert.ok(tookMs > 500 && tookMs <= 1500, `${count} peers: ${tookMs} ms`);
     }
+  });
+
+  it('allows for the pauses of a large heap, but no more than for a long link', async () => {
+    for (const [heapMiB, leastMs, mostMs] of [[100, 500, 1_500], [250, 2_000, 3_000], [4_000, 2_800, 4_000]] as const) {
+      const { untilSeen, crash } = await cluster(3, { pauseMs: () => heapPauseMs(heapMiB * 2 ** 20) });
+      crash(0, true);
+      const tookMs = await untilSeen(0, 'dead');
+      assert.ok(tookMs > leastMs && tookMs <= mostMs, `${heapMiB} MiB: ${tookMs} ms`);
+    }
+    const { untilSeen, crash } = await cluster(3, { pauseMs: () => 2_000 });
+    crash(0, false);
+    assert.ok((await untilSeen(0, 'dead')) <= 600, 'a killed process');
   });
 
   it('declares nobody dead on a healthy network', async () => {
