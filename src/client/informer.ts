@@ -47,13 +47,18 @@ export interface InformerOptions<T> {
   readonly namespace?: string;
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
+  /**
+   * Delivers a long first list in slices, because a peer whose event loop stands for seconds is taken for dead. The
+   * cache is incomplete meanwhile, so all its users must wait for {@link Informer.synced}.
+   */
+  readonly slicesFirstList?: boolean;
   /** Named index functions: each returns the values under which an object is found. */
   readonly indexes?: Readonly<Record<string, (object: T) => readonly string[]>>;
 }
 
 /** A watch that ended sooner without an event counts as a failure, in milliseconds. */
 const SHORT_WATCH_MS = 1_000;
-/** A longer list is delivered in slices: a peer whose event loop stands for a second is taken for dead. */
+/** A shorter list is never sliced. */
 const LONG_LIST = 2_000;
 const RETRY = { baseMs: 50, maxMs: 5_000, jitter: 0.2 } as const;
 
@@ -202,7 +207,8 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
       resourceVersion: '0',
     });
     const present = new Set<string>();
-    const slices = items.length > LONG_LIST ? new WorkSlices(this.deps.clock, Infinity) : undefined;
+    const isSliced = this.options.slicesFirstList && !this.isSynced && items.length > LONG_LIST;
+    const slices = isSliced ? new WorkSlices(this.deps.clock, Infinity) : undefined;
     for (const object of items) {
       present.add(keyOf(object));
       this.upsert(object);

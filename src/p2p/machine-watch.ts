@@ -67,6 +67,8 @@ export interface MachineWatchOptions {
 interface Machine {
   silenced: Silenced;
   hasAnswered: boolean;
+  /** Unanswered probes in a row. */
+  missed: number;
   readonly sinceMs: number;
   /** The last try; undefined before the first is over. */
   answered: boolean | undefined;
@@ -89,6 +91,7 @@ const MAX_ANNOUNCED_CHARS = 2_000;
 const FEW_MACHINES = 25;
 const MS_PER_MACHINE = 10;
 const GATHER_MS = 100;
+const UNPACED_PROBES = 3;
 
 export class MachineWatch implements Service {
   readonly name = 'machine-watch';
@@ -156,6 +159,7 @@ export class MachineWatch implements Service {
     const machine: Machine = {
       silenced,
       hasAnswered: false,
+      missed: 0,
       sinceMs,
       answered: undefined,
       darkSinceMs: undefined,
@@ -179,13 +183,19 @@ export class MachineWatch implements Service {
     );
     if (this.machines.get(name) !== machine) return;
     machine.hasAnswered ||= answered;
+    machine.missed = answered ? 0 : machine.missed + 1;
     // `conclude` scans all machines, and a thousand may be silent at once.
     const isNews = machine.answered !== answered || (!answered && machine.darkSinceMs === undefined);
     machine.answered = answered;
     if (isNews) this.concludeSoon();
     const darkMs = clock.monotonicMs() - (machine.darkSinceMs ?? clock.monotonicMs());
     const waitMs = answered ? againMs : Math.min(Math.max(retryMs, darkMs / 4), maxRetryMs);
-    machine.cancel = clock.timer(Math.max(waitMs, this.crowdMs), () => void this.tryAt(name, machine));
+    // One lost probe must not leave a machine without an answer for long enough to lose its pods.
+    const isInDoubt = !answered && machine.missed < UNPACED_PROBES;
+    machine.cancel = clock.timer(
+      isInDoubt ? waitMs : Math.max(waitMs, this.crowdMs),
+      () => void this.tryAt(name, machine),
+    );
   }
 
   /** The least interval between the probes of one machine, which limits their total rate. */

@@ -68,6 +68,7 @@ export class InformerSet implements Service {
     if (present) return present as Informer<KubeObject> as unknown as Informer<T>;
     if (this.state !== 'new') throw new Error(`informer of ${key} was asked for after the start`);
     const informer = new Informer<KubeObject>(this.deps, resource, {
+      slicesFirstList: resource.kind === 'Pod',
       indexes: {
         [BY_NAMESPACE]: ({ metadata }) => (metadata.namespace ? [metadata.namespace] : []),
         [BY_CONTROLLER]: (object) => {

@@ -106,7 +106,7 @@ class Scheduler implements Service {
       },
     });
     this.informers = {
-      pods: new Informer<Pod>(deps, PODS),
+      pods: new Informer<Pod>(deps, PODS, { slicesFirstList: true }),
       nodes: new Informer<Node>(deps, NODES, { indexes: UNUSUAL_NODES }),
       policies: new Informer<NetworkPolicy>(deps, NETWORKPOLICIES, { indexes: BY_NAMESPACE }),
       services: new Informer<KubeService>(deps, SERVICES, { indexes: BY_NAMESPACE }),

@@ -16,12 +16,12 @@ describe('an informer with a long list', () => {
         yield* [];
       },
     } as unknown as Client;
-    const informer = new Informer({ client, clock: systemClock, log: silentLogger }, PODS);
+    const informer = new Informer({ client, clock: systemClock, log: silentLogger }, PODS, { slicesFirstList: true });
     let delivered = 0;
     informer.addHandler({
       onUpsert() {
         delivered++;
-        for (const endMs = performance.now() + 0.05; performance.now() < endMs; );
+        for (const endMs = performance.now() + 0.05; performance.now() < endMs;);
       },
     });
     const atTurn = new Promise<number>((resolve) => setImmediate(() => resolve(delivered)));

@@ -25,12 +25,15 @@ describe('a work queue', () => {
     const work = async () => {
       for (let key = await long.take(); key !== undefined; key = await long.take()) {
         if (taken.push(key) === 2_000) long.close();
-        for (const endMs = performance.now() + 0.05; performance.now() < endMs; );
+        for (const endMs = performance.now() + 0.05; performance.now() < endMs;);
       }
     };
     await Promise.all([work(), work(), work()]);
     assert.ok((await atTurn) < 500, `${await atTurn} keys in one turn`);
-    assert.deepEqual(taken, Array.from({ length: 2_000 }, (_, at) => String(at)));
+    assert.deepEqual(
+      taken,
+      Array.from({ length: 2_000 }, (_, at) => String(at)),
+    );
   });
 
   it('gives a waiting taker what is added, one key to one taker', async () => {

@@ -58,6 +58,9 @@ describe('the watch over silent machines', () => {
     fallSilent(...Array.from({ length: 1_000 }, (_, at) => `w${at}`));
     await clock.advance(600);
     assert.deepEqual([watch.traceOf('w0')?.answers, watch.traceOf('w999')?.answers], [false, false]);
+    answering.add('w0:1');
+    await clock.advance(1_400);
+    assert.equal(watch.traceOf('w0')?.answers, true, 'one lost probe is repeated soon');
     knocks = 0;
     await clock.advance(10_000);
     assert.equal(knocks, 2 * 1_000);

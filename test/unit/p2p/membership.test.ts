@@ -76,7 +76,11 @@ describe('Membership', () => {
   });
 
   it('allows for the pauses of a large heap, but no more than for a long link', async () => {
-    for (const [heapMiB, leastMs, mostMs] of [[100, 500, 1_500], [250, 2_000, 3_000], [4_000, 2_800, 4_000]] as const) {
+    for (const [heapMiB, leastMs, mostMs] of [
+      [100, 500, 1_500],
+      [250, 2_000, 3_000],
+      [4_000, 2_800, 4_000],
+    ] as const) {
       const { untilSeen, crash } = await cluster(3, { pauseMs: () => heapPauseMs(heapMiB * 2 ** 20) });
       crash(0, true);
       const tookMs = await untilSeen(0, 'dead');
