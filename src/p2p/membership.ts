@@ -29,7 +29,7 @@ export interface MembershipOptions extends Partial<MembershipTiming> {
   readonly fullMeshUpTo?: number;
   /** How many neighbours on either side of the ring are watched beyond that; 4 by default. */
   readonly neighbours?: number;
-  /** How long a healthy peer may pause at present. It is allowed for like the delay of a long link, within the same limit. */
+  /** How long a healthy peer may pause at present. It counts like the delay of a long link, within the same limit. */
   readonly pauseMs?: () => number;
 }
 

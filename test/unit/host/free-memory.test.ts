@@ -21,7 +21,15 @@ const SCRIPT = `
 describe('freed memory', () => {
   it('goes back to the kernel, and what is in use stays', function () {
     this.timeout(60_000);
-    const args = ['--expose-gc', '--no-concurrent-array-buffer-sweeping', '--import', SOURCES, '--input-type=module', '--eval', SCRIPT];
+    const args = [
+      '--expose-gc',
+      '--no-concurrent-array-buffer-sweeping',
+      '--import',
+      SOURCES,
+      '--input-type=module',
+      '--eval',
+      SCRIPT,
+    ];
     const [mib, isIntact] = execFileSync(process.execPath, args, {
       encoding: 'utf8',
       env: { ...process.env, FORCE_COLOR: '0' },

@@ -70,7 +70,9 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
   async function reconcile(key: string): Promise<ReconcileResult | void> {
     const { namespace, name } = splitKey(key);
     const service = services.get(namespace, name);
-    const existing = withLabels(slices, namespace, { [SERVICE_NAME]: name }).filter((slice) => serviceOf(slice) === key);
+    const existing = withLabels(slices, namespace, { [SERVICE_NAME]: name }).filter(
+      (slice) => serviceOf(slice) === key,
+    );
     if (!service || service.metadata.deletionTimestamp || !hasSelector(service)) {
       // Without a selector, a Service's slices are managed by users, except those created here.
       seen.forget(key);

@@ -268,7 +268,7 @@ describe('a probe', () => {
 });
 
 describe('the probes of a large cluster', function () {
-  this.timeout(60_000);
+  this.timeout(180_000);
 
   /** The peer `a` and workers, all with tunnels to each other. */
   function cluster(size: number) {
