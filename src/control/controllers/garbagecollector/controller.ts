@@ -27,7 +27,7 @@ import {
   type ResourceRef,
 } from '../../../api/resource.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
-import { Controller } from '../../../client/controller.js';
+import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import { Informer } from '../../../client/informer.js';
 import type { DeleteOptions } from '../../../client/client.js';
 import { NoMajorityError } from '../../../client/no-majority.js';
@@ -39,6 +39,8 @@ import { OwnerGraph, type GraphMember, type GraphNode } from './graph.js';
 
 export const FOREGROUND = 'foregroundDeletion';
 export const ORPHAN = 'orphan';
+/** How often an orphan deletion checks whether all custom resources are listed. */
+const LISTED_RECHECK_MS = 500;
 
 export interface GarbageCollectorOptions {
   /** What takes part, as owner or dependent: every resource that can be listed, watched and deleted. Events do not. */
@@ -133,6 +135,10 @@ class GarbageCollector {
     for (const [, { informer }] of gone) await informer.stop();
   }
 
+  private hasListedCustomResources(): boolean {
+    return [...this.custom.values()].every(({ informer }) => informer.hasSynced);
+  }
+
   /** Ends the watches of custom resources. */
   async leaveCustomResources(): Promise<void> {
     this.stopped = true;
@@ -196,10 +202,13 @@ class GarbageCollector {
     }
   }
 
-  private async reconcile(key: string): Promise<void> {
+  private async reconcile(key: string): Promise<ReconcileResult | void> {
     const node = this.graph.get(key);
     if (!node) return;
     const { metadata } = node.object;
+    // A dependent that is not listed yet would keep its reference, and be deleted once the owner is gone.
+    if (metadata.deletionTimestamp && metadata.finalizers?.includes(ORPHAN) && !this.hasListedCustomResources())
+      return { requeueAfterMs: LISTED_RECHECK_MS };
     if (metadata.deletionTimestamp) {
       if (metadata.finalizers?.includes(ORPHAN)) await this.orphanDependents(node);
       else if (metadata.finalizers?.includes(FOREGROUND)) await this.awaitDependents(node);

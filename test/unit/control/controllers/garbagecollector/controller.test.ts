@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { deferred } from '../../../../../src/base/deferred.js';
+import { DEFINITIONS } from '../../../../../src/api/customresources/status.js';
 import { isNotFound } from '../../../../../src/api/errors.js';
 import type { KubeObject } from '../../../../../src/api/object.js';
 import { CONFIGMAPS, NAMESPACES, NODES, PODS, REPLICASETS, SECRETS } from '../../../../../src/api/resource.js';
@@ -166,5 +168,35 @@ describe('garbage collector, of what a merge left without a namespace', () => {
     await h.run(garbageCollector(h, { resources: [NAMESPACES, CONFIGMAPS] }));
     await h.clock.advance(100);
     assert.deepEqual(namesOf(), []);
+  });
+});
+
+describe('an orphan deletion', () => {
+  it('keeps the dependents of a custom resource that is listed late', async () => {
+    const widgets = { group: 'example.com', version: 'v1', resource: 'widgets', kind: 'Widget', namespaced: true };
+    const h = harness();
+    await h.client.create(DEFINITIONS, { metadata: { name: 'widgets.example.com' } });
+    const owner = await h.client.create<KubeObject>(CONFIGMAPS, { metadata: { namespace: 'ns', name: 'owner' } });
+    const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'owner', uid: owner.metadata.uid ?? '' }];
+    await h.client.create<KubeObject>(widgets, { metadata: { namespace: 'ns', name: 'kept', ownerReferences } });
+    await h.client.delete(CONFIGMAPS, 'ns', 'owner', { propagationPolicy: 'Orphan' });
+    const listing = deferred();
+    const list = h.client.list.bind(h.client);
+    h.client.list = async (resource, options) => {
+      if (resource === widgets) await listing.promise;
+      return list(resource, options);
+    };
+    try {
+      await h.run(garbageCollector(h, { resources: [CONFIGMAPS, DEFINITIONS], customResources: () => [widgets] }));
+      await h.clock.advance(2_000);
+      listing.resolve();
+      await h.clock.advance(2_000);
+      const left = h.client.all<KubeObject>(widgets).map(({ metadata }) => [metadata.name, metadata.ownerReferences]);
+      assert.deepEqual(left, [['kept', undefined]]);
+      assert.deepEqual(h.client.all(CONFIGMAPS), []);
+    } finally {
+      listing.resolve();
+      await h.stop();
+    }
   });
 });
