@@ -118,6 +118,14 @@ async function switchMs({ lab }: Cluster, worker: Agent, peers: readonly Agent[]
   }
 }
 
+/** `Cluster.allReady` would expect the worker among the peers. */
+async function awaitPeers(cluster: Cluster, peers: readonly Agent[]): Promise<void> {
+  for (const { name, host } of peers) {
+    const members = async () => (await (await cluster.api(host)).get('/skein/v1/status')).view?.members.length;
+    await eventually(`${name} sees all peers`, 60_000, async () => (await members()) === peers.length);
+  }
+}
+
 const readyWorkers = async (api: Api): Promise<number> =>
   (await api.get('/skein/v1/status')).workers.filter(({ ready }: Json) => ready).length;
 
@@ -251,7 +259,7 @@ async function run(context: Context): Promise<Figure[]> {
   await startRealWorker(cluster, worker, trial.token);
   const alone = await memoryOf(worker);
   const switchAloneMs = await switchMs(cluster, worker, peers);
-  await cluster.allReady();
+  await awaitPeers(cluster, peers);
   const hollow = await compiled('hollow-workers');
   const figures: Figure[] = [];
   for (const [step, size] of SIZES.entries())
