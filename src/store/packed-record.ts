@@ -1,28 +1,31 @@
 /**
- * Records of live objects as they came from a disk or a peer: some at a time packed together, for neighbours are alike,
- * which takes less than a tenth of what they say and gives the garbage collector nothing to look through. Such a record
- * is read when more is asked for than what it is found and compared by, and stays read. Most objects of a large cluster
- * are never asked for at most peers.
+ * Records in encoded form, compressed a few at a time: that takes less than a tenth of their size and leaves little for
+ * the garbage collector to scan. A record is decoded when more than its key, revision and version is needed, and then
+ * stays decoded. Most peers never read most objects of a large cluster, and tombstones are hardly ever read.
  */
 import type { VersionRange } from '../base/version-range.js';
 import { FIRST_FORMAT } from './formats.js';
 import { formatOf, unsealed } from './log-entry.js';
 import type { Revision } from './object-store.js';
 import { Pack, type PackedRecords } from './pack.js';
-import { headOf } from './record-head.js';
+import { headOf, type RecordHead } from './record-head.js';
 import { decodeRecord, encodeRecord, type ObjectRecord } from './record.js';
 import type { Stamp } from './stamp.js';
 
 export class PackedRecord {
+  readonly key: string;
+  readonly revision: Revision;
+  readonly version: Stamp;
+  readonly hasValue: boolean;
   private record: ObjectRecord | undefined;
 
   constructor(
-    readonly key: string,
-    readonly revision: Revision,
-    readonly version: Stamp,
+    head: RecordHead,
     private pack: Pack | undefined,
     private readonly place: number,
-  ) {}
+  ) {
+    ({ key: this.key, revision: this.revision, version: this.version, hasValue: this.hasValue } = head);
+  }
 
   read(): ObjectRecord {
     if (this.pack) {
@@ -62,7 +65,8 @@ export type HeldRecord = ObjectRecord | PackedRecord;
 export const recordOf = (held: HeldRecord): ObjectRecord => (held instanceof PackedRecord ? held.read() : held);
 
 /** Whether it is an object's, and no tombstone. */
-export const isLive = (held: HeldRecord): boolean => held instanceof PackedRecord || held.value !== undefined;
+export const isLive = (held: HeldRecord): boolean =>
+  held instanceof PackedRecord ? held.hasValue : held.value !== undefined;
 
 /** Encodes the record as `encodeRecord` does. */
 export const encodeHeld = (held: HeldRecord, format: number = FIRST_FORMAT): Uint8Array =>
@@ -74,12 +78,19 @@ export const encodeHeld = (held: HeldRecord, format: number = FIRST_FORMAT): Uin
 export class RecordPacker {
   private pack = new Pack();
 
-  /** The record of which these are the bytes, unread if it is an object's. Throws `UnreadableData`. */
-  put(encoded: Uint8Array, known?: VersionRange): HeldRecord {
-    return held(encoded, known, () => {
-      if (this.pack.isFull) this.pack = new Pack();
-      return [this.pack, this.pack.add(encoded)];
-    });
+  /** Returns the record of which these are the bytes, unread. Throws `UnreadableData`. */
+  put(encoded: Uint8Array, known?: VersionRange): PackedRecord {
+    return this.add(readHead(encoded, known), encoded);
+  }
+
+  /** The same for a record that is at hand, whose key and version are then shared instead of copied. */
+  repack({ key, revision, version, value }: ObjectRecord, encoded: Uint8Array): PackedRecord {
+    return this.add({ key, revision, version, hasValue: value !== undefined }, encoded);
+  }
+
+  private add(head: RecordHead, encoded: Uint8Array): PackedRecord {
+    if (this.pack.isFull) this.pack = new Pack();
+    return new PackedRecord(head, this.pack, this.pack.add(encoded));
   }
 }
 
@@ -92,16 +103,13 @@ export function unpacked(
   return sent.ends.map((_, place) => {
     const encoded = pack.get(place);
     pack.note(formatOf(encoded));
-    return [held(encoded, known, () => [pack, place]), encoded] as const;
+    return [new PackedRecord(readHead(encoded, known), pack, place), encoded] as const;
   });
 }
 
-function held(encoded: Uint8Array, known: VersionRange | undefined, place: () => readonly [Pack, number]): HeldRecord {
+function readHead(encoded: Uint8Array, known: VersionRange | undefined): RecordHead {
   const head = headOf(unsealed(encoded, known));
-  if (!head?.hasValue) {
-    const record = decodeRecord(encoded, known);
-    if (!record.value) return record;
-  }
-  const { key, revision, version } = head ?? decodeRecord(encoded, known);
-  return new PackedRecord(key, revision, version, ...place());
+  if (head) return head;
+  const { key, revision, version, value } = decodeRecord(encoded, known);
+  return { key, revision, version, hasValue: value !== undefined };
 }

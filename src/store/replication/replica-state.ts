@@ -59,7 +59,7 @@ export interface StateLimits {
   readonly tombstoneRetentionMs: number;
   /** How long changed records wait before they are written, in milliseconds. */
   readonly flushDelayMs: number;
-  /** Records are packed again as soon as they are on disk. This is for replicas whose records are not read. */
+  /** Packs all records once they are written, not only tombstones. For replicas whose records are not read. */
   readonly packs?: boolean;
   /** Replaces {@link RECENT}, so that short simulations compress too. */
   readonly recent?: number;
@@ -417,8 +417,8 @@ export class ReplicaState {
     for (const [key, record] of dirty) {
       const operation = storage.recordOperation(key, record, record && this.encoded.get(record));
       operations.push(operation);
-      if (this.limits.packs && record?.value && operation.type === 'put')
-        this.table.rest(record, this.shelf.put(operation.value));
+      if (record && (this.limits.packs || !record.value) && operation.type === 'put')
+        this.table.rest(record, this.shelf.repack(record, operation.value));
       if (record) this.encoded.delete(record);
       if (slices.isOver()) await slices.pause();
     }

@@ -100,11 +100,23 @@ describe('a record at rest', () => {
     assert.equal(packAt(0), undefined);
   });
 
-  it('is none of what was deleted or damaged', () => {
-    const tombstone = afterDelete(record('a', 1), 2, stamps.next());
-    const held = new RecordPacker().put(encodeRecord(tombstone));
-    assert.deepEqual(held, tombstone);
-    assert.equal(isLive(held), false);
+  it('stays deleted if it is a tombstone, here and at the peer that gets its pack', () => {
+    const tombstones = Array.from({ length: 16 }, (_, i) => afterDelete(record(`n${i}`, 1), i + 2, stamps.next()));
+    const shelf = new RecordPacker();
+    const here = tombstones.map((one, i) =>
+      i % 2 === 0 ? shelf.put(encodeRecord(one)) : shelf.repack(one, encodeRecord(one)),
+    );
+    const there = unpacked(here[0]!.packWith((place) => here[place], 1)!).map(([one]) => one);
+    for (const held of [here, there]) {
+      const contents = new TableContents();
+      for (const one of held) contents.place(one);
+      assert.deepEqual(held.filter(isLive), []);
+      assert.deepEqual(contents.list('', 'configmaps'), []);
+      assert.deepEqual(held.map(recordOf), tombstones);
+    }
+  });
+
+  it('is refused if it is damaged', () => {
     const bytes = encodeRecord(record('a', 1));
     bytes[bytes.length - 1] = (bytes.at(-1) ?? 0) ^ 1;
     assert.throws(() => new RecordPacker().put(bytes), UnreadableData);
