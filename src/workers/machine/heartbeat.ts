@@ -21,6 +21,8 @@ export interface HeartbeatDeps extends ControllerDeps {
 const RENEW_MS = 10_000;
 /** Renewals fall on multiples of this wall-clock time, so that the peers commit those of many workers in one batch. */
 const TOGETHER_MS = 1_000;
+/** How often a due renewal checks for a peer. */
+const UNCONNECTED_MS = 1_000;
 const [LEASE, ANNOTATIONS] = ['lease', 'annotations'];
 
 export class Heartbeat implements Service {
@@ -33,7 +35,9 @@ export class Heartbeat implements Service {
   ) {
     const reconcile = async (key: string) => {
       const node = deps.node();
-      if (!node || !deps.isConnected()) return;
+      if (!node) return;
+      // Renewals must not wait until the next feed has caught up, which can take long in a large cluster.
+      if (!deps.isConnected()) return key === LEASE ? { requeueAfterMs: UNCONNECTED_MS } : undefined;
       return key === LEASE ? this.renew(node) : this.annotate(node);
     };
     this.controller = new Controller(deps, { name: this.name, waitFor: [], workers: 2, reconcile });

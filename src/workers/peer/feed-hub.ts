@@ -18,6 +18,7 @@ import { ASSIGNED } from '../access/assignments.js';
 import { WorkerScope, type ScopeSources } from '../access/scope.js';
 import type { ObjectReader, StoreEvent } from '../../store/object-store.js';
 import { ResourceObserver, type ObservedResource } from '../../store/resource-observer.js';
+import { CatchUpQueue } from './catch-up-queue.js';
 import { ingressObjects, ROUTING_RESOURCES } from './ingress-objects.js';
 import { keyIn, lineOf, SharedObjects } from './shared-objects.js';
 
@@ -33,6 +34,8 @@ export interface FeedHubDeps {
 export interface FeedSink {
   /** Returns the bytes that wait for the worker. The same array may be given to many sinks. */
   write(pieces: readonly Buffer[]): number;
+  /** The bytes that wait for the worker now. */
+  unreadBytes(): number;
   /** The hub has given the worker up. */
   close(): void;
 }
@@ -40,6 +43,8 @@ export interface FeedSink {
 interface Session {
   readonly worker: WorkerName;
   readonly sink: FeedSink;
+  /** What the worker reported when it connected. Until its catch-up starts, it gets no objects. */
+  hello: { readonly digests: readonly unknown[]; readonly observed: string } | undefined;
   /** The version of each own object that was sent; undefined for an absent one. */
   sent: ReadonlyMap<string, string | undefined>;
   hasIngresses: boolean;
@@ -73,6 +78,7 @@ export class FeedHub implements Service {
   private readonly dirty = new Set<Session>();
   private readonly shared: SharedObjects;
   private readonly observer: ResourceObserver;
+  private readonly catchUps: CatchUpQueue<Session>;
   private isSharedDue = false;
   private sentInfo = '';
   private cancelFlush: Cancel | undefined;
@@ -85,6 +91,7 @@ export class FeedHub implements Service {
       if (gatherMs <= GATHER_MS || !FREQUENT.test(key)) this.shareSoon();
       else this.cancelGather ??= deps.clock.timer(gatherMs, () => this.shareSoon());
     });
+    this.catchUps = new CatchUpQueue(deps.clock, ({ sink }) => sink.unreadBytes());
     const own = [NODES, PODS, SECRETS, CONFIGMAPS, VOLUMESNAPSHOTS, ...ASSIGNED.keys(), ...ROUTING_RESOURCES];
     const followed = [...this.shared.followed, ...own.map((resource) => this.follow(resource))];
     this.observer = new ResourceObserver(this.name, deps.store, followed, deps.log);
@@ -110,11 +117,10 @@ export class FeedHub implements Service {
   attach(worker: WorkerName, digests: readonly unknown[], observed: string, sink: FeedSink): Cancel {
     const earlier = this.sessions.get(worker.name);
     if (earlier) this.end(earlier);
-    this.isSharedDue = true;
-    this.flush();
     const session: Session = {
       worker,
       sink,
+      hello: { digests, observed },
       sent: new Map(),
       hasIngresses: false,
       waitingBytes: 0,
@@ -122,11 +128,10 @@ export class FeedHub implements Service {
       quietMs: 0,
     };
     this.sessions.set(worker.name, session);
-    const buckets = this.shared.differing(digests);
-    const head = lineOf({ type: 'info', ...this.deps.info() }) + lineOf({ type: 'begin', buckets, observed });
-    this.write(session, [Buffer.from(head + buckets.map((bucket) => this.shared.textOf(bucket)).join(''))]);
-    this.refresh(session);
-    this.write(session, [Buffer.from(lineOf({ type: 'synced' }))]);
+    this.catchUps.add(session);
+    // The worker uses this peer from the first message on, so it renews its Leases while it waits.
+    this.write(session, [Buffer.from(lineOf({ type: 'info', ...this.deps.info() }))]);
+    this.flush();
     return () => this.end(session);
   }
 
@@ -176,7 +181,9 @@ export class FeedHub implements Service {
     this.cancelGather = undefined;
     this.isSharedDue = false;
     const text = this.shared.takeChanges();
-    if (text !== '') this.broadcast([Buffer.from(text)]);
+    if (text === '') return;
+    const pieces = [Buffer.from(text)];
+    for (const session of this.sessions.values()) if (!session.hello) this.write(session, pieces);
   }
 
   private schedule(): void {
@@ -188,15 +195,38 @@ export class FeedHub implements Service {
     this.cancelFlush?.();
     this.cancelFlush = undefined;
     if (this.isSharedDue) this.share();
-    for (const session of this.dirty) {
-      try {
-        this.refresh(session);
-      } catch (error) {
-        this.deps.log.error("cannot send a worker's objects", { node: session.worker.name, error: errorText(error) });
-        this.end(session);
-      }
-    }
+    for (const session of this.dirty) this.refreshOrEnd(session);
     this.dirty.clear();
+    // Catch-ups wait for the batch that is being gathered: sending it early would cost a write to every worker.
+    if (this.catchUps.isEmpty || this.shared.hasChanges) return;
+    this.catchUps.serve((session) => this.catchUp(session));
+    if (!this.catchUps.isEmpty) this.schedule();
+  }
+
+  /** Returns the size of the shared objects that it has sent. */
+  private catchUp(session: Session): number {
+    const { digests = [], observed = '' } = session.hello ?? {};
+    session.hello = undefined;
+    if (!this.nodeOf(session.worker)) {
+      this.end(session);
+      return 0;
+    }
+    const buckets = this.shared.differing(digests);
+    const head = lineOf({ type: 'begin', buckets, observed });
+    const bytes = Buffer.from(head + buckets.map((bucket) => this.shared.textOf(bucket)).join(''));
+    this.write(session, [bytes]);
+    this.refreshOrEnd(session);
+    this.write(session, [Buffer.from(lineOf({ type: 'synced' }))]);
+    return bytes.length;
+  }
+
+  private refreshOrEnd(session: Session): void {
+    try {
+      this.refresh(session);
+    } catch (error) {
+      this.deps.log.error("cannot send a worker's objects", { node: session.worker.name, error: errorText(error) });
+      this.end(session);
+    }
   }
 
   private beat(): void {
@@ -218,10 +248,10 @@ export class FeedHub implements Service {
 
   private refresh(session: Session): void {
     const { store, scopes } = this.deps;
-    const { name, id } = session.worker;
-    if (this.sessions.get(name) !== session) return;
-    const node = store.get({ group: NODES.group, resource: NODES.resource, namespace: '', name });
-    if (workerIdOf(node) !== id || node?.metadata.deletionTimestamp) return this.end(session);
+    const { name } = session.worker;
+    if (this.sessions.get(name) !== session || session.hello) return;
+    const node = this.nodeOf(session.worker);
+    if (!node) return this.end(session);
     session.hasIngresses = servesIngresses(node);
     const objects = new Map([
       ...(session.hasIngresses ? ingressObjects(store) : []),
@@ -244,6 +274,12 @@ export class FeedHub implements Service {
     if (text !== '') this.write(session, [Buffer.from(text)]);
   }
 
+  /** Undefined once the worker has been removed. */
+  private nodeOf({ name, id }: WorkerName): KubeObject | undefined {
+    const node = this.deps.store.get({ group: NODES.group, resource: NODES.resource, namespace: '', name });
+    return workerIdOf(node) === id && !node?.metadata.deletionTimestamp ? node : undefined;
+  }
+
   private want(session: Session, sent: Session['sent']): void {
     for (const key of session.sent.keys()) {
       const sessions = sent.has(key) ? undefined : this.wanted.get(key);
@@ -263,6 +299,7 @@ export class FeedHub implements Service {
   private end(session: Session): void {
     if (this.sessions.get(session.worker.name) !== session) return;
     this.sessions.delete(session.worker.name);
+    this.catchUps.remove(session);
     this.want(session, new Map());
     session.sink.close();
   }

@@ -4,7 +4,7 @@ import { workerIdOf, workerOf, type WorkerName } from '../../api/workers/nodes.j
 import { parseEnvelope, type Envelope } from '../../api/workers/protocol.js';
 import { isRecord } from '../../base/is-record.js';
 import { jsonLines } from '../../client/json-lines.js';
-import { connectionOf, isGone, sendPieces } from '../../control/apiserver/http/exchange.js';
+import { connectionOf, isGone, sendPieces, unreadBytesOf } from '../../control/apiserver/http/exchange.js';
 import { sendBytes, sendJson } from '../../control/apiserver/http/response.js';
 import type { RouteCall } from '../../control/apiserver/http/routes.js';
 import { parseObject } from '../../security/ca/join-protocol.js';
@@ -91,8 +91,11 @@ export function workerHandlers(deps: WorkerHandlersDeps): WorkerHandlers {
           if (isGone(response)) return;
           response.writeHead(200, { 'Content-Type': 'application/json' });
           response.flushHeaders();
-          const sink = { write: (pieces: readonly Buffer[]) => sendPieces(response, pieces), close };
-          detach = hub.attach(worker, line['digests'], observed, sink);
+          detach = hub.attach(worker, line['digests'], observed, {
+            write: (pieces) => sendPieces(response, pieces),
+            unreadBytes: () => unreadBytesOf(response),
+            close,
+          });
         }
         if (!detach) throw badRequest('a feed begins with digests');
       } catch (error) {

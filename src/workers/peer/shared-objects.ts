@@ -214,6 +214,10 @@ export class SharedObjects {
     }
   }
 
+  get hasChanges(): boolean {
+    return this.taken.size > 0;
+  }
+
   /** The lines for a worker that is as of the last call: one for each object, however often it has changed. */
   takeChanges(): string {
     const lines = Array.from(this.taken, ([key, before]) =>

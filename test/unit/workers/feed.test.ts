@@ -46,6 +46,7 @@ describe("a worker's feed", () => {
         }
         return 0;
       },
+      unreadBytes: () => 0,
       close: () => void (isClosed = true),
     });
   }

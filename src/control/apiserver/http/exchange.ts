@@ -155,6 +155,14 @@ const chunk = new Joined((pieces) => {
 /** Each piece is to stay one: what several readers are sent at once has to be joined. */
 export const keepsPieces = (response: ApiResponse): boolean => response instanceof WebSocketResponse;
 
+/** The bytes of an answer that wait for its reader. */
+export function unreadBytesOf(response: ApiResponse): number {
+  if (response instanceof Http2ServerResponse) return response.stream.writableLength;
+  const hasLength =
+    response instanceof BridgedResponse || response instanceof ServerResponse || response instanceof WebSocketResponse;
+  return hasLength ? response.writableLength : 0;
+}
+
 /** Sends pieces of an answer whose head has been sent, and returns how many bytes wait for its reader now. */
 export function sendPieces(response: ApiResponse, pieces: readonly Buffer[]): number {
   if (response instanceof WebSocketResponse) {
