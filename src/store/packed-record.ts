@@ -98,7 +98,7 @@ export class RecordPacker {
 export function unpacked(
   sent: PackedRecords,
   known?: VersionRange,
-): (readonly [record: HeldRecord, encoded: Uint8Array])[] {
+): (readonly [record: PackedRecord, encoded: Uint8Array])[] {
   const pack = Pack.from(sent);
   return sent.ends.map((_, place) => {
     const encoded = pack.get(place);
