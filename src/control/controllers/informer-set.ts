@@ -54,6 +54,9 @@ export function candidatesOf<T extends KubeObject>(informer: Informer<T>, { meta
   ];
 }
 
+/** Their first list takes seconds in a large cluster. Whoever reads these informers waits until they are synced. */
+const NUMEROUS_KINDS = new Set(['Pod', 'Event']);
+
 export class InformerSet implements Service {
   readonly name = 'controllers/informers';
   private readonly informers = new Map<string, Informer<KubeObject>>();
@@ -68,7 +71,7 @@ export class InformerSet implements Service {
     if (present) return present as Informer<KubeObject> as unknown as Informer<T>;
     if (this.state !== 'new') throw new Error(`informer of ${key} was asked for after the start`);
     const informer = new Informer<KubeObject>(this.deps, resource, {
-      slicesFirstList: resource.kind === 'Pod',
+      slicesFirstList: NUMEROUS_KINDS.has(resource.kind),
       indexes: {
         [BY_NAMESPACE]: ({ metadata }) => (metadata.namespace ? [metadata.namespace] : []),
         [BY_CONTROLLER]: (object) => {
