@@ -1,7 +1,7 @@
 /**
  * Events expire an hour after they last occurred (upstream's `--event-ttl`), so that their number stays bounded however
  * busy the cluster is. A sweep runs every minute over those that may be old enough, and deletes at most `batch`, oldest
- * first.
+ * first. While more are due, sweeps follow each other closely.
  */
 import { isNotFound } from '../../../api/errors.js';
 import { EVENTS } from '../../../api/resource.js';
@@ -20,6 +20,7 @@ export interface EventTtlOptions {
 }
 
 const KEY = 'events';
+const BACKLOG_PAUSE_MS = 5_000;
 
 /** When it last happened, in milliseconds since the epoch; 0 when it does not say. Pure. */
 export function lastSeenMs({ lastTimestamp, eventTime, series, metadata }: Event): number {
@@ -83,7 +84,8 @@ export function eventTtlController(deps: SharedDeps, options: EventTtlOptions = 
         if (!isNotFound(error)) throw error;
       }
     }
-    return { requeueAfterMs: options.periodMs ?? 60_000 };
+    const periodMs = options.periodMs ?? 60_000;
+    return { requeueAfterMs: expired.length < old.length ? Math.min(periodMs, BACKLOG_PAUSE_MS) : periodMs };
   }
 
   return controller;

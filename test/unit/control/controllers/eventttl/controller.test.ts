@@ -47,4 +47,10 @@ describe('event expiry', () => {
     await h.clock.advance(61_000);
     assert.deepEqual(names(), ['e2', 'e3', 'e4']);
   });
+
+  it('keeps up when more expire in a minute than one sweep removes', async () => {
+    for (let i = 0; i < 9; i++) seed(`e${i}`, h.clock.nowMs() - 3 * HOUR_MS);
+    await h.clock.advance(90_000);
+    assert.deepEqual(names(), []);
+  });
 });
