@@ -9,13 +9,17 @@ import type { Clock } from '../../base/clock.js';
 export const CATCH_UP_BYTES = 16 * 2 ** 20;
 /** A worker that reads slowly, or not at all, delays the others for at most this long. */
 export const CATCH_UP_MS = 5_000;
-/** Each catch-up counts as at least this much for one turn, which limits the time that a turn takes. */
-const MIN_BYTES = CATCH_UP_BYTES / 128;
+/** No further catch-up starts in a turn that has taken this long: a worker's own objects are encoded for it alone. */
+export const TURN_MS = 25;
+/** The pause that ends a turn. */
+export const PAUSE_MS = 10;
 
 export class CatchUpQueue<Worker> {
   private readonly waiting = new Set<Worker>();
   /** When each running catch-up started. */
   private readonly running = new Map<Worker, number>();
+  private turnBeganMs = 0;
+  private servedMs = -Infinity;
 
   constructor(
     private readonly clock: Pick<Clock, 'monotonicMs'>,
@@ -38,6 +42,7 @@ export class CatchUpQueue<Worker> {
   /** Starts catch-ups in the order of arrival while there is room. `start` returns the bytes that it has written. */
   serve(start: (worker: Worker) => number): void {
     const nowMs = this.clock.monotonicMs();
+    if (nowMs - this.servedMs >= PAUSE_MS) this.turnBeganMs = nowMs;
     let room = CATCH_UP_BYTES;
     for (const [worker, sinceMs] of this.running) {
       const bytes = nowMs - sinceMs < CATCH_UP_MS ? this.unreadBytes(worker) : 0;
@@ -45,10 +50,11 @@ export class CatchUpQueue<Worker> {
       room -= bytes;
     }
     for (const worker of this.waiting) {
-      if (room <= 0) return;
+      if (room <= 0 || this.servedMs - this.turnBeganMs >= TURN_MS) return;
       this.waiting.delete(worker);
       this.running.set(worker, nowMs);
-      room -= Math.max(MIN_BYTES, start(worker));
+      room -= start(worker);
+      this.servedMs = this.clock.monotonicMs();
     }
   }
 }

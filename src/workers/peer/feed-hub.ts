@@ -212,12 +212,13 @@ export class FeedHub implements Service {
       return 0;
     }
     const buckets = this.shared.differing(digests);
-    const head = lineOf({ type: 'begin', buckets, observed });
-    const bytes = Buffer.from(head + buckets.map((bucket) => this.shared.textOf(bucket)).join(''));
-    this.write(session, [bytes]);
+    const pieces = buckets.map((bucket) => this.shared.bytesOf(bucket)).filter(({ length }) => length > 0);
+    this.write(session, [Buffer.from(lineOf({ type: 'begin', buckets, observed }))]);
+    // The pieces of one write would be joined into a copy.
+    for (const piece of pieces) this.write(session, [piece]);
     this.refreshOrEnd(session);
     this.write(session, [Buffer.from(lineOf({ type: 'synced' }))]);
-    return bytes.length;
+    return pieces.reduce((sum, { length }) => sum + length, 0);
   }
 
   private refreshOrEnd(session: Session): void {

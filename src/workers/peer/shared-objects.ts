@@ -159,6 +159,7 @@ function changeOf(key: string, before: Entry | undefined, now: Entry | undefined
 export class SharedObjects {
   private readonly buckets = Array.from({ length: BUCKETS }, () => new Map<string, Entry>());
   private readonly digests = Array.from({ length: BUCKETS }, () => 0);
+  private readonly encoded = Array.from<Buffer | undefined>({ length: BUCKETS });
   private namespaces: ReadonlySet<string> = new Set();
   private hasNewPolicies = true;
   /** What has changed since the last {@link takeChanges}, as it was then. */
@@ -232,8 +233,13 @@ export class SharedObjects {
     return this.digests.flatMap((digest, bucket) => (digest === digests[bucket] ? [] : [bucket]));
   }
 
-  textOf(bucket: number): string {
-    return Array.from(this.buckets[bucket]?.values() ?? [], ({ line }) => line).join('');
+  /**
+   * The lines of a bucket. They are the same bytes until it changes: hundreds of workers may ask together, and
+   * megabytes allocated for each would keep the garbage collector busy for seconds.
+   */
+  bytesOf(bucket: number): Buffer {
+    const lines = () => Array.from(this.buckets[bucket]?.values() ?? [], ({ line }) => line).join('');
+    return (this.encoded[bucket] ??= Buffer.from(lines()));
   }
 
   private readonly reducePod: Reduce = (pod) =>
@@ -256,6 +262,7 @@ export class SharedObjects {
     const hash = fields === undefined ? undefined : hashOf(fields);
     if (hash === before?.hash) return;
     this.digests[bucket] = combine(without(this.digests[bucket] ?? 0, before?.hash ?? 0), hash ?? 0);
+    this.encoded[bucket] = undefined;
     if (hash === undefined) entries.delete(key);
     else entries.set(key, { hash, line: `{"type":"put","hash":${hash},${fields}}\n` });
     if (!this.taken.has(key)) this.taken.set(key, before);

@@ -8,7 +8,13 @@ import type { FeedMessage } from '../../../src/api/workers/protocol.js';
 import { workerScopesOf } from '../../../src/workers/guards.js';
 import { Heartbeat } from '../../../src/workers/machine/heartbeat.js';
 import { Mirror } from '../../../src/workers/machine/mirror.js';
-import { CATCH_UP_BYTES, CATCH_UP_MS } from '../../../src/workers/peer/catch-up-queue.js';
+import {
+  CATCH_UP_BYTES,
+  CATCH_UP_MS,
+  CatchUpQueue,
+  PAUSE_MS,
+  TURN_MS,
+} from '../../../src/workers/peer/catch-up-queue.js';
 import { FeedHub } from '../../../src/workers/peer/feed-hub.js';
 import { clusterWithWorkers, type WorkerCluster } from './setup.js';
 
@@ -21,7 +27,7 @@ class Reader {
   readonly mirror: Mirror;
   readonly types: string[] = [];
   isClosed = false;
-  private unread: Buffer[] = [];
+  readonly unread: Buffer[] = [];
 
   constructor(readonly worker: WorkerName) {
     this.mirror = new Mirror(worker.name);
@@ -95,6 +101,21 @@ describe('workers that connect together', () => {
     }
   });
 
+  it('share the bytes of what has not changed, and get what has', async () => {
+    const [first, second] = readers as [Reader, Reader];
+    connect(first);
+    await cluster.clock.advance(100);
+    await setEndpoints(7);
+    await cluster.clock.advance(100);
+    connect(second);
+    await cluster.clock.advance(100);
+    const own = second.unread.filter((piece) => !first.unread.includes(piece));
+    assert.ok(second.unreadBytes() > SHARED_BYTES);
+    assert.ok(Buffer.concat(own).length < 2 * SERVICE_BYTES);
+    second.read();
+    assert.match(JSON.stringify(second.mirror.get('endpointslices.discovery.k8s.io', 'default', 'web')), /2\.7"/);
+  });
+
   it('hear from the peer while they wait, and get no object before their turn', async () => {
     readers.forEach(connect);
     const last = readers.at(-1) as Reader;
@@ -124,6 +145,26 @@ describe('workers that connect together', () => {
     last.read();
     assert.ok(last.isClosed);
     assert.ok(!last.types.includes('put'));
+  });
+});
+
+describe('a turn of catch-ups', () => {
+  it('ends after a short time, however few bytes it has sent', () => {
+    let nowMs = 0;
+    const queue = new CatchUpQueue<number>({ monotonicMs: () => nowMs }, () => 0);
+    for (const worker of [1, 2, 3]) queue.add(worker);
+    const turn = () => {
+      const started: number[] = [];
+      queue.serve((worker) => {
+        started.push(worker);
+        nowMs += TURN_MS / 2;
+        return 1;
+      });
+      return started;
+    };
+    assert.deepEqual([turn(), turn()], [[1, 2], []]);
+    nowMs += PAUSE_MS;
+    assert.deepEqual(turn(), [3]);
   });
 });
 
