@@ -5,6 +5,7 @@
  * loses one ready pod at a time, also if it has no disruption budget.
  */
 import { controllerOf, keyOf } from '../api/object.js';
+import { isReplaceable } from '../api/placement/move.js';
 import { isReady } from '../api/readiness.js';
 import type { ReplicaSet } from '../api/types/apps-v1.js';
 import type { Pod } from '../api/types/core-v1.js';
@@ -12,7 +13,7 @@ import { groupBy } from '../base/group-by.js';
 import { replicasOf, type ClusterState } from './cluster-state.js';
 import type { ReadyPod } from './record.js';
 import { isOfJob, isServing, ownerOf } from './recovery.js';
-import { claimsOf, isReplaceable } from './refuges.js';
+import { claimsOf } from './refuges.js';
 import type { Sparing } from './sparing.js';
 import { surgingSetOf } from './stand-ins.js';
 

@@ -1,23 +1,15 @@
 /** Decides which pods of a node can run elsewhere during its reboot, and which of the others mean downtime. Pure. */
-import { controllerOf, keyOf } from '../api/object.js';
+import { keyOf } from '../api/object.js';
+import { canMove, isReplaceable } from '../api/placement/move.js';
+import { toleratesCordon } from '../api/placement/taints.js';
 import { isReady } from '../api/readiness.js';
-import { claimNamesOf, fitsNode } from '../api/storage/claims.js';
-import type { Node, PersistentVolume, Pod, PodTemplateSpec } from '../api/types/core-v1.js';
-import { fitsOn } from '../control/controllers/nodelifecycle/replacement-nodes.js';
-import { tolerates } from '../control/controllers/nodelifecycle/tolerations.js';
+import { claimNamesOf } from '../api/storage/claims.js';
+import type { PersistentVolume, Pod, PodTemplateSpec } from '../api/types/core-v1.js';
 import { nameOf, type ClusterState } from './cluster-state.js';
 import { isServing, ownerOf } from './recovery.js';
 
-const CORDON = { key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule' } as const;
-
 export const claimsOf = (pod: Pod): string[] => claimNamesOf(pod).map((name) => `${pod.metadata.namespace}/${name}`);
 export const claimOf = ({ spec }: PersistentVolume): string => `${spec?.claimRef?.namespace}/${spec?.claimRef?.name}`;
-
-/** Whether the pod has a controller that is not tied to the pod's node. */
-export function isReplaceable(pod: Pod): boolean {
-  const kind = controllerOf(pod)?.kind;
-  return kind !== undefined && kind !== 'DaemonSet' && kind !== 'Node';
-}
 
 const templateOf = (cluster: ClusterState, pod: Pod) =>
   (cluster.controllerOf(pod)?.spec as { readonly template?: PodTemplateSpec } | undefined)?.template;
@@ -33,13 +25,6 @@ export function refugesFrom(cluster: ClusterState, node: string, boundClaims: Re
   }
   const bound = cluster.volumes.filter(({ volume }) => volume.status?.phase !== 'Released');
   const volumes = new Map(bound.map(({ volume }) => [claimOf(volume), volume]));
-  const hasRefuge = (pod: Pod) => {
-    const fits = fitsOn(pod);
-    const needed = claimsOf(pod).flatMap((claim) => volumes.get(claim) ?? []);
-    const reaches = ({ metadata: { name = '', labels = {} } }: Node) =>
-      needed.every((volume) => fitsNode(volume, { name, labels }));
-    return !templateOf(cluster, pod)?.spec?.nodeName && open.some((one) => fits(one) && reaches(one));
-  };
   const servedElsewhere = new Set(
     cluster.pods.filter((pod) => pod.spec?.nodeName !== node && isServing(pod)).map(ownerOf),
   );
@@ -47,9 +32,11 @@ export function refugesFrom(cluster: ClusterState, node: string, boundClaims: Re
   for (const pod of here) {
     if (claimsOf(pod).some((claim) => boundClaims.has(claim))) continue;
     const isEnding = pod.metadata.deletionTimestamp !== undefined;
-    if (!hasRefuge(pod)) {
+    const needed = claimsOf(pod).flatMap((claim) => volumes.get(claim) ?? []);
+    const mobility = canMove(pod, { nodes: open, volumes: needed, template: templateOf(cluster, pod) });
+    if (!mobility.ok) {
       if (!isEnding) downtime.push(`pod ${keyOf(pod)} can run on no other node than ${node}`);
-    } else if (isEnding || !pod.spec?.tolerations?.some((toleration) => tolerates(toleration, CORDON))) {
+    } else if (isEnding || !toleratesCordon(pod.spec?.tolerations)) {
       movable.add(pod);
     } else if (!servedElsewhere.has(ownerOf(pod))) {
       downtime.push(`pod ${keyOf(pod)} tolerates the cordon of ${node}, and has no ready replica on another node`);

@@ -1,10 +1,7 @@
 /** What a shutdown does with each pod, and how it divides its time. Pure. */
 import { controllerOf } from '../api/object.js';
-import { isReady } from '../api/readiness.js';
-import { compileNodeTerm } from '../api/selectors/node.js';
-import { annotationOf, BEHIND, isSharedOverNfs, nodesOfVolume, SKEIN_DRIVER } from '../api/storage/claims.js';
+import { canMove } from '../api/placement/move.js';
 import type { Node, PersistentVolume, Pod } from '../api/types/core-v1.js';
-import { fitsOn } from '../control/controllers/nodelifecycle/replacement-nodes.js';
 import { isTerminalPhase } from '../node/kubelet/pod-model.js';
 
 /** The priority of the class `system-cluster-critical`. */
@@ -56,25 +53,9 @@ export interface Situation {
   readonly hasMajority: boolean;
 }
 
-const BOUND_TO_NODE = new Set(['DaemonSet', 'Node']);
-
 export function fateOf(pod: Pod, { isRunning, others, volumes, hasMajority }: Situation): Fate {
   if (isTerminalPhase(pod.status?.phase) || pod.metadata.deletionTimestamp !== undefined) return 'keep';
   const owner = controllerOf(pod);
   if (owner?.kind === 'Job' || pod.spec?.restartPolicy === 'Never') return isRunning ? 'fail' : 'keep';
-  if (!owner || BOUND_TO_NODE.has(owner.kind) || !hasMajority || !volumes) return 'keep';
-  const fits = fitsOn(pod);
-  const isRefuge = (node: Node) => isReady(node) && fits(node) && volumes.every((volume) => isUsableOn(volume, node));
-  return others.some(isRefuge) ? 'move' : 'keep';
-}
-
-function isUsableOn(volume: PersistentVolume, { metadata: { name = '', labels = {} } }: Node): boolean {
-  if (volume.spec?.csi?.driver === SKEIN_DRIVER) {
-    const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
-    return isSharedOverNfs(volume) || (nodesOfVolume(volume).includes(name) && !behind.includes(name));
-  }
-  const terms = volume.spec?.nodeAffinity?.required?.nodeSelectorTerms;
-  // A `hostPath` volume names no node, but its data is on this one.
-  if (!terms) return volume.spec?.hostPath === undefined;
-  return terms.some((term) => compileNodeTerm(term)({ name, labels }));
+  return hasMajority && volumes && canMove(pod, { nodes: others, volumes }).ok ? 'move' : 'keep';
 }

@@ -1,6 +1,6 @@
 /** One inter-pod affinity term, compiled: which pods it selects and in which topology. */
 import type { PodAffinityTerm } from '../../api/types/core-v1.js';
-import { termSize } from './cost.js';
+import { termSize } from '../../api/placement/rules-size.js';
 import { compileLabelSelector, narrowSelector, type LabelMap } from './selectors.js';
 
 /** The fields of the other pod that a term examines. */

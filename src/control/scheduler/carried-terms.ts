@@ -10,7 +10,7 @@ import { compareAge, Ledger, overBudgetText } from '../../api/namespace-budget.j
 import type { Pod } from '../../api/types/core-v1.js';
 import { BLAME_SHARE } from '../../client/shared-work.js';
 import type { AffinityTerm, NamespaceLabels } from './affinity-term.js';
-import { AFFINITY_BUDGET, TOO_MANY_RULES } from './cost.js';
+import { AFFINITY_BUDGET, TOO_MANY_RULES } from '../../api/placement/rules-size.js';
 import type { NodeInfo } from './node-info.js';
 import { PodCounter } from './pod-counter.js';
 import type { PodInfo, Weighted } from './pod-info.js';

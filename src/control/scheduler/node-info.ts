@@ -1,7 +1,8 @@
 /** A node with what runs on it. Sums are kept by adding and taking away pods, never by counting again. */
-import type { Node, Taint, Toleration } from '../../api/types/core-v1.js';
+import { HeldPorts } from '../../api/placement/host-ports.js';
+import type { Node, Taint } from '../../api/types/core-v1.js';
 import { NodeAmounts, type Room } from './node-amounts.js';
-import type { HostPort, PodInfo } from './pod-info.js';
+import type { PodInfo } from './pod-info.js';
 import { quantityValue, Resources } from './resources.js';
 import type { LabelMap } from './selectors.js';
 
@@ -32,8 +33,7 @@ export class NodeInfo extends NodeAmounts implements Room {
   private shifted = 0;
   /** Loads by priority. */
   private readonly loads = new Map<number, Load>();
-  /** `protocol/port` to the addresses that hold it, with how many pods each. */
-  private readonly ports = new Map<string, Map<string, number>>();
+  readonly ports = new HeldPorts();
 
   constructor(readonly name: string) {
     super();
@@ -56,7 +56,7 @@ export class NodeInfo extends NodeAmounts implements Room {
     this.requested.add(pod.requests);
     this.note(this);
     this.countLoad(pod, 1);
-    for (const port of pod.hostPorts) this.countPort(port, 1);
+    for (const port of pod.hostPorts) this.ports.count(port, 1);
   }
 
   removePod(pod: PodInfo): void {
@@ -64,7 +64,7 @@ export class NodeInfo extends NodeAmounts implements Room {
     this.requested.add(pod.requests, -1);
     this.note(this);
     this.countLoad(pod, -1);
-    for (const port of pod.hostPorts) this.countPort(port, -1);
+    for (const port of pod.hostPorts) this.ports.count(port, -1);
   }
 
   get podCount(): number {
@@ -79,7 +79,7 @@ export class NodeInfo extends NodeAmounts implements Room {
     this.shifted += by;
     this.requested.add(pod.requests, by);
     this.note(this);
-    for (const port of pod.hostPorts) this.countPort(port, by);
+    for (const port of pod.hostPorts) this.ports.count(port, by);
   }
 
   /**
@@ -97,13 +97,6 @@ export class NodeInfo extends NodeAmounts implements Room {
     return requested && { allocatable: this.allocatable, requested, podCount, maxPods: this.maxPods };
   }
 
-  /** Whether a pod here holds the port on the same address, or either side asks for all addresses. */
-  hasPortConflict({ protocol, ip, port }: HostPort): boolean {
-    const holders = this.ports.get(`${protocol}/${port}`);
-    if (!holders || holders.size === 0) return false;
-    return ip === '0.0.0.0' || holders.has('0.0.0.0') || holders.has(ip);
-  }
-
   private countLoad({ priority, requests }: PodInfo, by: 1 | -1): void {
     let load = this.loads.get(priority);
     if (!load) this.loads.set(priority, (load = { pods: 0, requested: new Resources() }));
@@ -111,32 +104,4 @@ export class NodeInfo extends NodeAmounts implements Room {
     load.requested.add(requests, by);
     if (load.pods === 0) this.loads.delete(priority);
   }
-
-  private countPort({ protocol, ip, port }: HostPort, by: 1 | -1): void {
-    const key = `${protocol}/${port}`;
-    const holders = this.ports.get(key) ?? new Map<string, number>();
-    const count = (holders.get(ip) ?? 0) + by;
-    if (count > 0) holders.set(ip, count);
-    else holders.delete(ip);
-    if (holders.size > 0) this.ports.set(key, holders);
-    else this.ports.delete(key);
-  }
-}
-
-/** `v1.Toleration.ToleratesTaint`. */
-export function tolerates(toleration: Toleration, taint: Taint): boolean {
-  if (toleration.effect && toleration.effect !== taint.effect) return false;
-  if (toleration.key && toleration.key !== taint.key) return false;
-  if (toleration.operator === 'Exists') return true;
-  // An empty key with Equal tolerates nothing: only Exists may go without a key.
-  return Boolean(toleration.key) && (toleration.value ?? '') === (taint.value ?? '');
-}
-
-/** The first taint that keeps the pod away, if any. */
-export function untoleratedTaint(tolerations: readonly Toleration[], taints: readonly Taint[]): Taint | undefined {
-  for (const taint of taints) {
-    if (taint.effect === 'PreferNoSchedule') continue;
-    if (!tolerations.some((toleration) => tolerates(toleration, taint))) return taint;
-  }
-  return undefined;
 }

@@ -1,9 +1,11 @@
 /** What the scheduler needs to know of a pod, worked out once. Immutable. */
 import type { Pod, Toleration, TopologySpreadConstraint } from '../../api/types/core-v1.js';
 import { controllerOf, keyOf } from '../../api/object.js';
+import { hostPortsOf, type HostPort } from '../../api/placement/host-ports.js';
+import { selectsNodes } from '../../api/placement/node-rules.js';
+import { MAX_RULES_SIZE, rulesSize } from '../../api/placement/rules-size.js';
 import { heldSpec, isResizeInfeasible } from '../../api/quota/held-resources.js';
 import { compileAffinityTerm, type AffinityTerm } from './affinity-term.js';
-import { MAX_RULES_SIZE, rulesSize } from './cost.js';
 import { podRequests, type Resources } from './resources.js';
 import {
   compileLabelSelector,
@@ -14,12 +16,6 @@ import {
   type LabelPredicate,
   type NodePredicate,
 } from './selectors.js';
-
-export interface HostPort {
-  readonly protocol: string;
-  readonly ip: string;
-  readonly port: number;
-}
 
 export interface Weighted<T> {
   readonly weight: number;
@@ -71,31 +67,13 @@ export interface PodInfo {
 
 const NONE: readonly never[] = Object.freeze([]);
 
-function hostPortsOf(pod: Pod): readonly HostPort[] {
-  const sidecars = (pod.spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
-  const ports = [...(pod.spec?.containers ?? []), ...sidecars].flatMap((container) =>
-    (container.ports ?? []).flatMap(({ hostPort, containerPort, hostIP, protocol }) => {
-      const port = hostPort ?? (pod.spec?.hostNetwork ? containerPort : 0);
-      return port > 0 ? [{ protocol: protocol ?? 'TCP', ip: hostIP || '0.0.0.0', port }] : [];
-    }),
-  );
-  return ports.length === 0 ? NONE : ports;
-}
-
 function nodeRules(pod: Pod): Pick<PodInfo, 'nodeMatches' | 'nodeNames' | 'preferredNodes'> {
   const affinity = pod.spec?.affinity?.nodeAffinity;
-  const selector = Object.entries(pod.spec?.nodeSelector ?? {});
   const required = affinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms;
-  const terms = required?.map(compileNodeTerm);
   const names = required?.map((term) => namesInFields(term.matchFields));
   const narrow = names && names.length > 0 && names.every((list) => list !== undefined);
   return {
-    nodeMatches:
-      selector.length === 0 && !terms
-        ? undefined
-        : (node) =>
-            selector.every(([key, value]) => node.labels[key] === value) &&
-            (!terms || terms.some((matches) => matches(node))),
+    nodeMatches: selectsNodes(pod.spec),
     nodeNames: narrow ? new Set(names.flat()) : undefined,
     preferredNodes: (affinity?.preferredDuringSchedulingIgnoredDuringExecution ?? NONE)
       .filter(({ weight }) => weight !== 0)

@@ -90,12 +90,17 @@ describe('the drain before a reboot', () => {
   it('leaves a pod that fits on no other node, and calls that downtime', () => {
     const nodes = ['a', 'b', 'c'].map(labelled);
     const tainted = { ...node('b'), spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' as const }] } };
+    const hostPath = {
+      metadata: {},
+      spec: { hostPath: { path: '/srv/db' }, claimRef: { namespace: 'ns', name: 'data' } },
+    };
     const template = { spec: { nodeName: 'a' } };
     const on = (host: string) => [withSpec(DB, { nodeSelector: { host } })];
     for (const state of [
       { nodes, pods: on('a') },
       { nodes, pods: on('c'), volumes: [volume('a', { copies: 'a,b' })] },
       { nodes: [node('a'), tainted], pods: [DB] },
+      { pods: [DB], volumes: [{ volume: hostPath, lease: undefined }] },
       { pods: [DB], controllerOf: () => ({ metadata: {}, spec: { replicas: 1, template } }) },
     ]) {
       assert.deepEqual(objections(state), ['downtime: pod ns/db can run on no other node than a']);

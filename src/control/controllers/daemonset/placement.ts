@@ -2,13 +2,13 @@
  * Which nodes the pods of a DaemonSet are for, and what its pods look like. Pure; after upstream's
  * `NodeShouldRunDaemonPod`.
  */
-import { compileNodeTerm } from '../../../api/selectors/node.js';
+import { selectsNodes } from '../../../api/placement/node-rules.js';
+import { tolerates } from '../../../api/placement/taints.js';
 import { DAEMONSETS } from '../../../api/resource.js';
 import type { DaemonSet } from '../../../api/types/apps-v1.js';
 import type { Node, NodeSelectorTerm, Pod, PodSpec, Toleration } from '../../../api/types/core-v1.js';
 import { controllerRef } from '../claim.js';
 import { REVISION_LABEL } from '../controllerrevision/history.js';
-import { tolerates } from '../nodelifecycle/tolerations.js';
 import { suitsOperatingSystem } from '../../../api/node-kinds.js';
 
 /** Pods of a DaemonSet stay with their node whatever becomes of it. */
@@ -54,15 +54,12 @@ const NEVER: Fit = { shouldRun: false, shouldContinue: false };
 export function placementOf({ spec: set }: DaemonSet): (node: Node) => Fit {
   const spec = set?.template.spec;
   const tolerations = tolerationsOf(spec);
-  const selector = Object.entries(spec?.nodeSelector ?? {});
-  const required = spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
-  const terms = required?.nodeSelectorTerms.map(compileNodeTerm);
+  const selects = selectsNodes(spec);
   return ({ metadata, spec: nodeSpec }) => {
     const { name = '', labels = {} } = metadata;
     if (spec?.nodeName && spec.nodeName !== name) return NEVER;
-    if (!selector.every(([key, value]) => Object.hasOwn(labels, key) && labels[key] === value)) return NEVER;
     if (!suitsOperatingSystem(spec, labels)) return NEVER;
-    if (terms && !terms.some((matches) => matches({ name, labels }))) return NEVER;
+    if (selects && !selects({ name, labels })) return NEVER;
     const untolerated = (nodeSpec?.taints ?? []).filter(
       (taint) => !tolerations.some((toleration) => tolerates(toleration, taint)),
     );

@@ -18,6 +18,7 @@ import { isTakenBack, remainingMs, rfc3339 } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import { controllerOf, keyOf, splitKey } from '../../../api/object.js';
+import { mayRunOn } from '../../../api/placement/node-rules.js';
 import { JOBS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../api/resource.js';
 import { hasWriteLease } from '../../../api/storage/attachments.js';
 import { claimNamesOf } from '../../../api/storage/claims.js';
@@ -32,7 +33,6 @@ import { isOutOfReach, PRESUMED_LOST, presumedLostCondition, wouldBeReplaced } f
 import { LivenessJudge, type NodeLiveness } from './liveness.js';
 import { patienceLeftMs, type Patience } from './eviction-limits.js';
 import { KEPT, NOT_READY, readyOf, UNREACHABLE } from './plan.js';
-import { fitsOn } from './replacement-nodes.js';
 import { evictionMs } from './tolerations.js';
 
 export interface TaintEvictionOptions extends Patience {
@@ -173,7 +173,7 @@ function reasonToStay(
   if (otherDue !== undefined && otherDue <= clock.nowMs()) return undefined;
   if (!controllerOf(pod)) return 'no controller would replace this pod';
   if (isGuess && !wouldBeReplaced(pod, jobs)) return 'its Job would not retry it, and there is no majority';
-  const fits = fitsOn(pod);
+  const fits = mayRunOn(pod);
   const refuge = nodes.list().some((other) => other !== node && readyOf(other) === 'True' && fits(other));
   return refuge ? undefined : 'no other node may run this pod';
 }

@@ -1,14 +1,7 @@
 /** How long a pod may stay on a node with NoExecute taints. Pure. */
 import { isTakenBack } from '../../../base/clock.js';
-import type { DeepReadonly } from '../../../api/object.js';
-import type { Pod, Taint, Toleration } from '../../../api/types/core-v1.js';
-
-export function tolerates(toleration: DeepReadonly<Toleration>, taint: DeepReadonly<Taint>): boolean {
-  if (toleration.effect && toleration.effect !== taint.effect) return false;
-  if (toleration.key && toleration.key !== taint.key) return false;
-  if (toleration.operator === 'Exists') return true;
-  return Boolean(toleration.key) && (toleration.value ?? '') === (taint.value ?? '');
-}
+import { tolerates } from '../../../api/placement/taints.js';
+import type { Pod, Taint } from '../../../api/types/core-v1.js';
 
 /**
  * When the pod is to be evicted, in milliseconds since the epoch: -Infinity for at once, undefined for never. Seconds

@@ -8,6 +8,6 @@ export const nodePorts: Filter = {
   helpedBy: ['node-changed', 'pod-removed'],
   prepare({ hostPorts }) {
     if (hostPorts.length === 0) return undefined;
-    return { check: (node) => (hostPorts.some((port) => node.hasPortConflict(port)) ? REFUSED : OK) };
+    return { check: (node) => (hostPorts.some((port) => node.ports.conflictsWith(port)) ? REFUSED : OK) };
   },
 };

@@ -2,7 +2,8 @@
  * Nodes that the mesh knows to be dead take no pods, from that moment on: the taints that say so to everybody come a
  * little later, and a pod bound in between would wait for its eviction.
  */
-import { tolerates, type NodeInfo } from '../node-info.js';
+import { tolerates } from '../../../api/placement/taints.js';
+import type { NodeInfo } from '../node-info.js';
 import { OK, refuse, type Filter } from './filter.js';
 
 const TAINT = { key: 'node.kubernetes.io/unreachable', effect: 'NoSchedule' } as const;

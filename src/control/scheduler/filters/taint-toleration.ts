@@ -1,5 +1,5 @@
 /** Taints with NoSchedule or NoExecute keep away pods that do not tolerate them. */
-import { untoleratedTaint } from '../node-info.js';
+import { untoleratedTaint } from '../../../api/placement/taints.js';
 import { OK, refuse, type Filter } from './filter.js';
 
 export const taintToleration: Filter = {

@@ -1,6 +1,7 @@
 /** Topology spread constraints with `whenUnsatisfiable: DoNotSchedule`. */
 import type { ClusterState } from '../cluster-state.js';
-import { untoleratedTaint, type NodeInfo } from '../node-info.js';
+import { untoleratedTaint } from '../../../api/placement/taints.js';
+import type { NodeInfo } from '../node-info.js';
 import type { PodInfo, SpreadConstraint } from '../pod-info.js';
 import { OK, refuse, type Filter } from './filter.js';
 

@@ -1,5 +1,5 @@
 /** Fewer untolerated `PreferNoSchedule` taints are better. */
-import { tolerates } from '../node-info.js';
+import { tolerates } from '../../../api/placement/taints.js';
 import { normalise, type Score } from './score.js';
 
 export const fewTaints: Score = {

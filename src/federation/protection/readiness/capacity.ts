@@ -8,8 +8,8 @@ import { evaluatorOf, quotaCounts } from '../../../api/quota/usage.js';
 import { Quantity } from '../../../api/quantity.js';
 import { isReady } from '../../../api/readiness.js';
 import { PODS } from '../../../api/resource.js';
-import { compileNodeTerm } from '../../../api/selectors/node.js';
-import type { Node, Pod, ResourceQuota, Taint, Toleration } from '../../../api/types/core-v1.js';
+import { mayRunOn } from '../../../api/placement/node-rules.js';
+import type { Node, Pod, ResourceQuota } from '../../../api/types/core-v1.js';
 import { isFinished, type Item } from '../objects/inventory.js';
 import type { PodGroup } from './pods.js';
 
@@ -21,24 +21,6 @@ const needsOf = ({ spec }: Pod): Room => inThousandths(podRequests(spec)).set('p
 
 function takeFrom(room: Room, needs: Room, times: number): void {
   for (const [name, amount] of needs) room.set(name, (room.get(name) ?? 0) - amount * times);
-}
-
-const tolerates = ({ key, operator, value = '', effect }: Toleration, taint: Taint) =>
-  (!effect || effect === taint.effect) &&
-  (!key || key === taint.key) &&
-  (operator === 'Exists' || value === (taint.value ?? ''));
-
-function admits({ metadata, spec: node }: Node, { spec }: Pod): boolean {
-  const { name = '', labels = {} } = metadata;
-  const terms = spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms;
-  return (
-    (spec?.nodeName || name) === name &&
-    Object.entries(spec?.nodeSelector ?? {}).every(([key, value]) => labels[key] === value) &&
-    (terms?.some((term) => compileNodeTerm(term as Parameters<typeof compileNodeTerm>[0])({ name, labels })) ?? true) &&
-    (node?.taints ?? []).every(
-      (taint) => taint.effect === 'PreferNoSchedule' || spec?.tolerations?.some((one) => tolerates(one, taint)),
-    )
-  );
 }
 
 export function missingCapacity(
@@ -60,7 +42,8 @@ export function missingCapacity(
   return sized
     .sort((a, b) => size(b) - size(a))
     .flatMap(({ owner, pod, count, needs }) => {
-      const fitting = usable.filter((node) => admits(node, pod));
+      const named = pod.spec?.nodeName;
+      const fitting = usable.filter(({ metadata }) => !named || named === metadata.name).filter(mayRunOn(pod));
       const wanted = count === 'every node' ? fitting.length : count;
       const scarce = new Set<string>();
       let left = wanted;

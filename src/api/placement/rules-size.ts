@@ -1,7 +1,7 @@
 /** What a pod's scheduling rules cost, estimated before they are compiled. Pure. */
-import type { Budget } from '../../api/namespace-budget.js';
-import { listSize, selectorSize } from '../../api/selectors/size.js';
-import type { NodeSelectorTerm, Pod, PodAffinityTerm } from '../../api/types/core-v1.js';
+import type { Budget } from '../namespace-budget.js';
+import { listSize, selectorSize } from '../selectors/size.js';
+import type { NodeSelectorTerm, Pod, PodAffinityTerm } from '../types/core-v1.js';
 
 /**
  * The budget for the distinct inter-pod affinity terms of a namespace's placed pods, which decisions about other pods
