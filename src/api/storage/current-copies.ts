@@ -3,6 +3,7 @@ import type { DeepReadonly } from '../object.js';
 import type { Lease } from '../types/coordination-v1.js';
 import type { PersistentVolume } from '../types/core-v1.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from './claims.js';
+import { isBeingReclaimed } from './reclaim.js';
 
 /** On the write Lease of a volume that was released: the node that held it. */
 export const LAST_HOLDER = 'volumes.skein.dev/last-holder';
@@ -28,7 +29,7 @@ export interface CopyState {
 }
 
 /**
- * Undefined for the volumes of other drivers, and for those that are being deleted.
+ * Undefined for the volumes of other drivers, and for those that are being reclaimed.
  * @param lease the Lease `writeLeaseName(volume)` in kube-system, if there is one.
  */
 export function copyStateOf(
@@ -36,7 +37,7 @@ export function copyStateOf(
   lease: DeepReadonly<Lease> | undefined,
   isReady: (node: string) => boolean,
 ): CopyState | undefined {
-  if (volume.spec?.csi?.driver !== SKEIN_DRIVER || volume.metadata.deletionTimestamp !== undefined) return undefined;
+  if (volume.spec?.csi?.driver !== SKEIN_DRIVER || isBeingReclaimed(volume)) return undefined;
   const homes = nodesOfVolume(volume);
   const writer = lastHolderOf(lease) ?? homes[0] ?? '';
   const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];

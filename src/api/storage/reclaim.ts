@@ -5,6 +5,7 @@
  */
 import type { DeepReadonly, KubeObject } from '../object.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../types/core-v1.js';
+import { DATA_FINALIZER } from './claims.js';
 
 /** On a PersistentVolume: the uid of its claim, from the moment that the claim is being deleted. */
 export const CLAIM_DELETED = 'volumes.skein.dev/claim-deleted';
@@ -35,3 +36,10 @@ export function isGivenUpBy(
 
 export const isReclaimedByDeletion = ({ spec }: DeepReadonly<PersistentVolume>): boolean =>
   spec?.persistentVolumeReclaimPolicy === 'Delete';
+
+/**
+ * Whether the machines let go of the volume now. A `deletionTimestamp` alone does not say so: a volume that is deleted
+ * while it is bound stays Terminating, and in use, for as long as its claim exists.
+ */
+export const isBeingReclaimed = ({ metadata }: DeepReadonly<PersistentVolume>): boolean =>
+  metadata.deletionTimestamp !== undefined && (metadata.finalizers ?? []).every((one) => one === DATA_FINALIZER);

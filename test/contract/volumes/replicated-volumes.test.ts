@@ -74,6 +74,17 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
 
   afterEach(() => site.close());
 
+  it('moves with all its data while its PersistentVolume is Terminating', async () => {
+    await inUse();
+    const metadata = { finalizers: ['kubernetes.io/pv-protection'] };
+    await site.client.patch(PERSISTENTVOLUMES, '', 'data', 'merge', { metadata });
+    await site.client.delete(PERSISTENTVOLUMES, '', 'data');
+    await a.write('after the deletion');
+    await a.endPod();
+    await b.startPod();
+    assert.equal(await b.read(), 'after the deletion');
+  });
+
   it('gives no snapshots, clones or archives of what a former holder has kept', async () => {
     await a.write('old');
     await b.write('new');

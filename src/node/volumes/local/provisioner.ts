@@ -42,7 +42,12 @@ import {
   SKEIN_DRIVER,
   willBeSharedOverNfs,
 } from '../../../api/storage/claims.js';
-import { isClaimDeleted, isDeletionRecorded, isReclaimedByDeletion } from '../../../api/storage/reclaim.js';
+import {
+  isBeingReclaimed,
+  isClaimDeleted,
+  isDeletionRecorded,
+  isReclaimedByDeletion,
+} from '../../../api/storage/reclaim.js';
 import { trashIdOf } from '../../../api/storage/trash.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
@@ -394,7 +399,7 @@ async function reclaim(context: Context, volume: PersistentVolume | undefined): 
     return;
   }
   // Others hold it first: it is bound, or its data is in use.
-  if (!finalizers.includes(DATA_FINALIZER) || finalizers.length > 1) return;
+  if (!finalizers.includes(DATA_FINALIZER) || !isBeingReclaimed(volume)) return;
   const handle = volume.spec?.csi?.volumeHandle ?? '';
   if (deletes && !isInUse(context, handle)) {
     await context.forget(handle, disposalOf(volume));
@@ -421,5 +426,5 @@ async function reclaim(context: Context, volume: PersistentVolume | undefined): 
 function isInUse({ volumes, nodeName }: Context, handle: string): boolean {
   return volumes
     .list()
-    .some((one) => one.spec?.csi?.volumeHandle === handle && isOn(nodeName, one) && !one.metadata.deletionTimestamp);
+    .some((one) => one.spec?.csi?.volumeHandle === handle && isOn(nodeName, one) && !isBeingReclaimed(one));
 }

@@ -8,6 +8,7 @@ import { isNotFound } from '../../../api/errors.js';
 import { isReady } from '../../../api/readiness.js';
 import { LEASES } from '../../../api/resource.js';
 import { capacityOf, nodesOfVolume } from '../../../api/storage/claims.js';
+import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { workerIdOf } from '../../../api/workers/nodes.js';
@@ -67,7 +68,7 @@ export class LocalReplica {
     const isWanted = async () => {
       const present = volumes.get('', volume);
       // Names without a Lease are those of users' snapshots. What has arrived of a deleted volume would stay for ever.
-      if (present ? present.metadata.deletionTimestamp !== undefined : lease !== undefined) return false;
+      if (present ? isBeingReclaimed(present) : lease !== undefined) return false;
       if (!present && !(await disk.hasVolume(volume))) return true;
       const current = await this.leaseWith(volume, number);
       // The sender may have stood still in the middle, for so long that this node took over.

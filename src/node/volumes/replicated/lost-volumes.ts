@@ -13,6 +13,7 @@
 import { errorText } from '../../../base/log.js';
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -93,7 +94,7 @@ async function reconcile(deps: LostVolumesDeps, node: string, name: string): Pro
   const resume = async () => ({ requeueAfterMs: (await deps.leases.resume(name, false)) ? SOON_MS : LOOK_MS });
   // After a reboot, only its holder can release the Lease of a driver's volume.
   if (volume.spec?.csi?.driver !== SKEIN_DRIVER) return isNamed ? resume() : undefined;
-  if (volume.metadata.deletionTimestamp) return;
+  if (isBeingReclaimed(volume)) return;
   const local = await deps.local(name);
   const isAwaited = isNamed && Boolean(lease.spec?.holderIdentity || finalSnapshotOf(lease));
   if (isAwaited && isMissing(local)) return handleMissing(deps, node, volume, lease);

@@ -12,6 +12,7 @@ import type { Labels, Metrics } from '../../../base/metrics.js';
 import { isShuttingDown } from '../../../api/maintenance.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../../api/workers/nodes.js';
 import type { Client } from '../../../client/client.js';
@@ -218,7 +219,7 @@ export class Replicator implements Service {
     const now = this.deps.clock.monotonicMs();
     for (const [name, number] of returned) {
       const volume = this.deps.volumes.get('', name);
-      if (volume?.spec?.csi?.driver !== SKEIN_DRIVER || volume.metadata.deletionTimestamp) continue;
+      if (volume?.spec?.csi?.driver !== SKEIN_DRIVER || isBeingReclaimed(volume)) continue;
       let delivery = this.deliveries.get(name);
       if (!delivery || compareNumbers(delivery.number, number) !== 0) {
         delivery = { number, tracker: new CopyTracker(now), noted: 0, askedMs: now, busy: false, nextMs: now };
@@ -307,13 +308,13 @@ export class Replicator implements Service {
     leaving: { readonly grants: number } | undefined,
   ): Promise<void> {
     const { clock, log } = this.deps;
-    const { name = '', deletionTimestamp } = volume.metadata;
+    const { name = '' } = volume.metadata;
     const { copies, syncMs } = settingsOf(volume);
     const { tracker } = state;
     const began = clock.monotonicMs();
     state.nextMs = began + syncMs;
     try {
-      if (deletionTimestamp && leaving) return await this.deps.leases.release(name, undefined, leaving.grants);
+      if (isBeingReclaimed(volume) && leaving) return await this.deps.leases.release(name, undefined, leaving.grants);
       const plan = this.plan(volume, tracker);
       const awaited = this.awaited(plan, tracker);
       const targets = this.sender.free(name, leaving ? awaited : plan.targets, tracker);
