@@ -317,6 +317,9 @@ export class PodWorker {
     const { pod, uid } = state;
     const { namespace, name } = identityOf(pod);
     await this.statuses.flush(state);
+    // Only its finalizers keep the pod now, so deleting it again would change nothing.
+    const { deletionGracePeriodSeconds, finalizers = [] } = state.known.metadata;
+    if (deletionGracePeriodSeconds === 0 && finalizers.length > 0) return;
     try {
       await this.deps.client.delete(PODS, namespace, name, { gracePeriodSeconds: 0, preconditions: { uid } });
     } catch (error) {

@@ -214,10 +214,10 @@ describe('kubelet', () => {
     await client.patch(PODS, 'default', 'p', 'merge', { metadata: { finalizers: ['example.com/keep'] } });
     await client.delete(PODS, 'default', 'p');
     await until(() => pod()?.metadata.deletionGracePeriodSeconds === 0);
-    await clock.advance(5_000);
     const writes = client.writes(PODS).length;
-    await clock.advance(5_000);
-    assert.equal(client.writes(PODS).length, writes);
+    const endMs = clock.nowMs() + 10_000;
+    await until(() => clock.nowMs() >= endMs, 100);
+    assert.deepEqual(client.writes(PODS).slice(writes), []);
     await client.patch(PODS, 'default', 'p', 'merge', { metadata: { finalizers: [] } });
     await until(() => kubelet.list().length === 0);
   });
