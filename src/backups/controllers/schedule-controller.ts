@@ -29,6 +29,8 @@ import { writeStatus } from './status.js';
 /** The check interval, which also bounds how late a clock jump is noticed. */
 const LOOK_MS = 60_000;
 const BUSY_MS = 1_000;
+/** The longest wait for a majority that has just returned to count. */
+const SETTLE_MS = 10_000;
 const FIELD = { backup: 'lastRun', trial: 'lastTrial' } as const;
 const REASON = { backup: 'Backup', trial: 'TrialRestore' } as const;
 
@@ -134,6 +136,13 @@ const withWarnings = (message: string, problems: readonly Problem[]) =>
 
 const failed = (error: unknown): Outcome => ({ result: 'Failed', message: errorText(error) });
 
+/** A majority that has returned, as by `skein peer remove --force`, confirms nothing in its first seconds. */
+async function majoritySettled({ actions, majority, clock }: BackupControllerDeps, signal: AbortSignal): Promise<void> {
+  const deadlineMs = clock.monotonicMs() + SETTLE_MS;
+  while (actions.hasMajority() && !majority.held() && clock.monotonicMs() < deadlineMs)
+    await clock.sleep(BUSY_MS, signal);
+}
+
 async function backUp(
   deps: BackupControllerDeps,
   schedule: BackupSchedule,
@@ -142,6 +151,7 @@ async function backUp(
 ): Promise<Outcome> {
   const { actions } = deps;
   const { metadata, spec } = schedule;
+  await majoritySettled(deps, signal);
   const target = await actions.open(spec.target, signal);
   await ensureRepository(deps, schedule, target);
   await target.removeStaleLocks();

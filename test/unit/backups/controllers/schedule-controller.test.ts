@@ -168,6 +168,18 @@ describe('a backup schedule', () => {
     assert.deepEqual([fake.states, count('forget'), count('prune')], [['incomplete', 'incomplete', 'complete'], 0, 0]);
   });
 
+  it('waits for a majority that has just returned, as after a forced removal, but not for long', async () => {
+    h.majority.set(false);
+    await start();
+    await h.clock.advance(3_000);
+    h.majority.set(true);
+    await h.clock.advance(1_000);
+    assert.deepEqual([status().lastRun?.result, reasons()], ['Succeeded', []]);
+    h.majority.set(false);
+    await h.clock.advance(2 * HOUR + 20_000);
+    assert.equal(status().lastRun?.result, 'Incomplete');
+  });
+
   it('creates a repository only with a majority, only where the target says there is none, and only once', async () => {
     fake.majority = false;
     await start();
