@@ -19,7 +19,7 @@ import { readTextFile } from '../base/text.js';
 import { originPatternProblem } from '../control/apiserver/http/cross-origin.js';
 import { DEFAULT_DATA_DIR } from './config-values.js';
 import { nodeSettings } from './config-node.js';
-import { yaml } from '../base/yaml.js';
+import { parseYaml } from '../base/yaml.js';
 
 const integer = z.coerce.number({ error: 'must be a number' }).int('must be a whole number');
 const port = integer.min(0, 'must be a port from 0 to 65535').max(65_535, 'must be a port from 0 to 65535');
@@ -502,7 +502,7 @@ function readConfigFile(file: string | undefined): Record<string, unknown> {
   if (file === undefined) return {};
   let content: unknown;
   try {
-    content = yaml().parse(readTextFile(file));
+    content = parseYaml(readTextFile(file));
   } catch (error) {
     throw new ConfigError(`cannot read the configuration ${file}: ${(error as Error).message.split('\n')[0]}`, {
       cause: error,

@@ -102,9 +102,21 @@ export function credentialsFor(flags: ConnectionFlags, context: CliContext): Cre
   return exec ? { ...cluster, ...runExecPlugin(exec, cluster, context) } : cluster;
 }
 
+/** What each run of a command has warned of. It may connect several times. */
+const warned = new WeakMap<CliContext, Set<string>>();
+
+function warnOnce(context: CliContext): (text: string) => void {
+  const seen = warned.get(context) ?? new Set();
+  warned.set(context, seen);
+  return (text) => {
+    if (!seen.has(text)) context.stderr.write(`Warning: ${text}\n`);
+    seen.add(text);
+  };
+}
+
 /**
- * A client for the cluster that the flags mean. Warnings of the server go to the error output unless the overrides say
- * otherwise.
+ * A client for the cluster that the flags mean. Warnings of the server go to the error output, each once as in
+ * kubectl, unless the overrides say otherwise.
  */
 export async function connect(
   flags: ConnectionFlags,
@@ -117,7 +129,7 @@ export async function connect(
     ...credentials,
     server,
     userAgent: `skein/${await packageVersion()}`,
-    onWarning: (text: string) => void context.stderr.write(`Warning: ${text}\n`),
+    onWarning: warnOnce(context),
     ...overrides,
   };
   try {

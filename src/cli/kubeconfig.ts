@@ -7,7 +7,7 @@ import { readTextFile } from '../base/text.js';
 import type { ExecPlugin } from './exec-plugin.js';
 import { CliError, systemText } from './failure.js';
 import { isRecord } from '../base/is-record.js';
-import { yaml } from '../base/yaml.js';
+import { parseYaml } from '../base/yaml.js';
 
 /** What a client needs to connect to a cluster as a user. PEM texts are decoded, and files are read. */
 export interface Credentials {
@@ -60,7 +60,7 @@ export function readKubeconfig(files: readonly string[]): Kubeconfig {
 function readFile(file: string): Fields {
   let content: unknown;
   try {
-    content = yaml().parse(readTextFile(file));
+    content = parseYaml(readTextFile(file));
   } catch (cause) {
     throw new CliError(`error loading config file "${file}": ${systemText(cause)}`, 1, { cause });
   }

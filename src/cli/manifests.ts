@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { parseJsonBody, parseYamlBody, type ParsedBody } from '../api/body.js';
 import type { KubeObject } from '../api/object.js';
+import { isMisindented, pasteMistakeIn } from '../base/pasted-yaml.js';
 import { decodeText, readTextFile, TextEncodingError } from '../base/text.js';
 import { CliError, systemText } from './failure.js';
 
@@ -72,9 +73,15 @@ function readText(file: string, read: (file: string) => string): string {
 
 /** The objects of one text. `source` is for messages. */
 export function parseManifests(text: string, source: string): Manifest[] {
-  return documentsOf(text)
-    .flatMap((document) => expanded(parseDocument(document, source), source))
-    .map((object) => ({ source, object }));
+  try {
+    return documentsOf(text)
+      .flatMap((document) => expanded(parseDocument(document, source), source))
+      .map((object) => ({ source, object }));
+  } catch (cause) {
+    const mistake = pasteMistakeIn(text);
+    if (mistake === undefined || !(cause instanceof CliError)) throw cause;
+    throw new CliError(`${source}: ${mistake} (${cause.message})`, 1, { cause });
+  }
 }
 
 /** Documents are parted by lines that begin with `---`, as kubectl does it. */
@@ -113,6 +120,12 @@ function expanded(value: unknown, source: string): KubeObject[] {
     throw new CliError(`error parsing ${source}: a manifest must be a mapping with apiVersion, kind and metadata`);
   }
   const { apiVersion, kind, items, metadata } = value as KubeObject & { items?: unknown };
+  if (kind === undefined && apiVersion === undefined && 'services' in value) {
+    const command = source === 'STDIN' ? 'skein up' : `skein up -f ${source}`;
+    throw new CliError(`${source} is a Compose file, not a Kubernetes manifest: deploy it with \`${command}\``);
+  }
+  if (!metadata && Object.keys(value).some(isMisindented))
+    throw new CliError(`error parsing ${source}: the object has no metadata`);
   const what = metadata?.name === undefined ? '' : ` in the document named "${metadata.name}"`;
   if (typeof kind !== 'string' || kind === '')
     throw new CliError(`unable to decode "${source}": Object 'Kind' is missing${what}`);

@@ -1,6 +1,7 @@
 /** The service's settings as people save them, to be changed with their comments and order kept. */
 import { existsSync } from 'node:fs';
 import { isMap, parseDocument, type Document } from 'yaml';
+import { yamlFailure } from '../base/pasted-yaml.js';
 import { readTextFile } from '../base/text.js';
 import { CONFIG } from '../installation/layout.js';
 import { CliError, systemText } from './failure.js';
@@ -17,7 +18,7 @@ export function readSettings(file = CONFIG): Document {
   }
   const document = parseDocument(text);
   const [error] = document.errors;
-  if (error) throw refuse(error.message.split('\n')[0] ?? '', error);
+  if (error) throw refuse(yamlFailure(text, error.message), error);
   if (document.contents !== null && !isMap(document.contents)) throw refuse('it must hold a mapping of settings');
   return document;
 }

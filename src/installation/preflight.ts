@@ -114,7 +114,10 @@ const listenBriefly = (port: number, host: string) =>
 
 async function checkDocker(dockerHost: string): Promise<void> {
   const problem = await pingDocker(dockerHost);
-  if (problem !== undefined) throw new PreflightError(`no Docker Engine answers at ${dockerHost}: ${problem}`);
+  if (problem !== undefined) {
+    const instead = 'To try skein without containers, use --runtime process';
+    throw new PreflightError(`no Docker Engine answers at ${dockerHost}: ${problem}. ${instead}`);
+  }
   if (await isDockerSnap(dockerHost)) {
     throw new PreflightError(`${DOCKER_SNAP_PROBLEM}: replace it (snap remove docker && apt install docker.io)`);
   }

@@ -2,6 +2,7 @@
 import { diffLines } from 'diff';
 import { parseAllDocuments, stringify } from 'yaml';
 import type { KubeObject } from '../api/object.js';
+import { yamlFailure } from '../base/pasted-yaml.js';
 import { LAST_APPLIED } from './model/annotations.js';
 
 export interface DiffLine {
@@ -48,13 +49,13 @@ export function shortened(lines: readonly DiffLine[], around = 3): (DiffLine | u
 export function objectsOf(text: string): KubeObject[] {
   return parseAllDocuments(text, { version: '1.1', uniqueKeys: true }).flatMap((document) => {
     const [error] = document.errors;
-    if (error) throw new Error(error.message.split('\n')[0]);
+    if (error) throw new Error(yamlFailure(text, error.message));
     const value = document.toJS() as unknown;
     if (value === null || value === undefined) return [];
     const { apiVersion, kind, metadata, items } = value as Partial<KubeObject> & { items?: KubeObject[] };
     if (kind === 'List' && Array.isArray(items)) return items;
     if (typeof apiVersion !== 'string' || typeof kind !== 'string' || typeof metadata?.name !== 'string')
-      throw new Error('each object needs apiVersion, kind and metadata.name');
+      throw new Error(yamlFailure(text, 'each object needs apiVersion, kind and metadata.name'));
     return [value as KubeObject];
   });
 }

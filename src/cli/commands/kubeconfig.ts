@@ -1,8 +1,9 @@
 /** `skein kubeconfig`: prints what kubectl needs, made by the agent on this machine. */
-import { chmodSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { chmodSync, existsSync, lchownSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { parseDocument, visit } from 'yaml';
+import { makeDirectories } from '../../base/directories.js';
 import { readTextFile } from '../../base/text.js';
 import { ADMIN_KUBECONFIG, dataDirOf, DEFAULT_DATA_DIR, forbiddenText } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -23,7 +24,7 @@ export function configure(command: Command, context: CliContext): void {
       `Data directory of the agent on this machine (default: ${DEFAULT_DATA_DIR}; SKEIN_DATA_DIR)`,
     )
     .option('-o, --output <file>', 'Write it to this file, readable by its owner only')
-    .action((flags: Flags) => {
+    .action(async (flags: Flags) => {
       const file = join(dataDirOf(flags, context), ADMIN_KUBECONFIG);
       let text: string;
       try {
@@ -35,16 +36,26 @@ export function configure(command: Command, context: CliContext): void {
       }
       const kubeconfig = flags.server === undefined ? text : withServer(text, flags.server);
       if (flags.output === undefined) context.stdout.write(kubeconfig);
-      else writePrivate(flags.output, kubeconfig);
+      else await writePrivate(flags.output, kubeconfig, context);
     });
 }
 
-/** Anyone who can read the kubeconfig is the cluster's administrator. */
-function writePrivate(file: string, text: string): void {
+/**
+ * Anyone who can read the kubeconfig is the cluster's administrator. What sudo creates in a directory of the user who
+ * ran it belongs to that user, whose kubectl could not read it otherwise.
+ */
+async function writePrivate(file: string, text: string, { env }: CliContext): Promise<void> {
   try {
+    const created: string[] = [];
+    let existing = resolve(file);
+    for (; !existsSync(existing); existing = dirname(existing)) created.push(existing);
+    await makeDirectories(dirname(file), 0o700);
     writeFileSync(file, text, { mode: 0o600 });
     // An existing file would otherwise keep its mode.
     chmodSync(file, 0o600);
+    const { uid, gid } = statSync(existing);
+    if (process.geteuid?.() === 0 && env['SUDO_UID'] === String(uid))
+      for (const path of created) lchownSync(path, uid, gid);
   } catch (cause) {
     throw new CliError(`cannot write the kubeconfig: ${systemText(cause)}`, 1, { cause });
   }

@@ -1,6 +1,7 @@
 /** `skein logs`: of a pod, of one pod of what owns pods, or (by labels) of all pods that match, dead ones too. */
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
+import { isNotFound } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -11,6 +12,7 @@ import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { printMerged } from '../merged-logs.js';
+import { printable } from '../printers/printable.js';
 import { ServedResources } from '../resources.js';
 import { parseTargets, resolveTargets } from '../targets.js';
 
@@ -134,7 +136,7 @@ async function logsByLabels(
 }
 
 export async function podOf(client: HttpClient, namespace: string, target: string, context: CliContext): Promise<Pod> {
-  if (!target.includes('/')) return client.get<Pod>(PODS, namespace, target);
+  if (!target.includes('/')) return podNamed(client, namespace, target, context);
   const served = await ServedResources.discover(client.connection);
   const [found] = resolveTargets(parseTargets([target]), served);
   const [name = ''] = found?.names ?? [];
@@ -149,6 +151,18 @@ export async function podOf(client: HttpClient, namespace: string, target: strin
   if (!pod) throw new CliError(`no pods found for ${found.resource.resource}/${name} (${labelSelector})`);
   if (items.length > 1) context.stderr.write(`Found ${items.length} pods, using pod/${pod.metadata.name ?? ''}\n`);
   return pod;
+}
+
+/** In a Compose project, an unknown name is more likely a mistyped service. */
+async function podNamed(client: HttpClient, namespace: string, name: string, context: CliContext): Promise<Pod> {
+  try {
+    return await client.get<Pod>(PODS, namespace, name);
+  } catch (cause) {
+    const services = isNotFound(cause) ? (await import('../compose/operations/deployed.js')).servicesHere(context) : [];
+    if (services.length === 0) throw cause;
+    const text = `pod or service "${name}" not found; the services are: ${services.join(', ')}`;
+    throw new CliError(printable(text), 1, { cause });
+  }
 }
 
 /** Running pods first, then by name. */

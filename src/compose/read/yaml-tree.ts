@@ -13,6 +13,7 @@ import {
   type YAMLMap,
 } from 'yaml';
 import { exceededYamlLimit } from '../../api/yaml-limits.js';
+import { isMisindented, yamlFailure } from '../../base/pasted-yaml.js';
 import { errorAt, quote, type Place } from '../problems.js';
 import { MAX_DEPTH, type Budget } from './budget.js';
 import { entriesOf, isEntries, isItems, type Entries, type Scalar, type Tree } from './tree.js';
@@ -121,7 +122,9 @@ export function readYaml(text: string, file: string, budget: Budget): Tree[] {
   } as const;
   return parseAllDocuments(text, options)
     .map(({ errors: [error], contents }) => {
-      if (error) throw errorAt(placeAt(error.pos[0]), error.message);
+      if (error) throw errorAt(placeAt(error.pos[0]), yamlFailure(text, error.message));
+      if (isMap(contents) && contents.items.some(({ key }) => isScalar(key) && isMisindented(key.source)))
+        throw errorAt(whole, yamlFailure(text, 'a top-level key begins with a space'));
       return new Converter(placeAt, budget).convert(contents, whole, 0);
     })
     .filter(({ value }) => value !== null);

@@ -4,7 +4,8 @@
  * refused.
  */
 import { isIPv4 } from 'node:net';
-import { parse as parseYaml, parseAllDocuments } from 'yaml';
+import { parseAllDocuments } from 'yaml';
+import { parseYaml } from '../../base/yaml.js';
 import * as z from 'zod';
 import { parseCidr } from '../../base/ipv4.js';
 

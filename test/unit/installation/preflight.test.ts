@@ -53,7 +53,7 @@ describe('what an agent looks at before it starts', () => {
     const dockerHost = `unix://${join(dir, 'none.sock')}`;
     await assert.rejects(
       check({ dockerHost }),
-      /no Docker Engine answers at .*none\.sock: there is no such socket; install it/,
+      /no Docker Engine answers at .*none\.sock: there is no such socket; install it.*--runtime process$/,
     );
     await check({ dockerHost, runtime: 'process' });
   });

@@ -10,7 +10,7 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import type { HttpClient } from '../../../client/http-client.js';
 import { NoProjectError } from '../../../compose/problems.js';
 import type { Project } from '../../../compose/read/project.js';
-import { child } from '../../../compose/read/tree.js';
+import { child, isEntries } from '../../../compose/read/tree.js';
 import { objectName, ONE_OFF_LABEL } from '../../../compose/translate/names.js';
 import { connect } from '../../connection.js';
 import type { CliContext } from '../../context.js';
@@ -86,6 +86,14 @@ function projectHere(context: CliContext): Project | CliError | undefined {
     if (!(error instanceof CliError)) throw error;
     return error.cause instanceof NoProjectError ? undefined : error;
   }
+}
+
+/** The services of the project in the working directory; none if it cannot be read. */
+export function servicesHere(context: CliContext): string[] {
+  const project = projectHere(context);
+  if (!project || project instanceof CliError) return [];
+  const enabled = child(project.model, 'services')?.value ?? null;
+  return [...(isEntries(enabled) ? enabled.keys() : []), ...project.disabled.keys()].sort();
 }
 
 async function isPod(name: string, flags: ProjectFlags, context: CliContext): Promise<boolean> {

@@ -2,7 +2,7 @@
  * The audit policy (`audit.k8s.io/v1 Policy`): how much of which request is recorded. The first rule that matches
  * decides; what no rule matches is not recorded. (https://kubernetes.io/docs/tasks/debug/debug-cluster/audit/)
  */
-import { parse as parseYaml } from 'yaml';
+import { parseYaml } from '../../../base/yaml.js';
 import * as z from 'zod';
 import { readTextFile } from '../../../base/text.js';
 import type { AuthorizationAttributes } from '../../../security/authz/authorizer.js';
