@@ -50,6 +50,10 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
     '`get` on `pods/log` in that namespace',
   ],
   'POST sessions': ['a 12-hour token for the user of the client certificate', 'any user with a certificate'],
+  'GET problems': [
+    'what is wrong, with cause and remedy; `?namespace=` leaves out the other namespaces',
+    'any user, for the objects that they may list',
+  ],
   'GET status': ['peers, roles and warnings'],
   'GET network': ["each node's paths to the others; `?test=true` also tries their kubelets and pods"],
   'GET via/*': [

@@ -1,5 +1,6 @@
 /** The table of skein's own routes on the API port. Each declares its authorization, body limit and deadline. */
 import type { Readable } from 'node:stream';
+import { PROBLEMS_PATH, type Problem } from '../api/problems/problem.js';
 import { CONFLICTS_PATH } from '../api/conflicts.js';
 import { rfc3339 } from '../base/clock.js';
 import { badRequest, notFoundPath } from '../api/errors.js';
@@ -20,6 +21,7 @@ import { loginRoutes, type LoginDeps } from './login-routes.js';
 import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from './logs-endpoint.js';
 import { namespaceStart } from './namespace-start.js';
 import type { PeerForwarder } from './peer-forwarding.js';
+import { answerProblems } from './problems-endpoint.js';
 import { MAX_ARCHIVE_BYTES, type Upgrades } from './upgrades.js';
 
 const [KIB, GIB] = [2 ** 10, 2 ** 30];
@@ -46,6 +48,7 @@ export interface AdminDeps {
   /** `localAddress`: at which of this machine's addresses the request arrived. */
   join(body: Uint8Array, witness: boolean, localAddress: string | undefined): Promise<JoinAnswer>;
   status(): unknown;
+  problems(): readonly Problem[];
   /** Every node's paths; with `test`, after each has tried them. */
   network(test: boolean): Promise<NetworkReport>;
   readonly forwarder: Pick<PeerForwarder, 'forward'>;
@@ -151,6 +154,14 @@ function userRoutes(deps: AdminDeps): Route[] {
       body: 'none',
       deadlineMs: MINUTE,
       serve: json(async (call) => answerHistory(deps.history, call.url, await startFor(call, historyTarget(call.url)))),
+    },
+    {
+      methods: ['GET'],
+      path: PROBLEMS_PATH,
+      access: () => WHO_AM_I,
+      body: 'none',
+      deadlineMs: MINUTE,
+      serve: json((call) => answerProblems(deps.problems(), call)),
     },
     { methods: ['GET'], path: CONFLICTS_PATH, access: 'path', body: 'none', deadlineMs: MINUTE, serve: conflicts },
     {

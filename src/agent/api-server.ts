@@ -70,6 +70,7 @@ function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importI
       kubernetes: release.state,
       ...features.status(),
     }),
+    problems: features.problems,
     history: { registry, past: (key) => replica.past(key), fresh },
     logs: { clock, nodes, open: (node, path, signal) => api.nodes.open(node, path, signal) },
     conflicts: { registry, conflicts: () => replica.conflicts, fresh },

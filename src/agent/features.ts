@@ -1,4 +1,5 @@
 /** The optional features of a full peer (ADR 54). Those that run on every node are listed in `node.ts`. */
+import { problemLister } from '../cluster/problems.js';
 import { createAlerts } from '../alerts/feature.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createBackups } from '../backups/feature.js';
@@ -55,10 +56,12 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const rebalancing = createRebalancing({ ...base, client, replica, newCluster: peer.newCluster });
   const shutdown = createShutdown(base, { mesh, replica });
   const reboots = createReboots({ ...base, replica, calls: servers.calls });
-  const alerts = createAlerts({ ...base, replica, fresh: () => reads.fresh(undefined), nodeName, clusterId });
+  const problems = problemLister(base.clock, replica);
+  const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
 
   return {
     ...combineFeatures([rotation, workers, registry, backups, federation, shutdown, reboots, alerts, rebalancing]),
+    problems,
     /** What a join depends on. */
     joins: { rotation, workers: { exist: () => directory.size > 0, refusal: () => workers.refusal() } },
     /** What this peer's node depends on. */

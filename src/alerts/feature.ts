@@ -1,4 +1,5 @@
 /** Alerts on a full peer (ADR 64). Their code is loaded, and their timer runs, only while there is a receiver. */
+import type { Problem } from '../api/problems/problem.js';
 import { ALERTS_NAMESPACE, isReceiverSecret, type AlertsStatus } from '../api/alerts/objects.js';
 import type { Secret } from '../api/types/core-v1.js';
 import type { Cancel } from '../base/clock.js';
@@ -15,6 +16,7 @@ import { alertWarnings, receiverSecrets, type AlertStore } from './stored.js';
 
 export interface AlertsDeps extends Pick<ComponentBase, 'clock' | 'log'> {
   readonly replica: AlertStore;
+  readonly problems: () => readonly Problem[];
   /** Resolves when the store has all writes that were acknowledged before. */
   readonly fresh: () => Promise<unknown>;
   readonly nodeName: string;

@@ -4,13 +4,13 @@
  * It reads only this peer's store and keeps its ledger in memory, so it sends even while no write succeeds. A message
  * is recorded after the receiver has accepted it: a sender that dies in between causes a duplicate, never a gap.
  */
-import { ALERTS_NAMESPACE, RECORD_PREFIX } from '../api/alerts/objects.js';
-import { CONFIGMAPS, NODES } from '../api/resource.js';
+import { ALERTS_ANNOTATION, ALERTS_NAMESPACE, RECORD_PREFIX } from '../api/alerts/objects.js';
+import { CONFIGMAPS, NAMESPACES, NODES } from '../api/resource.js';
 import type { ConfigMap, Node } from '../api/types/core-v1.js';
-import type { Cancel } from '../base/clock.js';
+import { isTakenBack, type Cancel } from '../base/clock.js';
 import { errorText } from '../base/log.js';
 import type { Client } from '../client/client.js';
-import { majorityState } from '../cluster/majority-state.js';
+import { worldOf } from '../cluster/problems.js';
 import { Courier } from './delivery/courier.js';
 import { messageOf } from './delivery/message.js';
 import { networkTransport } from './delivery/transport.js';
@@ -20,15 +20,13 @@ import { dueBatches } from './ledger/due.js';
 import { EMPTY_LEDGER, markTold, mergeLedgers } from './ledger/ledger.js';
 import { ledgerIn, recordOf, unread, versionOf, type Versions } from './ledger/record.js';
 import { configuredIn, type Configured } from './receivers.js';
-import { allRules } from './rules/all.js';
-import { placementsOf, type Placements } from './rules/placements.js';
-import type { World } from './rules/problem.js';
-import { receiverSecrets, recordBy, type AlertStore } from './stored.js';
+import { placementsOf, type Placements } from '../api/problems/placements.js';
+import type { Problem, World } from '../api/problems/problem.js';
+import { receiverSecrets, recordBy } from './stored.js';
 
 export const CHECK_MS = 10_000;
 
 export class Sender {
-  private readonly rules = allRules();
   private readonly couriers = new Map<string, { readonly version: string; readonly courier: Courier }>();
   private configured: readonly Configured[] = [];
   private ledger = EMPTY_LEDGER;
@@ -113,7 +111,7 @@ export class Sender {
     ({ ledger: this.ledger, details: this.details } = advance(this.ledger, {
       nowMs: world.nowMs,
       nodes: world.list<Node>(NODES),
-      problems: this.rules(world, placements, ofMessages[0]?.addedMs ?? world.nowMs),
+      problems: worthSending(this.deps.problems(), world, ofMessages[0]?.addedMs ?? world.nowMs),
       placements: this.placements ? [this.placements, placements] : [placements],
       missing: world.missing.map(({ name }) => name),
       receivers: ofMessages.map(({ id }) => id),
@@ -161,14 +159,16 @@ export class Sender {
   }
 }
 
-function worldOf(store: AlertStore, nowMs: number): World {
-  const { view, registry } = store;
-  const peers = registry?.peers ?? [];
-  const present = new Set(peers.filter(({ id }) => view?.members.includes(id) ?? true).map(({ name }) => name));
-  return {
-    nowMs,
-    list: (({ group, resource }, namespace) => store.list(group, resource, namespace)) as World['list'],
-    missing: peers.filter(({ name }) => name !== '' && !present.has(name)),
-    majority: view && majorityState(registry, view.voters),
-  };
+/** @param fromMs When the oldest receiver was added. Notices from before that are not sent. */
+function worthSending(problems: readonly Problem[], { list, nowMs }: World, fromMs: number): Problem[] {
+  const oldestMs = isTakenBack(fromMs, nowMs) ? 0 : fromMs;
+  const muted = new Set(
+    list(NAMESPACES).flatMap(({ metadata }) =>
+      metadata.annotations?.[ALERTS_ANNOTATION] === 'off' ? [metadata.name] : [],
+    ),
+  );
+  return problems.filter(
+    ({ about, isSilent, isNotice, sinceMs = nowMs }) =>
+      !isSilent && !muted.has(about.namespace) && !(isNotice && sinceMs < oldestMs),
+  );
 }

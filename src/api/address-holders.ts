@@ -10,3 +10,7 @@ export const readHolders = (map: ConfigMap | undefined): ReadonlyMap<string, str
 /** Keys of a ConfigMap have no colons. */
 export const writeHolders = (holders: ReadonlyMap<string, string>): Record<string, string> =>
   Object.fromEntries([...holders].map(([ip, node]) => [ip.replaceAll(':', '_'), node]));
+
+/** The ConfigMap that defines the address pools. */
+export const POOLS_NAMESPACE = 'kube-system';
+export const POOLS_NAME = 'skein-address-pools';

@@ -60,7 +60,7 @@ export function Frame({
             <a key={path} href={`#/${path}`} aria-current={here === path ? 'page' : undefined}>
               {title}
               {path === '' && found.length > 0 ? (
-                <Badge count={found.length} bad={found.some(({ tone }) => tone === 'bad')} />
+                <Badge count={found.length} bad={found.some(({ severity }) => severity === 'critical')} />
               ) : undefined}
             </a>
           ))}

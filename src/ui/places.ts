@@ -1,5 +1,5 @@
 /** Where the page shows what. */
-import type { Subject } from '../api/troubles/trouble.js';
+import type { Subject } from '../api/problems/problem.js';
 import { hrefTo } from './router.js';
 
 const WORKLOADS = ['Deployment', 'StatefulSet', 'DaemonSet', 'Job', 'CronJob'];

@@ -1,5 +1,6 @@
 /** The alerts of whole simulated agents, with a receiver that every side of a partition can reach. */
 import assert from 'node:assert/strict';
+import { problemLister } from '../../src/cluster/problems.js';
 import { requestOf } from '../../src/alerts/delivery/formats.js';
 import type { Transport } from '../../src/alerts/delivery/transport.js';
 import { createAlerts } from '../../src/alerts/feature.js';
@@ -54,7 +55,14 @@ describe('alerts of whole agents', function () {
       peers,
       feature: (parts) =>
         createAlerts(
-          { ...parts, nodeName: parts.id, fresh: () => Promise.resolve(), clusterId: 'simulated', transport },
+          {
+            ...parts,
+            problems: problemLister(parts.clock, parts.replica),
+            nodeName: parts.id,
+            fresh: () => Promise.resolve(),
+            clusterId: 'simulated',
+            transport,
+          },
           load,
         ),
     });

@@ -8,7 +8,7 @@ import { withTimeout, type Clock } from '../../base/clock.js';
 import { groupBy } from '../../base/group-by.js';
 import type { Logger } from '../../base/log.js';
 import type { Batch } from '../ledger/due.js';
-import { isClusterGroup, MINUTE_MS } from '../rules/problem.js';
+import { isClusterGroup, MINUTE_MS } from '../../api/problems/problem.js';
 import { DeliveryError, deliveryError } from './failure.js';
 import type { Message } from './message.js';
 import type { Transport } from './transport.js';

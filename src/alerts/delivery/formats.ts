@@ -17,14 +17,14 @@ export function subjectOf({ items }: Message, { cluster }: Pick<Receiver, 'clust
 }
 
 function linesOf(item: Item): string[] {
-  const { title, sinceMs, endedMs, why, wayOut, said, effects } = item;
+  const { title, sinceMs, endedMs, cause, remedy, message, effects } = item;
   const time = endedMs === undefined ? `since ${rfc3339(sinceMs)}` : `${rfc3339(sinceMs)} to ${rfc3339(endedMs)}`;
   return [
     `${labelOf(item)}: ${title} (${item.isNotice ? rfc3339(sinceMs) : time})`,
-    ...(why ? [`Cause: ${why}`] : []),
-    ...(wayOut ? [`Fix: ${wayOut}`] : []),
+    ...(cause ? [`Cause: ${cause}`] : []),
+    ...(remedy ? [`Fix: ${remedy}`] : []),
     ...effects.map((effect) => `- ${effect}`),
-    ...(said && said !== why ? [`Reported: ${said}`] : []),
+    ...(message && message !== cause ? [`Reported: ${message}`] : []),
   ];
 }
 
@@ -60,15 +60,15 @@ function alertmanager(message: Message, { name, cluster }: Receiver) {
   const { group, clusterId, nodeName } = message;
   const groupLabels = { cluster, cluster_id: clusterId, group };
   const alerts = message.items.map((item) => {
-    const { key, rule, about, severity, title, why, wayOut, said, effects, sinceMs, endedMs } = item;
+    const { key, rule, about, severity, title, cause, remedy, effects, sinceMs, endedMs } = item;
     return {
       status: item.status,
       labels: defined({ alertname: rule, severity, ...about, ...groupLabels, notice: item.isNotice ? 'true' : '' }),
       annotations: defined({
         summary: title,
-        description: why,
-        fix: wayOut,
-        message: said,
+        description: cause,
+        fix: remedy,
+        message: item.message,
         effects: effects.join('\n'),
         sender: nodeName,
       }),

@@ -1,12 +1,12 @@
 /** A message, independent of the receiver's format. Its texts are single lines of bounded length. Pure. */
 import type { Batch } from '../ledger/due.js';
 import type { Alert } from '../ledger/ledger.js';
-import { CLUSTER, type Problem } from '../rules/problem.js';
+import { CLUSTER, type Problem } from '../../api/problems/problem.js';
 
 export interface Item
   extends
     Pick<Alert, 'key' | 'rule' | 'about' | 'title' | 'severity' | 'sinceMs' | 'isNotice'>,
-    Partial<Pick<Problem, 'why' | 'wayOut' | 'said'>> {
+    Partial<Pick<Problem, 'cause' | 'remedy' | 'message'>> {
   readonly status: 'firing' | 'resolved';
   readonly endedMs?: number | undefined;
   readonly effects: readonly string[];
@@ -30,7 +30,7 @@ export function messageOf(batch: Batch, details: ReadonlyMap<string, Problem>, o
     const common = { key, rule, about, title, severity, sinceMs, isNotice, status, effects: Object.values(effects) };
     if (status === 'resolved') return { ...common, endedMs: goneMs };
     const problem = details.get(key);
-    return problem ? { ...common, why: problem.why, wayOut: problem.wayOut, said: problem.said } : common;
+    return problem ? { ...common, cause: problem.cause, remedy: problem.remedy, message: problem.message } : common;
   };
   const firing = batch.firing.map((alert) => itemOf(alert, 'firing'));
   // A problem that has ended and returned is only firing, and one that has ended twice is resolved once.
@@ -55,7 +55,7 @@ export const testMessage = ({ nodeName, clusterId }: Origin, nowMs: number): Mes
       sinceMs: nowMs,
       isNotice: true,
       status: 'firing',
-      why: 'An administrator ran `skein alerts test`.',
+      cause: 'An administrator ran `skein alerts test`.',
       effects: [],
     },
   ],

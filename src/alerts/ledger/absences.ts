@@ -1,12 +1,12 @@
 /** Follows the nodes that are away, and decides which problems are effects of that. Pure. */
 import { inMaintenance } from '../../api/maintenance.js';
-import { workloadOf } from '../../api/troubles/owner.js';
+import { workloadOf } from '../../api/problems/owner.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { groupBy } from '../../base/group-by.js';
-import { MAJORITY_LOST, NODE_DOWN } from '../rules/machines.js';
-import type { Placements } from '../rules/placements.js';
-import { AFTER_MS, MINUTE_MS, nameOf, type Problem } from '../rules/problem.js';
-import { counted, oneLine, someOf } from '../text.js';
+import { MAJORITY_LOST, NODE_DOWN } from '../../api/problems/machines.js';
+import type { Placements } from '../../api/problems/placements.js';
+import { AFTER_MS, MINUTE_MS, nameOf, type Problem } from '../../api/problems/problem.js';
+import { counted, oneLine, someOf } from '../../api/problems/text.js';
 import { elapsedMs, type Absence } from './ledger.js';
 
 /** After a node has returned, its pods and volumes get this long to recover. Warnings get their own longer time. */

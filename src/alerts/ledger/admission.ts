@@ -1,7 +1,7 @@
 /** Bounds the problems that are followed, so that no namespace crowds out another or the cluster. Pure. */
 import { createHash } from 'node:crypto';
 import { groupBy } from '../../base/group-by.js';
-import { CLUSTER, isClusterGroup, problem, type Problem } from '../rules/problem.js';
+import { CLUSTER, isClusterGroup, problem, type Problem } from '../../api/problems/problem.js';
 
 export const MAX_IN_CLUSTER_GROUP = 100;
 export const MAX_IN_NAMESPACE_GROUP = 20;
@@ -58,20 +58,16 @@ function overflow(group: string, rest: readonly Problem[]): Problem {
   const examples = [...new Map(rest.map(({ rule, title }) => [rule, title])).values()];
   const keys = rest.map(({ key }) => key).sort();
   const edition = createHash('sha256').update(keys.join('\n')).digest('hex').slice(0, 16);
-  return problem(
+  return problem({
     group,
-    OVERFLOW,
-    namespace ? { kind: 'Namespace', namespace: '', name: namespace } : CLUSTER,
-    {
-      what: `has ${rest.length} more problems`,
-      why: `They are too many to list. Among them: ${examples.join('; ')}.`,
-      wayOut: 'The dashboard (`skein ui`) and the Events show them.',
-      tone: rest.some(({ severity }) => severity === 'critical') ? 'bad' : 'busy',
-    },
-    {
-      key: `${OVERFLOW}/${group}`,
-      edition,
-      afterMs: rest.reduce((least, { afterMs }) => Math.min(least, afterMs), Infinity),
-    },
-  );
+    rule: OVERFLOW,
+    about: namespace ? { kind: 'Namespace', namespace: '', name: namespace } : CLUSTER,
+    summary: `has ${rest.length} more problems`,
+    cause: `They are too many to list. Among them: ${examples.join('; ')}.`,
+    remedy: '`skein status` and the dashboard show them.',
+    severity: rest.some(({ severity }) => severity === 'critical') ? 'critical' : 'warning',
+    key: `${OVERFLOW}/${group}`,
+    edition,
+    afterMs: rest.reduce((least, { afterMs }) => Math.min(least, afterMs), Infinity),
+  });
 }

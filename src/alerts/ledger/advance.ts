@@ -1,8 +1,8 @@
 /** Advances the ledger by one check: which problems begin to fire, which end, and which are effects of others. Pure. */
 import { groupBy } from '../../base/group-by.js';
-import { nodeDownKey } from '../rules/machines.js';
-import { isClusterGroup, MINUTE_MS, type Problem } from '../rules/problem.js';
-import { oneLine } from '../text.js';
+import { nodeDownKey } from '../../api/problems/machines.js';
+import { isClusterGroup, MINUTE_MS, type Problem } from '../../api/problems/problem.js';
+import { oneLine } from '../../api/problems/text.js';
 import { Causes, followAbsences, type Whereabouts } from './absences.js';
 import { admit } from './admission.js';
 import { LONG_PAUSE_MS } from './due.js';
@@ -162,7 +162,7 @@ function addEffects(open: Map<string, Alert>, absences: readonly Absence[], effe
     // New notices come before the effects that are known, because they are sent only once.
     const lines = new Map([
       ...absence.held.map((line, i) => [`held/${i}`, line] as const),
-      ...notices.map(({ key, title, why }) => [key, oneLine(`${title}: ${why}`, 400)] as const),
+      ...notices.map(({ key, title, cause }) => [key, oneLine(`${title}: ${cause}`, 400)] as const),
       ...Object.entries(machine.effects ?? {}),
       ...found.filter(({ isNotice }) => !isNotice).map(({ key, title }) => [key, title] as const),
     ]);

@@ -1,6 +1,6 @@
 /** Decides which messages a receiver is owed now. Pure. */
 import { groupBy } from '../../base/group-by.js';
-import { isClusterGroup, MINUTE_MS, type Severity } from '../rules/problem.js';
+import { isClusterGroup, MINUTE_MS, type Severity } from '../../api/problems/problem.js';
 import { elapsedMs, hasFired, type Alert, type Ledger } from './ledger.js';
 
 const REPEAT_MS: Readonly<Record<Severity, number>> = { critical: 4 * 60 * MINUTE_MS, warning: 24 * 60 * MINUTE_MS };

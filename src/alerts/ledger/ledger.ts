@@ -10,7 +10,7 @@
  * There is no queue of messages: what is to be sent follows from comparing an alert's state with its `told`.
  */
 import { isTakenBack } from '../../base/clock.js';
-import type { Problem } from '../rules/problem.js';
+import type { Problem } from '../../api/problems/problem.js';
 
 export interface Told {
   /** `nothing`: the receiver existed while the alert fired, and is owed a message. */

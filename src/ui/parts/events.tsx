@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import type { Event } from '../../api/types/core-v1.js';
 import { useObjects } from '../app.js';
 import { EVENTS } from '../kinds.js';
-import type { Subject } from '../../api/troubles/trouble.js';
+import type { Subject } from '../../api/problems/problem.js';
 import { Failure } from './failure.js';
 import { Age } from './small.js';
 

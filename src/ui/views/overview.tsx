@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useApp, useObjects } from '../app.js';
 import { NODES, PODS } from '../kinds.js';
-import type { Trouble } from '../../api/troubles/trouble.js';
+import type { Problem } from '../../api/problems/problem.js';
 import { LastLogLines } from '../parts/last-log-lines.js';
 import { Age } from '../parts/small.js';
 import { placeOf } from '../places.js';
@@ -24,7 +24,7 @@ export function Now(): JSX.Element {
         <ul class="troubles">
           {found.map((trouble) => (
             <TroubleCard
-              key={`${trouble.about.kind}/${trouble.about.namespace}/${trouble.about.name}/${trouble.what}`}
+              key={`${trouble.about.kind}/${trouble.about.namespace}/${trouble.about.name}/${trouble.summary}`}
               trouble={trouble}
             />
           ))}
@@ -57,10 +57,11 @@ export function TroubleCard({
   trouble,
   bare = false,
 }: {
-  readonly trouble: Trouble;
+  readonly trouble: Problem;
   readonly bare?: boolean;
 }): JSX.Element {
-  const { about, what, why, wayOut, said, sinceMs, tone, pods, spoke } = trouble;
+  const { about, summary: what, cause: why, remedy: wayOut, message: said, sinceMs, pods = [], log: spoke } = trouble;
+  const tone = trouble.severity === 'critical' ? 'bad' : 'busy';
   const href = placeOf(about);
   const [first] = pods;
   const speaker = about.kind === 'Pod' ? about.name : first;
@@ -87,7 +88,7 @@ export function TroubleCard({
       {spoke && speaker ? (
         <LastLogLines
           of={{ namespace: about.namespace, pod: speaker, container: spoke.container }}
-          before={spoke.before}
+          before={spoke.previous}
         />
       ) : undefined}
       {first !== undefined && !bare ? (

@@ -4,10 +4,10 @@ import type { Container, ContainerStatus, Pod } from '../../api/types/core-v1.js
 import { useApp, useObjects } from '../app.js';
 import { EVENTS, PODS } from '../kinds.js';
 import { pathOf } from '../model/kinds.js';
-import { workloadOf } from '../../api/troubles/owner.js';
+import { workloadOf } from '../../api/problems/owner.js';
 import { podState, type Tone } from '../model/pod-state.js';
-import { podTrouble } from '../../api/troubles/pod-trouble.js';
-import { byUid } from '../../api/troubles/troubles.js';
+import { podProblem } from '../../api/problems/pods.js';
+import { byUid } from '../../api/problems/events.js';
 import type { LogSource } from '../net/log-merge.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
@@ -36,7 +36,7 @@ export function PodPage({ namespace, name }: { readonly namespace: string; reado
       </Detail>
     );
   const about = { kind: 'Pod', namespace, name };
-  const trouble = podTrouble(pod, byUid(warnings.all.value).get(pod.metadata.uid ?? '') ?? [], app.nowMs.value);
+  const trouble = podProblem(pod, byUid(warnings.all.value).get(pod.metadata.uid ?? '') ?? [], app.nowMs.value);
   const remove = async () => {
     const owner = workloadOf(pod);
     const text =

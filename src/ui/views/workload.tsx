@@ -3,9 +3,9 @@ import { useMemo, useState } from 'preact/hooks';
 import { useApp, useObjects } from '../app.js';
 import { CRON_JOBS, EVENTS, JOBS, PODS, REPLICA_SETS, REVISIONS } from '../kinds.js';
 import { pathOf, type KindOf } from '../model/kinds.js';
-import { workloadOf } from '../../api/troubles/owner.js';
+import { workloadOf } from '../../api/problems/owner.js';
 import { versionsOfDeployment, versionsOfSet, type Version } from '../model/rollout.js';
-import { troubles } from '../../api/troubles/troubles.js';
+import { objectProblems } from '../../api/problems/objects.js';
 import { imagesOf, workloadState, type WorkloadObject } from '../model/workload-state.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Diff } from '../parts/diff.js';
@@ -40,8 +40,8 @@ export function WorkloadPage({ kind, namespace, name }: Named): JSX.Element {
         <Missing what={`${kind} ${name} in ${namespace}`} complete={complete} />
       </Detail>
     );
-  const seen = { pods, nodes: [], deployments: [], jobs: [], services: [], claims: [], warnings };
-  const found = troubles(
+  const seen = { pods, deployments: [], jobs: [], services: [], warnings };
+  const found = objectProblems(
     {
       ...seen,
       ...(object.kind === 'Deployment' ? { deployments: [object] } : {}),
@@ -55,7 +55,7 @@ export function WorkloadPage({ kind, namespace, name }: Named): JSX.Element {
       {found.length > 0 ? (
         <ul class="troubles">
           {found.map((trouble) => (
-            <TroubleCard key={trouble.what} trouble={trouble} bare />
+            <TroubleCard key={trouble.summary} trouble={trouble} bare />
           ))}
         </ul>
       ) : undefined}

@@ -1,4 +1,5 @@
 /** The real sender on objects that a test sets, with a manual clock and receivers that record what they get. */
+import { problemLister } from '../../../src/cluster/problems.js';
 import { requestOf } from '../../../src/alerts/delivery/formats.js';
 import type { Transport } from '../../../src/alerts/delivery/transport.js';
 import { Sender } from '../../../src/alerts/sender.js';
@@ -76,6 +77,7 @@ export class Stage {
       clock: this.clock,
       log: silentLogger,
       replica: this.store,
+      problems: problemLister(this.clock, this.store),
       client: { create: write, update: write, delete: remove } as unknown as Client,
       fresh: () => Promise.resolve(),
       nodeName,

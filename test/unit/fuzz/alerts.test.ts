@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { requestOf } from '../../../src/alerts/delivery/formats.js';
 import type { Message } from '../../../src/alerts/delivery/message.js';
 import { mailOf } from '../../../src/alerts/delivery/smtp.js';
-import { problem } from '../../../src/alerts/rules/problem.js';
+import { problem } from '../../../src/api/problems/problem.js';
 import { InvalidReceiver, parseReceiver, RECEIVER_TYPES } from '../../../src/api/alerts/receiver.js';
 import type { Notification } from '../../support/alert-servers.js';
 import { fuzz, fuzzAsync, FUZZ_SCALE, mutated } from './fuzz.js';
@@ -23,9 +23,17 @@ const text = fc
   )
   .map((parts) => parts.map(([piece, times]) => piece.repeat(times)).join(''));
 
-const item = fc.tuple(text, text, text, fc.boolean()).map(([name, why, said, isFiring]) => {
-  const about = { kind: said, namespace: 'shop', name };
-  const found = problem('workloads/shop', 'Rule', about, { what: 'fails', why, wayOut: said, said, tone: 'bad' });
+const item = fc.tuple(text, text, text, fc.boolean()).map(([name, cause, message, isFiring]) => {
+  const about = { kind: message, namespace: 'shop', name };
+  const found = problem({
+    rule: 'Rule',
+    about,
+    summary: 'fails',
+    cause,
+    remedy: message,
+    message,
+    severity: 'critical',
+  });
   return { ...found, status: isFiring ? 'firing' : 'resolved', sinceMs: 0, effects: [found.title] } as const;
 });
 const messages = fc

@@ -38,8 +38,8 @@ export interface RouteCall {
   readonly body: Buffer;
   /** Empty unless the route takes a streamed body. */
   readonly upload: Readable;
-  /** Whether the caller is also authorized for this. */
-  readonly isAllowed: (target: Target) => boolean;
+  /** Whether the caller is also authorized for this target, or to GET this path. */
+  readonly isAllowed: (target: Target | string) => boolean;
 }
 
 export interface Route {

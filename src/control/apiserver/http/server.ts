@@ -378,7 +378,11 @@ export class ApiServer implements Service {
     const { aggregation, extension, authorizer, clock } = this.deps;
     if (route) {
       const asked = { pathname: url.pathname, method: request.method ?? 'GET' };
-      const isAllowed = (other: Target) => authorizer.authorize(attributesOf(user, other, asked)).decision === 'allow';
+      const attributesFor = (other: Target | string) =>
+        typeof other === 'string'
+          ? attributesOf(user, undefined, { pathname: other, method: 'GET' })
+          : attributesOf(user, other, asked);
+      const isAllowed = (other: Target | string) => authorizer.authorize(attributesFor(other)).decision === 'allow';
       await runRoute(route, { request, response, url, body: body ?? NO_BODY, isAllowed }, beganMs, clock);
       return;
     }

@@ -4,7 +4,13 @@
  * nodes.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { ADDRESS_HOLDERS, readHolders, writeHolders } from '../../../api/address-holders.js';
+import {
+  ADDRESS_HOLDERS,
+  POOLS_NAME,
+  POOLS_NAMESPACE,
+  readHolders,
+  writeHolders,
+} from '../../../api/address-holders.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { GATEWAY_ADDRESSES } from '../../../api/gateway/addresses.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../api/gateway/resources.js';
@@ -22,7 +28,7 @@ import { ownGateways, placesOf, standIns } from './gateways.js';
 import { httpPorts } from './http-ports.js';
 import { stateOf } from './nodes.js';
 import { isOurs, planAddresses, type Assignment } from './plan.js';
-import { POOLS_NAME, POOLS_NAMESPACE, readPools } from './pools.js';
+import { readPools } from './pools.js';
 import { asksForProvider } from '../../../api/cloud-nodes.js';
 
 export interface LoadBalancerOptions {

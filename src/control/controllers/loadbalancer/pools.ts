@@ -7,9 +7,6 @@ import { formatIp, parseCidr, parseIp } from '../../../base/ipv4.js';
 import { formatIp6, parseCidr6, parseIp6 } from '../../../base/ipv6.js';
 import type { ConfigMap } from '../../../api/types/core-v1.js';
 
-export const POOLS_NAMESPACE = 'kube-system';
-export const POOLS_NAME = 'skein-address-pools';
-
 export type Family = 'IPv4' | 'IPv6';
 
 export const familyOf = (ip: string): Family => (ip.includes(':') ? 'IPv6' : 'IPv4');

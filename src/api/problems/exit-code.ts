@@ -19,7 +19,7 @@ export function endText({ reason, exitCode, signal }: ContainerStateTerminated):
   return CODES[exitCode] ?? (signal ? `was killed by signal ${signal}` : `exited with code ${exitCode}`);
 }
 
-export function endWayOut({ reason, exitCode }: ContainerStateTerminated): string {
+export function endRemedy({ reason, exitCode }: ContainerStateTerminated): string {
   if (reason === 'OOMKilled') return 'Raise its memory limit, or let it use less.';
   if (exitCode === 127 || exitCode === 126 || reason === 'ContainerCannotRun')
     return 'Check its command and the image.';

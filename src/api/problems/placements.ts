@@ -1,7 +1,7 @@
 /** Which nodes the pods and claims depend on. Pure. */
-import { PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
-import { claimNamesOf, nodesOfVolume } from '../../api/storage/claims.js';
-import type { PersistentVolume, Pod } from '../../api/types/core-v1.js';
+import { PERSISTENTVOLUMES, PODS } from '../resource.js';
+import { claimNamesOf, nodesOfVolume } from '../storage/claims.js';
+import type { PersistentVolume, Pod } from '../types/core-v1.js';
 import type { World } from './problem.js';
 
 export interface Placements {

@@ -1,13 +1,13 @@
 /** Volumes without a current copy, and backups that fail or are overdue. Pure. */
-import { BACKUPSCHEDULES, type BackupSchedule } from '../../api/backups/resources.js';
-import { scheduleWarnings } from '../../api/backups/summary.js';
-import { isReady } from '../../api/readiness.js';
-import { LEASES, NODES, PERSISTENTVOLUMES } from '../../api/resource.js';
-import { writeLeaseName } from '../../api/storage/claims.js';
-import { copyStateOf } from '../../api/storage/current-copies.js';
-import type { Lease } from '../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume } from '../../api/types/core-v1.js';
-import { someOf } from '../text.js';
+import { BACKUPSCHEDULES, type BackupSchedule } from '../backups/resources.js';
+import { scheduleWarnings } from '../backups/summary.js';
+import { isReady } from '../readiness.js';
+import { LEASES, NODES, PERSISTENTVOLUMES } from '../resource.js';
+import { writeLeaseName } from '../storage/claims.js';
+import { copyStateOf } from '../storage/current-copies.js';
+import type { Lease } from '../types/coordination-v1.js';
+import type { Node, PersistentVolume } from '../types/core-v1.js';
+import { someOf } from './text.js';
 import { MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
 
 /** The time that a new copy may take. */
@@ -26,18 +26,17 @@ export function copyProblems({ list }: World): Problem[] {
     const outdated = state.outdated.length > 0 ? ` Behind or not ready: ${someOf(state.outdated, 5)}.` : '';
     // One absent node does not explain why a copy on another is behind.
     const dependsOn = state.outdated.map((node) => [node, state.writer]);
-    return problem(
-      `volumes/${namespace}`,
-      'VolumeWithoutCopy',
-      { kind: 'PersistentVolumeClaim', namespace, name },
-      {
-        what: 'has no current copy',
-        why: `Only node ${state.writer} has its newest data.${outdated}`,
-        wayOut: 'Bring the other machines back, or add one that has room for the volume.',
-        tone: 'bad',
-      },
-      { afterMs: COPY_MS, isWait: true, dependsOn },
-    );
+    return problem({
+      rule: 'VolumeWithoutCopy',
+      about: { kind: 'PersistentVolumeClaim', namespace, name },
+      summary: 'has no current copy',
+      cause: `Only node ${state.writer} has its newest data.${outdated}`,
+      remedy: 'Bring the other machines back, or add one that has room for the volume.',
+      severity: 'critical',
+      afterMs: COPY_MS,
+      isWait: true,
+      dependsOn,
+    });
   });
 }
 
@@ -53,11 +52,14 @@ export function backupProblems({ list, nowMs }: World): Problem[] {
         texts.push(`the backup that began at ${lastRun.startTime} has not finished`);
     }
     if (texts.length === 0) return [];
-    return problem('backups', 'BackupProblem', subjectOf('BackupSchedule', schedule), {
-      what: 'is overdue or failing',
-      why: `Last complete backup: ${lastGoodTime}; ${texts.join('; ')}`,
-      wayOut: 'Check the target and the Events of the schedule; `skein status` shows its state.',
-      tone: 'bad',
+    return problem({
+      rule: 'BackupProblem',
+      about: subjectOf('BackupSchedule', schedule),
+      group: 'backups',
+      summary: 'is overdue or failing',
+      cause: `Last complete backup: ${lastGoodTime}; ${texts.join('; ')}`,
+      remedy: 'Check the target and the Events of the schedule.',
+      severity: 'critical',
     });
   });
 }

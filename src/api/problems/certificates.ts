@@ -1,10 +1,10 @@
 /** Certificates that expire: those that Ingresses and Gateways serve, and the cluster's CA. */
 import { X509Certificate } from 'node:crypto';
-import { GATEWAYS } from '../../api/gateway/resources.js';
-import type { KubeObject } from '../../api/object.js';
-import { CONFIGMAPS, INGRESSES, SECRETS } from '../../api/resource.js';
-import type { ConfigMap, Secret } from '../../api/types/core-v1.js';
-import type { Ingress } from '../../api/types/networking-v1.js';
+import { GATEWAYS } from '../gateway/resources.js';
+import type { KubeObject } from '../object.js';
+import { CONFIGMAPS, INGRESSES, SECRETS } from '../resource.js';
+import type { ConfigMap, Secret } from '../types/core-v1.js';
+import type { Ingress } from '../types/networking-v1.js';
 import { rfc3339 } from '../../base/clock.js';
 import { CLUSTER, MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
 
@@ -55,8 +55,8 @@ function expiry(validity: Validity | undefined, noticeMs: number, nowMs: number)
   if (!validity) return undefined;
   const { fromMs, untilMs } = validity;
   if (!(untilMs - nowMs < Math.min(noticeMs, (untilMs - fromMs) * LAST_SHARE))) return undefined;
-  const what = untilMs < nowMs ? 'has an expired certificate' : 'has a certificate that expires soon';
-  return { what, why: `The certificate is valid until ${rfc3339(untilMs)}.`, tone: 'bad' } as const;
+  const summary = untilMs < nowMs ? 'has an expired certificate' : 'has a certificate that expires soon';
+  return { summary, cause: `The certificate is valid until ${rfc3339(untilMs)}.`, severity: 'critical' } as const;
 }
 
 /** Returns the rule, which parses each version of a Secret once. */
@@ -78,11 +78,11 @@ export function certificateRule(): (world: World) => Problem[] {
         validity = validityOf(Buffer.from(secret.data?.['tls.crt']?.slice(0, MAX_PEM_LENGTH) ?? '', 'base64'));
       }
       known.set(version, validity);
-      const finding = expiry(validity, SERVED_NOTICE_MS, world.nowMs);
-      if (!finding) return [];
-      const wayOut = 'Replace it. If skein requests it by ACME, the Events of the Ingress or Gateway say what failed.';
+      const diagnosis = expiry(validity, SERVED_NOTICE_MS, world.nowMs);
+      if (!diagnosis) return [];
+      const remedy = 'Replace it. If skein requests it by ACME, the Events of the Ingress or Gateway say what failed.';
       const about = subjectOf('Secret', secret);
-      return problem(`certificates/${namespace}`, 'CertificateExpiring', about, { ...finding, wayOut });
+      return problem({ ...diagnosis, rule: 'CertificateExpiring', about, remedy, group: `certificates/${namespace}` });
     });
     return [...caProblems(world), ...found];
   };
@@ -91,7 +91,7 @@ export function certificateRule(): (world: World) => Problem[] {
 function caProblems({ list, nowMs }: World): Problem[] {
   const root = list<ConfigMap>(CONFIGMAPS, 'kube-system').find(({ metadata }) => metadata.name === 'kube-root-ca.crt');
   const pem = root?.data?.['ca.crt'];
-  const finding = expiry(pem ? validityOf(pem) : null, CA_NOTICE_MS, nowMs);
-  const wayOut = 'Replace the CA with `skein rotate`.';
-  return finding ? [problem('cluster', 'CertificateExpiring', CLUSTER, { ...finding, wayOut })] : [];
+  const diagnosis = expiry(pem ? validityOf(pem) : null, CA_NOTICE_MS, nowMs);
+  const remedy = 'Replace the CA with `skein rotate`.';
+  return diagnosis ? [problem({ ...diagnosis, rule: 'CertificateExpiring', about: CLUSTER, remedy })] : [];
 }

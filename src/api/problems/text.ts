@@ -12,3 +12,9 @@ export const someOf = (names: readonly string[], max: number): string =>
   names.slice(0, max).join(', ') + (names.length > max ? ` and ${names.length - max} more` : '');
 
 export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+
+export const someLabels = (labels: Readonly<Record<string, string>> = {}): string =>
+  someOf(
+    Object.keys(labels).map((key) => `${key}=${labels[key]}`),
+    5,
+  );

@@ -1,8 +1,10 @@
-/** What the dashboard says is wrong: the reason in words and the way out. */
+/** The causes and remedies of the problems of workloads. */
 import assert from 'node:assert/strict';
-import type { Pod, PodStatus } from '../../../src/api/types/core-v1.js';
-import { podTrouble } from '../../../src/api/troubles/pod-trouble.js';
-import { troubles } from '../../../src/api/troubles/troubles.js';
+import { allRules } from '../../../../src/api/problems/rules.js';
+import type { Pod, PodStatus } from '../../../../src/api/types/core-v1.js';
+import { podProblem } from '../../../../src/api/problems/pods.js';
+import { objectProblems } from '../../../../src/api/problems/objects.js';
+import { worldWith } from './world.js';
 
 const NOW = Date.parse('2026-01-31T12:00:00Z');
 const ago = (seconds: number) => new Date(NOW - seconds * 1000).toISOString();
@@ -25,8 +27,8 @@ const container = (state: object, lastState: object = {}, restartCount = 0) => (
 });
 
 const said = (status: PodStatus) => {
-  const found = podTrouble(pod('web', status), [], NOW);
-  return found && `${found.what}: ${found.why} ${found.wayOut}`;
+  const found = podProblem(pod('web', status), [], NOW);
+  return found && `${found.summary}: ${found.cause} ${found.remedy}`;
 };
 
 const pending = (message: string): PodStatus => ({
@@ -85,14 +87,14 @@ describe('what is wrong with a pod', () => {
 
   it('is stuck terminating, and is not', () => {
     const status: PodStatus = { phase: 'Running' };
-    assert.equal(podTrouble(pod('web', status, { deletionTimestamp: ago(5) }), [], NOW), undefined);
-    const left = podTrouble(pod('web', status, { deletionTimestamp: ago(90), finalizers: ['shop/backup'] }), [], NOW);
-    assert.match(left?.why ?? '', /shop\/backup/);
+    assert.equal(podProblem(pod('web', status, { deletionTimestamp: ago(5) }), [], NOW), undefined);
+    const left = podProblem(pod('web', status, { deletionTimestamp: ago(90), finalizers: ['shop/backup'] }), [], NOW);
+    assert.match(left?.cause ?? '', /shop\/backup/);
   });
 });
 
 describe('what is wrong in a cluster', () => {
-  const none = { pods: [], nodes: [], deployments: [], jobs: [], services: [], claims: [], warnings: [] };
+  const none = { pods: [], deployments: [], jobs: [], services: [], claims: [], warnings: [] };
 
   it('tells once of the pods of one Deployment, with its name', () => {
     const owner = {
@@ -101,7 +103,7 @@ describe('what is wrong in a cluster', () => {
     const labels = { 'pod-template-hash': '5f' };
     const status = container({ waiting: { reason: 'ErrImagePull' } });
     const pods = ['web-5f-a', 'web-5f-b'].map((name) => pod(name, status, { ...owner, labels }));
-    const found = troubles({ ...none, pods }, NOW);
+    const found = objectProblems({ ...none, pods }, NOW);
     assert.deepEqual(
       found.map(({ about, pods: names }) => [about, names]),
       [[{ kind: 'Deployment', namespace: 'team', name: 'web' }, ['web-5f-a', 'web-5f-b']]],
@@ -115,9 +117,9 @@ describe('what is wrong in a cluster', () => {
       { metadata: { name: 'h2' }, status: ready('Unknown') },
     ];
     const pods = [pod('web', container({ waiting: { reason: 'ErrImagePull' } }))];
-    const found = troubles({ ...none, nodes, pods }, NOW);
+    const found = allRules()(worldWith({ nodes, pods }, NOW));
     assert.deepEqual(
-      found.map(({ about, what }) => `${about.name} ${what}`),
+      found.map(({ about, summary }) => `${about.name} ${summary}`),
       ['h2 does not answer', 'web cannot pull its image'],
     );
   });
@@ -125,9 +127,9 @@ describe('what is wrong in a cluster', () => {
   it('shows a card for a quarantined object of any kind', () => {
     const involvedObject = { kind: 'CronJob', namespace: 'team', name: 'report', uid: 'u' };
     const event = { metadata: {}, involvedObject, reason: 'Quarantined', message: 'cronjob allocated 256 MiB' };
-    const found = troubles({ ...none, warnings: [event, { ...event, reason: 'Other' }] }, NOW);
+    const found = objectProblems({ ...none, warnings: [event, { ...event, reason: 'Other' }] }, NOW);
     assert.deepEqual(
-      found.map(({ about, what, said }) => [about.kind, about.name, what, said]),
+      found.map(({ about, summary, message }) => [about.kind, about.name, summary, message]),
       [['CronJob', 'report', 'is quarantined', 'cronjob allocated 256 MiB']],
     );
   });
@@ -137,7 +139,7 @@ describe('what is wrong in a cluster', () => {
       metadata: { name: 'shop', namespace: 'team', creationTimestamp: ago(90) },
       spec: { selector: { app: 'sohp' }, type: 'ClusterIP' as const },
     };
-    const [found] = troubles({ ...none, services: [service] }, NOW);
-    assert.match(found?.why ?? '', /app=sohp/);
+    const [found] = objectProblems({ ...none, services: [service] }, NOW);
+    assert.match(found?.cause ?? '', /app=sohp/);
   });
 });

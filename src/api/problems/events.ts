@@ -4,10 +4,9 @@
  * Events about nodes and Protections are in the namespace `default`, where users may be able to forge them. They
  * therefore have a group of their own.
  */
-import { lastSeenMs } from '../../api/troubles/troubles.js';
-import type { Event } from '../../api/types/core-v1.js';
-import { isTakenBack } from '../../base/clock.js';
-import { keyOf, MINUTE_MS, problem, type Problem } from './problem.js';
+import { EVENTS } from '../resource.js';
+import type { Event } from '../types/core-v1.js';
+import { keyOf, MINUTE_MS, problem, timeOf, type Problem, type World } from './problem.js';
 
 const CLAIM = 'PersistentVolumeClaim';
 const TRASH = 'Run `skein volume trash list`, and restore what is needed.';
@@ -15,7 +14,7 @@ const DESCRIBE = 'The Events of the claim say what to do.';
 const PROTECTION = 'Run `skein status` in both clusters.';
 
 /** The notices, by the kind of the object and the reason of the Event. */
-const NOTICES = new Map<string, readonly [rule: string, what: string, wayOut: string]>([
+const NOTICES = new Map<string, readonly [rule: string, summary: string, remedy: string]>([
   [`${CLAIM}/VolumeFailedOver`, ['VolumeFailedOver', 'failed over', 'Check whether the last writes are missing.']],
   [`${CLAIM}/VolumePoolFailed`, ['VolumePoolFailed', 'is on a failed volume pool', 'Check the disk of that node.']],
   [`${CLAIM}/VolumeDataMissing`, ['VolumeDataMissing', 'is missing its data', DESCRIBE]],
@@ -37,33 +36,62 @@ const NOTICE_MS = 10_000;
 /** The image collector repeats its Event every five minutes while the disk stays above its threshold. */
 const DISK_MS = 12 * MINUTE_MS;
 
-/** @param fromMs Older Events are from before the first receiver, and cause no notice. */
-export function eventProblems(warnings: readonly Event[], fromMs: number, nowMs: number): Problem[] {
-  const oldestMs = isTakenBack(fromMs, nowMs) ? 0 : fromMs;
-  return warnings.flatMap((event) => {
+export const lastSeenMs = ({ lastTimestamp, eventTime, metadata }: Event) =>
+  timeOf(lastTimestamp ?? eventTime ?? metadata.creationTimestamp) ?? 0;
+
+/** Events by the uid of what they are about, the newest first. */
+export function byUid(events: readonly Event[]): ReadonlyMap<string, readonly Event[]> {
+  const found = new Map<string, Event[]>();
+  for (const event of events.toSorted((a, b) => lastSeenMs(b) - lastSeenMs(a))) {
+    const uid = event.involvedObject.uid ?? '';
+    const list = found.get(uid);
+    if (list) list.push(event);
+    else found.set(uid, [event]);
+  }
+  return found;
+}
+
+/** A user can create an Event that claims to be about another namespace. Those of the cluster are in `default`. */
+const isOwnWarning = ({ type, metadata, involvedObject }: Partial<Event>) =>
+  type === 'Warning' && !!involvedObject && (involvedObject.namespace || 'default') === metadata?.namespace;
+
+export const warningsIn = ({ list }: World): Event[] => list<Event>(EVENTS).filter(isOwnWarning);
+
+export function eventProblems(world: World): Problem[] {
+  const { nowMs } = world;
+  return warningsIn(world).flatMap((event) => {
     const { reason = '', message = '', count = 1, metadata, involvedObject } = event;
     const { kind = '', name = '' } = involvedObject;
     if (kind !== CLAIM && metadata.namespace !== 'default') return [];
     const namespace = kind === CLAIM ? (metadata.namespace ?? '') : '';
     const about = { kind, namespace, name };
     if (kind === 'Node' && reason === 'FreeDiskSpaceFailed' && nowMs - lastSeenMs(event) < DISK_MS)
-      return problem('events', 'DiskFilling', about, {
-        what: 'has a disk that is filling up',
-        why: 'Deleting unused images did not free enough space.',
-        wayOut: 'Remove what is not needed from the disk, or enlarge it, before pods are evicted.',
-        said: message,
-        tone: 'busy',
+      return problem({
+        rule: 'DiskFilling',
+        about,
+        group: 'events',
+        summary: 'has a disk that is filling up',
+        cause: 'Deleting unused images did not free enough space.',
+        remedy: 'Remove what is not needed from the disk, or enlarge it, before pods are evicted.',
+        message,
+        severity: 'warning',
       });
     const notice = NOTICES.get(`${kind}/${reason}`);
-    if (!notice || lastSeenMs(event) < oldestMs) return [];
-    const [rule, what, wayOut] = notice;
+    if (!notice) return [];
+    const [rule, summary, remedy] = notice;
     const occurrence = `${metadata.uid}/${RECURRING.has(reason) ? 1 : count}`;
-    return problem(
-      namespace ? `volumes/${namespace}` : 'events',
+    return problem({
       rule,
       about,
-      { what, why: message, wayOut, tone: 'bad' },
-      { key: keyOf(rule, { kind: 'Event', namespace, name: occurrence }), afterMs: NOTICE_MS, isNotice: true },
-    );
+      severity: 'critical',
+      summary,
+      cause: message,
+      remedy,
+      sinceMs: lastSeenMs(event),
+      key: keyOf(rule, { kind: 'Event', namespace, name: occurrence }),
+      group: namespace ? `volumes/${namespace}` : 'events',
+      afterMs: NOTICE_MS,
+      isNotice: true,
+    });
   });
 }

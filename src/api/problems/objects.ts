@@ -1,0 +1,250 @@
+/**
+ * The problems of workloads, Services and claims: those of pods by workload, and those that no pod reports. Pure, and
+ * linear in the size of the objects.
+ */
+import { ADDRESS, POOL } from '../load-balancer-annotations.js';
+import { keyOf, type KubeObject } from '../object.js';
+import { NEARLY_FULL, READ_ONLY } from '../storage/claims.js';
+import type { Deployment } from '../types/apps-v1.js';
+import type { Job } from '../types/batch-v1.js';
+import type { Event, PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
+import { byUid } from './events.js';
+import { workloadOf } from './owner.js';
+import { diagnosePod } from './pods.js';
+import { problem, subjectOf, timeOf, worstFirst, type Diagnosis, type Problem, type Subject } from './problem.js';
+import { podSelection } from './selection.js';
+import { someLabels, someOf } from './text.js';
+
+export interface Seen {
+  readonly pods: readonly Pod[];
+  readonly deployments: readonly Deployment[];
+  readonly jobs: readonly Job[];
+  readonly services: readonly Service[];
+  /** Absent if they were not read. */
+  readonly claims?: readonly PersistentVolumeClaim[];
+  /** Events of the type Warning. */
+  readonly warnings: readonly Event[];
+  readonly hasAddressPools?: boolean;
+}
+
+const MAX_NAMED_PODS = 20;
+
+/** Leaves out Events that are about nothing, or that claim to be about a pod or claim of another namespace. */
+function credible({ warnings, pods, claims = [] }: Seen): Event[] {
+  const namespaces = new Map([...pods, ...claims].map(({ metadata }) => [metadata.uid, metadata.namespace]));
+  return warnings.filter(({ metadata, involvedObject }: Partial<Event>) => {
+    const namespace = involvedObject?.uid === undefined ? undefined : namespaces.get(involvedObject.uid);
+    return !!involvedObject && (namespace === undefined || namespace === metadata?.namespace);
+  });
+}
+
+/** Returns more fields for a problem that these pods share. */
+type OfPods = (pods: readonly Pod[], isWait: boolean) => Partial<Diagnosis>;
+
+export function objectProblems(seen: Seen, nowMs: number, ofPods: OfPods = () => ({})): Problem[] {
+  const warnings = credible(seen);
+  const events = byUid(warnings);
+  const eventsOf = ({ metadata }: KubeObject) => events.get(metadata.uid ?? '') ?? [];
+  const quarantines = warnings.filter(({ reason }) => reason === 'Quarantined');
+  // A quarantine explains whatever else is wrong with its object.
+  const skipped = new Set(quarantines.map(({ involvedObject }) => involvedObject.uid));
+  const pods = seen.pods.filter(({ metadata }) => !skipped.has(metadata.uid));
+  const claims = seen.claims && new Map(seen.claims.map((claim) => [keyOf(claim), claim]));
+  const first = [
+    ...quarantines.map(quarantineProblem),
+    ...byWorkload(pods, (pod) => diagnosePod(pod, eventsOf(pod), nowMs, claims), ofPods),
+  ];
+  const known = new Set(first.map(({ key }) => key));
+  const selects = podSelection(seen.pods);
+  const others = [
+    ...each('Deployment', seen.deployments, diagnoseDeployment),
+    ...each('Job', seen.jobs, diagnoseJob),
+    ...each(
+      'Service',
+      seen.services,
+      (one) => withoutAddress(one, eventsOf(one), seen, nowMs) ?? withoutPods(one, selects, nowMs),
+    ),
+    ...each('PersistentVolumeClaim', seen.claims ?? [], (one) => diagnoseClaim(one, eventsOf(one))),
+  ].filter(({ key }) => !known.has(key));
+  return worstFirst([...first, ...others].sort((a, b) => (b.sinceMs ?? 0) - (a.sinceMs ?? 0)));
+}
+
+const ruleFor = (kind: string) =>
+  kind === 'PersistentVolumeClaim' ? 'ClaimProblem' : kind === 'Service' ? 'ServiceProblem' : 'WorkloadProblem';
+
+const each = <T extends KubeObject>(kind: string, all: readonly T[], diagnose: (one: T) => Diagnosis | undefined) =>
+  all.flatMap((one) => {
+    const found = diagnose(one);
+    return found ? problem({ ...found, rule: ruleFor(kind), about: subjectOf(kind, one) }) : [];
+  });
+
+/** The pods of one workload that have the same problem share it. */
+function byWorkload(all: readonly Pod[], diagnose: (pod: Pod) => Diagnosis | undefined, ofPods: OfPods): Problem[] {
+  const found = new Map<string, { diagnosis: Diagnosis; about: Subject; pods: Pod[] }>();
+  for (const pod of all) {
+    const diagnosis = diagnose(pod);
+    if (!diagnosis) continue;
+    const about = workloadOf(pod);
+    const key = [about.kind.slice(0, 63), about.namespace, about.name.slice(0, 253), diagnosis.summary].join('/');
+    const same = found.get(key);
+    if (same) same.pods.push(pod);
+    else found.set(key, { diagnosis, about, pods: [pod] });
+  }
+  return Array.from(found.values(), ({ diagnosis, about, pods }) =>
+    problem({
+      ...diagnosis,
+      ...ofPods(pods, diagnosis.isWait === true),
+      rule: ruleFor(about.kind),
+      group: `workloads/${about.namespace}`,
+      about,
+      pods: pods.slice(0, MAX_NAMED_PODS).map(({ metadata }) => metadata.name ?? ''),
+      podCount: pods.length,
+    }),
+  );
+}
+
+/** The agents keep this Event for as long as the quarantine lasts. */
+function quarantineProblem({ involvedObject, message, firstTimestamp }: Event): Problem {
+  const { kind = '', namespace = '', name = '' } = involvedObject;
+  return problem({
+    rule: ruleFor(kind),
+    about: { kind, namespace, name },
+    ...(namespace ? {} : { group: 'events' }),
+    summary: 'is quarantined',
+    cause: 'Work on it used CPU or memory without bound and had to be stopped. All peers now skip it.',
+    remedy: 'Change or delete it. This is a bug in skein: please report it with the object.',
+    message,
+    sinceMs: timeOf(firstTimestamp),
+    severity: 'critical',
+  });
+}
+
+function diagnoseDeployment({ spec, status }: Deployment): Diagnosis | undefined {
+  const conditions = status?.conditions ?? [];
+  const failure = conditions.find(({ type, status: is }) => type === 'ReplicaFailure' && is === 'True');
+  if (failure)
+    return {
+      summary: 'cannot create its pods',
+      cause: 'The API refuses them.',
+      remedy: 'Change the pods, or the ResourceQuota or policy that the message names.',
+      message: failure.message,
+      sinceMs: timeOf(failure.lastTransitionTime),
+      severity: 'critical',
+    };
+  const progress = conditions.find(({ type }) => type === 'Progressing');
+  if (progress?.reason !== 'ProgressDeadlineExceeded') return undefined;
+  return {
+    summary: 'is stuck in its rollout',
+    cause: `Only ${status?.updatedReplicas ?? 0} of ${spec?.replicas ?? 1} replicas have the new version, and no more came in time.`,
+    remedy: 'Roll it back, or fix the new version.',
+    message: progress.message,
+    sinceMs: timeOf(progress.lastTransitionTime),
+    severity: 'critical',
+  };
+}
+
+function diagnoseJob({ status }: Job): Diagnosis | undefined {
+  const failure = status?.conditions?.find(({ type, status: is }) => type === 'Failed' && is === 'True');
+  if (!failure) return undefined;
+  return {
+    summary: 'has failed',
+    cause: failure.reason === 'DeadlineExceeded' ? 'It exceeded its active deadline.' : 'It reached its backoff limit.',
+    remedy: 'Check the logs of its pods, fix it, and create it again.',
+    message: failure.message,
+    sinceMs: timeOf(failure.lastTransitionTime),
+    severity: 'critical',
+  };
+}
+
+/** What a Service may wait for. */
+const SERVICE_PATIENCE_MS = 30_000;
+
+function withoutAddress(
+  { metadata, spec, status }: Service,
+  events: readonly Event[],
+  { hasAddressPools }: Seen,
+  nowMs: number,
+): Diagnosis | undefined {
+  if (spec?.type !== 'LoadBalancer' || status?.loadBalancer?.ingress?.length) return undefined;
+  const sinceMs = timeOf(metadata.creationTimestamp) ?? nowMs;
+  const refusal = events.find(({ reason }) => reason === 'AddressNotAssigned');
+  if (!refusal && nowMs - sinceMs < SERVICE_PATIENCE_MS) return undefined;
+  const needsPool =
+    hasAddressPools || spec.loadBalancerIP || [...ADDRESS, ...POOL].some((name) => metadata.annotations?.[name]);
+  const ports = someOf(
+    (spec.ports ?? []).map(({ port }) => `${port}`),
+    5,
+  );
+  const [cause, remedy] = needsPool
+    ? ['No address pool has a free address that suits it', 'Add addresses to a pool, or ask for another address.']
+    : [`It cannot have its ports (${ports}) on the nodes`, 'Publish another port, or remove what uses this one.'];
+  return {
+    summary: 'has no address yet',
+    // The Event expires, and other load balancers write none.
+    cause: refusal ? `${cause}.` : `${cause}, or no load balancer serves it.`,
+    remedy,
+    message: refusal?.message,
+    sinceMs,
+    severity: 'warning',
+    dependsOn: [],
+  };
+}
+
+function withoutPods(
+  { metadata, spec }: Service,
+  selects: ReturnType<typeof podSelection>,
+  nowMs: number,
+): Diagnosis | undefined {
+  const sinceMs = timeOf(metadata.creationTimestamp) ?? nowMs;
+  if (nowMs - sinceMs < SERVICE_PATIENCE_MS) return undefined;
+  const selector = Object.entries(spec?.selector ?? {});
+  if (selector.length === 0 || spec?.type === 'ExternalName') return undefined;
+  // Pods that are not ready report the reason themselves.
+  if (selects(metadata.namespace ?? '', selector)) return undefined;
+  return {
+    summary: 'leads nowhere',
+    cause: `No pod has the labels that it selects: ${someLabels(spec?.selector)}.`,
+    remedy: 'Correct the selector, or start pods with these labels.',
+    dependsOn: [],
+    sinceMs,
+    severity: 'warning',
+  };
+}
+
+function diagnoseClaim(
+  { metadata, spec, status }: PersistentVolumeClaim,
+  events: readonly Event[],
+): Diagnosis | undefined {
+  const [last] = events;
+  if (status?.phase === 'Bound') return diagnoseBoundClaim(status);
+  if (status?.phase === 'Pending' && !last) return undefined;
+  return {
+    summary: status?.phase === 'Lost' ? 'has lost its volume' : 'gets no volume',
+    cause: last ? 'No volume could be provisioned for it.' : 'The volume that it was bound to is gone.',
+    remedy: `Look at its class (${spec?.storageClassName ?? 'the default one'}).`,
+    message: last?.message,
+    sinceMs: timeOf(metadata.creationTimestamp),
+    severity: 'critical',
+  };
+}
+
+/** The worse condition comes first. */
+const CLAIM_CONDITIONS = [
+  [READ_ONLY, 'is read-only', 'Check the disk of its node, and free space there.'],
+  [NEARLY_FULL, 'is nearly full', 'Delete data, raise the size of the claim, or add disk space to its node.'],
+] as const;
+
+function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeClaim['status']>): Diagnosis | undefined {
+  for (const [wanted, summary, remedy] of CLAIM_CONDITIONS) {
+    const found = conditions.find(({ type, status }) => type === wanted && status === 'True');
+    if (found)
+      return {
+        summary,
+        cause: found.message ?? wanted,
+        remedy,
+        sinceMs: timeOf(found.lastTransitionTime),
+        severity: 'critical',
+      };
+  }
+  return undefined;
+}

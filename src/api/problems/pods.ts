@@ -1,0 +1,193 @@
+/**
+ * What keeps one pod from doing its work. Pure: judged at the time that is given, so that what just began is no problem
+ * yet.
+ */
+import type { Container, ContainerStatus, Event, Pod } from '../types/core-v1.js';
+import { endText, endRemedy } from './exit-code.js';
+import { problem, subjectOf, timeOf, type Diagnosis, type Problem } from './problem.js';
+import { whyUnschedulable, type Claims } from './scheduling.js';
+import { someOf } from './text.js';
+
+/** How long a pod may take to start and become ready before it needs attention. */
+const PATIENCE_MS = 30_000;
+const MANY_RESTARTS = 3;
+/** A container that terminated within this time is still reported. */
+const LATELY_MS = 10 * 60_000;
+
+const IMAGE_REASONS = [
+  'ErrImagePull',
+  'ImagePullBackOff',
+  'ErrImageNeverPull',
+  'InvalidImageName',
+  'ImageInspectError',
+];
+const CONFIG_REASONS = ['CreateContainerConfigError', 'CreateContainerError', 'RunContainerError'];
+
+/** @param warnings Events of the pod, the newest first */
+export function podProblem(pod: Pod, warnings: readonly Event[], nowMs: number): Problem | undefined {
+  const found = diagnosePod(pod, warnings, nowMs);
+  return found && problem({ ...found, rule: 'WorkloadProblem', about: subjectOf('Pod', pod) });
+}
+
+export function diagnosePod(
+  pod: Pod,
+  warnings: readonly Event[],
+  nowMs: number,
+  claims?: Claims,
+): Diagnosis | undefined {
+  const { metadata, spec, status } = pod;
+  if (metadata.deletionTimestamp) return overdue(pod, nowMs);
+  if (status?.phase === 'Succeeded') return undefined;
+  if (status?.phase === 'Failed') return failed(pod);
+  const scheduled = status?.conditions?.find(({ type }) => type === 'PodScheduled');
+  if (scheduled?.status === 'False')
+    return {
+      summary: 'cannot be scheduled',
+      ...whyUnschedulable(pod, scheduled.message ?? '', claims),
+      message: scheduled.message,
+      sinceMs: timeOf(scheduled.lastTransitionTime),
+      severity: 'critical',
+      isWait: true,
+    };
+  const containers = new Map(
+    [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].map((one) => [one.name, one]),
+  );
+  const statuses = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
+  for (const one of statuses) {
+    const container = containers.get(one.name);
+    const found = waits(one, container) ?? restarts(one, container, nowMs);
+    if (found) return found;
+  }
+  return slow(pod, warnings, nowMs);
+}
+
+function overdue({ metadata, spec }: Pod, nowMs: number): Diagnosis | undefined {
+  const dueMs = timeOf(metadata.deletionTimestamp) ?? nowMs;
+  if (nowMs - dueMs < PATIENCE_MS) return undefined;
+  const finalizers = metadata.finalizers ?? [];
+  return {
+    summary: 'is stuck terminating',
+    sinceMs: dueMs,
+    severity: 'critical',
+    ...(finalizers.length > 0
+      ? {
+          cause: `It is waiting for finalizers: ${someOf(finalizers, 5)}.`,
+          remedy: 'Check the controller that added these finalizers.',
+        }
+      : {
+          cause: `Node ${spec?.nodeName ?? ''} has not confirmed that its containers have stopped.`,
+          remedy: 'Bring the machine back. If it is certainly off: `kubectl delete pod --force`.',
+        }),
+  };
+}
+
+function failed({ status }: Pod): Diagnosis {
+  const failure = status?.containerStatuses?.find(({ state }) => state?.terminated && state.terminated.exitCode !== 0);
+  const ended = failure?.state?.terminated;
+  if (status?.reason === 'Evicted')
+    return {
+      summary: 'was evicted',
+      cause: status.message ?? 'The node was low on a resource.',
+      remedy: 'Set its resource requests, or free capacity on the node.',
+      severity: 'warning',
+    };
+  return {
+    summary: 'has failed',
+    cause: ended ? `It ${endText(ended)}.` : (status?.message ?? status?.reason ?? 'No reason was reported.'),
+    remedy: ended ? endRemedy(ended) : 'Its events may tell more.',
+    message: ended?.message,
+    log: failure && { container: failure.name, previous: false },
+    sinceMs: timeOf(ended?.finishedAt),
+    severity: 'critical',
+  };
+}
+
+function waits({ name, state, lastState }: ContainerStatus, container: Container | undefined): Diagnosis | undefined {
+  const { reason = '', message } = state?.waiting ?? {};
+  if (IMAGE_REASONS.includes(reason))
+    return {
+      summary: 'cannot pull its image',
+      cause: `No registry and no peer gave ${container?.image ?? 'the image'}${reason === 'InvalidImageName' ? ': the image name is invalid' : ''}.`,
+      remedy:
+        'Check name and tag. A private registry needs a pull secret; without any registry, `skein image import FILE.tar` brings it.',
+      message,
+      severity: 'critical',
+    };
+  if (CONFIG_REASONS.includes(reason)) {
+    // Kubernetes has no reason for this case. Only the kubelet's whole message, around a valid name, is recognized.
+    const [, kind, missing] = /^(configmap|secret) "([a-z0-9.-]{1,253})" not found$/.exec(message ?? '') ?? [];
+    return {
+      summary: 'cannot be started',
+      cause: missing
+        ? `It needs the ${kind === 'secret' ? 'Secret' : 'ConfigMap'} ${missing}, which does not exist.`
+        : `Container ${name} could not be created.`,
+      remedy: missing
+        ? 'Create it: the pod then starts by itself.'
+        : 'Check the container’s command, volumes and environment.',
+      message,
+      severity: 'critical',
+    };
+  }
+  if (reason !== 'CrashLoopBackOff') return undefined;
+  const end = lastState?.terminated;
+  return {
+    summary: 'is in a crash loop',
+    cause: end ? `Container ${name} ${endText(end)}.` : `Container ${name} does not stay up.`,
+    remedy: end ? endRemedy(end) : 'Check its previous log.',
+    message: end?.message,
+    log: { container: name, previous: true },
+    sinceMs: timeOf(end?.finishedAt),
+    severity: 'critical',
+  };
+}
+
+function restarts(
+  { name, state, lastState, restartCount }: ContainerStatus,
+  container: Container | undefined,
+  nowMs: number,
+): Diagnosis | undefined {
+  const end = state?.terminated ?? lastState?.terminated;
+  const endedMs = timeOf(end?.finishedAt) ?? 0;
+  if (!end || restartCount < MANY_RESTARTS || nowMs - endedMs > LATELY_MS || container?.restartPolicy === 'Always')
+    return undefined;
+  return {
+    summary: `has restarted ${restartCount} times`,
+    cause: `Container ${name} ${endText(end)}.`,
+    remedy: endRemedy(end),
+    message: end.message,
+    log: { container: name, previous: !state?.terminated },
+    sinceMs: endedMs,
+    severity: 'warning',
+  };
+}
+
+/** Reports a pod that shows no failure but takes too long. */
+function slow({ metadata, status }: Pod, warnings: readonly Event[], nowMs: number): Diagnosis | undefined {
+  const condition = (type: string) => status?.conditions?.find((one) => one.type === type);
+  const ready = condition('Ready');
+  if (ready?.status === 'True') return undefined;
+  const sinceMs = timeOf(ready?.lastTransitionTime ?? metadata.creationTimestamp) ?? nowMs;
+  if (nowMs - sinceMs < PATIENCE_MS) return undefined;
+  const [last] = warnings;
+  const common = { message: last?.message, sinceMs, isWait: true } as const;
+  if (status?.phase === 'Running')
+    return {
+      summary: 'runs, but is not ready',
+      cause: 'Its readiness probe does not succeed, so no Service sends it requests.',
+      remedy: 'See whether it answers at the port and path of the probe; its log may tell why not.',
+      severity: 'critical',
+      ...common,
+    };
+  const mount = last?.reason === 'FailedMount' || last?.reason === 'FailedAttachVolume';
+  return {
+    summary: mount ? 'waits for a volume' : 'is not starting',
+    cause: mount
+      ? 'A volume could not be mounted.'
+      : last
+        ? 'Its node reports a failure.'
+        : 'Its node has not started the containers yet.',
+    remedy: mount ? 'Check that what the volume names exists.' : 'Check the container runtime on the node.',
+    severity: last ? 'critical' : 'warning',
+    ...common,
+  };
+}

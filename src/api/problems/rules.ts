@@ -1,0 +1,48 @@
+/**
+ * The list of rules. A rule reads fields and reasons, and takes time linear in the size of the objects. It may quote a
+ * message, but does not search one, because messages contain users' text.
+ */
+import { errorText } from '../../base/log.js';
+import { certificateRule } from './certificates.js';
+import { backupProblems, copyProblems } from './data.js';
+import { eventProblems } from './events.js';
+import { machineProblems } from './machines.js';
+import { named, problem, worstFirst, type Problem, type World } from './problem.js';
+import { workloadProblems } from './workloads.js';
+
+export type Rule = (world: World) => readonly Problem[];
+
+/** @param local What only this peer knows. It yields to a problem with the same key that the objects show. */
+export function allRules(local: Rule = () => []): Rule {
+  const rules: Record<string, Rule> = {
+    machines: machineProblems,
+    backups: backupProblems,
+    events: eventProblems,
+    copies: copyProblems,
+    workloads: workloadProblems,
+    certificates: certificateRule(),
+  };
+  return (world) => {
+    const found = Object.entries(rules).flatMap(([name, rule]) => guarded(name, rule, world));
+    const known = new Set(found.map(({ key }) => key));
+    return worstFirst([...found, ...guarded('peer', local, world).filter(({ key }) => !known.has(key))]);
+  };
+}
+
+/** A rule that fails is a problem itself, and does not stop the others. */
+function guarded(name: string, rule: Rule, world: World): readonly Problem[] {
+  try {
+    return rule(world);
+  } catch (error) {
+    return [
+      problem({
+        rule: 'RuleFailed',
+        about: named('Rule', name),
+        severity: 'critical',
+        summary: 'cannot be checked',
+        cause: errorText(error),
+        remedy: 'This is a bug in skein: please report it. Until then, its problems are not shown.',
+      }),
+    ];
+  }
+}

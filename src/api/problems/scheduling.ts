@@ -1,0 +1,120 @@
+/**
+ * Why a pod cannot be scheduled. Pure.
+ *
+ * Its claims are looked up. For the nodes' refusals, Kubernetes has no field but the tally in the condition's message:
+ * `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable.` That is decoded against a fixed list of
+ * reasons, from a bounded prefix. A message of another form may quote users' text, and is not interpreted.
+ */
+import { claimNamesOf } from '../storage/claims.js';
+import type { PersistentVolumeClaim, Pod } from '../types/core-v1.js';
+import type { Problem } from './problem.js';
+import { oneLine, someLabels } from './text.js';
+
+type Explanation = Pick<Problem, 'cause' | 'remedy'>;
+
+/** The claims of all namespaces, by `namespace/name`. */
+export type Claims = ReadonlyMap<string, PersistentVolumeClaim>;
+
+const MAX_TALLY_LENGTH = 2_000;
+const MAX_REASONS = 5;
+
+function requested({ spec }: Pod, resource: string): string {
+  const requests = (spec?.containers ?? []).flatMap(({ resources: { requests: all = {} } = {} }) =>
+    Object.hasOwn(all, resource) ? [all[resource]] : [],
+  );
+  return requests.length === 0 ? '' : `; it asks for ${oneLine(requests.join(' + '), 60)}`;
+}
+
+const ANTI_AFFINITY = 'Add a machine, or prefer the anti-affinity instead of requiring it.';
+const CHECK_CLAIM = 'Check the claim: its StorageClass may not exist, or may be out of space.';
+
+/** `rest` follows the prefix: the name of a resource, or a taint. */
+const REASONS: readonly (readonly [
+  prefix: string,
+  cause: string | ((rest: string, pod: Pod) => string),
+  remedy: string,
+])[] = [
+  [
+    'Insufficient ',
+    (resource, pod) => `not enough ${resource} is free${requested(pod, resource)}`,
+    'Lower its resource requests, free capacity on a node, or add a machine.',
+  ],
+  ['Too many pods', 'the limit of pods is reached', 'Add a machine.'],
+  ['node(s) were unschedulable', 'they are cordoned', 'Uncordon a node.'],
+  ['node(s) had untolerated taint {node.kubernetes.io/unreachable:', 'they do not answer', 'Bring the node back.'],
+  ['node(s) had untolerated taint {node.kubernetes.io/not-ready:', 'they are not ready', 'Bring the node back.'],
+  [
+    'node(s) had untolerated taint {',
+    (taint) => `they have the taint ${taint.split(':')[0]}, which it does not tolerate`,
+    'Remove the taint, or give the pod a toleration.',
+  ],
+  [
+    "node(s) didn't match Pod's node affinity/selector",
+    (_, { spec }) =>
+      `their labels do not match its node selector (${someLabels(spec?.nodeSelector) || 'node affinity'})`,
+    'Label a node, or change the node selector.',
+  ],
+  ["node(s) didn't match the requested node name", 'it names another one', 'Correct its node name.'],
+  [
+    "node(s) didn't have free ports",
+    'its host port is in use',
+    'Use a Service instead of a host port, or fewer replicas than nodes.',
+  ],
+  ["node(s) didn't match pod anti-affinity", 'they violate its pod anti-affinity', ANTI_AFFINITY],
+  ["node(s) didn't satisfy existing pods anti-affinity", "it violates other pods' anti-affinity", ANTI_AFFINITY],
+  [
+    "node(s) didn't match pod affinity",
+    'they do not satisfy its pod affinity',
+    'Start those first, or prefer the affinity instead of requiring it.',
+  ],
+  [
+    "node(s) didn't match pod topology spread",
+    'they violate its topology spread constraints',
+    'Bring back the missing nodes, or allow more skew.',
+  ],
+  ['node(s) had volume node affinity conflict', 'its volume is on another machine', 'Bring that machine back.'],
+  ["node(s) didn't find available persistent volumes", 'its PersistentVolumeClaim is not bound', CHECK_CLAIM],
+  ['node(s) did not have enough free storage', 'there is no room for its volume', 'Claim less, or add disk space.'],
+];
+
+export function whyUnschedulable(pod: Pod, message: string, claims: Claims | undefined): Explanation {
+  if (message === 'no nodes available to schedule pods')
+    return { cause: 'There is no node.', remedy: 'Add a machine: `skein token create`, then `skein install --join`.' };
+  return (
+    refusals(pod, message) ??
+    (claims && unusableClaim(pod, claims)) ?? {
+      cause: 'No node meets its requirements.',
+      remedy: 'Check the nodes and the requirements of the pod.',
+    }
+  );
+}
+
+function refusals(pod: Pod, message: string): Explanation | undefined {
+  const [, all, tally = ''] = /^0\/(\d+) nodes are available: (\d.*)/.exec(message.slice(0, MAX_TALLY_LENGTH)) ?? [];
+  const [sentence = ''] = `${tally} `.split('. ', 1);
+  const found = sentence.split(', ', MAX_REASONS).flatMap((entry) => {
+    const [, count, reason = ''] = /^(\d+) (.*)/.exec(entry) ?? [];
+    const known = REASONS.find(([prefix]) => reason.startsWith(prefix));
+    if (!known) return [];
+    const [prefix, cause, remedy] = known;
+    const where = count !== all ? `${count} of ${all}` : all === '1' ? 'the only node' : 'all nodes';
+    return { cause: `${where} ${typeof cause === 'string' ? cause : cause(reason.slice(prefix.length), pod)}`, remedy };
+  });
+  if (found.length === 0) return undefined;
+  return {
+    cause: `On ${found.map(({ cause }) => cause).join('; on ')}.`,
+    remedy: [...new Set(found.map(({ remedy }) => remedy))].slice(0, 2).join(' Or: '),
+  };
+}
+
+function unusableClaim(pod: Pod, claims: Claims): Explanation | undefined {
+  const own = claimNamesOf(pod).map((name) => ({ name, claim: claims.get(`${pod.metadata.namespace}/${name}`) }));
+  const gone = own.find(({ claim }) => !claim || claim.metadata.deletionTimestamp);
+  const found = gone ?? own.find(({ claim }) => claim?.status?.phase !== 'Bound');
+  if (!found) return undefined;
+  const state = gone ? (gone.claim ? 'is being deleted' : 'does not exist') : 'is not bound';
+  return {
+    cause: `Its PersistentVolumeClaim ${oneLine(found.name, 253)} ${state}.`,
+    remedy: gone ? 'Create the claim, or correct its name in the pod.' : CHECK_CLAIM,
+  };
+}

@@ -1,0 +1,40 @@
+/** This peer's list of problems (ADR 68). It reads only local state, so it works without a sequencer. */
+import type { Problem, World } from '../api/problems/problem.js';
+import { allRules, type Rule } from '../api/problems/rules.js';
+import type { Clock } from '../base/clock.js';
+import type { ObjectReader } from '../store/object-store.js';
+import type { Replica } from '../store/replication/replica.js';
+import { majorityState } from './majority-state.js';
+
+export type ProblemStore = ObjectReader & Pick<Replica, 'registry' | 'view'>;
+
+/** Any user can ask for the list, so a result is reused for this many times as long as it took, up to a limit. */
+const REUSE_FACTOR = 20;
+const MAX_REUSE_MS = 10_000;
+
+/** Returns a function that lists the problems, the worst first. Nothing is computed until it is called. */
+export function problemLister(clock: Clock, store: ProblemStore, local?: Rule): () => readonly Problem[] {
+  const rules = allRules(local);
+  let last: readonly Problem[] = [];
+  let untilMs = -Infinity;
+  return () => {
+    const beganMs = clock.monotonicMs();
+    if (beganMs < untilMs) return last;
+    last = rules(worldOf(store, clock.nowMs()));
+    const endedMs = clock.monotonicMs();
+    untilMs = endedMs + Math.min((endedMs - beganMs) * REUSE_FACTOR, MAX_REUSE_MS);
+    return last;
+  };
+}
+
+export function worldOf(store: ProblemStore, nowMs: number): World {
+  const { view, registry } = store;
+  const peers = registry?.peers ?? [];
+  const present = new Set(peers.filter(({ id }) => view?.members.includes(id) ?? true).map(({ name }) => name));
+  return {
+    nowMs,
+    list: (({ group, resource }, namespace) => store.list(group, resource, namespace)) as World['list'],
+    missing: peers.filter(({ name }) => name !== '' && !present.has(name)),
+    majority: view && majorityState(registry, view.voters),
+  };
+}
