@@ -3,6 +3,7 @@
  * end.
  */
 import { join } from 'node:path';
+import { NodeFaults } from '../node/kubelet/node-faults.js';
 import { createNodeFeatures } from '../feature/node-feature.js';
 import { createNodeFederation } from '../federation/node-feature.js';
 import { createNodeShutdown } from '../shutdown/node-feature.js';
@@ -37,14 +38,15 @@ import { createPodManagement } from './pod-management.js';
 /** The features that run on every node. They are listed here, so that no kind of node can be wired without them. */
 const nodeFeatures = ({ config }: NodeSettings) => [createNodeFederation, createNodeReboots(config)];
 
-export async function createNode(deps: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
+export async function createNode(base: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
   const { config, nodeName, roles, registeredPeers = () => undefined } = settings;
   const { addresses: hosts, servers } = settings.sites;
   const facts = await readMachineFacts(config.dataDir);
-  const nodes = new Informer<Node>(deps, NODES);
+  const nodes = new Informer<Node>(base, NODES);
   // Components that are created before the node's registration notify it of changes through this emitter.
   const status = new EventEmitter<{ change: [] }>();
   const onStatusChange = () => void status.emit('change');
+  const deps = { ...base, faults: new NodeFaults(onStatusChange) };
 
   const routing = config.ingress ? await import('./ingress.js') : undefined;
   const ingress = await routing?.createIngress(deps, { config, nodeName, command: launchedCommand, nodes, hosts });

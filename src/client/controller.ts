@@ -11,7 +11,8 @@ import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { WorkQueue } from './work-queue.js';
-import { isConflict, isNamespaceTerminating } from '../api/errors.js';
+import { ApiError, isConflict, isNamespaceTerminating } from '../api/errors.js';
+import type { FaultReporter, NodeFault } from '../api/problems/node-faults.js';
 import { NoMajorityError } from './no-majority.js';
 import { queueMetrics, type QueueMetrics } from './queue-metrics.js';
 import { runQueueWorker } from './queue-worker.js';
@@ -27,6 +28,7 @@ export interface ControllerDeps {
   readonly log: Logger;
   readonly metrics: Metrics;
   readonly supervisor?: Supervisor;
+  readonly faults?: FaultReporter;
 }
 
 export interface ControllerOptions {
@@ -40,9 +42,14 @@ export interface ControllerOptions {
    * the first informer of `waitFor` holds under the key.
    */
   readonly subject?: (key: string) => Subject | undefined;
+  /** For a node's controller with one key: what the node reports while the reconcile keeps failing. */
+  readonly fault?: NodeFault;
   /** Reads everything again, acts, and returns. Must be idempotent. */
   reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void>;
 }
+
+/** After this many failures in a row, a controller reports its fault. */
+const FAULT_FAILURES = 5;
 
 export class Controller implements Service {
   readonly name: string;
@@ -51,6 +58,7 @@ export class Controller implements Service {
   private readonly measures: QueueMetrics;
   private readonly abort = new AbortController();
   private running: Promise<void> | undefined;
+  private failures = 0;
 
   constructor(
     private readonly deps: ControllerDeps,
@@ -100,6 +108,7 @@ export class Controller implements Service {
           const result = await this.options.reconcile(key, this.abort.signal);
           if (result?.requeueAfterMs !== undefined) this.queue.addAfter(key, result.requeueAfterMs);
           total.inc({ controller: this.name, result: 'success' });
+          this.report(undefined);
         } finally {
           const took = (clock.monotonicMs() - began) / 1000;
           seconds.observe(took, { controller: this.name });
@@ -114,12 +123,21 @@ export class Controller implements Service {
           return 'retry';
         }
         total.inc({ controller: this.name, result: 'error' });
+        // A request that the API refuses is no fault of this machine.
+        if (!(error instanceof ApiError)) this.report(errorText(error));
         // A conflict only means that our cache was stale. That is normal, and a retry resolves it.
         const level = isConflict(error) ? 'debug' : 'warn';
         log[level]('reconcile failed, will retry', { controller: this.name, key, error: errorText(error) });
         return 'retry';
       },
     });
+  }
+
+  private report(failure: string | undefined): void {
+    const { fault } = this.options;
+    if (!fault) return;
+    this.failures = failure === undefined ? 0 : this.failures + 1;
+    this.deps.faults?.set(fault, this.failures >= FAULT_FAILURES ? failure : undefined);
   }
 
   private subjectOf(key: string): Subject | undefined {

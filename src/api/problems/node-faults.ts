@@ -1,6 +1,6 @@
 /**
  * The functions that an agent can give up while its node stays ready. A component reports one through
- * {@link FaultReporter}, and the Node has the condition `skein.dev/NAME` for as long as it lasts.
+ * {@link FaultReporter}, and the Node's condition `skein.dev/NAME` is true for as long as it lasts.
  */
 import type { Severity } from './problem.js';
 

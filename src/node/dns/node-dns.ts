@@ -43,7 +43,12 @@ export class NodeDns implements Service {
       readonly resolvers: () => readonly string[];
     },
   ) {
-    this.controller = new Controller(deps, { name: 'node-dns', waitFor: [], reconcile: () => this.reconcile() });
+    this.controller = new Controller(deps, {
+      name: 'node-dns',
+      fault: 'DNSUnavailable',
+      waitFor: [],
+      reconcile: () => this.reconcile(),
+    });
   }
 
   /** The bridge is there: serve on its address. */

@@ -17,6 +17,7 @@ import { NodeRegistration } from './node-registration.js';
 import type { ClusterDns, DnsSettings } from './pod-network-files.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { MachineFacts } from '../../host/machine-facts.js';
+import type { NodeFaults } from './node-faults.js';
 import type { NodeIdentityOptions } from './node-identity.js';
 import type { ClusterImages } from '../images/cluster-images.js';
 import { VERSION } from '../../api/features/build-version.js';
@@ -28,6 +29,7 @@ export interface NodeDeps {
   readonly log: Logger;
   readonly metrics: Metrics;
   readonly tracer?: Tracer;
+  readonly faults?: NodeFaults;
   readonly tokenKeys?: NonNullable<KubeletDeps['tokenKeys']>;
 }
 

@@ -13,6 +13,7 @@ import { NODES } from '../../api/resource.js';
 import type { Node, NodeCondition, NodeStatus, NodeSystemInfo } from '../../api/types/core-v1.js';
 import { servesFeature, type Client } from '../../client/client.js';
 import type { Runtime } from '../runtime/runtime.js';
+import type { NodeFaults } from './node-faults.js';
 import { featureStatus } from './node-features.js';
 import { ensureNodeLease } from './node-lease.js';
 import type { PodDevices } from './pod-devices.js';
@@ -42,6 +43,7 @@ interface Deps {
   readonly devices?: Pick<PodDevices, 'counts'>;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: NodeFaults;
   /** Undefined while the pod network works, else why it does not. */
   readonly networkProblem?: () => string | undefined;
   /** The Node as a watch last showed it. While that is the version last read or written, it is not read again. */
@@ -296,7 +298,9 @@ export class NodeRegistration implements Service {
       truth
         ? condition(type, true, `KubeletHas${reason}Pressure`, `kubelet has ${what} pressure`)
         : condition(type, false, reason, '');
+    const faults = this.deps.faults?.conditions(before) ?? [];
     const ours = [
+      ...faults.map(({ type, isTrue, reason, message }) => condition(type, isTrue, reason, message)),
       memory
         ? condition('MemoryPressure', true, 'KubeletHasInsufficientMemory', 'kubelet has insufficient memory available')
         : condition('MemoryPressure', false, 'KubeletHasSufficientMemory', 'kubelet has sufficient memory available'),
