@@ -1,12 +1,13 @@
 /**
  * A database on a volume with copies, where a client commits numbered rows all the time. What it must keep: what was committed is there unless its
- * machine was lost, then all but what the claim said before are; and two machines never have the volume at once, which the kernel tells.
+ * machine was lost, then all but what the claim said before are; and two machines never run on the volume at once, which the kernel tells.
  */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cluster } from '../../test/e2e/harness/cluster.js';
 import { run } from '../../test/e2e/harness/command.js';
 import { eventually } from '../../test/support/eventually.js';
+import { canRun } from '../../test/support/frozen.js';
 import { postgres } from './postgres.js';
 import { rowsFile } from './rows-file.js';
 
@@ -131,15 +132,13 @@ export class Database {
     return done;
   }
 
-  /** All hosts are of one kernel: processes that have the volume, by the device that they have it from. */
+  /** All hosts are of one kernel: processes that have the volume and are not frozen, by the device that they have it from. */
   private async watchWriters(signal: AbortSignal): Promise<void> {
-    const script = `grep -hs -- "/volumes/$0[/ ].* - btrfs " /proc/[0-9]*/mountinfo | sed 's/.* - btrfs \\([^ ]*\\).*/\\1/' | sort -u`;
+    const script = 'grep -Hs -- "/volumes/$0[/ ].* - btrfs " /proc/[0-9]*/mountinfo';
     while (!signal.aborted) {
       const { stdout } = await run('sh', ['-c', script, this.volume]);
-      const devices = stdout
-        .trim()
-        .split('\n')
-        .filter((line) => line !== '');
+      const users = [...stdout.matchAll(/^\/proc\/(\d+)\/.* - btrfs (\S+)/gm)];
+      const devices = [...new Set(users.filter(([, pid]) => canRun(Number(pid))).map(([, , device]) => device))];
       if (devices.length > 1) this.broken.push(`database: two machines had the volume at once (${devices.join(', ')})`);
       await sleep(SAMPLE_MS, undefined, { signal }).catch(() => undefined);
     }

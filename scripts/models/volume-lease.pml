@@ -2,12 +2,15 @@
  * The Lease of a replicated volume (ADR 48; lease-plan.ts, held-lease.ts and local-replica.ts in src/node/volumes/replicated).
  * The store is assumed to give compare-and-set. The model has two halves, which are checked separately to keep them small.
  *
- * WRITERS has time, delayed and lost requests, reboots, a clone and the two-peer rule. It asserts that there is one writer.
+ * WRITERS has time, delayed and lost requests, reboots, a clone and the two-peer rule. It asserts that there is one writer, and
+ * that a writer which was frozen at its deadline never continues after another machine has had the Lease.
  *
  * check: pass -DWRITERS -DCLONE
  * check: pass -DWRITERS -DTWO_PEERS
  * check: fail -DWRITERS -DNO_COMPARE                     a write does not name the version that it is based on
  * check: fail -DWRITERS -DCOUNT_FROM_ANSWER              the holder's deadline starts with the answer, not the request
+ * check: fail -DWRITERS -DKEEP_FROZEN                    a new term thaws the writers of an earlier one
+ * check: fail -DWRITERS -DTHAW_ON_READ                   reading its own name in the Lease is enough to thaw
  * check: fail -DWRITERS -DCLONE -DNO_INSTANCE            the Lease names only the node
  * check: fail -DWRITERS -DCLONE -DNO_RECEIPT             a new boot counts its uptime without a receipt
  * check: fail -DWRITERS -DTWO_PEERS -DNO_MARK            others ignore the mark "unfenced"
@@ -53,7 +56,8 @@ typedef Machine {
   byte uptime;
   bool holds;
   bool unfenced;
-  byte left;          /* until its writers are stopped */
+  byte left;          /* until its writers are frozen */
+  bool stale;         /* another machine has written the Lease since its writers started */
   bool current;       /* the version that it last read or wrote is the newest */
   bool receipt;       /* its disk has the renewTime of the newest version */
   mtype request = none;
@@ -95,7 +99,7 @@ hidden byte k;
   (holder == NODE(_pid) && !IS_MINE && (idle >= TAKE || (HAS_RECEIPT && me.uptime >= TAKE))) || \
   (holder != NODE(_pid) && !IS_MARKED && idle >= TAKE))
 
-inline stopWriters() { me.holds = false; me.unfenced = false; me.left = 0 }
+inline stopWriters() { me.holds = false; me.unfenced = false; me.left = 0; me.stale = false }
 
 inline endRequest() {
   me.request = none; me.marks = false; me.age = 0; me.orphaned = false;
@@ -104,14 +108,20 @@ inline endRequest() {
 
 inline newVersion() {
   idle = 0;
-  for (k : 0 .. MACHINES - 1) { m[k].current = false; m[k].receipt = false }
+  for (k : 0 .. MACHINES - 1) { m[k].current = false; m[k].receipt = false; m[k].stale = m[k].stale || (k != _pid && m[k].holds) }
 }
 
 active [MACHINES] proctype machine() {
   me.on = _pid < 2;
 end:
   do
-  :: d_step { IS_READY && MAY_TAKE -> stopWriters(); me.current = true; me.request = sent }
+  :: d_step { IS_READY && MAY_TAKE ->
+#ifdef KEEP_FROZEN
+       me.holds = false;
+#else
+       stopWriters();
+#endif
+       me.current = true; me.request = sent }
   /* A renewal without the mark. */
   :: d_step { IS_READY && me.holds ->
 #ifndef LATE_FENCE
@@ -146,6 +156,9 @@ end:
   :: d_step { me.request != none -> me.current = me.current && me.request == sent && !me.orphaned; endRequest() }
   /* It reads the Lease. */
   :: d_step { IS_READY && IS_MINE -> me.holds = true; me.current = true }
+#ifdef THAW_ON_READ
+  :: d_step { IS_READY && IS_MINE && me.holds -> me.left = STOP }
+#endif
   :: d_step { IS_READY && !IS_MINE -> stopWriters() }
   /* Release. */
   :: d_step { IS_READY && me.holds && me.current ->
@@ -172,6 +185,7 @@ end:
        }
        skip }
   :: assert(WRITES(0) + WRITES(1) + WRITES(2) <= 1)
+  :: assert(!(WRITES(0) && m[0].stale) && !(WRITES(1) && m[1].stale) && !(WRITES(2) && m[2].stale))
   od
 }
 #endif

@@ -49,7 +49,7 @@ check_shared-volume() {
 
   kill -KILL "$outside_pid"
   wait "$outside_pid" || true
-  await 'the guard to end the NFS server' prints '^$' outside ss -Hltn 'sport = :648'
+  await 'the guard to freeze the NFS server' prints 'T' ps -o state= -C ganesha.nfsd
   run_outside_agent
   await 'a write after the server was fenced' in_pod shared-client 'echo fenced >>/part/log'
   guest 'systemctl restart skein'

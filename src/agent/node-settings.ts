@@ -28,6 +28,8 @@ export interface NodeSettings {
   readonly peerServers: () => readonly { readonly name: string; readonly server: string }[];
   /** The names of the registered peers. A worker does not know them. */
   readonly registeredPeers?: () => readonly string[] | undefined;
+  /** Whether this peer is in a majority now. A worker does not know. */
+  readonly hasMajority?: () => boolean;
   /** True once the local copy of the cluster's state is as new as the group's. */
   readonly isCurrent: () => boolean;
   readonly registry: { readonly images: ClusterImages };

@@ -39,7 +39,7 @@ import { createPodManagement } from './pod-management.js';
 const nodeFeatures = ({ config }: NodeSettings) => [createNodeFederation, createNodeReboots(config)];
 
 export async function createNode(base: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
-  const { config, nodeName, roles, registeredPeers = () => undefined } = settings;
+  const { config, nodeName, roles, registeredPeers = () => undefined, hasMajority = () => true } = settings;
   const { addresses: hosts, servers } = settings.sites;
   const facts = await readMachineFacts(config.dataDir);
   const nodes = new Informer<Node>(base, NODES);
@@ -60,7 +60,10 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
   const policies =
     network &&
     createPolicies({ ...deps, ...settings, nodes, network, calls: servers.calls, runtime: engine }, nodeName);
-  const volumes = createNodeVolumes({ ...deps, nodes, calls: servers.calls, registeredPeers }, { ...config, nodeName });
+  const volumes = createNodeVolumes(
+    { ...deps, nodes, calls: servers.calls, registeredPeers, hasMajority },
+    { ...config, nodeName },
+  );
   // The features are inside the wait for policies, so that a permit to start is checked last.
   const inputs = { ...deps, runtime: engine, claims: volumes.claims };
   const features = createNodeFeatures(nodeFeatures(settings), inputs, { nodeName, dataDir: config.dataDir });

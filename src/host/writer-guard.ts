@@ -1,6 +1,7 @@
 /**
- * Kills the writers of a subject, which is a volume or an exclusive namespace: at once, or at a deadline even if the
- * agent is dead, frozen or starved by then.
+ * Fences the writers of a subject, which is a volume or an exclusive namespace: at once, or at a deadline even if the
+ * agent is dead, frozen or starved by then. At the deadline a namespace's containers are killed. A volume's writers are
+ * frozen, and continue with the next deadline: the caller must end them first if another node had the volume meanwhile.
  *
  * A shell process watches one file for each subject, which holds its deadline and a pattern for its writers. The shell
  * exits some time after the last file is removed, and starts again with the next. A new agent uses the old one's files.
@@ -12,13 +13,13 @@
  * The time of the file `SUBJECT.ended` is when writers were last killed. Those containers did not fail by themselves.
  */
 import { spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { existsSync, readFileSync } from 'node:fs';
+import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { runOrThrow, type Command } from './command.js';
 import { nativeScript } from './native.js';
 import { KeyedMutex } from '../base/keyed-mutex.js';
-import { mountPoints, refusesWrites } from './mounts.js';
+import { refusesWrites } from './mounts.js';
 
 const guardArguments = (...words: readonly string[]): string[] => [
   '-c',
@@ -35,10 +36,40 @@ function checkName(subject: string): void {
 /** The clock of the shell. Reading it never blocks. */
 const uptimeSeconds = (): number => Number.parseFloat(readFileSync('/proc/uptime', 'utf8'));
 
+const directoryIn = (dataDir: string) => join(dataDir, 'volumes', 'guard');
+
+const unlessMissing = (error: NodeJS.ErrnoException): undefined => {
+  if (error.code !== 'ENOENT') throw error;
+};
+
+/** The names of the subjects that have a file with this suffix. */
+async function subjectsWith(directory: string, suffix: string): Promise<string[]> {
+  const files = (await readdir(directory).catch(unlessMissing)) ?? [];
+  return files.filter((file) => file.endsWith(suffix)).map((file) => file.slice(0, -suffix.length));
+}
+
+/** The shell itself ensures that only one runs. */
+function startWatcher(directory: string): void {
+  const child = spawn('/bin/sh', guardArguments('watch', directory), { detached: true, stdio: 'ignore' });
+  child.on('error', () => undefined);
+  child.unref();
+}
+
+/**
+ * Replaces the watcher of an earlier release, which would kill writers while this build's agent starts. That release's
+ * agent works with either. Never rejects.
+ */
+export async function takeOverGuard(dataDir: string): Promise<void> {
+  const held = await subjectsWith(directoryIn(dataDir), '.hold').catch(() => []);
+  if (held.length > 0) startWatcher(directoryIn(dataDir));
+}
+
 export class WriterGuard {
   private readonly directory: string;
   /** Taking, renewing and giving back may overlap, and have one file. */
   private readonly turns = new KeyedMutex();
+  /** The deadlines that this agent has set, by its monotonic clock. */
+  private readonly deadlines = new Map<string, number>();
   private startedMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -52,10 +83,10 @@ export class WriterGuard {
     },
     dataDir: string,
   ) {
-    this.directory = join(dataDir, 'volumes', 'guard');
+    this.directory = directoryIn(dataDir);
   }
 
-  /** Whoever writes to the subject is killed in `ms`, unless this is called again. `Infinity` removes the deadline. */
+  /** Whoever writes to the subject is fenced in `ms`, unless this is called again. `Infinity` removes the deadline. */
   async hold(subject: string, ms: number): Promise<void> {
     checkName(subject);
     const untilMs = this.deps.monotonicMs() + ms;
@@ -63,8 +94,24 @@ export class WriterGuard {
     if (!noted) return;
     const { writers, subvolume } = noted;
     if (ms !== Infinity) this.start();
-    if (subvolume === undefined) await this.thaw(subject, writers);
-    else if (await refusesWrites(subvolume)) await this.freeze(subvolume, false);
+    const isMarked = ['.paused', '.lapsed', '.frozen'].some((suffix) => existsSync(this.file(subject, suffix)));
+    if (isMarked || (subvolume !== undefined && (await refusesWrites(subvolume))))
+      await this.run('resume', this.file(subject), writers, subvolume ?? '');
+  }
+
+  /** Freezes the writers without waiting for the watcher, unless a call of {@link hold} has come first. */
+  async pause(subject: string): Promise<void> {
+    await this.turns.take(subject, async () => {
+      const nowMs = this.deps.monotonicMs();
+      if ((this.deadlines.get(subject) ?? nowMs) <= nowMs) await this.noteDeadline(subject, nowMs);
+    });
+    this.start();
+    await this.run('fence', this.file(subject));
+  }
+
+  /** The subjects that have frozen writers. */
+  paused(): Promise<string[]> {
+    return subjectsWith(this.directory, '.paused');
   }
 
   /** Sets a deadline only if there is none, and leaves a fenced volume read-only. */
@@ -83,36 +130,36 @@ export class WriterGuard {
     await mkdir(this.directory, { recursive: true, mode: 0o700 });
     const uptime = uptimeSeconds();
     const ms = untilMs - this.deps.monotonicMs();
-    const file = join(this.directory, `${subject}.hold`);
-    if (ms === Infinity) return rm(file, { force: true }).then(() => ({ writers, subvolume }));
-    await writeFile(`${file}.new`, `${Math.floor(uptime + ms / 1000)}\n${writers}\n${subvolume ?? ''}\n`);
-    await rename(`${file}.new`, file);
+    const file = this.file(subject, '.hold');
+    if (ms === Infinity) await rm(file, { force: true });
+    else {
+      await writeFile(`${file}.new`, `${Math.floor(uptime + ms / 1000)}\n${writers}\n${subvolume ?? ''}\n`);
+      await rename(`${file}.new`, file);
+    }
+    this.deadlines.set(subject, untilMs);
     return { writers, subvolume };
   }
 
   /** The time until the deadline that this agent or an earlier one has set; undefined without a deadline. */
   async remainingMs(subject: string): Promise<number | undefined> {
-    checkName(subject);
-    const file = join(this.directory, `${subject}.hold`);
+    const file = this.file(subject, '.hold');
     const deadline = Number.parseInt(await readFile(file, 'utf8').catch(() => ''), 10);
     const uptime = uptimeSeconds();
     return Number.isNaN(deadline) ? undefined : (deadline - uptime) * 1000;
   }
 
   async release(subject: string): Promise<void> {
-    checkName(subject);
-    await this.turns.take(subject, () => rm(join(this.directory, `${subject}.hold`), { force: true }));
-    await rm(this.frozenFile(subject), { force: true });
-    await rm(this.endedFile(subject), { force: true });
+    await this.turns.take(subject, async () => {
+      // Without a deadline they would continue.
+      if (existsSync(this.file(subject, '.paused'))) await this.end(subject);
+      await this.remove(subject, '.lapsed', '.hold', '.frozen', '.ended', '.lock');
+      this.deadlines.delete(subject);
+    });
   }
 
   /** When writers of the subject were last ended here, by the machine's clock; 0 means never. */
   async endedAtMs(subject: string): Promise<number> {
-    checkName(subject);
-    const file = await stat(this.endedFile(subject)).catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return undefined;
-      throw error;
-    });
+    const file = await stat(this.file(subject, '.ended')).catch(unlessMissing);
     return file?.mtimeMs ?? 0;
   }
 
@@ -120,75 +167,55 @@ export class WriterGuard {
   async end(subject: string): Promise<void> {
     await this.noteEnd(subject);
     const subvolume = await this.deps.subvolumeOf(subject);
-    const frozen = subvolume === undefined ? Promise.resolve() : this.freeze(subvolume, true);
-    // The writers are stopped whether or not the subvolume could be frozen.
-    await frozen.catch(() => undefined);
+    const sealed = subvolume === undefined ? Promise.resolve() : this.seal(subvolume);
+    // The writers are stopped whether or not the subvolume could be made read-only.
+    await sealed.catch(() => undefined);
     const writers = await this.deps.writersOf(subject);
-    if (writers !== undefined) {
-      const work = subvolume === undefined ? ['freeze', writers, this.frozenFile(subject)] : ['end', writers];
-      await runOrThrow(this.deps.command, '/bin/sh', guardArguments(...work));
-    }
-    await frozen;
+    if (writers !== undefined)
+      await (subvolume === undefined ? this.run('seal', this.file(subject), writers) : this.run('end', writers));
+    if (existsSync(this.file(subject, '.paused'))) await this.remove(subject, '.paused');
+    await sealed;
   }
 
   /** Kills the processes whose mounts match, and leaves the subject itself as it is. */
   async kill(subject: string, mounts: string): Promise<void> {
     await this.noteEnd(subject);
-    await runOrThrow(this.deps.command, '/bin/sh', guardArguments('end', mounts));
+    await this.run('end', mounts);
   }
 
   private async noteEnd(subject: string): Promise<void> {
     checkName(subject);
     // Without the record, writers only restart later, so a failure here is no reason to let them keep writing.
     await mkdir(this.directory, { recursive: true, mode: 0o700 })
-      .then(() => writeFile(this.endedFile(subject), ''))
+      .then(() => writeFile(this.file(subject, '.ended'), ''))
       .catch(() => undefined);
   }
 
-  private frozenFile(subject: string): string {
-    return join(this.directory, `${subject}.frozen`);
+  /** The shell's head comment lists the suffixes. */
+  private file(subject: string, suffix = ''): string {
+    checkName(subject);
+    return join(this.directory, subject + suffix);
   }
 
-  private endedFile(subject: string): string {
-    return join(this.directory, `${subject}.ended`);
+  private async remove(subject: string, ...suffixes: readonly string[]): Promise<void> {
+    for (const suffix of suffixes) await rm(this.file(subject, suffix), { force: true });
   }
 
-  /** Undoes `freeze` for the mounts of a volume that is not of this machine's btrfs. */
-  private async thaw(subject: string, writers: string): Promise<void> {
-    const file = this.frozenFile(subject);
-    const text = await readFile(file, 'utf8').catch((error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return '';
-      throw error;
-    });
-    if (text === '') return;
-    // What started in the meantime has a mount of its own that would stay read-only.
-    await runOrThrow(this.deps.command, '/bin/sh', guardArguments('end', writers));
-    const mounted = await mountPoints();
-    for (const point of new Set(text.split('\n'))) {
-      if (mounted.includes(point)) await runOrThrow(this.deps.command, 'mount', ['-o', 'remount,bind,rw', point]);
-    }
-    await rm(file, { force: true });
+  private async run(...words: readonly string[]): Promise<void> {
+    await runOrThrow(this.deps.command, '/bin/sh', guardArguments(...words));
   }
 
-  private async freeze(subvolume: string, frozen: boolean): Promise<void> {
+  private async seal(subvolume: string): Promise<void> {
     // The whole disk can only be read: no reason to end who reads.
     if (await refusesWrites(dirname(subvolume))) return;
-    await runOrThrow(this.deps.command, 'btrfs', ['property', 'set', '-t', 'subvol', subvolume, 'ro', String(frozen)]);
+    await runOrThrow(this.deps.command, 'btrfs', ['property', 'set', '-t', 'subvol', subvolume, 'ro', 'true']);
   }
 
-  /**
-   * Starts the guard shell, which itself ensures that only one runs. Repeating this is cheap, and the shell may have
-   * been killed.
-   */
+  /** Repeating this is cheap, and the watcher may have been killed. */
   private start(): void {
     const now = this.deps.monotonicMs();
     if (now - this.startedMs < 10_000) return;
     this.startedMs = now;
-    const child = spawn('/bin/sh', guardArguments('watch', this.directory), {
-      detached: true,
-      stdio: 'ignore',
-    });
-    child.on('error', () => undefined);
-    child.unref();
+    startWatcher(this.directory);
   }
 }

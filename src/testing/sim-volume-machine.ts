@@ -36,7 +36,9 @@ export interface VolumeWorld {
   onApiWrite(machine: VolumeMachine, object: unknown): void;
   onEvent(machine: VolumeMachine, reason: string): void;
   onStart(machine: VolumeMachine, content: Content): void;
-  onFenced(machine: VolumeMachine): void;
+  /** Its container was frozen or killed. */
+  onFenced(machine: VolumeMachine, how: 'frozen' | 'killed'): void;
+  onThawed(machine: VolumeMachine): void;
   onReceived(content: Content): void;
   onRestore(machine: VolumeMachine, content: Content): Content;
   onLost(machine: VolumeMachine, content: Content, how: string): void;
@@ -63,6 +65,7 @@ export class VolumeMachine {
   peers: readonly string[] = [];
   /** Since when a container has the volume. */
   runsSinceMs: number | undefined;
+  /** The volume is read-only, and a container that has it is frozen. */
   private isFrozen = false;
   private hasDeadline = false;
   private isPodHere = false;
@@ -85,6 +88,10 @@ export class VolumeMachine {
 
   get canWrite(): boolean {
     return this.runsSinceMs !== undefined && !this.isFrozen && !this.isReadOnly && this.image.volume !== undefined;
+  }
+
+  get isPaused(): boolean {
+    return this.isFrozen && this.runsSinceMs !== undefined;
   }
 
   boot(): void {
@@ -138,11 +145,14 @@ export class VolumeMachine {
         guard: {
           hold: (_, ms) => Promise.resolve(this.hold(ms)),
           ensureDeadline: (_, ms) => Promise.resolve(this.hasDeadline || this.isFrozen ? undefined : this.hold(ms)),
-          end: () => pause().then(() => this.fence()),
+          pause: () => Promise.resolve(this.freeze()),
+          paused: () => Promise.resolve(this.isPaused ? [SIM_VOLUME] : []),
+          end: () => pause().then(() => this.kill()),
           release: () => Promise.resolve(this.cancelGuard()),
         },
         receipts: memoryReceipts(image.receipts),
         instance: { id: this.bootId, uptimeMs: () => world.clock.monotonicMs() - this.bootedMs },
+        hasMajority: () => world.hasMajority(this),
         registeredPeers: () => this.peers,
         events: { event: (_object, _type, reason) => world.onEvent(this, reason), flush: () => Promise.resolve() },
         used: () => Promise.resolve(new Set(this.isPodHere ? [SIM_VOLUME] : [])),
@@ -190,13 +200,20 @@ export class VolumeMachine {
 
   private hold(ms: number): void {
     this.cancelGuard();
+    const { isPaused } = this;
     this.isFrozen = false;
+    if (isPaused) this.world.onThawed(this);
     this.hasDeadline = ms !== Infinity;
-    if (ms !== Infinity) this.cancelGuard = this.world.clock.timer(ms + GUARD_MS, () => this.fence());
+    if (ms !== Infinity) this.cancelGuard = this.world.clock.timer(ms + GUARD_MS, () => this.freeze());
   }
 
-  private fence(): void {
-    if (this.runsSinceMs !== undefined) this.world.onFenced(this);
+  private freeze(): void {
+    if (this.runsSinceMs !== undefined && !this.isFrozen) this.world.onFenced(this, 'frozen');
+    this.isFrozen = true;
+  }
+
+  private kill(): void {
+    if (this.runsSinceMs !== undefined) this.world.onFenced(this, 'killed');
     this.isFrozen = true;
     this.runsSinceMs = undefined;
   }

@@ -8,7 +8,16 @@ import { runVolumeHistory } from './volume-history.js';
 const { SEED, FIRST = '1', VOLUME_HISTORIES = '200' } = process.env;
 const [first, count] = SEED ? [Number(SEED), 1] : [Number(FIRST), Number(VOLUME_HISTORIES)];
 /** Without these the histories would prove little. */
-const OUTCOMES = ['failover', 'fenced', 'trash', 'VolumeRolledBack', 'VolumePoolFailed', 'VolumeDataMissing'];
+const OUTCOMES = [
+  'failover',
+  'frozen',
+  'thawed',
+  'killed',
+  'trash',
+  'VolumeRolledBack',
+  'VolumePoolFailed',
+  'VolumeDataMissing',
+];
 
 describe('a replicated volume under faults', () => {
   it(`has one writer, never goes back to older data, and loses data only to the trash (${count} histories)`, async function () {

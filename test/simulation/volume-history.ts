@@ -30,6 +30,15 @@ class History {
       machine.isCutOff = true;
       this.later(() => (machine.isCutOff = false));
     },
+    // From 100 ms to 100 s on a log scale, and the machines rejoin one by one.
+    'all apart': () => {
+      const { machines, random } = this.world;
+      const forMs = Math.round(100 * 1_000 ** (random.int(1_000) / 1_000));
+      for (const one of machines) {
+        one.isCutOff = true;
+        this.later(() => (one.isCutOff = false), forMs + random.int(5_000));
+      }
+    },
     'full disk': (machine) => {
       machine.isReadOnly = true;
       this.later(() => (machine.isReadOnly = false));
@@ -112,6 +121,7 @@ class History {
     const isCalm = world.clock.monotonicMs() - this.changedMs >= CALM_MS - 1;
     if (!isCalm || !world.isQuorate || !world.isScaledUp || world.machines.length > world.peers.length) return;
     const { writer, failover } = world;
+    if (world.machines.some((one) => one.isPaused && isHealthy(one))) world.fail('a writer stays frozen');
     if (kind === 'full disk' && couldMove && machine.wantsPod) world.fail('the pod stays on a read-only pool');
     if (!writer || !failover || !isHealthy(writer) || world.machines.some(({ isReadOnly }) => isReadOnly)) return;
     const others = world.machines.filter((one) => one !== writer);
@@ -171,7 +181,7 @@ class History {
     void api.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(SIM_VOLUME), 'merge', { metadata });
   }
 
-  private later(undo: () => unknown): void {
+  private later(undo: () => unknown, afterMs?: number): void {
     const { clock, random } = this.world;
     const end = () => {
       if (!this.endings.delete(end)) return;
@@ -179,7 +189,7 @@ class History {
       undo();
     };
     this.endings.add(end);
-    clock.timer(random.int([5_000, 30_000, 120_000][random.int(3)] ?? 0), end);
+    clock.timer(afterMs ?? random.int([5_000, 30_000, 120_000][random.int(3)] ?? 0), end);
   }
 }
 

@@ -20,6 +20,8 @@ import { DiskImage, includes, written, type Content } from '../../src/testing/si
 import { SIM_VOLUME, VolumeMachine, type VolumeWorld } from '../../src/testing/sim-volume-machine.js';
 
 const NOT_READY_MS = 5_000;
+/** After this long without a majority, a holder gets as long to renew. */
+const REJOIN_MS = 6_000;
 const SHUTDOWN_MS = 90_000;
 /** A copy of this age may be passed over for an older one: see `CopyTracker.least`. */
 const MAY_BE_LOST_MS = OUTDATED_MS + 15_000;
@@ -57,8 +59,12 @@ export class World implements VolumeWorld {
   private readonly leaving = new Map<VolumeMachine, { readonly sinceMs: number; readonly stopsMs: number }>();
   private takenOverBy: string | undefined;
   private lastLease: Lease | undefined;
+  private lastStarted: VolumeMachine | undefined;
+  private lastAuthor: VolumeMachine | undefined;
   private hasBeenSteady = false;
   private steadySinceMs = 0;
+  private quorateMs = 0;
+  private outageMs = -Infinity;
 
   constructor(
     seed: number,
@@ -205,7 +211,9 @@ export class World implements VolumeWorld {
     this.finishShutdowns(nowMs);
     const connected = this.connected();
     for (const { name } of connected) this.seenMs.set(name, nowMs);
+    if (nowMs - this.quorateMs > REJOIN_MS) this.outageMs = nowMs;
     if (this.isQuorate) {
+      this.quorateMs = nowMs;
       for (const name of this.peers) {
         const ready = nowMs - (this.seenMs.get(name) ?? 0) < NOT_READY_MS;
         const isLeaving = isShuttingDown(this.node(name));
@@ -267,6 +275,7 @@ export class World implements VolumeWorld {
     if (lease.kind !== 'Lease') return;
     const [before, holder] = [this.lastLease, lease.spec?.holderIdentity];
     this.lastLease = lease;
+    this.lastAuthor = machine;
     const { volume } = machine.image;
     if (!holder) {
       this.promises = this.promises.filter((one) => one.onlyOn !== machine.name || includes(volume, one.content));
@@ -276,6 +285,13 @@ export class World implements VolumeWorld {
       return;
     }
     const isTakeOver = before && lastHolderOf(before) !== holder;
+    if (
+      isTakeOver &&
+      before.spec?.holderIdentity &&
+      this.deleted.size === 0 &&
+      this.clock.monotonicMs() - this.outageMs < REJOIN_MS
+    )
+      this.fail(`${machine.label} took the Lease before its holder could renew`);
     if (isTakeOver) this.takenOverBy = before.spec?.holderIdentity || isIncomplete(before) ? holder : undefined;
     if (isTakeOver && this.deleted.size > 0) this.isForced = true;
     const isOld = ({ atMs }: { readonly atMs: number }) => this.clock.monotonicMs() - atMs > MAY_BE_LOST_MS;
@@ -307,7 +323,9 @@ export class World implements VolumeWorld {
     return this.failover;
   }
 
-  onStart({ name, label }: VolumeMachine, content: Content): void {
+  onStart(machine: VolumeMachine, content: Content): void {
+    const { name, label } = machine;
+    this.lastStarted = machine;
     this.note('start', `${label} with ${content.label}`);
     this.hasBeenSteady = false;
     this.checkWriters();
@@ -322,8 +340,17 @@ export class World implements VolumeWorld {
     this.isForced = this.deleted.size > 0;
   }
 
-  onFenced({ label, isReadOnly }: VolumeMachine): void {
-    this.note('fenced', label);
+  onThawed(machine: VolumeMachine): void {
+    this.note('thawed', machine.label);
+    this.checkWriters();
+    if (this.lastStarted !== machine) this.fail(`${machine.label} was thawed after another writer had run`);
+  }
+
+  onFenced(machine: VolumeMachine, how: 'frozen' | 'killed'): void {
+    const { label, isReadOnly } = machine;
+    this.note(how, label);
+    if (how === 'killed' && this.lastAuthor === machine && !this.tally.has('full disk'))
+      this.fail(`${label} was killed although the Lease was still its own`);
     if (this.peers.length === 2 && this.hasBeenSteady && !isReadOnly)
       this.fail(`${label} was fenced although no majority can exist without it`);
   }

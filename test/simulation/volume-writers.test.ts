@@ -28,6 +28,7 @@ class Holder {
   snapshots: SnapshotNumber[] = [];
   /** True while a container of the machine has the volume. */
   writes = false;
+  isFrozen = false;
   wants = false;
   leases: WriteLeases | undefined;
   private untilMs = Infinity;
@@ -41,8 +42,13 @@ class Holder {
   ) {
     this.hasVolume = isFirst;
     sim.every(GUARD_MS, () => {
-      if (sim.clock.monotonicMs() >= this.untilMs) this.writes = false;
+      if (sim.clock.monotonicMs() >= this.untilMs) this.freeze();
     });
+  }
+
+  private freeze(): void {
+    this.isFrozen ||= this.writes;
+    this.writes = false;
   }
 
   async serve(life: Life, cluster: WholeCluster): Promise<void> {
@@ -60,6 +66,10 @@ class Holder {
         saveLineage: () => Promise.resolve(),
         isInEveryMajority: () => false,
         isRemoved: () => false,
+        hasMajority: () => true,
+        pauseWriters: () => Promise.resolve(this.freeze()),
+        pausedVolumes: () => Promise.resolve(this.isFrozen ? [VOLUME] : []),
+        onPaused: () => undefined,
         onFenced: () => undefined,
         ensureDeadline: () => Promise.resolve(),
         ownerOf: () => undefined,
@@ -74,9 +84,11 @@ class Holder {
         },
         stopWriters: async () => {
           await clock.sleep(50);
-          this.writes = false;
+          this.writes = this.isFrozen = false;
         },
         onRenewed: (_, forMs) => {
+          this.writes ||= this.isFrozen;
+          this.isFrozen = false;
           this.untilMs = this.sim.clock.monotonicMs() + forMs;
           return Promise.resolve();
         },
@@ -97,7 +109,7 @@ class Holder {
   private async run({ clock }: Life, leases: WriteLeases): Promise<void> {
     for (;;) {
       await clock.sleep(200);
-      if (this.wants && !this.writes) {
+      if (this.wants && !this.writes && !this.isFrozen) {
         const isMine = await leases.acquire(VOLUME).then(
           () => true,
           () => false,

@@ -12,6 +12,8 @@ import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
 import { systemCommand } from '../../host/command.js';
 import { SystemdNotifier } from '../../host/systemd-notifier.js';
+import { takeOverGuard } from '../../host/writer-guard.js';
+import { CONFIG } from '../../installation/layout.js';
 import { listenForStop } from '../../shutdown/signals.js';
 import { takeRole } from '../../workers/role.js';
 
@@ -103,8 +105,10 @@ export function configure(command: Command, context: CliContext): void {
   command.action(async (flags: Record<string, unknown>) => {
     const { config: given, dryRun, ...settings } = flags;
     const file = typeof given === 'string' ? given : context.env['SKEIN_CONFIG'];
-    if (dryRun === true) readConfig(settings, file, context);
-    else await runUntilStopped(settings, file, context);
+    if (dryRun !== true) return runUntilStopped(settings, file, context);
+    const { dataDir } = readConfig(settings, file, context);
+    // This check is all that an earlier release runs of a new build before it stops for the upgrade.
+    if (file === CONFIG) await takeOverGuard(dataDir);
   });
 }
 
@@ -116,6 +120,7 @@ async function runUntilStopped(
   const given = readConfig(flags, file, context);
   // The priority is raised before the agent is loaded, because loading takes longest when the machine is busy.
   if (runsPods(given)) raisePriority(given.niceness);
+  await takeOverGuard(given.dataDir);
   hideToken(flags['join']);
   const warn = (text: string) => void context.stderr.write(`warning: ${text}\n`);
   const { isWorker, config } = await takeRole(given, warn).catch((error: unknown) => Promise.reject(oneLine(error)));

@@ -73,6 +73,7 @@ export function createFence(
     claims: {
       mount: (pod, volume, directory) => claims.mount(pod, volume, directory),
       release: (uid) => claims.release(uid),
+      isFrozen: async (pod) => (await claims.isFrozen?.(pod)) === true,
       async endedAtMs(pod) {
         const fencedAtMs = await (await fenceIfUsed())?.endedAtMs(pod.metadata.namespace ?? '');
         return Math.max(fencedAtMs ?? 0, await claims.endedAtMs(pod));

@@ -153,6 +153,7 @@ export class Kubelet implements Service {
       exec: (id, command, timeoutMs) =>
         execAnswer(runCommand(runtime, clock, id, command, timeoutMs, { sinceBegun: true }), command),
       event: (pod, container, type, reason, message) => event(pod, type, reason, message, container),
+      isFrozen: async (pod) => (await deps.claims?.isFrozen?.(pod)) === true,
       onChange: again,
     });
     const objects = objectSource(client);

@@ -33,6 +33,8 @@ export interface ProberDeps {
   /** Runs a command in a container; the answer after its exit code. */
   readonly exec: (containerId: string, command: readonly string[], timeoutMs: number) => Promise<ProbeAnswer>;
   readonly event: (pod: Pod, container: string, type: 'Warning', reason: string, message: string) => void;
+  /** Whether the node has frozen containers of the pod. Its probes then keep their results. */
+  readonly isFrozen?: (pod: Pod) => Promise<boolean>;
   /** A result of this pod changed. */
   readonly onChange: (podUid: string) => void;
 }
@@ -66,6 +68,7 @@ interface Entry {
 }
 
 const UNKNOWN_ATTEMPTS = 3;
+const SKIPPED: ProbeAnswer = { outcome: 'unknown', output: '' };
 const RESULTS: Readonly<Record<string, string>> = { success: 'successful', failure: 'failed' };
 
 export class Prober {
@@ -181,11 +184,13 @@ export class Prober {
   }
 
   private async check(entry: Entry, kind: ProbeKind, probe: Probe): Promise<ProbeAnswer> {
+    if (await this.deps.isFrozen?.(entry.pod)) return SKIPPED;
     let answer: ProbeAnswer = failure('');
     for (let attempt = 0; attempt < UNKNOWN_ATTEMPTS; attempt++) {
       answer = await (kind === 'startup' && probe.tcpSocket ? this.askPorts(entry, probe) : this.ask(entry, probe));
       if (answer.outcome !== 'unknown') break;
     }
+    if (answer.outcome !== 'success' && (await this.deps.isFrozen?.(entry.pod))) return SKIPPED;
     const count = `${kind} ${answer.outcome}`;
     entry.counts.set(count, (entry.counts.get(count) ?? 0) + 1);
     if (this.entries.get(entry.container.id) === entry) this.report(entry, kind, answer);
@@ -301,7 +306,7 @@ class ProbeWorker {
     const beganMs = this.clock.monotonicMs();
     const periodMs = Math.max(1, this.probe.periodSeconds ?? 10) * 1000;
     if (this.tasks.due()) {
-      const answer = await this.tasks.check().catch((): ProbeAnswer => ({ outcome: 'unknown', output: '' }));
+      const answer = await this.tasks.check().catch(() => SKIPPED);
       if (this.stopped) return;
       if (answer.outcome !== 'unknown') this.count(answer.outcome === 'success');
     }

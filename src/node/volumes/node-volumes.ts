@@ -65,6 +65,7 @@ export interface NodeVolumesDeps extends ComponentBase {
   readonly nodes: Informer<Node>;
   readonly calls: NodeCalls;
   readonly registeredPeers: () => readonly string[] | undefined;
+  readonly hasMajority: () => boolean;
 }
 
 export interface NodeVolumesSettings {
@@ -128,6 +129,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
         await replicated.leases.acquire(volume);
       },
       endedAtMs: (volume) => replicated.endedAtMs(volume),
+      frozenClaims: () => frozenClaims(known, replicated),
     }),
     services: [
       provisioner,
@@ -244,6 +246,12 @@ function lazyImporter(known: PoolParts, { leases, replicator }: ReplicatedVolume
     });
     return importer.run(...args);
   };
+}
+
+async function frozenClaims({ volumes }: PoolParts, replicated: ReplicatedVolumes) {
+  const paused = await replicated.paused();
+  if (paused.length > 0) await volumes.synced;
+  return paused.flatMap((name) => volumes.get('', name)?.spec?.claimRef ?? []);
 }
 
 async function stateOf(replicated: ReplicatedVolumes, dataDir: string, volume: string) {

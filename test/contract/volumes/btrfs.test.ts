@@ -17,12 +17,15 @@ import { removeDataDirectory } from '../../../src/installation/data-directory.js
 import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { WriterGuard } from '../../../src/host/writer-guard.js';
+import { refusesWrites } from '../../../src/host/mounts.js';
 import { mountWriters, poolWriters } from '../../../src/host/writers.js';
 import { STALL_MS } from '../../../src/node/volumes/subvolumes/pace.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { eventually } from '../../support/eventually.js';
+import { isFrozen } from '../../support/frozen.js';
 import { portOf, serveMethods } from '../../support/node-calls.js';
 
 const MIB = 2 ** 20;
@@ -597,13 +600,15 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       await rm(join(place, 'late'));
       const second = container('echo ready && exec sleep 60');
       await once(second.stdout, 'data');
-      const ended = once(second, 'exit');
       await guard.hold('data', 1_000);
-      await ended;
+      await eventually('a read-only mount', 20_000, () => refusesWrites(place));
+      assert.ok(isFrozen(second.pid));
       assert.notEqual(await writes(), 0);
       assert.equal(existsSync(join(place, 'late')), false);
       await guard.hold('data', 60_000);
       assert.equal(await writes(), 0);
+      assert.deepEqual([isFrozen(second.pid), second.signalCode], [false, null]);
+      second.kill('SIGKILL');
       await guard.release('data');
       assert.equal(service.signalCode, null);
       service.kill('SIGKILL');
@@ -612,7 +617,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     }
   });
 
-  it('lose their writers at once, and also when nobody renews the right to write', async () => {
+  it('lose their writers at once, and have them frozen when nobody renews the right to write', async () => {
     const { directory, pool } = await machine();
     await pool.create('data', 50 * MIB);
     await pool.create('other', 50 * MIB);
@@ -643,23 +648,25 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.ok(firstMs > 0);
     assert.equal(other.exitCode, null);
     const second = await writer('data');
-    const killed = once(second, 'exit');
-    await guard.hold('data', 1_000);
-    await killed;
-    assert.ok((await guard.endedAtMs('data')) > firstMs);
-    // An engine may start what it was asked for before: it cannot write, and does not last.
     const path = (await pool.find('data')) ?? '';
+    await guard.hold('data', 2_000);
+    await eventually('a read-only volume', 20_000, () => refusesWrites(path));
+    assert.deepEqual([isFrozen(second.pid), isFrozen(other.pid)], [true, false]);
+    // An engine may start what it was asked for before: it cannot write, and does not last.
     await assert.rejects(writeFile(join(path, 'late'), 'x'), { code: 'EROFS' });
     await once(await begin('data'), 'exit');
     await guard.hold('data', 60_000);
     await writeFile(join(path, 'again'), 'x');
+    assert.ok((await guard.endedAtMs('data')) > firstMs);
+    assert.deepEqual([isFrozen(second.pid), second.signalCode], [false, null]);
     // Also when no note of it can be written.
     const note = join(directory, 'volumes/guard/data.ended');
     await rm(note);
     await symlink('/nowhere/at/all', note);
-    for (const end of [() => guard.end('data'), () => guard.hold('data', 1_000)]) {
-      await Promise.all([once(await writer('data'), 'exit'), end()]);
-    }
+    await Promise.all([once(second, 'exit'), guard.end('data')]);
+    await guard.hold('data', 0);
+    await guard.pause('data');
+    await once(await begin('data'), 'exit');
     await guard.hold('data', 60_000);
     // A disk that takes no writes is no reason to lose the right to them: pods go on reading.
     execFileSync('mount', ['-o', 'remount,ro', pool.mount]);

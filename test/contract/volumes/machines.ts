@@ -166,6 +166,7 @@ async function createAgent(site: Site, node: string, root: string) {
       calls: site.calls,
       instance: { id: `${node}-${site.boots.get(node) ?? 0}`, uptimeMs: () => 0 },
       registeredPeers: () => undefined,
+      hasMajority: () => true,
       sharedWriters: () => Promise.resolve(undefined),
     },
     node,

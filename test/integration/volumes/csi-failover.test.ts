@@ -27,6 +27,8 @@ import { waitsForFiles } from '../../contract/volumes/file-work.js';
 import { intercepted } from '../../contract/volumes/intercepted-client.js';
 import { claim, refersTo } from '../../unit/api/storage/objects.js';
 import { harness } from '../../unit/control/controllers/harness.js';
+import { eventually } from '../../support/eventually.js';
+import { isFrozen } from '../../support/frozen.js';
 import { clientAt } from '../../support/node-calls.js';
 import { TestDriver } from './csi-driver.js';
 
@@ -84,7 +86,7 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
     const agent = harness(1, client, h.clock);
     const calls = clientAt(() => assert.fail('nothing goes from node to node'));
     const { claims, services } = createNodeVolumes(
-      { ...agent, nodes: agent.informers.of(NODES), calls, registeredPeers: () => undefined },
+      { ...agent, nodes: agent.informers.of(NODES), calls, registeredPeers: () => undefined, hasMajority: () => true },
       { nodeName, dataDir, kubeletDir, volumeGigabytes: 0, volumeTrashDays: 7 },
     );
     cleanUps.push(
@@ -107,7 +109,7 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
     };
   }
 
-  it('goes to another machine by itself when its own is cut off, after the writer there is dead', async () => {
+  it('goes to another machine by itself when its own is cut off, after the writer there is frozen', async () => {
     const { metadata } = h.client.seed(
       PERSISTENTVOLUMECLAIMS,
       claim('data', '1Gi', { volumeName: 'pv' }, { [ANNOTATION.bindCompleted]: 'yes' }),
@@ -127,7 +129,6 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     cleanUps.push(() => writer.kill('SIGKILL'));
-    const ended = once(writer, 'exit');
     await once(writer.stdout, 'data');
     const b = await machine('b');
     await assert.rejects(b.mount(), /Multi-Attach error .* node a holds it/);
@@ -135,11 +136,12 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
 
     cutOff = 'a';
     await h.clock.advance(VOLUME_FENCE_MS + 500);
-    assert.deepEqual(await ended, [null, 'SIGKILL']);
+    await eventually('the freeze', 20_000, () => isFrozen(writer.pid));
     assert.deepEqual(places(), ['a', 'a']);
     // Both share this kernel: it would take the other's mounts for its own.
     await a.stop();
     assert.equal(await readFile(join(await b.mount(), 'rows'), 'utf8'), 'rows\n');
     assert.deepEqual(places(), ['b', 'b']);
+    assert.ok(isFrozen(writer.pid));
   });
 });

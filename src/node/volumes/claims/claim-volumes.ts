@@ -63,6 +63,8 @@ export interface ClaimMounter {
   release(uid: string): Promise<void>;
   /** When this node last ended who writes to one of the pod's volumes, since the right to write was lost; 0: never. */
   endedAtMs(pod: Pod): Promise<number>;
+  /** Whether the writers of one of the pod's volumes are frozen. It needs no answer from the API. */
+  isFrozen?(pod: Pod): Promise<boolean>;
 }
 
 export interface ClaimVolumesDeps {
@@ -73,6 +75,8 @@ export interface ClaimVolumesDeps {
   readonly acquire: (volume: string, directory: string) => Promise<void>;
   /** When this node last ended who writes to a volume; 0: never. */
   readonly endedAtMs: (volume: string) => Promise<number>;
+  /** The claims whose writers this node has frozen. Absent where pods have no files. */
+  readonly frozenClaims?: () => Promise<readonly { readonly namespace?: string; readonly name?: string }[]>;
   /**
    * Mounts a volume that is shared over NFS; undefined if this node is to have it itself. Absent where pods have no
    * files.
@@ -141,6 +145,13 @@ export class ClaimVolumes implements ClaimMounter {
       return claim?.spec?.volumeName ? this.deps.endedAtMs(claim.spec.volumeName) : 0;
     });
     return Math.max(0, ...(await Promise.all(times)));
+  }
+
+  async isFrozen(pod: Pod): Promise<boolean> {
+    const names = (pod.spec?.volumes ?? []).flatMap((volume) => claimNameOf(pod, volume) ?? []);
+    if (names.length === 0) return false;
+    const frozen = (await this.deps.frozenClaims?.()) ?? [];
+    return frozen.some(({ namespace, name = '' }) => namespace === pod.metadata.namespace && names.includes(name));
   }
 
   private async boundVolume(

@@ -1,6 +1,6 @@
 /**
- * Manages one Lease while this agent holds it: renews it, records snapshots in it, and stops the volume's writers when
- * it expires.
+ * Manages one Lease while this agent holds it: renews it and records snapshots in it. The volume's writers are frozen
+ * while it is expired, and killed when it is lost.
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -33,6 +33,9 @@ export interface HeldLeaseDeps {
   readonly isInEveryMajority: () => boolean;
   /** Kills what writes to the volume here; resolves when it is dead. */
   readonly stopWriters: (volume: string) => Promise<void>;
+  /** Freezes what writes to the volume here, until `onRenewed`. */
+  readonly pauseWriters: (volume: string) => Promise<void>;
+  readonly onPaused: (volume: string, why: string) => void;
   /** The writers were stopped, for this reason. */
   readonly onFenced: (volume: string, why: string) => void;
   /** The right to write lasts this long from now, which may be `Infinity`. */
@@ -69,6 +72,7 @@ export class HeldLease {
   private checking: Promise<void> | undefined;
   private isRenewing = false;
   private isStopping = false;
+  private isPaused = false;
   private isReported = false;
   /** The Lease may have been released; that is unknown until the next renewal. */
   private isReleasing = false;
@@ -133,8 +137,8 @@ export class HeldLease {
   check(): void {
     const { clock, log } = this.deps;
     const { volume, renewedMs } = this;
-    if (renewedMs !== undefined && this.leftMs <= 0 && !this.isStopping)
-      void this.fence(`its Lease could not be renewed for ${VOLUME_FENCE_MS / 1000} s (${this.lastFailure})`);
+    if (renewedMs !== undefined && this.leftMs <= 0 && !this.isStopping && !this.isPaused)
+      void this.pause(`its Lease could not be renewed for ${VOLUME_FENCE_MS / 1000} s (${this.lastFailure})`);
     if (!this.found && !this.checking) {
       this.checkDisk().catch((error: unknown) =>
         log.debug('failed to read a volume', { volume, error: errorText(error) }),
@@ -300,7 +304,7 @@ export class HeldLease {
     // The callback runs first, so that any writer from now on is certain to be fenced.
     if (leftMs > 0) await onRenewed(volume, leftMs);
     this.renewedMs = askedMs;
-    this.isReleasing = this.isReported = false;
+    this.isReleasing = this.isReported = this.isPaused = false;
     this.lastFailure = 'no answer';
     const lineage = lineageOf(this.lease);
     if (!this.found || lineage.length === 0 || this.savedTerm === term) return;
@@ -323,6 +327,19 @@ export class HeldLease {
     await this.fence(holder ? `${taker} holds its Lease` : 'its Lease was released or deleted');
     await this.deps.writer.receipts.disown(this.volume);
     this.close();
+  }
+
+  private async pause(why: string): Promise<void> {
+    const { volume } = this;
+    this.isPaused = true;
+    try {
+      await this.deps.pauseWriters(volume);
+      this.deps.onPaused(volume, why);
+    } catch (error) {
+      this.deps.log.warn('failed to freeze the writers of a volume', { volume, error: errorText(error) });
+      if (!this.isOver && this.leftMs <= 0) await this.fence(why);
+      this.isPaused = false;
+    }
   }
 
   private async fence(why: string): Promise<void> {

@@ -8,11 +8,11 @@
  * | time since the last renewal | the holder | others |
  * |---|---|---|
  * | up to {@link VOLUME_FENCE_MS} | writes | wait |
- * | from then on | has killed the containers that write | wait |
+ * | from then on | has frozen the containers that write | wait |
  * | from {@link VOLUME_TAKEOVER_MS} on, after they saw it | – | may take the volume |
  *
  * The holder counts from the moment it asked, others from when they saw the answer: whatever the clocks say, it stops
- * first.
+ * first. Its containers continue if a later renewal succeeds, which proves that nobody had the volume in between.
  *
  * The holder is one boot of a machine, and its data must be as new as the Lease says. ADR 48 has the whole protocol.
  */
@@ -27,6 +27,8 @@ const PREFIX = 'volume-';
 export const VOLUME_RENEW_MS = 2_000;
 export const VOLUME_FENCE_MS = 8_000;
 export const VOLUME_TAKEOVER_MS = 12_000;
+/** Nobody can renew without a majority. Once there is one again, the holder gets this long to rejoin and renew. */
+export const VOLUME_GRACE_MS = 8_000;
 
 /** The snapshot that has all of a volume that was given back. */
 export const FINAL_SNAPSHOT = 'volumes.skein.dev/final-snapshot';
@@ -117,6 +119,8 @@ export interface Local {
   readonly isDevice?: boolean;
   /** The Lease names this node, but an earlier boot or a clone of this machine renewed it. */
   readonly isOtherInstance?: boolean;
+  /** For how long this node has been awake and in a majority without a break. */
+  readonly connectedMs?: number;
   /** No ready machine has a newer snapshot than this one. */
   readonly hasAskedCopies?: boolean;
 }
@@ -160,7 +164,9 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
     if (local.isDevice && !local.isLastGone) return wait(why);
     if (isUnfenced(lease) && !local.isLastRemoved)
       return wait(`${why}, and keeps it without a majority until it is back or removed (skein peer remove)`);
-    if (idleMs < VOLUME_TAKEOVER_MS) return wait(why, VOLUME_TAKEOVER_MS - idleMs);
+    const graceMs = local.isLastGone ? 0 : VOLUME_GRACE_MS - (local.connectedMs ?? Infinity);
+    const leftMs = Math.max(VOLUME_TAKEOVER_MS - idleMs, graceMs);
+    if (leftMs > 0) return wait(why, leftMs);
   }
   if (local.isShared) return AS_IT_IS;
   const newest = newestOf(local.snapshots);

@@ -51,6 +51,7 @@ export interface ReplicatedVolumesDeps {
   readonly trash: PoolReplicaDiskDeps['trash'];
   readonly instance: ReplicationDeps['instance'];
   readonly registeredPeers: ReplicationDeps['registeredPeers'];
+  readonly hasMajority: ReplicationDeps['hasMajority'];
   readonly nodes: Informer<Node>;
   readonly volumes: Informer<PersistentVolume>;
   readonly claims: Lister<PersistentVolumeClaim>;
@@ -131,6 +132,11 @@ export class ReplicatedVolumes implements Receiver {
   /** See {@link WriterGuard.endedAtMs}. */
   endedAtMs(volume: string): Promise<number> {
     return this.guard.endedAtMs(volume);
+  }
+
+  /** The volumes that have frozen writers here. */
+  paused(): Promise<string[]> {
+    return this.guard.paused();
   }
 
   /** See {@link WriterGuard.kill}. */

@@ -30,7 +30,8 @@ export interface ReplicationDeps extends Omit<ReplicatorDeps, 'leases' | 'snapsh
   readonly nodes: Informer<Node>;
   readonly volumes: Informer<PersistentVolume>;
   readonly disk: ReplicaDisk;
-  readonly guard: Pick<WriterGuard, 'hold' | 'ensureDeadline' | 'end' | 'release'>;
+  readonly guard: Pick<WriterGuard, 'hold' | 'ensureDeadline' | 'pause' | 'paused' | 'end' | 'release'>;
+  readonly hasMajority: () => boolean;
   readonly receipts: ReceiptStore;
   readonly instance: MachineInstance;
   /** The names of the registered peers, witnesses included. Undefined on a worker, and until they are known. */
@@ -94,6 +95,12 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
       isInEveryMajority: () => {
         const peers = registeredPeers() ?? [];
         return peers.includes(node) && peers.length <= 2;
+      },
+      pauseWriters: (volume) => guard.pause(volume),
+      pausedVolumes: () => guard.paused(),
+      onPaused: (volume, why) => {
+        const text = `Node ${node} froze the containers that use volume ${volume}, because ${why}.`;
+        warnClaim(deps.events, volumes.get('', volume), 'VolumeFenced', text);
       },
       onFenced: (volume, why) => {
         const text = `Node ${node} stopped the containers that use volume ${volume}, because ${why}.`;

@@ -38,6 +38,10 @@ export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps {
   readonly isGone: (node: string) => boolean;
   /** Whether no registered peer has that name. False where that is not known. */
   readonly isRemoved: (node: string) => boolean;
+  /** Whether this node is in a majority of the peers. True where that is not known. */
+  readonly hasMajority: () => boolean;
+  /** The volumes that have frozen writers here. */
+  readonly pausedVolumes: () => Promise<readonly string[]>;
   /** Whether a shutdown may keep this node from sending what it writes to the volume. */
   readonly mayBeCutShort?: (volume: string) => boolean;
   /** Clears away the volume itself, so that it can be made from this snapshot. */
@@ -51,6 +55,9 @@ export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps {
 /** A pod waits here for a volume that is about to be free, rather than to come back later each time. */
 const WAIT_MS = 8_000;
 const CHECK_MS = 500;
+const SWEEP_MS = 2_000;
+/** A shorter time without a majority, such as an election, leaves a holder enough time to renew. */
+const OUTAGE_MS = 3_000;
 /** The poll interval: there is no notification when a copy has arrived. */
 const LOOK_MS = 1_000;
 const TERM_ID_LENGTH = 8;
@@ -66,6 +73,9 @@ export class WriteLeases implements Service {
   /** Volumes that a pod or a load has had since this agent started. */
   private readonly used = new Set<string>();
   private changed = deferred();
+  private inMajorityMs = -Infinity;
+  private disconnectedMs = -Infinity;
+  private sweeping: Promise<void> | undefined;
 
   constructor(
     private readonly deps: WriteLeasesDeps,
@@ -101,8 +111,47 @@ export class WriteLeases implements Service {
         this.wake();
       },
     });
-    this.cancels.push(clock.interval(CHECK_MS, () => this.held.forEach((held) => held.check())));
+    this.cancels.push(
+      clock.interval(CHECK_MS, () => {
+        this.connectedMs();
+        this.held.forEach((held) => held.check());
+      }),
+      clock.interval(SWEEP_MS, () => {
+        this.sweeping ??= this.endAbandoned()
+          .catch((error: unknown) => this.deps.log.warn('failed to end frozen writers', { error: errorText(error) }))
+          .finally(() => (this.sweeping = undefined));
+      }),
+    );
     return Promise.resolve();
+  }
+
+  /** Samples the majority, and returns {@link Local.connectedMs}. A pause of this agent counts as an outage. */
+  private connectedMs(): number {
+    const nowMs = this.deps.clock.monotonicMs();
+    if (nowMs - this.inMajorityMs > OUTAGE_MS) this.disconnectedMs = nowMs;
+    if (this.deps.hasMajority()) this.inMajorityMs = nowMs;
+    return nowMs - this.disconnectedMs;
+  }
+
+  /** Kills frozen writers that no renewal will thaw: their Lease was deleted, or taken while no agent ran here. */
+  private async endAbandoned(): Promise<void> {
+    const { leases, pausedVolumes } = this.deps;
+    if (!leases.hasSynced) return;
+    for (const volume of await pausedVolumes()) {
+      if (this.held.has(volume)) continue;
+      await this.turns.take(volume, async () => {
+        if (this.held.has(volume)) return;
+        // The cache may be older than this node's receipts.
+        const newest = await this.writer.read(volume);
+        if (!newest || !(await this.adopt(volume, newest))) await this.endPaused(volume);
+      });
+    }
+  }
+
+  private async endPaused(volume: string): Promise<void> {
+    if (!(await this.deps.pausedVolumes()).includes(volume)) return;
+    await this.deps.stopWriters(volume);
+    this.deps.onFenced(volume, 'it lost its Lease while they were frozen');
   }
 
   async stop(): Promise<void> {
@@ -185,6 +234,7 @@ export class WriteLeases implements Service {
       isLastRemoved: isRemoved(last),
       isOtherInstance: author !== 'self',
       hasAskedCopies,
+      connectedMs: this.connectedMs(),
     };
     const seenMs = lease ? this.see(volume, lease) : clock.monotonicMs();
     const idleMs = Math.max(clock.monotonicMs() - seenMs, author === 'earlier-boot' ? instance.uptimeMs() : 0);
@@ -210,6 +260,8 @@ export class WriteLeases implements Service {
     // If another node held the Lease meanwhile, the writers were stopped. Otherwise the old lease must not renew
     // concurrently with this write.
     await this.held.get(volume)?.end(lease);
+    // A new term would thaw them, although another node may have written since they were frozen.
+    await this.endPaused(volume);
     const askedMs = this.deps.clock.monotonicMs();
     // This write may be the last one that finds a majority.
     const demanded = !local.isShared && this.deps.mayBeCutShort?.(volume) ? { term: term + 1, count: 0 } : least;

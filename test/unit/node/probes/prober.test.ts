@@ -14,6 +14,7 @@ describe('prober', () => {
   let answer: ProbeAnswer;
   let events: string[];
   let checks: number;
+  let frozenFrom: number;
   let prober: Prober;
 
   beforeEach(() => {
@@ -21,6 +22,7 @@ describe('prober', () => {
     answer = { outcome: 'success', output: '' };
     events = [];
     checks = 0;
+    frozenFrom = Infinity;
     prober = new Prober({
       clock,
       exec: () => {
@@ -28,6 +30,7 @@ describe('prober', () => {
         return Promise.resolve(answer);
       },
       event: (_pod, _container, _type, reason, message) => events.push(`${reason}: ${message}`),
+      isFrozen: () => Promise.resolve(checks >= frozenFrom),
       onChange: () => undefined,
     });
   });
@@ -53,6 +56,17 @@ describe('prober', () => {
     await eventually('both were probed', 5_000, () => events.length === 2 || undefined);
     assert.deepEqual([prober.started('young'), prober.started('old')], [false, true]);
     assert.ok(events.includes(`ProbeWarning: Startup probe warning: nothing listens on port ${ports.join(', ')}`));
+  });
+
+  it('does not condemn a frozen container, even if it was frozen during a check', async () => {
+    answer = { outcome: 'failure', output: 'timed out' };
+    frozenFrom = 1;
+    watch({ livenessProbe: { ...exec, periodSeconds: 1, failureThreshold: 1 } });
+    await clock.advance(10_000);
+    assert.deepEqual([prober.failed('c'), checks, events], [undefined, 1, []]);
+    frozenFrom = Infinity;
+    await clock.advance(1_000);
+    assert.equal(prober.failed('c')?.probe, 'liveness');
   });
 
   it('takes a container without probes as started and ready', () => {

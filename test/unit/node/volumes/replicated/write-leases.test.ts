@@ -30,6 +30,8 @@ describe('the right to write to a volume', () => {
   /** What each boot has told its guard last. */
   const deadlines = new Map<string, number>();
   let stopped: string[];
+  const frozen = new Set<string>();
+  let hasMajority: boolean;
   let failovers: string[];
   let a: WriteLeases;
   let b: WriteLeases;
@@ -46,7 +48,14 @@ describe('the right to write to a volume', () => {
     const acts = {
       discard: done,
       restore: done,
-      stopWriters: () => Promise.resolve(void stopped.push(boot)),
+      stopWriters: async () => {
+        stopped.push(boot);
+        frozen.delete(boot);
+      },
+      pauseWriters: async () => void frozen.add(boot),
+      pausedVolumes: async () => (frozen.has(boot) ? ['v'] : []),
+      onPaused: () => undefined,
+      hasMajority: () => hasMajority,
       onReleased: done,
     };
     const own = new WriteLeases(
@@ -56,7 +65,10 @@ describe('the right to write to a volume', () => {
         leases,
         local,
         instance: { id: boot, uptimeMs: () => uptimeMs },
-        onRenewed: (_, forMs) => Promise.resolve(void deadlines.set(boot, forMs)),
+        onRenewed: async (_, forMs) => {
+          deadlines.set(boot, forMs);
+          frozen.delete(boot);
+        },
         ensureDeadline: (_, forMs) =>
           Promise.resolve(void (deadlines.get(boot) === Infinity && deadlines.set(boot, forMs))),
         receipts: memoryReceipts(disk),
@@ -89,6 +101,8 @@ describe('the right to write to a volume', () => {
     client = new MemoryClient({ clock, random: seededRandom(1) });
     gone = [];
     stopped = [];
+    frozen.clear();
+    hasMajority = true;
     failovers = [];
     peers = ['a', 'b', 'c'];
     diskOfA = new Map();
@@ -216,6 +230,56 @@ describe('the right to write to a volume', () => {
     const upgraded = await machine('a', 'second boot');
     await upgraded.acquire('v');
     assert.equal(upgraded.holding().get('v'), 2);
+  });
+
+  it('stays with its frozen writers when all machines were apart, although its holder rejoins last', async () => {
+    const update = client.update.bind(client);
+    client.update = (resource, object) =>
+      (object as Lease).spec?.holderIdentity === 'a'
+        ? Promise.reject(serviceUnavailable('no majority'))
+        : update(resource, object);
+    hasMajority = false;
+    await pass(30_000);
+    assert.deepEqual([...frozen], ['a']);
+    hasMajority = true;
+    const attempt = assert.rejects(b.acquire('v'), /node a holds it/);
+    await pass(5_000);
+    client.update = update;
+    await Promise.all([attempt, pass(5_000)]);
+    assert.deepEqual([holder(), [...frozen], stopped], ['a', [], []]);
+  });
+
+  describe('with writers that were frozen while no agent ran', () => {
+    beforeEach(async () => {
+      await firstIsLost();
+      frozen.add('a');
+    });
+    async function afterRestart() {
+      await machine('a', 'a', diskOfA);
+      await pass(5_000);
+      return { frozen: [...frozen], stopped };
+    }
+
+    it('thaws them if nobody took it', async () => {
+      assert.deepEqual(await afterRestart(), { frozen: [], stopped: [] });
+    });
+
+    it('kills them if another node took it', async () => {
+      await b.acquire('v');
+      assert.deepEqual(await afterRestart(), { frozen: [], stopped: ['a'] });
+    });
+
+    it('kills them if its Lease was deleted', async () => {
+      await client.delete(LEASES, LEASE_NAMESPACE, 'volume-v');
+      assert.deepEqual(await afterRestart(), { frozen: [], stopped: ['a'] });
+    });
+
+    it('kills them before it is taken back', async () => {
+      await b.acquire('v');
+      await b.release('v', undefined);
+      await (await machine('a', 'a', diskOfA)).acquire('v');
+      assert.deepEqual(stopped, ['a']);
+    });
   });
 
   describe('with two peers', () => {

@@ -1,0 +1,132 @@
+/** The guard freezes and thaws real processes, with each freezer that this kernel offers. Needs root. */
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { mkdir, mkdtemp, rm, rmdir, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir, uptime } from 'node:os';
+import { join } from 'node:path';
+import { systemCommand } from '../../../src/host/command.js';
+import { takeOverGuard, WriterGuard } from '../../../src/host/writer-guard.js';
+import { mountWriters } from '../../../src/host/writers.js';
+import { eventually } from '../../support/eventually.js';
+import { isFrozen } from '../../support/frozen.js';
+
+const HIERARCHIES = ['/sys/fs/cgroup', '/sys/fs/cgroup/unified', '/sys/fs/cgroup/freezer'].filter((root) =>
+  existsSync(join(root, 'cgroup.procs')),
+);
+const WAIT_MS = 20_000;
+const VOLUMES = ['data', 'wal'];
+
+(process.getuid?.() === 0 ? describe : describe.skip)('a writer past its deadline (needs root)', function () {
+  this.timeout(60_000);
+  const cleanUps: (() => unknown)[] = [];
+  let directory: string;
+  let guard: WriterGuard;
+  const writersOf = (volume: string) => mountWriters((point) => point === join(directory, volume));
+  const guardFile = (name: string) => join(directory, 'volumes/guard', name);
+
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'skein-freezing-'));
+    await mkdir(guardFile(''), { recursive: true });
+    for (const volume of VOLUMES) {
+      for (const name of [volume, `inner-${volume}`]) await mkdir(join(directory, name));
+      execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', join(directory, volume)]);
+    }
+    const subvolumeOf = () => Promise.resolve(undefined);
+    guard = new WriterGuard(
+      { command: systemCommand, monotonicMs: () => performance.now(), writersOf, subvolumeOf },
+      directory,
+    );
+  });
+
+  afterEach(async () => {
+    await guard.end('data');
+    for (const cleanUp of cleanUps.splice(0)) await cleanUp();
+    for (const volume of VOLUMES) await guard.release(volume);
+    for (const volume of VOLUMES) execFileSync('umount', ['--lazy', join(directory, volume)]);
+    await rm(directory, { recursive: true, maxRetries: 3 });
+  });
+
+  /** Has both volumes, forks all the time, and exits if a write fails. */
+  async function writer(hierarchy: string | undefined) {
+    const group = hierarchy && join(hierarchy, `skein-test-${randomBytes(32).toString('hex')}`);
+    if (group) {
+      await mkdir(group);
+      cleanUps.push(() =>
+        eventually('an empty cgroup', WAIT_MS, () =>
+          rmdir(group).then(
+            () => true,
+            () => false,
+          ),
+        ),
+      );
+    }
+    const script = `[ -z "$0" ] || echo $$ >"$0/cgroup.procs"
+      mount --bind data inner-data; mount --bind wal inner-wal; echo >inner-data/rows; echo
+      while echo >>inner-data/rows; do sleep 0.01; done`;
+    const child = spawn('unshare', ['--mount', 'sh', '-ec', script, group ?? ''], { cwd: directory });
+    await once(child.stdout, 'data');
+    return { pid: child.pid, exit: once(child, 'exit') };
+  }
+  const rows = () => statSync(join(directory, 'data/rows')).size;
+  const writesAgain = (before = rows()) => eventually('a write', WAIT_MS, () => rows() > before);
+
+  for (const hierarchy of [...HIERARCHIES, undefined]) {
+    describe(hierarchy ? `in a cgroup of ${hierarchy}` : 'outside a container', () => {
+      it('is frozen until each of its volumes has a new deadline', async () => {
+        const { pid } = await writer(hierarchy);
+        await Promise.all(VOLUMES.map((volume) => guard.pause(volume)));
+        await eventually('the freeze', WAIT_MS, () => isFrozen(pid));
+        assert.ok(readFileSync(guardFile('data.paused'), 'utf8').includes(hierarchy ?? String(pid)));
+        const before = rows();
+        await guard.hold('data', 60_000);
+        assert.deepEqual([isFrozen(pid), rows(), await guard.paused()], [true, before, ['wal']]);
+        await guard.hold('wal', 60_000);
+        await writesAgain();
+        assert.deepEqual([await guard.paused(), await guard.endedAtMs('data')], [[], 0]);
+      });
+
+      it('is killed without another write', async () => {
+        const { pid, exit } = await writer(hierarchy);
+        await guard.pause('data');
+        await eventually('the freeze', WAIT_MS, () => isFrozen(pid));
+        const before = rows();
+        await guard.end('data');
+        assert.deepEqual([await exit, rows()], [[null, 'SIGKILL'], before]);
+      });
+    });
+  }
+
+  it('is not frozen when a renewal has come first', async () => {
+    const { pid } = await writer(HIERARCHIES[0]);
+    await Promise.all([guard.hold('data', 60_000), guard.pause('data')]);
+    assert.equal(isFrozen(pid), false);
+  });
+
+  it('is killed if nothing can be noted that would thaw it', async () => {
+    const { exit } = await writer(HIERARCHIES[0]);
+    await symlink('/nowhere/at/all', guardFile('data.paused'));
+    await guard.pause('data');
+    assert.deepEqual(await exit, [null, 'SIGKILL']);
+  });
+
+  it('survives an upgrade from a release that kills, and a rollback to it', async () => {
+    const { pid } = await writer(HIERARCHIES[0]);
+    const holdAsBefore = async (seconds: number) =>
+      writeFile(guardFile('data.hold'), `${Math.floor(uptime()) + seconds}\n${await writersOf('data')}\n\n`);
+    const watchAsBefore = () => spawn('sh', ['test/fixtures/guard/killing-guard.sh', 'watch', guardFile('')]);
+    await holdAsBefore(60);
+    const earlier = watchAsBefore();
+    cleanUps.push(() => earlier.kill());
+    const isLocked = () => readFileSync('/proc/locks', 'utf8').includes(`:${statSync(guardFile('lock')).ino} `);
+    await eventually('the earlier watcher', WAIT_MS, () => existsSync(guardFile('lock')) && isLocked());
+    await Promise.all([once(earlier, 'exit'), takeOverGuard(directory)]);
+    await holdAsBefore(0);
+    await eventually('the freeze', WAIT_MS, () => isFrozen(pid));
+    assert.deepEqual(await once(watchAsBefore(), 'exit'), [0, null]);
+    await holdAsBefore(60);
+    await writesAgain();
+  });
+});
