@@ -126,7 +126,7 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
     },
     {
       name: 'store',
-      summary: 'Verify, dump or encrypt the store of a stopped agent',
+      summary: 'Verify, dump, encrypt or salvage the store of a machine',
       load: () => import('./commands/store.js'),
     },
   ],

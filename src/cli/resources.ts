@@ -45,6 +45,11 @@ export class ServedResources {
     return new ServedResources(lists.flatMap(resourcesOf));
   }
 
+  /** Each resource that can be listed and deleted, once. */
+  deletable(): ServedResource[] {
+    return preferred(this.all.filter(({ verbs }) => verbs.includes('list') && verbs.includes('delete')));
+  }
+
   /** Finds a resource by kind and `apiVersion`, as manifests name it. */
   byKind(apiVersion: string, kind: string): ServedResource | undefined {
     return this.all.find((info) => info.kind === kind && apiVersionOf(info) === apiVersion);

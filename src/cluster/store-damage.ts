@@ -48,7 +48,7 @@ function damageText(asides: readonly string[], damage: Replica['storeDamage']): 
     damage?.aside !== newest
       ? ''
       : damage.salvaged === undefined
-        ? '; the other peers rebuild it (if there are none left: `skein restore --replace`)'
+        ? '; the other peers rebuild it (if there are none left: `skein store salvage`)'
         : `; ${damage.salvaged} objects were salvaged, others may be missing or older than they were`;
   const more = asides.length > 1 ? ` (and ${asides.length - 1} before)` : '';
   return `the store of this peer was damaged and set aside as ${newest}${more}${became}: delete it after inspection`;

@@ -1,7 +1,7 @@
 /** Names that have several incarnations, locks, and policies that objects inherit: in a simulated cluster. */
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
-import type { PersistentVolumeClaim, Pod } from '../../src/api/types/core-v1.js';
+import type { ConfigMap, PersistentVolumeClaim, Pod } from '../../src/api/types/core-v1.js';
 import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
 import { assertDocumented } from '../unit/store/merge-table.js';
 import { claim } from './absences.js';
@@ -45,6 +45,8 @@ describe('a merge of objects whose identity matters', function () {
     await write(i, { verb: 'delete', resource: CLAIMS, name: 'data' });
   }
   const shownClaim = () => peer(MINORITY).replica.get(keyOf(CLAIMS, 'data')) as PersistentVolumeClaim | undefined;
+  const dataOf = (resource: string, name: string) =>
+    (peer(0).replica.get(keyOf(resource, name)) as ConfigMap).data?.['of'] ?? '';
   const reports = () =>
     peer(0).replica.conflicts.map(
       ({ conflict: { path, kept, dropped } }) => `${path}: ${String(kept.value)} over ${String(dropped[0]?.value)}`,
@@ -121,6 +123,57 @@ describe('a merge of objects whose identity matters', function () {
       assert.equal((peer(0).replica.get(keyOf(CLAIMS, 'bound')) as PersistentVolumeClaim).spec?.volumeName, 'used');
     },
   );
+
+  it('keeps each password with the volume that was initialized with it', async () => {
+    // An application's name says on which sides its claim is bound.
+    const apps = { few: [MINORITY], many: [MAJORITY], both: [MAJORITY, MINORITY] };
+    await split();
+    for (const [name, boundOn] of Object.entries(apps)) {
+      for (const side of [MAJORITY, MINORITY]) {
+        const envFrom = [{ secretRef: { name } }, { configMapRef: { name } }];
+        const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: name } }];
+        const spec = { containers: [{ name: 'c', image: 'i', envFrom }], volumes };
+        await write(side, creation('secrets', { metadata: { name }, stringData: { of: `${name}-${side}` } }));
+        await write(side, creation('configmaps', configMap(name, { of: `${name}-${side}` })));
+        await write(side, creation(CLAIMS, claim(name, boundOn.includes(side) ? `${name}-${side}` : undefined)));
+        await write(side, creation('pods', { metadata: { name: `${name}-${side}` }, spec }));
+      }
+    }
+    await heal();
+    for (const [name, [side]] of Object.entries(apps)) {
+      const volume = (peer(0).replica.get(keyOf(CLAIMS, name)) as PersistentVolumeClaim).spec?.volumeName;
+      const kept = `${name}-${side}`;
+      assert.deepEqual([volume, atob(dataOf('secrets', name)), dataOf('configmaps', name)], [kept, kept, kept]);
+    }
+  });
+
+  it('keeps a password that no pod names with the volumes of its namespace', async () => {
+    await split();
+    await write(MINORITY, creation('secrets', { metadata: { name: 'db' }, stringData: { of: 'few' } }));
+    await write(MINORITY, creation(CLAIMS, claim('data', 'few')));
+    await write(MAJORITY, creation('secrets', { metadata: { name: 'db' }, stringData: { of: 'many' } }));
+    await write(MAJORITY, creation(CLAIMS, claim('data')));
+    await heal();
+    assert.deepEqual([shownClaim()?.spec?.volumeName, atob(dataOf('secrets', 'db'))], ['few', 'few']);
+  });
+
+  it('never shows an object before its namespace or its owner', async () => {
+    await split();
+    const names = ['a', 'b', 'c', 'd', 'e', 'f'];
+    for (const namespace of names) {
+      await write(MINORITY, creation('namespaces', { metadata: { name: namespace } }));
+      const create = (metadata: object) => write(MINORITY, { ...creation('secrets', { metadata }), namespace });
+      const { uid } = (await create({ name: 'owner' })).metadata;
+      await create({ name: 'owned', ownerReferences: [{ apiVersion: 'v1', kind: 'Secret', name: 'owner', uid }] });
+    }
+    await heal();
+    const revisionOf = (resource: string, namespace: string, name: string) =>
+      Number(peer(0).replica.get({ group: '', resource, namespace, name })?.metadata.resourceVersion);
+    for (const name of names) {
+      assert.ok(revisionOf('namespaces', '', name) < revisionOf('secrets', name, 'owner'), name);
+      assert.ok(revisionOf('secrets', name, 'owner') < revisionOf('secrets', name, 'owned'), name);
+    }
+  });
 
   rule('one claim bound to a different volume on each side: the majority’s binding wins; reported', async () => {
     await write(0, creation(CLAIMS, claim('data')));

@@ -1,15 +1,13 @@
-/**
- * `skein store verify|dump|encrypt`: the store of a machine whose agent is not running. The first two never write to
- * it.
- */
+/** `skein store`: the store of a machine. Only `confirm` needs a running agent. `verify` and `dump` never write. */
 import { Option, type Command } from 'commander';
 import type { KubeObject } from '../../api/object.js';
 import type { DumpSelection } from '../../admin/offline/dump.js';
-import { dataDirOf, DEFAULT_DATA_DIR } from '../connection.js';
+import { addConnectionOptions, dataDirOf, DEFAULT_DATA_DIR } from '../connection.js';
 import type { CliContext, TextSink } from '../context.js';
 import { CliError, SilentExit, systemText, UsageError } from '../failure.js';
 import { columns } from '../printers/columns.js';
 import { goJson, yamlText } from '../printers/documents.js';
+import { confirmSalvage, type ConfirmFlags } from '../salvage-confirmation.js';
 
 interface Flags {
   readonly dataDir?: string;
@@ -44,6 +42,25 @@ export function configure(command: Command, context: CliContext): void {
         'Builds without encryption refuse it afterwards',
     )
     .action((flags: Flags) => plainly(() => encrypt(flags, context)));
+  command
+    .command('salvage')
+    .description('Continue with what can be read of a damaged store, when no other peer is there to rebuild it')
+    .option('--data-dir <dir>', `Data directory of a stopped agent (default: ${DEFAULT_DATA_DIR}; SKEIN_DATA_DIR)`)
+    .action((flags: Flags) => plainly(() => salvage(flags, context)));
+  addConnectionOptions(command.command('confirm'))
+    .description('Show what lacks its namespace or owner after a salvage, and resume garbage collection')
+    .option('-y, --yes', 'Do not ask for confirmation')
+    .action((flags: ConfirmFlags) => confirmSalvage(flags, context));
+}
+
+async function salvage(flags: Flags, context: CliContext): Promise<void> {
+  const { salvageStore } = await import('../../admin/offline/salvage.js');
+  const outcome = await salvageStore(dataDirOf(flags, context), context.clock.nowMs());
+  if (!outcome.ok) throw new CliError(outcome.reason);
+  context.stdout.write(
+    `${outcome.objects} objects salvaged from ${outcome.from}; others may be missing or outdated\n` +
+      'Start the agent. Once the other peers are back or removed, run `skein store confirm`\n',
+  );
 }
 
 async function encrypt(flags: Flags, context: CliContext): Promise<void> {

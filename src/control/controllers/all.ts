@@ -4,7 +4,7 @@
  */
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import type { KindLookup } from '../../api/cel/policy-type-check.js';
-import { groupResourceOf, type ResourceRef } from '../../api/resource.js';
+import { CONFIGMAPS, groupResourceOf, type ResourceRef } from '../../api/resource.js';
 import { apiServiceAvailabilityController, type AggregatedServers } from './apiservices/availability.js';
 import { apiServicesController } from './apiservices/controller.js';
 import type { GroupVersion } from './apiservices/plan.js';
@@ -37,7 +37,7 @@ import { gatewayStatusController, type GatewayOptions } from './gateway/gateway-
 import { ingressStatusController } from './gateway/ingress-status.js';
 import { flowControlController } from './flowcontrol/controller.js';
 import { garbageCollector } from './garbagecollector/controller.js';
-import { cascadingClient, pruningClient } from './guarded-client.js';
+import { cascadingClient, pruningClient, salvageGuard } from './guarded-client.js';
 import { InformerSet } from './informer-set.js';
 import { jobController, type JobOptions } from './job/controller.js';
 import { orphanedJobPodsController } from './job/orphan-pods.js';
@@ -160,8 +160,11 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
   const log = environment.log.child({ component: 'controllers' });
   const informers = new InformerSet({ ...environment, log });
   const shared = { ...environment, log, informers, events: eventRecorders({ ...environment, log }) };
-  const deps: SharedDeps = { ...shared, client: pruningClient(environment.client, environment.majority) };
-  const cascading: SharedDeps = { ...shared, client: cascadingClient(environment.client, environment.majority) };
+  const configMaps = informers.of(CONFIGMAPS);
+  const client = salvageGuard(environment.client, configMaps);
+  const deps: SharedDeps = { ...shared, client: pruningClient(client, environment.majority) };
+  const cascading: SharedDeps = { ...shared, client: cascadingClient(client, environment.majority) };
+  const collecting: SharedDeps = { ...shared, client: salvageGuard(cascading.client, configMaps, new Set()) };
   const liveness = new LeaseLiveness(deps, options.nodeLiveness);
   const controllers: Service[] = [
     lastEvents(deps),
@@ -203,11 +206,11 @@ function assemble(environment: ControllerEnvironment, options: ControllersOption
       : []),
     ...(options.ingress && options.acme ? [acmeController(deps, options.acme)] : []),
     ...(options.loadBalancer ? [loadBalancerController(deps, options.loadBalancer)] : []),
-    namespaceController(cascading, {
+    namespaceController(collecting, {
       resources: () => options.deletableResources().filter(({ namespaced }) => namespaced),
       ...(options.emptyRemote ? { emptyRemote: options.emptyRemote } : {}),
     }),
-    garbageCollector(cascading, {
+    garbageCollector(collecting, {
       resources: builtIn(options),
       ...(options.customResources ? { customResources: options.customResources } : {}),
     }),

@@ -11,11 +11,15 @@ import {
   EVENTS,
   groupResourceOf,
   IPADDRESSES,
+  JOBS,
   PODS,
   VOLUMEATTACHMENTS,
   type ResourceRef,
 } from '../../api/resource.js';
+import type { KubeObject } from '../../api/object.js';
+import { SALVAGE_NOTE } from '../../api/salvage.js';
 import type { Client } from '../../client/client.js';
+import type { Informer } from '../../client/informer.js';
 import { NoMajorityError } from '../../client/no-majority.js';
 import type { Majority } from './majority.js';
 import { markedAsStandIn } from './presumed-lost.js';
@@ -49,7 +53,38 @@ export async function requireMajority(majority: Majority, what: string): Promise
   if (!(await majority.confirm())) throw new NoMajorityError(what);
 }
 
+/**
+ * A client that deletes nothing while the state is salvaged and not confirmed, apart from the `exempt` kinds. By
+ * default those are the ones that workloads must replace to keep running.
+ */
+export function salvageGuard(
+  client: Client,
+  configMaps: Pick<Informer<KubeObject>, 'hasSynced' | 'get'>,
+  exempt: ReadonlySet<string> = new Set([...REPLACEABLE, groupResourceOf(JOBS)]),
+): Client {
+  const isInDoubt = () => !configMaps.hasSynced || configMaps.get(SALVAGE_NOTE.namespace, SALVAGE_NOTE.name);
+  return overriding(client, {
+    delete: (resource, ...rest) =>
+      !exempt.has(groupResourceOf(resource)) && isInDoubt()
+        ? Promise.reject(new NoMajorityError(`deleting ${groupResourceOf(resource)}`, '`skein store confirm`'))
+        : client.delete(resource, ...rest),
+  });
+}
+
 function guarded(client: Client, majority: Majority, needsMajority: (resource: ResourceRef) => boolean): Client {
+  return overriding(client, {
+    create(resource, object, options) {
+      const isInDoubt = groupResourceOf(resource) === groupResourceOf(PODS) && !majority.held();
+      return client.create(resource, isInDoubt ? markedAsStandIn(object) : object, options);
+    },
+    async delete(resource, namespace, name, options) {
+      if (needsMajority(resource)) await requireMajority(majority, `deleting ${groupResourceOf(resource)} "${name}"`);
+      return client.delete(resource, namespace, name, options);
+    },
+  });
+}
+
+function overriding(client: Client, overrides: Partial<Pick<Client, 'create' | 'delete'>>): Client {
   return {
     get features() {
       return client.features;
@@ -57,17 +92,12 @@ function guarded(client: Client, majority: Majority, needsMajority: (resource: R
     get: (...args) => client.get(...args),
     list: (...args) => client.list(...args),
     watch: (...args) => client.watch(...args),
-    create(resource, object, options) {
-      const isInDoubt = groupResourceOf(resource) === groupResourceOf(PODS) && !majority.held();
-      return client.create(resource, isInDoubt ? markedAsStandIn(object) : object, options);
-    },
+    create: (...args) => client.create(...args),
     update: (...args) => client.update(...args),
     updateStatus: (...args) => client.updateStatus(...args),
     patch: (...args) => client.patch(...args),
     createSubresource: (...args) => client.createSubresource(...args),
-    async delete(resource, namespace, name, options) {
-      if (needsMajority(resource)) await requireMajority(majority, `deleting ${groupResourceOf(resource)} "${name}"`);
-      return client.delete(resource, namespace, name, options);
-    },
+    delete: (...args) => client.delete(...args),
+    ...overrides,
   };
 }

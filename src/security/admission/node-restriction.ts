@@ -11,7 +11,7 @@ import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import type { ResourceSlice } from '../../api/types/resource-v1.js';
 import { nodeNameOf } from '../authz/node/node-identity.js';
-import { podReferences } from '../authz/node/references.js';
+import { podReferences } from '../../api/pod-references.js';
 import type { AdmissionAttributes, AdmissionLookups, AdmissionPlugin, Requester } from './admission.js';
 
 const MIRROR = 'kubernetes.io/config.mirror';

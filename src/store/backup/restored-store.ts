@@ -6,8 +6,8 @@
  * are forgotten. A restored cluster has peers of its own, and none of them can be late.
  */
 import type { Disk } from '../disk.js';
-import type { Epoch } from '../log-entry.js';
-import { parseKey, type Revision } from '../object-store.js';
+import type { Position } from '../log-entry.js';
+import { parseKey } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
 import { isLive, type HeldRecord } from '../packed-record.js';
 import { REGISTRY_OBJECT } from '../replication/peer-registry.js';
@@ -27,17 +27,22 @@ const BATCH = 256;
 export const belongsInBackup = (record: HeldRecord): boolean =>
   isLive(record) && parseKey(record.key).group !== REGISTRY_OBJECT.group;
 
+/** Whatever leads next has a higher epoch than anybody had before. */
+export const startAfter = ({ revision, epoch }: Position): Position => ({
+  revision: revision + REVISION_GAP,
+  epoch: { n: epoch.n + 1, leader: 'restore' },
+});
+
 /** Fills an empty disk; all of it is durable when it resolves. Returns the number of objects. */
 export async function fillStore(
   disk: Disk,
-  { revision, epoch }: { readonly revision: Revision; readonly epoch: Epoch },
+  source: Position,
   records: Iterable<ObjectRecord> | AsyncIterable<ObjectRecord>,
 ): Promise<number> {
   const storage = new ReplicaStorage(disk, true);
   let count = 0;
   let batch: ObjectRecord[] = [];
-  // Whatever leads next has a higher epoch than anybody had before the backup.
-  const start = { revision: revision + REVISION_GAP, epoch: { n: epoch.n + 1, leader: 'restore' } };
+  const start = startAfter(source);
   const flush = async () => {
     await storage.flush(batch, [], start, start);
     count += batch.length;

@@ -15,7 +15,7 @@ import { isRecord } from '../../base/is-record.js';
 import { ownValue } from '../../base/own-value.js';
 import type { KubeObject } from '../../api/object.js';
 import type { IdentityRule, KindPolicy } from '../kind-policy.js';
-import { deepEqual, type ObjectRecord } from '../record.js';
+import { deepEqual } from '../record.js';
 import type { Stamp } from '../stamp.js';
 import { conflictsOfLoser, otherSide, type OneSide, type Sides } from './conflicts.js';
 import { mergeLive, mergeRecords, replaced, type MergeResult } from './merge.js';
@@ -24,6 +24,8 @@ import { mergeLive, mergeRecords, replaced, type MergeResult } from './merge.js'
 export interface Meeting {
   /** The side whose object survives when nothing else decides. */
   readonly leading: OneSide;
+  /** The side whose surviving volumes were initialized with this object. It wins a conflict whole. */
+  readonly withData?: OneSide | undefined;
   /** For each side, the stamp up to which the other side has seen its objects. */
   readonly seenUpTo: Readonly<Record<OneSide, Stamp>>;
   /** Tombstones up to this stamp may have expired on one of the sides. */
@@ -58,7 +60,8 @@ export function mergeIncarnations(sides: Sides, policy: KindPolicy, version: Sta
   if (rule.createdTwice === 'whole' || haveOtherFates(ours.value, theirs.value)) return oneWhole(sides, rule, meeting);
   const merged = mergeLive(sides, policy, version, rule.createdTwice === 'owner' ? meeting.leading : undefined);
   const paths = [...rule.bindings, ...rule.exclusive];
-  return isMixed(sides, merged, paths, policy) ? oneWhole(sides, rule, meeting) : merged;
+  const divergesFromData = meeting.withData && merged.conflicts.some(({ path }) => !isInside(path, 'metadata'));
+  return divergesFromData || isMixed(sides, merged, paths, policy) ? oneWhole(sides, rule, meeting) : merged;
 }
 
 /**
@@ -115,14 +118,14 @@ function fieldAt(object: unknown, path: string): unknown {
   return value === '' || value === null ? undefined : value;
 }
 
-/** Prefers the one that is not being deleted, then the one that is bound or frozen, then the leading side's. */
-function oneWhole(sides: Sides, rule: IdentityRule, { leading }: Meeting): MergeResult {
-  const rank = ({ value }: ObjectRecord) => {
-    const object = value as KubeObject;
+/** Prefers the one that is not being deleted, then that of the data, then a bound or frozen one, then the leader's. */
+function oneWhole(sides: Sides, rule: IdentityRule, { leading, withData }: Meeting): MergeResult {
+  const rank = (side: OneSide) => {
+    const object = sides[side].value as KubeObject;
     const isBound = rule.bindings.some((path) => fieldAt(object, path) !== undefined);
     const isFrozen = (rule.frozen?.(object) ?? []).length > 0;
-    return (isTerminating(object) ? 0 : 2) + (isBound || isFrozen ? 1 : 0);
+    return (isTerminating(object) ? 0 : 4) + (side === withData ? 2 : 0) + (isBound || isFrozen ? 1 : 0);
   };
-  const kept = rank(sides[otherSide(leading)]) > rank(sides[leading]) ? otherSide(leading) : leading;
+  const kept = rank(otherSide(leading)) > rank(leading) ? otherSide(leading) : leading;
   return { record: sides[kept], conflicts: conflictsOfLoser(sides, kept) };
 }

@@ -3,8 +3,9 @@
  * starts empty and gets everything from them; the only peer of a cluster salvages what can still be read, since there
  * is no other copy.
  */
+import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
-import { fillStore } from '../backup/restored-store.js';
+import { fillSalvaged } from '../backup/salvaged-store.js';
 import { salvage, type Salvaged } from '../backup/salvage.js';
 import { DiskCorrupt, type Disk } from '../disk.js';
 import type { KindPolicies } from '../kind-policy.js';
@@ -20,6 +21,7 @@ export interface StoreDamage {
 }
 
 interface RepairDeps {
+  readonly clock: Clock;
   readonly disk: Disk;
   readonly policies: KindPolicies;
   readonly log: Logger;
@@ -45,7 +47,7 @@ export async function openStore(
 }
 
 async function replaceDamaged(
-  { disk, policies, log, storage, self }: RepairDeps,
+  { clock, disk, policies, log, storage, self }: RepairDeps,
   problem: string,
 ): Promise<StoreDamage> {
   const aside = await disk.setAside();
@@ -56,16 +58,16 @@ async function replaceDamaged(
     await storage.beginRebuilding();
     log.error(
       'the store is damaged and was set aside; waiting for the other peers to rebuild it (if there are none left: ' +
-        'skein restore --replace)',
+        'stop the agent, and run skein store salvage or skein restore --replace)',
       { aside, problem },
     );
     return { problem, aside };
   }
-  const salvaged = await fillStore(disk, found, found.records);
+  const salvaged = await fillSalvaged(disk, found, policies, clock.nowMs());
   const { lost, lostKeys } = found;
   log.error(
     'the store is damaged and was set aside; no other peer has the data, so what can be read of it was salvaged: ' +
-      'objects may be missing, or older than they were',
+      'objects may be missing, or older than they were; nothing is collected until skein store confirm',
     { aside, problem, objects: salvaged, unreadable: lost, keys: lostKeys },
   );
   return { problem, aside, salvaged };

@@ -147,10 +147,10 @@ export class Replica implements Service, ObjectStore {
 
   async start(): Promise<void> {
     const { electionState, storage } = this;
-    const { disk, policies, log, network } = this.deps;
+    const { clock, disk, policies, log, network } = this.deps;
     disk.onWaiting?.((why) => this.onDiskWaiting(why));
     const load = () => this.state.load();
-    const { fresh, damage } = await openStore({ disk, policies, log, storage, self: network.self }, load);
+    const { fresh, damage } = await openStore({ clock, disk, policies, log, storage, self: network.self }, load);
     this.damage = damage;
     electionState.start();
     // The local data is not authoritative until the other peers have sent everything.

@@ -178,6 +178,12 @@ export class ReplicaStorage {
     await this.writeMeta({}, [], true);
   }
 
+  /** Gives an empty store its whole state in one durable write. */
+  begin(records: readonly ObjectRecord[], start: Position, peers: readonly string[]): Promise<void> {
+    const operations = records.map((record) => this.recordOperation(record.key, record));
+    return this.writeMeta({ applied: start, base: start, promised: start.epoch, peers }, operations, true);
+  }
+
   /** Durable when it resolves (with `fsync`). */
   async promise(epoch: Epoch): Promise<void> {
     await this.writeMeta({ promised: epoch }, [], true);

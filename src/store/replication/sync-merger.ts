@@ -2,6 +2,7 @@
  * What becomes of the records that a peer brings to a synchronisation: the sequencer's judgement, before anything is
  * written.
  */
+import { SALVAGE_KEY } from '../backup/salvaged-store.js';
 import { conflictsAtHome, conflictsOfLoser, otherSide, type OneSide, type Sides } from '../crdt/conflicts.js';
 import { withdrawGuess } from '../crdt/guesses.js';
 import { mergeIncarnations, type Meeting } from '../crdt/incarnations.js';
@@ -13,6 +14,7 @@ import { afterDelete, type ObjectRecord } from '../record.js';
 import { earlierStamp, laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
+import { DataSides, followsData } from './data-sides.js';
 import { decidedAt, Homes, type OtherSide, type OwnSide } from './homes.js';
 import { compareLines, REGISTRY_KEY, registryOf } from './peer-registry.js';
 import type { LeaderTerm } from './leader-term.js';
@@ -35,6 +37,7 @@ export interface SyncPeer extends OtherSide {
 
 export class SyncMerger {
   private readonly homes = new WeakMap<SyncPeer, Homes>();
+  private readonly dataSides = new WeakMap<SyncPeer, DataSides>();
 
   constructor(
     private readonly context: ReplicaContext,
@@ -52,6 +55,8 @@ export class SyncMerger {
     const changed: ObjectRecord[] = [];
     const reports: MergeReport[] = [];
     const parts = { ours: [...newcomer.ourHomes], theirs: [...newcomer.theirHomes] };
+    // What a salvaged store lacks may be lost, not deleted.
+    const collected = state.table.get(SALVAGE_KEY) ? NO_STAMP : state.collectedUpTo;
     for (const theirs of offered) {
       stamps.observe(theirs.version);
       const { group, resource } = parseKey(theirs.key);
@@ -67,7 +72,7 @@ export class SyncMerger {
         continue;
       }
       // A status does not count: a peer that boots alone writes statuses before it hears of any deletion.
-      if (!ours && wasForgotten(decidedAt(theirs), newcomer.common, state.collectedUpTo, policy.tombstones)) {
+      if (!ours && wasForgotten(decidedAt(theirs), newcomer.common, collected, policy.tombstones)) {
         if (theirs.value) newcomer.dropped += 1;
         continue;
       }
@@ -103,11 +108,23 @@ export class SyncMerger {
     const { state, stamps } = this.context;
     const meeting: Meeting = {
       leading: lines < 0 ? 'theirs' : 'ours',
+      withData:
+        ours.birth !== theirs.birth && followsData(ours.key) ? this.dataSidesOf(newcomer).sideOf(ours.key) : undefined,
       seenUpTo: { ours: seenByPeer(newcomer), theirs: newcomer.common },
       collected: laterStamp(state.collectedUpTo, upToOf(newcomer.offered.get(WATERMARK_KEY)?.value)),
     };
     const merged = mergeIncarnations(sides, policy, stamps.next(), meeting);
     return livesThere(theirs, policy, newcomer) ? withdrawGuess(merged, policy, () => stamps.next()) : merged;
+  }
+
+  private dataSidesOf(newcomer: SyncPeer): DataSides {
+    const { state, policies } = this.context;
+    const { offered, common: since } = newcomer;
+    const merged = (ours: ObjectRecord, theirs: ObjectRecord) =>
+      this.judge({ ours, theirs, since }, policies.policyOf('', 'persistentvolumeclaims'), newcomer).record;
+    const sides = this.dataSides.get(newcomer) ?? new DataSides({ table: state.table, offered, since, merged });
+    this.dataSides.set(newcomer, sides);
+    return sides;
   }
 
   private homesOf(newcomer: SyncPeer): Homes {

@@ -20,7 +20,7 @@
 import { errorText } from '../../base/log.js';
 import { differingBuckets, leavesIn, type RecordState } from '../digest-tree.js';
 import { compareEpochs, NO_EPOCH, type LoggedReply, type Position } from '../log-entry.js';
-import { parseKey, type Revision } from '../object-store.js';
+import type { Revision } from '../object-store.js';
 import { decodeRecord, type ObjectRecord } from '../record.js';
 import { NO_STAMP } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
@@ -30,6 +30,7 @@ import type { SyncMessage } from './messages.js';
 import { endsOf, divergedAt } from './divergence.js';
 import { REGISTRY_KEY } from './peer-registry.js';
 import type { LeaderTerm } from './leader-term.js';
+import { mergeStages } from './merge-order.js';
 import { SyncMerger, type SyncPeer } from './sync-merger.js';
 import { SyncOutbox } from './sync-outbox.js';
 import { SyncSequence } from './sync-sequence.js';
@@ -289,15 +290,12 @@ export class SyncServer {
 
   private async mergeAndInstall(peer: string, session: Session): Promise<void> {
     const offered = [...session.offered.values()];
-    const isEvictable = ({ key }: ObjectRecord) => {
-      const { group, resource } = parseKey(key);
-      return this.context.policies.policyOf(group, resource).isEvictable !== undefined;
-    };
-    // Pods come after the Lease of their node, or a restored pod would be evicted again at once.
-    const others = offered.filter((record) => record.key !== REGISTRY_KEY && !isEvictable(record));
-    const objects = [...others, ...offered.filter(isEvictable)];
+    const { policies, state } = this.context;
+    const objects = offered.filter(({ key }) => key !== REGISTRY_KEY);
     const registry = offered.filter(({ key }) => key === REGISTRY_KEY);
-    if (!(await this.mergeAll(peer, session, objects))) return;
+    for (const stage of mergeStages(objects, policies, (key) => state.table.record(key))) {
+      if (!(await this.mergeAll(peer, session, stage))) return;
+    }
     await this.term.merge(this.merger.buriedNow(session), []);
     if (this.sessions.get(peer) !== session) return;
     this.reportForgotten(peer, session);

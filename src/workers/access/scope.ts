@@ -29,7 +29,7 @@ import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/typ
 import { feedKey } from '../../api/workers/protocol.js';
 import type { ObjectLookup } from '../../security/authz/followed.js';
 import type { NodePods } from '../../security/authz/node/node-pods.js';
-import { podReferences } from '../../security/authz/node/references.js';
+import { podReferences } from '../../api/pod-references.js';
 import { homesOfSnapshot, ofVolume, VOLUME_LEASE_NAMESPACE, volumeOfLease, type Assignments } from './assignments.js';
 
 export interface ScopeSources {

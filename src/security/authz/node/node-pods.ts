@@ -9,7 +9,7 @@ import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/
 import type { ResourceSlice } from '../../../api/types/resource-v1.js';
 import type { VolumeAttachment } from '../../../api/types/storage-v1.js';
 import type { FollowedObjects, ObjectLookup } from '../followed.js';
-import { podReferences, volumeNeedsSecret } from './references.js';
+import { podReferences, volumeNeedsSecret } from '../../../api/pod-references.js';
 
 const nodeOf = (object: KubeObject) => (object as Pod).spec?.nodeName ?? '';
 const namespaceOf = ({ metadata }: KubeObject) => metadata.namespace ?? '';

@@ -1,6 +1,6 @@
 /** What a pod, or a volume it uses, makes its node read: the edges of upstream's graph of the node authorizer. */
-import type { KubeObject } from '../../../api/object.js';
-import type { Container, PersistentVolume, Pod, Volume } from '../../../api/types/core-v1.js';
+import type { KubeObject } from './object.js';
+import type { Container, PersistentVolume, Pod, Volume } from './types/core-v1.js';
 
 export interface PodReferences {
   readonly secrets: ReadonlySet<string>;
