@@ -39,6 +39,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'GET ca': ['the CA certificate'],
   'GET /ui': ['redirects to the dashboard'],
   'GET /ui/*': ["the [dashboard](dashboard.md), and at `/ui/peers` the peers' addresses"],
+  'GET deleted-namespaces/*': ['the names of the objects that were deleted with a namespace'],
   'GET history/*': [
     "an object's last changes, as far as that peer remembers; `?at=` its state at a revision or time; `?from=&to=` a diff",
     '`get` on the object',

@@ -43,6 +43,8 @@ export function historyTarget({ pathname }: URL): Target | undefined {
 export interface HistoryDeps {
   readonly registry: KindRegistry;
   past(key: ObjectKey): ObjectPast;
+  /** The objects of a namespace that were deleted between two revisions. */
+  deletedIn(namespace: string, from: number, to: number): ObjectKey[];
   /** Resolves once every write that was acknowledged before the request is applied here. */
   fresh(): Promise<unknown>;
 }

@@ -16,6 +16,8 @@ import type { JoinAnswer } from '../security/ca/join-server.js';
 import { describeChaos, startChaos, type ChaosDeps } from './chaos.js';
 import { answerConflicts, conflictsTarget, type ConflictsDeps } from './conflicts-endpoint.js';
 import { DASHBOARD_PATH, type Dashboard } from './dashboard.js';
+import { DELETED_NAMESPACES_PATH } from '../api/backups/deleted-namespace.js';
+import { answerDeletedNamespace } from './deleted-namespace.js';
 import { answerHistory, HISTORY_PREFIX, historyTarget, type HistoryDeps } from './history-endpoint.js';
 import { loginRoutes, type LoginDeps } from './login-routes.js';
 import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from './logs-endpoint.js';
@@ -162,6 +164,16 @@ function userRoutes(deps: AdminDeps): Route[] {
       body: 'none',
       deadlineMs: MINUTE,
       serve: json((call) => answerProblems(deps.problems(), call)),
+    },
+    {
+      methods: ['GET'],
+      path: `${DELETED_NAMESPACES_PATH}*`,
+      access: 'path',
+      body: 'none',
+      deadlineMs: MINUTE,
+      serve: json(({ url }) =>
+        answerDeletedNamespace(deps.history, url.pathname.slice(DELETED_NAMESPACES_PATH.length)),
+      ),
     },
     { methods: ['GET'], path: CONFLICTS_PATH, access: 'path', body: 'none', deadlineMs: MINUTE, serve: conflicts },
     {

@@ -71,7 +71,7 @@ function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importI
       ...features.status(),
     }),
     problems: features.problems,
-    history: { registry, past: (key) => replica.past(key), fresh },
+    history: { registry, past: (key) => replica.past(key), deletedIn: (...args) => replica.deletedIn(...args), fresh },
     logs: { clock, nodes, open: (node, path, signal) => api.nodes.open(node, path, signal) },
     conflicts: { registry, conflicts: () => replica.conflicts, fresh },
     upgrades: new Upgrades({ calls: servers.calls }),

@@ -1,9 +1,10 @@
 /** Asks a peer about the past of one object. */
+import type { ResourceRef } from '../api/resource.js';
 import { pathOf, type HttpClient } from '../client/http-client.js';
 import { connect, type ConnectionFlags } from './connection.js';
 import type { CliContext } from './context.js';
 import { UsageError } from './failure.js';
-import { ServedResources, type ServedResource } from './resources.js';
+import { ServedResources } from './resources.js';
 import { parseTargets, resolveTargets } from './targets.js';
 
 type Query = Readonly<Record<string, string | undefined>>;
@@ -29,7 +30,7 @@ export async function pastOf<T>(
 
 export const askPast = <T>(
   client: HttpClient,
-  resource: ServedResource,
+  resource: ResourceRef,
   namespace: string,
   name: string,
   query: Query,

@@ -71,6 +71,11 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
       load: () => import('./commands/history.js'),
     },
     {
+      name: 'undelete',
+      summary: 'Bring back a deleted namespace with its data',
+      load: () => import('./commands/undelete.js'),
+    },
+    {
       name: 'diff',
       summary: 'Show how an object changed since a revision or time',
       load: () => import('./commands/diff.js'),

@@ -19,7 +19,7 @@ import { jsonText } from './printers/documents.js';
 import { printable } from './printers/printable.js';
 import { confirm } from './service.js';
 
-interface Found extends ListedTrash {
+export interface Found extends ListedTrash {
   readonly node: string;
 }
 
@@ -92,7 +92,7 @@ async function listNode(client: HttpClient, node: string): Promise<Found[]> {
 }
 
 /** `silent` lists the nodes that could not be queried. */
-async function listAll(client: HttpClient, flags: ListFlags, context: CliContext) {
+export async function listAll(client: HttpClient, flags: ListFlags, context: CliContext) {
   const nodes =
     flags.node === undefined ? (await client.list<Node>(NODES)).items : [await client.get<Node>(NODES, '', flags.node)];
   const waiting = nodes.filter(({ metadata }) => !isUpstreamKubelet(metadata.labels));
@@ -171,7 +171,7 @@ function claimFor(entry: Found, flags: RestoreFlags, ownNamespace: string): Pers
 }
 
 /** The claim is created first and waits for its data, so an interrupted run can be repeated. */
-async function restore(client: HttpClient, entry: Found, wanted: PersistentVolumeClaim, context: CliContext) {
+export async function restore(client: HttpClient, entry: Found, wanted: PersistentVolumeClaim, context: CliContext) {
   const { namespace = '', name = '' } = wanted.metadata;
   const read = () => client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name);
   const present = await read().catch((error: unknown) => {

@@ -15,7 +15,8 @@ import type { VersionRange } from '../base/version-range.js';
 import type { DiskOperation } from './disk.js';
 import { formatOf, sealInPassing, unseal } from './log-entry.js';
 import { changeOf, undone, type ObjectChange } from './object-change.js';
-import type { Revision } from './object-store.js';
+import { parseKey, type ObjectKey, type Revision } from './object-store.js';
+import { isLive, type HeldRecord } from './packed-record.js';
 import type { ObjectRecord } from './record.js';
 import { stampMs } from './stamp.js';
 
@@ -291,6 +292,17 @@ export class ObjectHistory {
       if (this.total <= kept) break;
       this.forget(other);
     }
+  }
+
+  /** The objects of a namespace deleted between two revisions. Tombstones name those whose changes are gone. */
+  deletedIn(namespace: string, from: Revision, to: Revision, records: Iterable<HeldRecord>): ObjectKey[] {
+    const isBetween = ({ revision }: { readonly revision: Revision }) => revision >= from && revision <= to;
+    const isInside = (key: string) => parseKey(key).namespace === namespace;
+    const wasDeleted = (key: string) => this.changesOf(key).some((one) => one.kind === 'deleted' && isBetween(one));
+    const keys = new Set([...this.objects.keys()].filter(isInside).filter(wasDeleted));
+    for (const record of records)
+      if (isBetween(record) && !isLive(record) && isInside(record.key)) keys.add(record.key);
+    return [...keys].sort().map(parseKey);
   }
 
   /** Oldest first. */

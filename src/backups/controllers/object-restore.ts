@@ -20,7 +20,13 @@ import type { ConfigMap, PersistentVolumeClaim } from '../../api/types/core-v1.j
 import { errorText } from '../../base/log.js';
 import type { Client } from '../../client/client.js';
 import type { OpenTarget } from './actions.js';
-import { managersOf, placed, planNamespace, type PlannedObject } from './namespace-plan.js';
+import {
+  laterMetadata,
+  managersOf,
+  placed,
+  planNamespace,
+  type PlannedObject,
+} from '../../api/backups/namespace-plan.js';
 
 /** Each costs a request to the target. */
 const MAX_MANIFESTS_READ = 50;
@@ -158,12 +164,7 @@ export class ObjectRestore {
     owners: PlannedObject['owners'],
     managedFields: PlannedObject['managers'],
   ): Promise<void> {
-    const ownerReferences = owners.flatMap((owner) => {
-      const uid = this.uids.get(owner.uid);
-      return uid === undefined ? [] : [{ ...owner, uid }];
-    });
-    const patches = [{ ownerReferences }, { managedFields }].filter((patch) => Object.values(patch).flat().length > 0);
-    for (const metadata of patches) {
+    for (const metadata of laterMetadata(owners, managedFields, this.uids)) {
       await this.client.patch(resource, namespace, name, 'merge', { metadata }).catch((error: unknown) => {
         if (isNotFound(error)) return;
         if (!isRefusal(error)) throw error;

@@ -266,6 +266,10 @@ export class Replica implements Service, ObjectStore {
     };
   }
 
+  deletedIn(namespace: string, from: Revision, to: Revision): ObjectKey[] {
+    return this.state.history.deletedIn(namespace, from, to, this.state.table.allRecords());
+  }
+
   /** What merges overrode, the oldest first, as far as it is kept. */
   get conflicts(): readonly MergeConflict[] {
     return conflictsIn(this);

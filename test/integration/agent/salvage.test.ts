@@ -25,7 +25,10 @@ describe('a salvaged store', function () {
     await startTogether(MAIN, agents);
     const api = await damaged.open();
     await api.call('POST', '/api/v1/namespaces', { metadata: { name: 'shop' } });
-    await api.call('POST', '/api/v1/namespaces/shop/secrets', { metadata: { name: 'password' }, stringData: { a: 'b' } });
+    await api.call('POST', '/api/v1/namespaces/shop/secrets', {
+      metadata: { name: 'password' },
+      stringData: { a: 'b' },
+    });
     for (const agent of agents) await agent.stop();
     const disk = new LevelDisk(join(damaged.dataDir, 'store'));
     await disk.open();

@@ -31,6 +31,7 @@ const API_PATHS = [
     .split(' ')
     .map((path) => `/skein/v1/${path}`),
   `/skein/v1/history${MAPS}/m`,
+  '/skein/v1/deleted-namespaces/default',
   `/skein/v1/conflicts${MAPS}`,
   ...Array.from({ length: 4 }, () => [MAPS, `${MAPS}/m`]).flat(),
   '/api/v1/namespaces/default/serviceaccounts/default/token',

@@ -45,18 +45,20 @@ async function portFlags(): Promise<string[]> {
     await writeFile(join(dir, 'object.json'), JSON.stringify(object));
     await ok('apply', '-f', join(dir, 'object.json'));
   }
-  async function claim(name: string, more = {}): Promise<string> {
+  async function claim(name: string, more = {}, namespace = 'default'): Promise<string> {
     await apply({
       apiVersion: 'v1',
       kind: 'PersistentVolumeClaim',
-      metadata: { name, annotations: { [ANNOTATION.selectedNode]: 'one' } },
+      metadata: { namespace, name, annotations: { [ANNOTATION.selectedNode]: 'one' } },
       spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '20Mi' } }, ...more },
     });
-    return rowsOf(name);
+    return rowsOf(name, namespace);
   }
-  async function rowsOf(name: string): Promise<string> {
+  async function rowsOf(name: string, namespace = 'default'): Promise<string> {
     const { value: volume } = await eventually(`${name} is bound`, 30_000, async () => {
-      const { spec, status } = JSON.parse(await ok('get', 'pvc', name, '-o', 'json')) as PersistentVolumeClaim;
+      const { spec, status } = JSON.parse(
+        await ok('get', 'pvc', name, '-n', namespace, '-o', 'json'),
+      ) as PersistentVolumeClaim;
       return status?.phase === 'Bound' ? spec?.volumeName : undefined;
     });
     return join(dir, 'data/volumes/btrfs/volumes', volume, 'rows');
@@ -166,6 +168,56 @@ async function portFlags(): Promise<string[]> {
     for (const [, , why, , , expires] of value) assert.deepEqual([why, expires], [reason, 'in 6d23h']);
     return value.map(([entry = '']) => entry);
   };
+
+  it('come back with their deleted namespace, from the trash or from a retained volume', async () => {
+    const namespace = 'shop';
+    const get = async (what: string) => JSON.parse(await ok('get', what, '-n', namespace, '-o', 'json'));
+    const create = (kind: string, name: string, more: object, metadata = {}) =>
+      apply({ apiVersion: 'v1', kind, metadata: { namespace, name, ...metadata }, ...more });
+    const createNamespace = () =>
+      apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace, labels: { team: 'a' } } });
+    const deleteNamespace = async () => {
+      await ok('delete', 'ns', namespace);
+      await eventually('the deletion', 60_000, async () => (await run('get', 'ns', namespace)).code === 1);
+    };
+    const keeping = { provisioner: 'volumes.skein.dev', reclaimPolicy: 'Retain' };
+    await apply({ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'keeping' }, ...keeping });
+    await createNamespace();
+    await create('ConfigMap', 'owner', {});
+    const ownerReferences = [
+      { apiVersion: 'v1', kind: 'ConfigMap', name: 'owner', uid: (await get('cm/owner')).metadata.uid },
+    ];
+    await create('Secret', 'password', { stringData: { is: 'secret' } }, { ownerReferences });
+    await create('ConfigMap', 'earlier', {});
+    await ok('delete', 'cm/earlier', '-n', namespace);
+    await create('Secret', 'huge', { stringData: { is: 'x'.repeat(200_000) } });
+    await writeFile(await claim('trashed', {}, namespace), 'trashed');
+    await writeFile(await claim('retained', { storageClassName: 'keeping' }, namespace), 'retained');
+    assert.match(await refused('undelete', namespace), /remembers no finished deletion/);
+    await deleteNamespace();
+    await eventually('the trash', 60_000, async () => !(await ok('get', 'pv')).includes('shop/trashed'));
+
+    assert.match(
+      await refused('undelete', namespace),
+      /^Warning: secrets\/huge is no longer in the history\nerror: nothing was changed/,
+    );
+    for (let round = 0; round < 2; round++)
+      assert.match(await ok('undelete', namespace, '--allow-incomplete'), /shop is back with 5 objects/);
+    for (const name of ['trashed', 'retained'])
+      assert.equal(await readFile(await rowsOf(name, namespace), 'utf8'), name);
+    const { data, metadata } = await get('secret/password');
+    assert.deepEqual(
+      [atob(data.is), metadata.ownerReferences[0].uid],
+      ['secret', (await get('cm/owner')).metadata.uid],
+    );
+    assert.equal((await get('ns/shop')).metadata.labels.team, 'a');
+    assert.match(await refused('get', 'cm/earlier', '-n', namespace), /not found/);
+
+    await rm(await rowsOf('trashed', namespace));
+    await deleteNamespace();
+    await createNamespace();
+    assert.match(await refused('undelete', namespace), /was created again/);
+  });
 
   it('go to the trash with their claim, from where they come back as a claim or are erased', async () => {
     const before = await claim('mistake');

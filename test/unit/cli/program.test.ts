@@ -52,6 +52,7 @@ Inspect and debug:
   logs            Print the logs of a container
   exec            Run a command in a container
   history         Show who changed which fields of an object
+  undelete        Bring back a deleted namespace with its data
   diff            Show how an object changed since a revision or time
   conflicts       Show merge conflicts from network partitions, with both values
 
@@ -70,7 +71,7 @@ Back up and restore:
   backup          Back up the cluster to a file, or on a schedule to S3 or SFTP
   restore         Restore a whole cluster from a backup, into a data directory
   volume          Back up and restore the data of volumes, and manage their trash
-  store           Verify, dump or encrypt the store of a stopped agent
+  store           Verify, dump, encrypt or salvage the store of a machine
 
 Fail over between clusters:
   link            Link this cluster to other clusters

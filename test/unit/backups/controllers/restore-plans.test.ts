@@ -4,7 +4,7 @@ import type { Manifest } from '../../../../src/api/backups/catalog.js';
 import type { StoredObject } from '../../../../src/api/backups/contents.js';
 import { ANNOTATION, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
 import { planRestoredClaim, type ClaimSurroundings } from '../../../../src/backups/controllers/claim-plan.js';
-import { planNamespace } from '../../../../src/backups/controllers/namespace-plan.js';
+import { planNamespace } from '../../../../src/api/backups/namespace-plan.js';
 import type { Json } from '../../../e2e/harness/api.js';
 
 const part = { snapshot: 'abcdef12', file: 'f', bytes: 1, sha256: 's' };

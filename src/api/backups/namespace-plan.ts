@@ -2,19 +2,18 @@
  * The objects to create for the restore of a namespace or of one claim, in order. What controllers make again is left
  * out. Pure.
  */
-import type { Manifest, SavedVolume } from '../../api/backups/catalog.js';
-import { claimClassifier, isOf, objectsOf, type StoredObject } from '../../api/backups/contents.js';
-import type { BackupRestoreSpec } from '../../api/backups/resources.js';
-import { unboundClaim } from '../../api/backups/restored-claims.js';
-import { controllerOf, type KubeObject, type OwnerReference } from '../../api/object.js';
-import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
-import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, SERVICES, type ResourceRef } from '../../api/resource.js';
-import type { Job } from '../../api/types/batch-v1.js';
-import type { PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service } from '../../api/types/core-v1.js';
-import type { ManagedFieldsEntry } from '../../api/types/meta-v1.js';
-import type { RoleBinding } from '../../api/types/rbac-v1.js';
+import type { Manifest, SavedVolume } from './catalog.js';
+import { claimClassifier, isOf, objectsOf, type StoredObject } from './contents.js';
+import type { BackupRestoreSpec } from './resources.js';
+import { unboundClaim } from './restored-claims.js';
+import { controllerOf, type KubeObject, type OwnerReference } from '../object.js';
+import { CLUSTER_REGISTRY } from '../registry/names.js';
+import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, SERVICES, type ResourceRef } from '../resource.js';
+import type { Job } from '../types/batch-v1.js';
+import type { PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service } from '../types/core-v1.js';
+import type { ManagedFieldsEntry } from '../types/meta-v1.js';
+import type { RoleBinding } from '../types/rbac-v1.js';
 import { isRecord } from '../../base/is-record.js';
-import { isPodTerminated } from '../../control/controllers/pod-state.js';
 
 export interface PlannedObject {
   readonly resource: ResourceRef;
@@ -68,9 +67,32 @@ export function planNamespace(
   stored: readonly StoredObject[],
   manifest: Manifest,
   restore: string,
-  { namespace = '', claim, toNamespace = namespace, toClaim }: Omit<BackupRestoreSpec, 'target'>,
+  names: Omit<BackupRestoreSpec, 'target'>,
 ): NamespacePlan {
   const dataOf = claimClassifier(objectsOf<PersistentVolume>(stored, PERSISTENTVOLUMES));
+  const saved = new Map(
+    manifest.volumes.filter((one) => one.namespace === names.namespace).map((one) => [one.claim, one]),
+  );
+  const warnings: string[] = [];
+  const objects = planObjects(stored, names, (claim) => {
+    const { name = '', deletionTimestamp } = claim.metadata;
+    const [data, volume] = [dataOf(claim), saved.get(name)];
+    if (data === 'transient' || (data === 'unbound' && deletionTimestamp)) return undefined;
+    if (data === 'foreign' || data === 'restoring' || data === 'lost' || (data === 'saved' && !volume)) {
+      warnings.push(`claim ${name} was not restored: the backup does not have its data`);
+      return undefined;
+    }
+    return { object: unboundClaim(claim, volume && restore), volume };
+  });
+  return { objects, warnings };
+}
+
+/** @param planClaim returns the claim to create in place of a stored one, or undefined to leave it out. */
+export function planObjects(
+  stored: readonly StoredObject[],
+  { namespace = '', claim, toNamespace = namespace, toClaim }: Omit<BackupRestoreSpec, 'target'>,
+  planClaim: (claim: PersistentVolumeClaim) => Pick<PlannedObject, 'object' | 'volume'> | undefined,
+): PlannedObject[] {
   const own = stored.filter(
     (one) =>
       one.object.metadata.namespace === namespace &&
@@ -79,30 +101,38 @@ export function planNamespace(
   const selecting = new Set(
     objectsOf<Service>(own, SERVICES).flatMap(({ metadata, spec }) => (spec?.selector ? [metadata.name] : [])),
   );
-  const saved = new Map(manifest.volumes.filter((one) => one.namespace === namespace).map((one) => [one.claim, one]));
   const objects: PlannedObject[] = [];
-  const warnings: string[] = [];
   for (const one of own) {
     const { name = '', uid = '', ownerReferences: owners = [] } = one.object.metadata;
     const isClaim = isOf(one, PERSISTENTVOLUMECLAIMS);
     if ((claim !== undefined && !(isClaim && name === claim)) || isDerived(one, selecting)) continue;
-    const data = isClaim ? dataOf(one.object as PersistentVolumeClaim) : undefined;
-    const volume = isClaim ? saved.get(name) : undefined;
-    if (data === 'transient' || (data === 'unbound' && one.object.metadata.deletionTimestamp)) continue;
-    if (data === 'foreign' || data === 'restoring' || data === 'lost' || (data === 'saved' && !volume)) {
-      warnings.push(`claim ${name} was not restored: the backup does not have its data`);
-      continue;
-    }
     const changed = isClaim
-      ? unboundClaim(one.object as PersistentVolumeClaim, volume && restore)
-      : renewed(one, namespace, toNamespace);
-    const object = placed(changed, toNamespace, toClaim ?? name);
+      ? planClaim(one.object as PersistentVolumeClaim)
+      : { object: renewed(one, namespace, toNamespace) };
+    if (!changed) continue;
+    const object = placed(changed.object, toNamespace, toClaim ?? name);
     const version = object.apiVersion?.split('/').at(-1) ?? '';
     const resource = { group: one.group, version, resource: one.resource, kind: object.kind ?? '', namespaced: true };
-    objects.push({ resource, object, uid, owners, managers: managersOf(one.object), volume });
+    objects.push({ resource, object, uid, owners, managers: managersOf(one.object), volume: changed.volume });
   }
-  return { objects: objects.sort((a, b) => rankOf(a.resource) - rankOf(b.resource)), warnings };
+  return objects.sort((a, b) => rankOf(a.resource) - rankOf(b.resource));
 }
+
+/** The patches that give a created object its owners, under their new uids, and its field managers. */
+export function laterMetadata(
+  owners: PlannedObject['owners'],
+  managedFields: PlannedObject['managers'],
+  uids: ReadonlyMap<string, string>,
+): object[] {
+  const ownerReferences = owners.flatMap((owner) => {
+    const uid = uids.get(owner.uid);
+    return uid === undefined ? [] : [{ ...owner, uid }];
+  });
+  return [{ ownerReferences }, { managedFields }].filter((patch) => Object.values(patch).flat().length > 0);
+}
+
+/** Whether the objects of `group/resource` usually need no restore. */
+export const isMadeAgain = (kind: string): boolean => NEVER_RESTORED.has(kind) || MADE_BY_THEIR_CONTROLLER.has(kind);
 
 function isDerived(
   { group, resource, object }: StoredObject,
@@ -110,7 +140,7 @@ function isDerived(
 ): boolean {
   const kind = `${group}/${resource}`;
   if (NEVER_RESTORED.has(kind) || (MADE_BY_THEIR_CONTROLLER.has(kind) && controllerOf(object))) return true;
-  if (kind === '/pods') return isPodTerminated(object as Pod);
+  if (kind === '/pods') return ['Succeeded', 'Failed'].includes((object as Pod).status?.phase ?? '');
   if (kind === '/endpoints') return selectingServices.has(object.metadata.name);
   if (kind === '/configmaps') return object.metadata.name === 'kube-root-ca.crt';
   // A finished Job would run again.
