@@ -1,4 +1,5 @@
 /** The replica's settings as the configuration has them. */
+import { usableMemoryBytes } from '../host/machine-facts.js';
 import { HISTORY_LIMITS } from '../store/object-history.js';
 import { DEFAULT_REPLICA_OPTIONS } from '../store/replication/context.js';
 import type { ReplicaSettings } from '../store/replication/replica.js';
@@ -15,6 +16,8 @@ const REPLIES = 10_000;
 const FLUSH_DELAY_MS = 500;
 /** Events expire as in Kubernetes, unless the administrator has asked for more of them than the default. */
 const EXPIRING_HISTORY = { events: 10_000, ms: 5 * 60_000 };
+/** The share of the memory for the earlier states of objects that those events hold. */
+const HISTORY_SHARE = 1 / 64;
 
 export type ReplicaConfig = Pick<
   AgentConfig,
@@ -34,6 +37,7 @@ export const replicaSettings = (config: ReplicaConfig, mayFound: boolean): Repli
   ack: config.ack,
   fsync: config.fsync,
   historyEvents: config.historyEvents,
+  historyBytes: usableMemoryBytes() * HISTORY_SHARE,
   ...(config.historyEvents <= EXPIRING_HISTORY.events ? { historyMs: EXPIRING_HISTORY.ms } : {}),
   objectHistory: {
     ...HISTORY_LIMITS,

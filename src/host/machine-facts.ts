@@ -62,3 +62,6 @@ async function readText(path: string): Promise<string> {
     return '';
   }
 }
+
+/** The machine's memory, or the limit of this process's cgroup if that is lower. */
+export const usableMemoryBytes = (): number => Math.min(totalmem(), process.constrainedMemory() || Infinity);

@@ -19,6 +19,7 @@ import { parseKey, type ObjectKey, type Revision } from './object-store.js';
 import { isLive, type HeldRecord } from './packed-record.js';
 import type { ObjectRecord } from './record.js';
 import { stampMs } from './stamp.js';
+import { weightOf } from './weight.js';
 
 export interface HistoryLimits {
   /** Changes kept of one object. */
@@ -91,15 +92,6 @@ function sizeOf(change: ObjectChange): number {
   const { fields, last } = change;
   let bytes = CHANGE_BYTES + weightOf(last);
   for (const field of fields) bytes += FIELD_BYTES + weightOf(field.old) + weightOf(field.new);
-  return bytes;
-}
-
-/** About the length of a value's JSON; cheaper than making it. */
-function weightOf(value: unknown): number {
-  if (typeof value === 'string') return value.length + 2;
-  if (typeof value !== 'object' || value === null) return 8;
-  let bytes = 2;
-  for (const key in value) bytes += key.length + 4 + weightOf((value as Record<string, unknown>)[key]);
   return bytes;
 }
 

@@ -10,10 +10,13 @@ import type { ObjectRecord } from './record.js';
 import { isLive, type HeldRecord } from './packed-record.js';
 import { TableContents } from './table-contents.js';
 import { Watchers } from './watchers.js';
+import { weightOf } from './weight.js';
 
 export interface TableLimits {
   /** Events kept for watches to resume from. */
   readonly historyEvents: number;
+  /** The size of the earlier states that those events hold, in bytes of JSON; unlimited by default. */
+  readonly historyBytes?: number;
 }
 
 /** Takeovers that a watch may reach back over. */
@@ -27,6 +30,9 @@ export class ObjectTable {
   private contents = new TableContents();
   private readonly watchers = new Watchers();
   private history: StoreEvent[] = [];
+  /** For each event, the size of the state that it replaced. Nothing else keeps that state in memory. */
+  private weights: number[] = [];
+  private weight = 0;
   /** Watches may resume from here on. */
   private oldestRevision: Revision = 0;
   private appliedRevision: Revision = 0;
@@ -87,6 +93,8 @@ export class ObjectTable {
     this.appliedRevision = revision;
     this.oldestRevision = revision;
     this.history = [];
+    this.weights = [];
+    this.weight = 0;
     this.marks = [];
     this.gaps = [];
   }
@@ -221,14 +229,28 @@ export class ObjectTable {
   }
 
   private remember(events: readonly StoreEvent[]): void {
-    this.history.push(...events);
+    const { historyEvents, historyBytes = Infinity } = this.limits;
+    const earlier = this.history.length;
+    for (const event of events) {
+      const weight = weightOf(event.previous);
+      this.history.push(event);
+      this.weights.push(weight);
+      this.weight += weight;
+    }
     // Trimmed in large steps, so that the cost per event stays constant.
-    if (this.history.length <= this.limits.historyEvents * 1.25) return;
-    this.dropOldest(this.history.length - this.limits.historyEvents);
+    let count = 0;
+    if (this.weight > historyBytes) {
+      // The new events stay, because replies are made from them.
+      for (let left = this.weight; left > historyBytes * 0.8 && count < earlier; count++)
+        left -= this.weights[count] ?? 0;
+    }
+    if (this.history.length > historyEvents * 1.25) count = Math.max(count, this.history.length - historyEvents);
+    if (count > 0) this.dropOldest(count);
   }
 
   private dropOldest(count: number): void {
     const dropped = this.history.splice(0, count);
+    for (const weight of this.weights.splice(0, count)) this.weight -= weight;
     const oldest = (dropped.at(-1) as StoreEvent).revision;
     this.oldestRevision = Math.max(this.oldestRevision, oldest);
     this.gaps = this.gaps.filter(({ before }) => before > this.oldestRevision);

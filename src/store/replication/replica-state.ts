@@ -12,7 +12,7 @@ import type { DiskOperation } from '../disk.js';
 import { parseKey, type Revision } from '../object-store.js';
 import type { KubeObject } from '../../api/object.js';
 import { ObjectHistory, type HistoryLimits } from '../object-history.js';
-import { ObjectTable, withRevision } from '../object-table.js';
+import { ObjectTable, withRevision, type TableLimits } from '../object-table.js';
 import { freezeObject } from '../frozen-object.js';
 import { forgetTexts, rememberText } from '../object-text.js';
 import { afterDelete, afterPut, atRevision, decodeRecord, type ObjectRecord } from '../record.js';
@@ -44,10 +44,8 @@ const COMPRESSED_AT_ONCE = 128 * 1024;
 /** The mark moves by this share of the retention. */
 const WATERMARK_STEP = 1 / 16;
 
-export interface StateLimits {
-  /** Events kept for watches to resume from. */
-  readonly historyEvents: number;
-  /** How long most of them are kept, in milliseconds; for any time by default. */
+export interface StateLimits extends TableLimits {
+  /** How long most events are kept, in milliseconds; for any time by default. */
   readonly historyMs?: number;
   /** Log kept for peers that catch up, in bytes. */
   readonly logBytes: number;
@@ -119,7 +117,7 @@ export class ReplicaState {
     private readonly limits: StateLimits,
   ) {
     this.history = new ObjectHistory(limits.objectHistory);
-    this.table = new ObjectTable({ historyEvents: limits.historyEvents }, this.history);
+    this.table = new ObjectTable(limits, this.history);
     this.replies = new LoggedReplies(limits.replies);
     this.later = new DeferredWrites(
       deps.clock,

@@ -210,6 +210,19 @@ describe('the table', () => {
     assert.equal(seen.at(-1)?.revision, 21);
   });
 
+  it('keeps only as many events as fit into its share of memory', () => {
+    const table = new ObjectTable({ historyEvents: 10_000, historyBytes: 1_000_000 });
+    for (let revision = 1; revision < 200; revision += 2) {
+      const small = recordOf(`s${revision}`, revision);
+      const value = { ...small.value!, data: { text: 'x'.repeat(99_000) } };
+      apply(table, { ...small, value });
+      apply(table, tombstone(small, revision + 1));
+      const kept = (table.revision - table.oldest) / 2;
+      assert.ok(kept <= 10 && (kept >= 8 || table.oldest === 0), `${kept} deleted objects`);
+    }
+    assert.throws(() => table.watch('', 'configmaps', undefined, 100, watcher().watcher), RevisionGone);
+  });
+
   it('lets events expire by age, except the newest thousand', () => {
     const table = new ObjectTable({ historyEvents: 10_000 });
     const write = (count: number) => {
