@@ -10,12 +10,12 @@ import { KernelEvents, RULES } from '../node/network/kernel-events.js';
 import { NetlinkProgram } from '../node/network/netlink/program.js';
 import { NodeNetwork } from '../node/network/network.js';
 import { createProxy, type IngressClaims } from '../node/proxy/proxy.js';
-import { DnsHeartbeat } from '../node/proxy/dns-heartbeat.js';
+import { AgentHeartbeat } from '../node/proxy/agent-heartbeat.js';
 import { runsPods, machinePorts } from './config-values.js';
 import { type NodeDeps } from '../node/kubelet/node-kubelet.js';
 import { NodeDns } from '../node/dns/node-dns.js';
 import type { NodeSettings } from './node-settings.js';
-import { dnsIp } from '../api/service-addresses.js';
+import { dnsIp, kubernetesIp } from '../api/service-addresses.js';
 
 const DEFAULT_READ_ONLY_PORT = 10_255;
 
@@ -43,7 +43,8 @@ export function createNodeNetworking(
 ): NodeNetworking {
   const { config, nodeName, address } = settings;
   const resolver = new MachineResolver(deps.clock);
-  const heartbeat = new DnsHeartbeat({ ...deps, command: launchedCommand }, dnsIp(settings.serviceCidr));
+  const served = [dnsIp(settings.serviceCidr), kubernetesIp(settings.serviceCidr)];
+  const heartbeat = new AgentHeartbeat({ ...deps, command: launchedCommand }, served);
   const dns = new NodeDns(
     { ...deps, heartbeat },
     {

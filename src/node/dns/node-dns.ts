@@ -14,7 +14,7 @@ import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Client } from '../../client/client.js';
 import { Controller } from '../../client/controller.js';
 import { DnsServer } from './dns-server.js';
-import { SERVED_BY_AGENTS, type DnsHeartbeat } from '../proxy/dns-heartbeat.js';
+import { SERVED_BY_AGENTS, type AgentHeartbeat } from '../proxy/agent-heartbeat.js';
 
 interface Deps {
   readonly client: Client;
@@ -22,7 +22,7 @@ interface Deps {
   readonly random: Random;
   readonly log: Logger;
   readonly metrics: Metrics;
-  readonly heartbeat: Pick<DnsHeartbeat, 'begin' | 'end'>;
+  readonly heartbeat: Pick<AgentHeartbeat, 'begin' | 'end'>;
 }
 
 const PORT = 53;

@@ -16,6 +16,7 @@ export interface FlowTargets {
 
 type Argument = `--${string}` | IpAddress | number;
 
+/** Endpoints are selected by `--reply-src`: conntrack 1.4.7 ignores an IPv6 address after `--dst-nat`. */
 const forget = (...args: Argument[]): string[] => ['-D', '-p', 'udp', ...args.map(String)];
 
 /**
@@ -57,7 +58,7 @@ function staleHostPorts(before: readonly HostPortState[], after: readonly HostPo
   const come = [...now].filter(([key]) => !old.has(key)).map(([, port]) => port);
   const calls: string[][] = [];
   const add = collector(calls);
-  for (const { pod, hostPort, podIp } of gone) add(pod, '--orig-port-dst', hostPort, '--dst-nat', podIp);
+  for (const { pod, hostPort, podIp } of gone) add(pod, '--orig-port-dst', hostPort, '--reply-src', podIp);
   // Flows from before the pod existed are not translated.
   for (const { pod, hostPort } of come) add(pod, '--orig-port-dst', hostPort);
   return calls;
@@ -77,8 +78,8 @@ function staleServices(
     for (const { ip, port } of old.cluster) {
       if (usable.has(`${ip}:${port}`)) continue;
       const owner = serviceKeyOfPort(old);
-      if (!addresses(old).every((address) => add(owner, '--orig-dst', address, '--dst-nat', ip))) break;
-      if (old.nodePort > 0) add(owner, '--orig-port-dst', old.nodePort, '--dst-nat', ip);
+      if (!addresses(old).every((address) => add(owner, '--orig-dst', address, '--reply-src', ip))) break;
+      if (old.nodePort > 0) add(owner, '--orig-port-dst', old.nodePort, '--reply-src', ip);
     }
   }
   for (const [key, now] of after) {
@@ -110,6 +111,27 @@ export async function setConntrackTimeouts(command: Command, log: Logger): Promi
     }
   } catch (error) {
     log.warn('the conntrack timeouts could not be set', { error: errorText(error) });
+  }
+}
+
+/** kube-proxy's minimum. The kernel's default is about 8,000 with 1 GiB of memory, and 65,536 up to 4 GiB. */
+const MIN_ENTRIES = 131_072;
+/** The default limit is one of these multiples of the hash table's size, depending on the kernel. */
+const DEFAULT_ENTRIES_PER_BUCKET = [1, 4, 8];
+
+/** Raises a default limit of tracked connections, past which the kernel drops packets. Never rejects. */
+export async function raiseConntrackLimit(command: Command, log: Logger): Promise<void> {
+  const [maxKey, bucketsKey] = ['net/netfilter/nf_conntrack_max', 'net/netfilter/nf_conntrack_buckets'];
+  try {
+    const [max = 0, buckets = 0] = (await runOrThrow(command, 'sysctl', ['-n', maxKey, bucketsKey]))
+      .split('\n')
+      .map(Number);
+    if (max >= MIN_ENTRIES || !DEFAULT_ENTRIES_PER_BUCKET.includes(max / buckets)) return;
+    const wanted = [`${maxKey}=${MIN_ENTRIES}`, `${bucketsKey}=${Math.max(buckets, MIN_ENTRIES / 4)}`];
+    await runOrThrow(command, 'sysctl', ['-qw', ...wanted]);
+  } catch (error) {
+    // Only the first network namespace may, so an agent in a container cannot.
+    log.info('the conntrack limit could not be raised', { error: errorText(error) });
   }
 }
 

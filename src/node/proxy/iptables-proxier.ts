@@ -8,11 +8,11 @@ import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { paced, Pacer } from '../../base/steps.js';
-import { ConntrackCleaner, setConntrackTimeouts, type FlowTargets } from './conntrack.js';
+import { ConntrackCleaner, raiseConntrackLimit, setConntrackTimeouts, type FlowTargets } from './conntrack.js';
 import type { Owner, ProxyState } from './model.js';
 import type { Proxier } from './proxier.js';
 import { Rejections } from './rejections.js';
-import type { DnsHeartbeat } from './dns-heartbeat.js';
+import type { AgentHeartbeat } from './agent-heartbeat.js';
 import { fullTransactions, partialTransactions, ruleSteps, type RenderOptions, type Rules } from './render.js';
 
 export interface IptablesProxierDeps {
@@ -24,7 +24,7 @@ export interface IptablesProxierDeps {
    * The heartbeat by which the kernel knows that this node's agent responds; without it, the agent is assumed to
    * respond.
    */
-  readonly heartbeat?: Pick<DnsHeartbeat, 'isSupported'> | undefined;
+  readonly heartbeat?: Pick<AgentHeartbeat, 'isSupported'> | undefined;
 }
 
 const NEW = '-m conntrack --ctstate NEW';
@@ -128,7 +128,10 @@ export class IptablesProxier implements Proxier {
     await this.restore(partial ? [changes] : await this.everything(rules, changes));
     const { targets } = this;
     // The first rules load the conntrack module.
-    if (!targets && !this.options.ipv6) await setConntrackTimeouts(command, this.deps.log);
+    if (!targets && !this.options.ipv6) {
+      await setConntrackTimeouts(command, this.deps.log);
+      await raiseConntrackLimit(command, this.deps.log);
+    }
     this.targets = { ports: rules.ports, hostPorts: state.hostPorts };
     this.written = rules;
     await this.conntrack.clean(targets, this.targets);

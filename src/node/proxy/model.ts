@@ -31,7 +31,7 @@ import {
   type EndpointState,
   type Report,
 } from './endpoints.js';
-import { SERVED_BY_AGENTS } from './dns-heartbeat.js';
+import { SERVED_BY_AGENTS } from './agent-heartbeat.js';
 
 export type { EndpointState };
 export type Protocol = 'TCP' | 'UDP' | 'SCTP';
@@ -66,6 +66,8 @@ export interface ServicePortState {
   readonly anyEndpoint: boolean;
   /** Where the local endpoint is this node's agent: agents elsewhere, for while it does not answer. */
   readonly fallbacks?: readonly EndpointState[];
+  /** The one of `cluster` that is this node's agent. It gets every connection while it answers, and none otherwise. */
+  readonly ownAgent?: EndpointState;
   /** The Service asks for this port at 127.0.0.1, and has an endpoint on this node. */
   readonly isOnLocalhost?: true;
 }
@@ -325,6 +327,14 @@ export function healthCheckOf(
 function neighbours(cluster: readonly EndpointState[]): EndpointState[] {
   const here = cluster.findIndex(({ local }) => local);
   return [...cluster.slice(here + 1), ...cluster.slice(0, here)].filter(({ local }) => !local).slice(0, FALLBACKS);
+}
+
+/** Pods use the API of their own machine, so that the loss of another machine breaks none of their watches. */
+export function withOwnApi(port: ServicePortState, isOwn: (ip: IpAddress) => boolean): ServicePortState {
+  if (serviceKeyOfPort(port) !== 'default/kubernetes' || port.cluster.length < 2) return port;
+  const [ownAgent, another] = port.cluster.filter(({ ip }) => isOwn(ip));
+  // Agents that share an address cannot be told apart.
+  return ownAgent && !another ? { ...port, ownAgent } : port;
 }
 
 /** Where others reach this machine, and the address that it has itself: two where one is mapped to the other (NAT). */

@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import type { Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
-import { parseAddress, parseNetwork } from '../../base/ip-address.js';
+import { parseAddress, parseNetwork, type IpAddress } from '../../base/ip-address.js';
 import { sameJson } from '../../base/same-json.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -23,6 +23,7 @@ import { Informer } from '../../client/informer.js';
 import { ProblemReporter, type Problem, type ProblemReporterDeps } from '../../client/problem-reporter.js';
 import { SharedWork, type SharedWorkDeps } from '../../client/shared-work.js';
 import { portName, type Reservations } from './claims.js';
+import { DeadEndpoints, isAddressOf } from './dead-endpoints.js';
 import { HealthServers } from './health-servers.js';
 import { IptablesProxier } from './iptables-proxier.js';
 import type { LocalhostPorts } from './localhost-ports.js';
@@ -30,7 +31,7 @@ import type { HealthCheck, Owner, MappedAddress } from './model.js';
 import { reachableSlices, type EndpointHosts } from './host-endpoints.js';
 import { ProgrammingLatency } from './programming-latency.js';
 import type { Proxier } from './proxier.js';
-import type { DnsHeartbeat } from './dns-heartbeat.js';
+import type { AgentHeartbeat } from './agent-heartbeat.js';
 import { BY_SERVICE, serviceKeyOf, StateTracker, type TrackedState } from './tracker.js';
 import { UserspaceProxier } from './userspace/proxier.js';
 
@@ -46,7 +47,7 @@ export interface ProxyDeps extends ProblemReporterDeps, SharedWorkDeps {
   readonly place?: MappedAddress & { onChange(listener: () => void): () => void };
   /** Says at once when others removed rules; without it that is mended at the next interval. */
   readonly rules?: { onChange(listener: (change: 'rules-lost' | 'events-missed') => void): () => void } | undefined;
-  readonly heartbeat?: Pick<DnsHeartbeat, 'isSupported'>;
+  readonly heartbeat?: Pick<AgentHeartbeat, 'isSupported'>;
   /** All nodes; started and stopped by the caller. Without them no port is reserved at their addresses. */
   readonly nodes?: Informer<Node>;
   readonly hosts?: EndpointHosts;
@@ -164,6 +165,7 @@ class NodeProxy implements Proxy {
   private localhost: LocalhostPorts | undefined;
   private readonly problems: ProblemReporter;
   private readonly work: SharedWork;
+  private readonly dead: DeadEndpoints | undefined;
 
   constructor(
     private readonly deps: ProxyDeps,
@@ -187,6 +189,7 @@ class NodeProxy implements Proxy {
     this.latency = new ProgrammingLatency(deps.clock, metrics);
     this.problems = new ProblemReporter(deps);
     this.work = new SharedWork(deps, 'proxy');
+    this.dead = options.mode === 'iptables' ? new DeadEndpoints(deps, () => deps.nodes?.list() ?? []) : undefined;
     this.health = new HealthServers(
       { clock: deps.clock, isNodeEligible: () => isEligible(deps.nodes?.get('', options.nodeName)) },
       {
@@ -211,6 +214,7 @@ class NodeProxy implements Proxy {
       slices: reachableSlices(this.slices, deps.hosts),
       pods: this.pods,
       zone,
+      isOwn: (ip: IpAddress) => isAddressOf(deps.nodes?.get('', options.nodeName))(ip),
     };
     this.tracker = new StateTracker(sources, options.nodeName, 'IPv4', deps.place);
     this.tracker6 = new StateTracker(sources, options.nodeName, 'IPv6');
@@ -253,7 +257,7 @@ class NodeProxy implements Proxy {
     this.pods.addHandler({ onUpsert: pod, onDelete: pod });
     this.deps.nodes?.addHandler({
       onUpsert: (node, before) => {
-        if (node.metadata.name !== this.options.nodeName || zoneOf(node) === zoneOf(before)) return;
+        if (node.metadata.name !== this.options.nodeName || sameJson(placeOf(node), placeOf(before))) return;
         for (const one of this.services.list()) service(one);
       },
     });
@@ -283,6 +287,7 @@ class NodeProxy implements Proxy {
   async stop(): Promise<void> {
     this.ignoreEvents();
     await this.controller.stop();
+    this.dead?.stop();
     await Promise.all([this.services, this.slices, this.pods].map((informer) => informer.stop()));
     await this.health.stop();
     await this.localhost?.stop();
@@ -311,6 +316,7 @@ class NodeProxy implements Proxy {
     await this.work.charging(state.suspect, () => this.proxier.sync(state, full));
     observe();
     const state6 = await this.syncIpv6(reserved, full);
+    this.dead?.update([...state.services, ...(state6?.services ?? [])]);
     this.health.syncSucceeded();
     const rejected = [...(this.proxier.rejected ?? []), ...(this.ipv6?.rejected ?? [])];
     const checks = [...(state6?.healthChecks ?? []), ...state.healthChecks];
@@ -435,6 +441,9 @@ class NodeProxy implements Proxy {
     return state;
   }
 }
+
+/** What the choice of endpoints takes from this node's Node. */
+const placeOf = (node: Node | undefined) => [zoneOf(node), node?.spec?.podCIDR, node?.status?.addresses];
 
 const isEligible = (node: Node | undefined): boolean =>
   node?.metadata.deletionTimestamp === undefined && !node?.spec?.taints?.some(({ key }) => key === SCALE_DOWN_TAINT);

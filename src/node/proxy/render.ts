@@ -25,7 +25,7 @@ import {
   type ProxyState,
   type ServicePortState,
 } from './model.js';
-import { WHILE_AGENT_ALIVE } from './dns-heartbeat.js';
+import { WHILE_AGENT_ALIVE } from './agent-heartbeat.js';
 
 export interface RenderOptions {
   /** The range of all pods; traffic to a cluster IP from elsewhere is masqueraded. If it is empty, none is. */
@@ -154,7 +154,10 @@ export function renderBlock(port: ServicePortState, options: RenderOptions): Blo
         ipt`${clusterIpComment(port)} ${destination(port, port.clusterIp)} ! -s ${requireNetwork(options.clusterCidr)} -j KUBE-MARK-MASQ`,
       );
     }
-    block.set(chain.service, [...rules, ...spread(port, port.cluster)]);
+    const own = options.fallbacks ? port.ownAgent : undefined;
+    if (own) rules.push(lead(port, own, WHILE_AGENT_ALIVE));
+    const others = own ? port.cluster.filter(({ ip }) => ip !== own.ip) : port.cluster;
+    block.set(chain.service, [...rules, ...spread(port, others)]);
   }
   const fallbacks = options.fallbacks ? (port.fallbacks ?? []) : [];
   if (usesLocalChain(port)) {

@@ -21,7 +21,7 @@ import {
   type Refusal,
   type Suspect,
 } from '../../client/shared-work.js';
-import type { IpFamily } from '../../base/ip-address.js';
+import type { IpAddress, IpFamily } from '../../base/ip-address.js';
 import { atOnce } from '../../base/steps.js';
 import { NO_RESERVATIONS, portName, settleClaims, type Reservations } from './claims.js';
 import { hostPortCost, PROXY_BUDGET, serviceCost } from './cost.js';
@@ -31,6 +31,7 @@ import {
   healthCheckOf,
   hostPorts,
   servicePorts,
+  withOwnApi,
   type HealthCheck,
   type HostPortState,
   type MappedAddress,
@@ -54,6 +55,8 @@ export interface TrackerSources {
   readonly pods: Lister<Pod>;
   /** This node's zone; mark all when it changes. */
   readonly zone?: () => string | undefined;
+  /** Whether an address is on this node; mark all when that changes. */
+  readonly isOwn?: (ip: IpAddress) => boolean;
 }
 
 interface Served {
@@ -203,10 +206,11 @@ export class StateTracker {
 
   private serve(service: Service, slices: readonly EndpointSlice[], before: readonly ServicePortState[]): Served {
     const { place, nodeName, family } = this;
+    const { isOwn = () => false } = this.sources;
     let problem: string | undefined;
     const report = (message: string) => void (problem ??= message);
     const ports = servicePorts(service, slices, nodeName, family, report, this.sources.zone?.()).map((made, i) => {
-      const port = place === undefined ? made : atOwnAddress(made, place);
+      const port = withOwnApi(place === undefined ? made : atOwnAddress(made, place), isOwn);
       const old = before[i];
       return old && isDeepStrictEqual(old, port) ? old : port;
     });

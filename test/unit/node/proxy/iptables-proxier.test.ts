@@ -40,6 +40,22 @@ describe('the iptables proxy', () => {
     );
   });
 
+  for (const [max, buckets, isRaised] of [
+    [7_680, 7_680, true],
+    [65_536, 16_384, true],
+    [20_000, 7_680, false],
+    [262_144, 262_144, false],
+  ] as const) {
+    it(`${isRaised ? 'raises' : 'keeps'} a limit of ${max} connections in ${buckets} buckets`, async () => {
+      kernel.broken.set('sysctl', { stdout: `${max}\n${buckets}\n` });
+      await proxier.sync(stateOf(web(A)), true);
+      assert.equal(
+        kernel.calls.some(({ line }) => line.includes('nf_conntrack_max=131072')),
+        isRaised,
+      );
+    });
+  }
+
   it('writes everything first, then only what changed, then nothing', async () => {
     await proxier.sync(stateOf(web(A)), true);
     const [first = ''] = kernel.written();
@@ -144,7 +160,7 @@ describe('the iptables proxy', () => {
     const lines = kernel.calls.splice(0).map(({ line }) => line);
     assert.deepEqual(lines, [
       'iptables-restore --noflush -w 5',
-      'conntrack -D -p udp --orig-dst 10.96.0.10 --dst-nat 10.244.0.2',
+      'conntrack -D -p udp --orig-dst 10.96.0.10 --reply-src 10.244.0.2',
     ]);
     kernel.broken.set('conntrack', { code: 127 });
     await proxier.sync(stateOf(dns(A)), false);

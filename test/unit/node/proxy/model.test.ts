@@ -9,9 +9,10 @@ import {
   hostPorts,
   isProxied,
   servicePorts,
+  withOwnApi,
   type ProxyState,
 } from '../../../../src/node/proxy/model.js';
-import { portsByKey } from '../../../../src/node/proxy/render.js';
+import { portsByKey, renderBlock } from '../../../../src/node/proxy/render.js';
 import { BY_SERVICE, StateTracker } from '../../../../src/node/proxy/tracker.js';
 import { endpoint, servicePort, stateOf } from './states.js';
 
@@ -116,6 +117,19 @@ describe('what a proxy makes of Services and EndpointSlices', () => {
     assert.deepEqual(fallbacks('n5'), ['10.244.6.1', '10.244.1.1', '10.244.2.1']);
     assert.deepEqual(fallbacks('n1', byAgents, 1), []);
     assert.deepEqual(fallbacks('n2', {}), []);
+  });
+
+  it("leads to this machine's API while its agent answers, and else to the others", () => {
+    const cluster = [1, 2, 3].map((n) => endpoint(`192.0.2.${n}`, 6443));
+    function targets(name: string, fallbacks: boolean) {
+      const port = withOwnApi(servicePort({ name, cluster }), (ip) => ip === '192.0.2.2');
+      const options = { clusterCidr: '', masqueradeMark: 1, masqueradeAll: false, localhostNodePorts: false };
+      const [rules = []] = renderBlock(port, { ...options, fallbacks }).values();
+      return rules.map((rule) => `${/(\d):6443/.exec(rule)?.[1]}${rule.includes('skein-agent') ? ' if alive' : ''}`);
+    }
+    assert.deepEqual(targets('default/kubernetes:https', true), ['2 if alive', '1', '3']);
+    assert.deepEqual(targets('default/kubernetes:https', false), ['1', '2', '3']);
+    assert.deepEqual(targets('other/kubernetes:https', true), ['1', '2', '3']);
   });
 
   it('counts an endpoint once that is in two slices, as usable when it is in one', () => {
@@ -302,12 +316,12 @@ describe('flows to forget', () => {
   const targets = (state: ProxyState) => ({ ports: portsByKey(state), hostPorts: state.hostPorts });
 
   it('are those to UDP endpoints that left, on every address of the Service', () => {
-    assert.deepEqual(flows([udp(A, B)], [udp(B)]), ['-D -p udp --orig-dst 10.96.0.10 --dst-nat 10.244.0.2']);
+    assert.deepEqual(flows([udp(A, B)], [udp(B)]), ['-D -p udp --orig-dst 10.96.0.10 --reply-src 10.244.0.2']);
     const wide = servicePort({ ...udp(A), nodePort: 30053, externalIps: ['198.51.100.7'] });
     assert.deepEqual(flows([wide], []), [
-      '-D -p udp --orig-dst 10.96.0.10 --dst-nat 10.244.0.2',
-      '-D -p udp --orig-dst 198.51.100.7 --dst-nat 10.244.0.2',
-      '-D -p udp --orig-port-dst 30053 --dst-nat 10.244.0.2',
+      '-D -p udp --orig-dst 10.96.0.10 --reply-src 10.244.0.2',
+      '-D -p udp --orig-dst 198.51.100.7 --reply-src 10.244.0.2',
+      '-D -p udp --orig-port-dst 30053 --reply-src 10.244.0.2',
     ]);
   });
 
@@ -327,7 +341,7 @@ describe('flows to forget', () => {
     const calls = (...[before, after]: Parameters<typeof staleFlows>) =>
       staleFlows(before, after).map((args) => args.slice(3).join(' '));
     assert.deepEqual(calls(served('10.244.0.2'), served('10.244.0.3')), [
-      '--orig-port-dst 53 --dst-nat 10.244.0.2',
+      '--orig-port-dst 53 --reply-src 10.244.0.2',
       '--orig-port-dst 53',
     ]);
     assert.deepEqual(calls(served(), served('10.244.0.2')), ['--orig-port-dst 53']);

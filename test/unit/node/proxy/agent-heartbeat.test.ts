@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from '../../../../src/host/command.js';
 import { systemClock } from '../../../../src/base/clock.js';
-import { DnsHeartbeat } from '../../../../src/node/proxy/dns-heartbeat.js';
+import { AgentHeartbeat } from '../../../../src/node/proxy/agent-heartbeat.js';
 
 const command: Command = { run: () => Promise.resolve({ code: 1, stdout: '', stderr: '' }) };
 
@@ -12,7 +12,7 @@ describe('signs of life of an agent', () => {
   let folder: string;
   beforeEach(async () => (folder = await mkdtemp(join(tmpdir(), 'signs-'))));
   afterEach(() => rm(folder, { recursive: true }));
-  const sign = (where = folder) => new DnsHeartbeat({ clock: systemClock, command }, '10.96.0.10', where);
+  const sign = (where = folder) => new AgentHeartbeat({ clock: systemClock, command }, ['10.96.0.10'], where);
   const list = () => readFile(join(folder, 'skein-agent'), 'utf8');
 
   it('are renewed while it answers, and taken back when it stops', async () => {

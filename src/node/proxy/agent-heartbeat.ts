@@ -1,7 +1,7 @@
 /**
- * The agent serves some Services itself: the cluster's DNS. So that pods keep working while it is stopped, upgraded,
- * frozen or without CPU time, the kernel records the agent's last heartbeat in a list of its `recent` match. When the
- * heartbeat is too old, the rules lead to other nodes' agents without having to be changed.
+ * The agent serves some Services itself: the cluster's DNS and the API. So that pods keep working while it is stopped,
+ * upgraded, frozen or without CPU time, the kernel records the agent's last heartbeat in a list of its `recent` match.
+ * When the heartbeat is too old, the rules lead to other nodes' agents without having to be changed.
  */
 import { writeFileSync } from 'node:fs';
 import { access } from 'node:fs/promises';
@@ -20,13 +20,13 @@ const VALID_SECONDS = 3;
 /** Matches packets to an address for which this node's agent has sent a recent heartbeat. */
 export const WHILE_AGENT_ALIVE = ipt`-m recent --name ${ipt.identifier(LIST)} --rcheck --seconds ${VALID_SECONDS} --rdest`;
 
-export class DnsHeartbeat {
+export class AgentHeartbeat {
   private cancel: (() => void) | undefined;
 
   constructor(
     private readonly deps: { readonly clock: Clock; readonly command: Command },
-    /** The address of the Service. */
-    private readonly address: string,
+    /** The addresses of the Services that the agent serves. */
+    private readonly addresses: readonly string[],
     private readonly folder = '/proc/net/xt_recent',
   ) {}
 
@@ -57,7 +57,8 @@ export class DnsHeartbeat {
   /** A few microseconds: by way of other threads it would wake this one three times. */
   private say(sign: '+' | '-'): void {
     try {
-      writeFileSync(join(this.folder, LIST), `${sign}${this.address}\n`, { flag: 'r+' });
+      for (const address of this.addresses)
+        writeFileSync(join(this.folder, LIST), `${sign}${address}\n`, { flag: 'r+' });
     } catch {
       // The list is there from the first rule on that names it.
     }
