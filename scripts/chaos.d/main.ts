@@ -8,7 +8,7 @@ import { lateRounds, resultText, ROUNDS, runRounds, type Round } from './federat
 import { BACKENDS } from './federation/shop.js';
 import { PATRONI_FAULTS, type PatroniFaultName } from './patroni/faults.js';
 import { PatroniRun, patroniText } from './patroni/run.js';
-import { FAULT_KINDS, FAULT_TEXTS, type FaultKind } from './plan.js';
+import { DEFAULT_LASTS_MS, FAULT_KINDS, FAULT_TEXTS, type FaultKind } from './plan.js';
 import { postgres } from './postgres.js';
 import { ChaosRun } from './run.js';
 import { patientLimits, verdictText } from './verdict.js';
@@ -28,7 +28,7 @@ ${FAULT_KINDS.map((kind) => `  ${kind.padEnd(8)} ${FAULT_TEXTS[kind]}`).join('\n
   --hosts N      how many (3)
   --sites        host 1 is a public server, and each other host is in a home of its own, behind a NAT
   --faults LIST  only these
-  --lasts A-B    how long a fault lasts (3s-12s)
+  --lasts A-B    how long a fault lasts, on a log scale (100ms-2m)
   --patience N   multiply the time limits, on a machine that has much else to do (1)
   --database D   file: rows appended to a file; postgres: in PostgreSQL, whose image is made once (file)
   --out FILE     the verdict as JSON too
@@ -90,7 +90,7 @@ if (values.patroni && (hosts !== 3 || values.federation || values.sites || value
 const known = Object.keys(values.federation ? ROUNDS : values.patroni ? PATRONI_FAULTS : FAULT_TEXTS);
 const unknown = kinds?.filter((kind) => !known.includes(kind)) ?? [];
 if (unknown.length > 0) stopWith(`chaos: there is no fault ${unknown.join(', ')}\n\n${HELP}`, 2);
-const [least, most] = lasts ?? [3_000, 12_000];
+const [least, most] = lasts ?? [DEFAULT_LASTS_MS.least, DEFAULT_LASTS_MS.most];
 if (least === undefined || most === undefined || least > most) stopWith('chaos: --lasts must be such as 3s-12s\n', 2);
 const patience = Number(values.patience);
 if (!(patience > 0)) stopWith('chaos: --patience must be a number greater than 0\n', 2);

@@ -1,7 +1,18 @@
 /** What befalls the cluster, and when: a pure function of seed and options, so that a run can be told and told again. */
 import { seededRandom, type Random } from '../../src/base/random.js';
 
-export const FAULT_KINDS = ['kill', 'cut', 'split', 'freeze', 'disk', 'clock', 'busy', 'engine'] as const;
+export const FAULT_KINDS = [
+  'kill',
+  'cut',
+  'split',
+  'freeze',
+  'disk',
+  'clock',
+  'busy',
+  'engine',
+  'flap',
+  'oneway',
+] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
 export const FAULT_TEXTS: Readonly<Record<FaultKind, string>> = {
@@ -13,10 +24,16 @@ export const FAULT_TEXTS: Readonly<Record<FaultKind, string>> = {
   clock: "one agent's clock changed and set right",
   busy: '20 busy loops on every host',
   engine: 'a Docker Engine restarted',
+  flap: 'a network cable unplugged and plugged in, again and again',
+  oneway: 'a host sends packets, but receives none from the others',
 };
 
 /** Faults that leave every machine in its place: they cost no pod. */
-export const keepsPods = ({ kind }: Pick<Fault, 'kind'>): boolean => kind !== 'cut' && kind !== 'split';
+export const keepsPods = ({ kind }: Pick<Fault, 'kind'>): boolean => !['cut', 'split', 'flap', 'oneway'].includes(kind);
+
+/** Pauses and network faults of up to this long stop no container and cause no conflict. */
+export const HICCUP_MS = 5_000;
+export const DEFAULT_LASTS_MS = { least: 100, most: 120_000 };
 
 export interface Fault {
   readonly kind: FaultKind;
@@ -29,6 +46,8 @@ export interface Fault {
   /** By how much the clock is off. */
   readonly clockOffsetMs: number;
   readonly lastsMs: number;
+  /** Of flapping: how long the cable stays out, and then in. */
+  readonly flapMs: number;
   /** Quiet time after the cluster is whole again, before the next fault. */
   readonly restMs: number;
 }
@@ -38,7 +57,7 @@ export interface PlanOptions {
   readonly hosts: number;
   /** What may happen; all of it unless told. */
   readonly kinds?: readonly FaultKind[];
-  /** How long each lasts; 3 to 12 s unless told. */
+  /** How long each lasts, drawn on a log scale: most real faults are short. */
   readonly lastsMs?: { readonly least: number; readonly most: number };
 }
 
@@ -47,7 +66,7 @@ const CLOCK_OFFSETS_MS = [-600_000, -30_000, -2_000, 2_000, 30_000, 600_000];
 /** Endless. Every kind comes once before any comes again, in an order of its own each time. */
 export function* planFaults({ seed, hosts, kinds = FAULT_KINDS, lastsMs }: PlanOptions): Generator<Fault, never> {
   const random = seededRandom(seed);
-  const { least, most } = lastsMs ?? { least: 3_000, most: 12_000 };
+  const { least, most } = lastsMs ?? DEFAULT_LASTS_MS;
   const all = Array.from({ length: hosts }, (_, i) => i + 1);
   for (;;) {
     for (const kind of shuffled(kinds, random)) {
@@ -59,11 +78,17 @@ export function* planFaults({ seed, hosts, kinds = FAULT_KINDS, lastsMs }: PlanO
         hitsSequencer: kind !== 'split' && random.int(2) === 0,
         groups,
         clockOffsetMs: kind === 'clock' ? (CLOCK_OFFSETS_MS[random.int(CLOCK_OFFSETS_MS.length)] ?? 0) : 0,
-        lastsMs: least + random.int(most - least + 1),
+        lastsMs: onLogScale(least, most, random),
+        flapMs: kind === 'flap' ? onLogScale(100, HICCUP_MS, random) : 0,
         restMs: 1_000 + random.int(2_000),
       };
     }
   }
+}
+
+function onLogScale(least: number, most: number, random: Random): number {
+  const from = Math.max(1, least);
+  return Math.round(from * (most / from) ** (random.int(1_001) / 1_000));
 }
 
 /** One in five kills takes everybody, and one in five a majority; a freeze now and then all but one; busy are all. */
@@ -94,9 +119,10 @@ export function aimedAt(fault: Fault, holder: number | undefined): Fault {
 }
 
 /** `kill h1 h2`, `split h1 h2 | h3`, `clock h1 +30 s`. */
-export function describeFault({ kind, hosts, groups, clockOffsetMs }: Fault): string {
+export function describeFault({ kind, hosts, groups, clockOffsetMs, flapMs }: Fault): string {
   const names = (list: readonly number[]) => list.map((host) => `h${host}`).join(' ');
   if (kind === 'split') return `split ${groups.map(names).join(' | ')}`;
+  if (kind === 'flap') return `flap ${names(hosts)} every ${flapMs} ms`;
   const offset = clockOffsetMs === 0 ? '' : ` ${clockOffsetMs > 0 ? '+' : ''}${clockOffsetMs / 1000} s`;
   return `${kind} ${names(hosts)}${offset}`;
 }

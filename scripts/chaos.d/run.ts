@@ -5,6 +5,7 @@ import { HttpLoad } from '../../test/e2e/harness/http-load.js';
 import { eventually } from '../../test/support/eventually.js';
 import { Database, type Engine } from './database.js';
 import { identical, listPaths } from './convergence.js';
+import { watchHarm } from './harm.js';
 import { APPENDS, Ledger, LEASE, SHARED, type Judgement, type ShownState } from './ledger.js';
 import { aimedAt, describeFault, keepsPods, planFaults, type Fault, type FaultKind } from './plan.js';
 import { Replicas } from './replicas.js';
@@ -145,6 +146,7 @@ export class ChaosRun {
   private async episode(planned: Fault): Promise<Episode> {
     const { stage, options, limits } = this;
     const fault = aimedAt(planned, await this.sequencer());
+    const harm = await watchHarm(this.replicas, this.apis[0] as Api);
     const [fromMs, fromEpochMs] = [performance.now(), Date.now()];
     const pods = await this.pods();
     const behindMs = (await this.database?.behindMs()) ?? 0;
@@ -181,6 +183,7 @@ export class ChaosRun {
       identicalMs,
       replicasMs,
       replaced,
+      harm: await harm(),
       judgement,
     };
   }

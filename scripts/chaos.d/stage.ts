@@ -22,13 +22,14 @@ const FILLER = 'filler';
 const CLOCK_SHIFT = fileURLToPath(new URL('clock-shift.mjs', import.meta.url));
 
 export class Stage {
-  readonly cluster = new Cluster();
   /** Ends of agents that nobody asked for. */
   readonly crashes: string[] = [];
   private readonly held = new Set<Agent>();
   private readonly mounts: string[] = [];
   /** Process ids of busy loops. */
   private loops: number[] = [];
+  /** Resolves when the cable is in for good. */
+  endFlapping = (): Promise<void> => Promise.resolve();
   /** Agents whose end, should it come, is the doing of the last fault. */
   readonly excused = new Set<Agent>();
 
@@ -36,6 +37,7 @@ export class Stage {
   constructor(
     readonly hosts: number,
     private readonly sites?: string,
+    readonly cluster = new Cluster(),
   ) {}
 
   async open(): Promise<void> {
@@ -61,6 +63,7 @@ export class Stage {
 
   async close(): Promise<void> {
     this.endLoops();
+    await this.endFlapping().catch(() => undefined);
     // A stopped process must not outlive the lab: kill -9 ends it all the same.
     await this.cluster.close();
     for (const mount of this.mounts) if (existsSync(mount)) await run('umount', ['--lazy', '--recursive', mount]);
@@ -113,6 +116,32 @@ export class Stage {
         // Its time was over.
       }
     }
+  }
+
+  flap({ host }: Agent, everyMs: number): void {
+    const { lab } = this.cluster;
+    const ending = new AbortController();
+    const pause = () => sleep(everyMs, undefined, { signal: ending.signal }).catch(() => undefined);
+    const flapping = (async () => {
+      while (!ending.signal.aborted) {
+        await lab.cut(host).then(pause);
+        await lab.heal(host).then(pause);
+      }
+    })();
+    // A failure is reported at the end of the fault.
+    flapping.catch(() => undefined);
+    this.endFlapping = () => {
+      ending.abort();
+      return flapping;
+    };
+  }
+
+  /** The clients on the machine itself are still heard. */
+  async setDeaf({ host }: Agent, isDeaf: boolean): Promise<void> {
+    const { lab } = this.cluster;
+    const rules = `ip saddr ${lab.address(host).replace(/\d{1,3}$/, '254')} accept; iifname eth0 drop;`;
+    const chain = `chain deaf { type filter hook prerouting priority raw; ${rules} }`;
+    await lab.run('exec', host, 'nft', isDeaf ? `table inet chaos { ${chain}; }` : 'delete table inet chaos');
   }
 
   async fillDisk(agent: Agent): Promise<void> {
@@ -173,6 +202,14 @@ const FAULTS: Readonly<Record<FaultKind, Executor>> = {
   split: {
     begin: ({ cluster }, { groups }) => cluster.lab.split(...groups.map((group) => group.join(' '))),
     end: ({ cluster }) => cluster.lab.join(),
+  },
+  flap: {
+    begin: each((stage, agent, { flapMs }) => stage.flap(agent, flapMs)),
+    end: (stage) => stage.endFlapping(),
+  },
+  oneway: {
+    begin: each((stage, agent) => stage.setDeaf(agent, true)),
+    end: each((stage, agent) => stage.setDeaf(agent, false)),
   },
   freeze: {
     begin: each((_stage, { pid }) => process.kill(pid, 'SIGSTOP')),

@@ -2,6 +2,7 @@
 import { longestGapMs } from '../../src/cli/chaos/gaps.js';
 import type { GetNote } from '../../test/e2e/harness/http-load.js';
 import { callCounts, summed } from './calls.js';
+import type { Harm } from './harm.js';
 import type { Judgement, Ledger } from './ledger.js';
 import { describeFault, type Fault } from './plan.js';
 import type { Replicas } from './replicas.js';
@@ -23,6 +24,7 @@ export interface Episode {
   readonly replicasMs: number | undefined;
   /** Pods that the fault should have left alone, and that are gone. */
   readonly replaced: readonly string[];
+  readonly harm: Harm;
   readonly judgement: Judgement;
 }
 
@@ -96,6 +98,7 @@ function faultReport(episode: Episode, { writers, calls, limits }: RunNotes): Fa
   const report = {
     fault: describeFault(fault),
     lastedMs,
+    harm: episode.harm,
     gapMs: gaps.length === 0 ? undefined : Math.round(Math.max(...gaps)),
     identicalMs,
     replicasMs,

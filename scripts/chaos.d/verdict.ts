@@ -1,9 +1,11 @@
 /** What a run found: counts, a line per fault, and the promises that were broken. Pure. */
 import { columns } from '../../src/cli/printers/columns.js';
+import type { Harm } from './harm.js';
 
 export interface FaultReport {
   readonly fault: string;
   readonly lastedMs: number;
+  readonly harm: Harm;
   /** Longest time without an acknowledged write of a client whose peer was not hit; undefined when all were. */
   readonly gapMs: number | undefined;
   /** From the fault's end until all peers showed one state; undefined: not in time. */
@@ -93,7 +95,7 @@ const share = ({ made, failed }: CallCounts) => `${failed}/${made}`;
 
 export function verdictText(verdict: Verdict): string {
   const { seed, hosts, tookMs, faults, writes, reads, watch, replicas, broken } = verdict;
-  const rows = faults.map(({ fault, lastedMs, gapMs, identicalMs, replicasMs, calls }, i) => [
+  const rows = faults.map(({ fault, lastedMs, gapMs, identicalMs, replicasMs, calls, harm }, i) => [
     String(i + 1),
     fault,
     time(lastedMs),
@@ -103,6 +105,7 @@ export function verdictText(verdict: Verdict): string {
     share(calls.others),
     time(calls.others.outageMs),
     share(calls.hit),
+    ...[harm.stopped, harm.surplus, harm.conflicts].map(String),
   ]);
   const header = ['#', 'FAULT', 'FOR', 'WRITE GAP', 'IDENTICAL', 'REPLICAS', 'CALLS FAILED', 'OUTAGE', 'ON HIT HOSTS'];
   const counts = [
@@ -128,7 +131,7 @@ export function verdictText(verdict: Verdict): string {
       ? 'Every promise was kept.'
       : `${broken.length} promises were broken:\n${broken.map((text) => `  ${text}`).join('\n')}`;
   return [
-    columns([header, ...rows]),
+    columns([[...header, 'STOPPED', 'SURPLUS', 'CONFLICTS'], ...rows]),
     columns(counts),
     `Seed ${seed}, ${hosts} hosts, ${faults.length} faults in ${Math.round(tookMs / 1000)} s. ${verdictLine}\n`,
   ].join('\n');

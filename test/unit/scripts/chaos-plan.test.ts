@@ -51,6 +51,14 @@ describe('the plan of faults', () => {
     }
   });
 
+  it('has about as many faults in each decade of lengths', () => {
+    const lengths = first(900, { seed: 1, hosts: 3 }).map(({ lastsMs }) => lastsMs);
+    for (const from of [100, 1_000, 10_000]) {
+      const { length } = lengths.filter((ms) => ms >= from && ms < 10 * from);
+      assert.ok(length > 240 && length < 360, `${length} from ${from} ms`);
+    }
+  });
+
   it('freezes and cuts never all, and kills all now and then', () => {
     const faults = first(600, { seed: 3, hosts: 3 });
     const counts = (kind: string) =>
