@@ -16,6 +16,7 @@ const ALLOWED = {
   'src/node/volumes/pool/btrfs-pool.ts': [5, 'what a crash left half made or half erased, and `remove` itself'],
   'src/node/volumes/pool/directory-pool.ts': [1, '`remove` itself'],
   'src/node/volumes/pool/machine-pool.ts': [2, 'what the trash had begun to erase'],
+  'src/node/volumes/pool/scrub-disk.ts': [1, 'a temporary snapshot'],
   'src/node/volumes/local/provisioner.ts': [1, 'a volume without files and without a PersistentVolume'],
   'src/node/volumes/replicated/replica-disk.ts': [2, 'data that a snapshot on this node or the trash also has'],
   'src/node/volumes/replicated/replicated-volumes.ts': [6, 'temporary snapshots, and older ones of data in the trash'],

@@ -27,6 +27,7 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'registryRetentionDays',
     'volumeGigabytes',
     'volumeTrashDays',
+    'volumeScrubDays',
     'volumeDevice',
     'kubeletDir',
   ],

@@ -268,6 +268,10 @@ export const agentConfigSchema = z.strictObject({
     .describe(
       "How long the data of deleted volumes and snapshots stays in this node's trash, in days; 0: it is erased at once. Data that skein set aside is kept regardless",
     ),
+  volumeScrubDays: integer
+    .min(0, 'must be 0 or more')
+    .default(7)
+    .describe("The time between scrubs of the btrfs that holds this node's volumes, in days; 0: none"),
   volumeDevice: z
     .string()
     .regex(/^\/dev\/[^\s:,]+$/, 'must be a device, such as /dev/sdb')

@@ -55,6 +55,10 @@ export const DATA_FINALIZER = 'volumes.skein.dev/data';
 export const NEARLY_FULL = 'skein.dev/NearlyFull';
 /** A claim's condition: the volume's file system refuses writes, as happens after a disk error. */
 export const READ_ONLY = 'skein.dev/ReadOnly';
+/** The condition of a claim whose volume has data that cannot be read. */
+export const DAMAGED = 'skein.dev/Damaged';
+/** The condition of a claim whose volume has btrfs subvolumes in it, which copies, snapshots and backups leave out. */
+export const NESTED_SUBVOLUMES = 'skein.dev/NestedSubvolumes';
 
 export const annotationOf = (
   { metadata }: DeepReadonly<PersistentVolume> | DeepReadonly<PersistentVolumeClaim>,

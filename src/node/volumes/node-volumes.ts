@@ -22,6 +22,9 @@ import { localProvisioner } from './local/provisioner.js';
 import { objectSource } from './object-source.js';
 import { MachinePool } from './pool/machine-pool.js';
 import { PoolRecovery } from './pool/recovery.js';
+import { PoolScrubDisk } from './pool/scrub-disk.js';
+import { Scrubber } from './pool/scrubber.js';
+import { SpaceKeeper } from './pool/space-keeper.js';
 import { ReplicatedVolumes } from './replicated/replicated-volumes.js';
 import { transferHandlers } from './replicated/transfer.js';
 import { recordUse, volumesInUse } from './replicated/volume-users.js';
@@ -74,6 +77,7 @@ export interface NodeVolumesSettings {
   readonly volumeGigabytes: number;
   readonly volumeDevice?: string | undefined;
   readonly volumeTrashDays: number;
+  readonly volumeScrubDays: number;
   readonly kubeletDir: string;
 }
 
@@ -108,10 +112,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     },
     nodeName,
   );
-  const usage = new VolumeUsage(
-    { ...known, has, isFenced: (volume) => replicated.isFenced(volume), otherUse: (volume) => csi.use(volume) },
-    nodeName,
-  );
+  const { usage, space } = createUsage(known, replicated, csi, nodeName);
   const users = {
     unexport: nfs.unexport,
     kill: (volume: string, mounts: string) => replicated.killUsers(volume, mounts),
@@ -132,10 +133,12 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       frozenClaims: () => frozenClaims(known, replicated),
     }),
     services: [
+      known.integrity,
       provisioner,
       snapshotter({ ...known, data: replicated }, nodeName),
       contents,
       usage,
+      space,
       trialCleaner(known),
       keeper,
       recovery,
@@ -171,7 +174,7 @@ type PoolParts = ReturnType<typeof createPool>['known'];
 /** Creates the pool and its trash, with the informers that all parts share. */
 function createPool(
   deps: NodeVolumesDeps,
-  { nodeName, dataDir, volumeGigabytes, volumeDevice, volumeTrashDays }: NodeVolumesSettings,
+  { nodeName, dataDir, volumeGigabytes, volumeDevice, volumeTrashDays, volumeScrubDays }: NodeVolumesSettings,
 ) {
   const command = launchedCommand;
   const pool = new MachinePool(
@@ -192,8 +195,25 @@ function createPool(
     volumeTrashDays * DAY_MS,
   );
   const { trash } = keeper;
-  const known = { ...deps, command, pool, trash, claims, volumes, contents, events };
+  const disk = new PoolScrubDisk(command, pool);
+  const integrity = new Scrubber({ ...deps, events, disk }, nodeName, volumeScrubDays * DAY_MS);
+  const known = { ...deps, command, pool, trash, integrity, claims, volumes, contents, events };
   return { known, keeper };
+}
+
+function createUsage(known: PoolParts, replicated: ReplicatedVolumes, csi: CsiVolumes, nodeName: string) {
+  const usage = new VolumeUsage(
+    {
+      ...known,
+      has: (volume) => replicated.has(volume),
+      isFenced: (volume) => replicated.isFenced(volume),
+      otherUse: (volume) => csi.use(volume),
+    },
+    nodeName,
+  );
+  known.integrity.onChange(() => usage.lookSoon());
+  const holds = (volume: string) => replicated.leases.holding().has(volume);
+  return { usage, space: new SpaceKeeper({ ...known, holds, onNews: () => usage.noteNews() }, nodeName) };
 }
 
 function createCsi(deps: PoolParts, paths: CsiPaths, replicated: ReplicatedVolumes, nodeName: string) {

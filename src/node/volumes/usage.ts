@@ -8,11 +8,20 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Gauge, Metrics } from '../../base/metrics.js';
 import { keyOf } from '../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';
-import { boundVolumeOf, nodesOfVolume, SKEIN_DRIVER, NEARLY_FULL, READ_ONLY } from '../../api/storage/claims.js';
+import {
+  boundVolumeOf,
+  nodesOfVolume,
+  SKEIN_DRIVER,
+  DAMAGED,
+  NEARLY_FULL,
+  NESTED_SUBVOLUMES,
+  READ_ONLY,
+} from '../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { EventRecorder } from '../../client/event-recorder.js';
 import type { Lister } from '../../client/informer.js';
+import type { PoolIntegrity } from './pool/integrity.js';
 import type { VolumePool, VolumeUse } from './pool/volume-pool.js';
 
 export interface VolumeUsageDeps {
@@ -25,6 +34,7 @@ export interface VolumeUsageDeps {
   readonly has: (volume: string) => Promise<boolean>;
   /** Whether the volume is read-only because this node has lost the right to write to it. */
   readonly isFenced?: (volume: string) => Promise<boolean>;
+  readonly integrity?: Pick<PoolIntegrity, 'of'>;
   readonly events: EventRecorder;
   readonly claims: Lister<PersistentVolumeClaim>;
   readonly volumes: Lister<PersistentVolume>;
@@ -35,16 +45,22 @@ export interface VolumeUsageDeps {
 const REASONS: Readonly<Record<string, string>> = {
   [NEARLY_FULL]: 'VolumeNearlyFull',
   [READ_ONLY]: 'VolumeReadOnly',
+  [DAMAGED]: 'VolumeDamaged',
+  [NESTED_SUBVOLUMES]: 'NestedSubvolumes',
 };
 /** The shares of the size at which the condition is set and cleared. */
 const FULL_FROM = 0.9;
 const FULL_UNTIL = 0.85;
+const LABELS = ['namespace', 'persistentvolumeclaim'];
+const NEWS_MS = 5_000;
 const INTERVAL_MS = 60_000;
 
 export class VolumeUsage implements Service {
   readonly name = 'volumes/usage';
   private cancel: Cancel | undefined;
   private running: Promise<void> = Promise.resolve();
+  private cancelNews: Cancel | undefined;
+  private isQueued = false;
   private shown = new Map<string, { readonly labels: Readonly<Record<string, string>>; readonly use: VolumeUse }>();
   private readonly gauges: readonly { readonly gauge: Gauge; readonly of: (use: VolumeUse) => number | undefined }[];
 
@@ -53,7 +69,7 @@ export class VolumeUsage implements Service {
     private readonly nodeName: string,
   ) {
     const gauge = (name: string, help: string, of: (use: VolumeUse) => number | undefined) => ({
-      gauge: deps.metrics.gauge(`kubelet_volume_stats_${name}`, help, ['namespace', 'persistentvolumeclaim']),
+      gauge: deps.metrics.gauge(`kubelet_volume_stats_${name}`, help, LABELS),
       of,
     });
     this.gauges = [
@@ -63,6 +79,10 @@ export class VolumeUsage implements Service {
       gauge('inodes', 'Maximum number of inodes in the volume', ({ inodes }) => inodes?.total),
       gauge('inodes_free', 'Number of free inodes in the volume', ({ inodes }) => inodes?.free),
       gauge('inodes_used', 'Number of used inodes in the volume', ({ inodes }) => inodes && inodes.total - inodes.free),
+      {
+        gauge: deps.metrics.gauge('skein_volume_overhead_bytes', 'What the volume takes beyond its files', LABELS),
+        of: ({ overheadBytes }) => overheadBytes,
+      },
     ];
   }
 
@@ -71,12 +91,26 @@ export class VolumeUsage implements Service {
     return Promise.resolve();
   }
 
+  /** Gathers news for a few seconds, so that one busy volume cannot keep all of them being measured. */
+  noteNews(): void {
+    this.cancelNews ??= this.deps.clock.timer(NEWS_MS, () => {
+      this.cancelNews = undefined;
+      this.lookSoon();
+    });
+  }
+
   lookSoon(): void {
-    this.running = this.running.then(() => this.look());
+    if (this.isQueued) return;
+    this.isQueued = true;
+    this.running = this.running.then(() => {
+      this.isQueued = false;
+      return this.look();
+    });
   }
 
   async stop(): Promise<void> {
     this.cancel?.();
+    this.cancelNews?.();
     await this.running;
   }
 
@@ -105,7 +139,7 @@ export class VolumeUsage implements Service {
           if (value !== undefined) gauge.set(value, labels);
         }
         // For a block device, drivers report only the size.
-        if (volume.spec.volumeMode !== 'Block') await this.judge(claim, use);
+        if (volume.spec.volumeMode !== 'Block') await this.judge(claim, volume.spec.csi.volumeHandle, use);
       } catch (error) {
         this.deps.log.warn('failed to measure volume usage', { claim: keyOf(claim), error: errorText(error) });
       }
@@ -121,16 +155,22 @@ export class VolumeUsage implements Service {
     if (driver !== SKEIN_DRIVER) return this.deps.otherUse?.(volume);
     // A copy of what another machine writes to is not what is used.
     if (!nodesOfVolume(volume).includes(this.nodeName) || !(await this.deps.has(volumeHandle))) return undefined;
-    return this.deps.pool.use(volumeHandle);
+    return this.deps.pool.use(volumeHandle, true);
   }
 
-  private async judge(claim: PersistentVolumeClaim, use: VolumeUse): Promise<void> {
+  private async judge(claim: PersistentVolumeClaim, volume: string, use: VolumeUse): Promise<void> {
     const present = claim.status?.conditions ?? [];
-    const others = present.filter(({ type }) => type !== NEARLY_FULL && type !== READ_ONLY);
+    const others = present.filter(({ type }) => !Object.hasOwn(REASONS, type));
     const was = (wanted: string) => present.find(({ type }) => type === wanted);
     const texts = {
       [NEARLY_FULL]: this.fullText(use, was(NEARLY_FULL) !== undefined),
       [READ_ONLY]: await this.frozenText(claim, use),
+      [DAMAGED]: this.deps.integrity?.of(volume).damaged.includes('volume')
+        ? `some data cannot be read: the kernel log of node ${this.nodeName} names the files`
+        : undefined,
+      [NESTED_SUBVOLUMES]: use.nestedSubvolumes
+        ? 'the volume contains btrfs subvolumes, whose files are missing from its copies, snapshots and backups'
+        : undefined,
     };
     const entries = Object.entries(texts);
     if (entries.every(([type, text]) => (text === undefined) === (was(type) === undefined))) return;

@@ -94,7 +94,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       ['capacity', 'used', 'available'].map((name) => Math.round(figure(`${name}_bytes`) / MIB)),
       [40, 19, 21],
     );
-    assert.deepEqual([figures.size, usage.of('ns', 'data')?.usedBytes], [6, figure('used_bytes')]);
+    assert.deepEqual([figures.size, usage.of('ns', 'data')?.usedBytes], [7, figure('used_bytes')]);
     isTaken = true;
     execFileSync('btrfs', ['property', 'set', '-t', 'subvol', join(pool.mount, 'volumes/pv'), 'ro', 'true']);
     assert.deepEqual([await conditions(), figures.size, usage.of('ns', 'data')], [[], 0, undefined]);
@@ -110,7 +110,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       await pool.resize('pv', size * MIB);
       assert.deepEqual(await conditions(), isFull ? ['skein.dev/NearlyFull'] : [], `${size} MiB`);
     }
-    assert.deepEqual(said(), ['1 VolumeNearlyFull: 20 MiB of 21 MiB are used, 2 MiB are left']);
+    assert.deepEqual(said(), ['1 VolumeNearlyFull: 19 MiB of 21 MiB are used, 2 MiB are left']);
   });
 
   it('says so while its disk takes no writes', async () => {

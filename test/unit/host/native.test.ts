@@ -30,6 +30,7 @@ describe('native programs', () => {
       relay: nativeProgram('relay', architecture),
       mounter: nativeProgram('mounter', architecture),
       cni: nativeProgram('cni', architecture),
+      extents: nativeProgram('extents', architecture),
       unpacker: nativeProgram('unpacker', architecture),
     };
     for (const [name, file] of Object.entries(programs)) {

@@ -95,7 +95,7 @@ export class VolumeFiller {
       if (isInUse) await this.removeStaging(directory);
       let omitted = await this.unpacker.run(directory, this.steps(filling, path, plan, content));
       await writeBack(this.command, path);
-      const used = (await btrfs?.quotaAt(path))?.referenced ?? 0;
+      const used = (await btrfs?.use(name))?.usedBytes ?? 0;
       if (used > toleratedIn(bytes)) {
         const text = `its files take ${mibText(used)}, but the claim has ${mibText(bytes)}`;
         if (archiveBytes === 0) throw new PoolError('ERR_POOL', `disk quota exceeded: ${text}; expand it first`);

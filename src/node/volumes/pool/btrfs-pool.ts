@@ -1,17 +1,19 @@
 /**
- * Volumes as btrfs subvolumes, each with a quota of its size.
+ * Volumes as btrfs subvolumes, each with a quota that lets it hold its size.
  *
  * A volume has its final name only when it is complete, and loses it before its data goes: whoever is killed in between
  * leaves a name with a dot in front, which {@link BtrfsPool.sweep} removes.
  */
 import { chmod, mkdir, readdir, stat, statfs } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { refusesWrites } from '../../../host/mounts.js';
 import { eraseSubvolume, GOING } from '../trash/erase.js';
 import { enableQuotas, needsRescan } from './btrfs-quotas.js';
+import type { Extents } from './extents.js';
+import { overheadOf } from './quota-plan.js';
 import {
   checkVolumeName,
   emptyDirectories,
@@ -21,20 +23,22 @@ import {
   type VolumePool,
   type VolumeUse,
 } from './volume-pool.js';
+import { VolumeQuota } from './volume-quota.js';
 
-/** The smallest quota: an empty subvolume has 16 KiB, and each change reserves several times that. */
-const MIN_QUOTA_BYTES = 2 ** 20;
 const TIMEOUT_MS = 60_000;
-const MAKING = '.making-';
+export const MAKING = '.making-';
 
 export class BtrfsPool implements VolumePool {
   readonly unlimited = undefined;
+  /** By the name in {@link root}. */
+  readonly quotas = new Map<string, VolumeQuota>();
 
   /** @param root a directory on btrfs, for this pool alone. */
   constructor(
     private readonly command: Command,
     private readonly root: string,
     private readonly log: Logger,
+    private readonly extents: Extents,
   ) {}
 
   /** Makes the pool usable: quotas on, remains of interrupted work gone. */
@@ -53,8 +57,7 @@ export class BtrfsPool implements VolumePool {
     await eraseSubvolume(this.command, path);
     await this.btrfs('subvolume', 'create', path);
     await chmod(path, 0o777);
-    await this.limit(path, bytes);
-    await renameForGood(path, join(this.root, name));
+    await this.publish(path, name, bytes);
   }
 
   /** A volume with the content of a snapshot of this file system. There must be none of that name. */
@@ -63,8 +66,15 @@ export class BtrfsPool implements VolumePool {
     const path = join(this.root, `${MAKING}${name}`);
     await eraseSubvolume(this.command, path);
     await this.btrfs('subvolume', 'snapshot', snapshot, path);
-    await this.limit(path, bytes);
+    await this.publish(path, name, bytes);
+  }
+
+  /** Turns the subvolume at `path` into a volume. */
+  async publish(path: string, name: string, bytes: number): Promise<void> {
+    const quota = this.newQuota();
+    await quota.begin(path, bytes);
     await renameForGood(path, join(this.root, name));
+    this.quotas.set(name, quota);
   }
 
   async find(name: string): Promise<string | undefined> {
@@ -101,18 +111,35 @@ export class BtrfsPool implements VolumePool {
     return emptyDirectories(this.root);
   }
 
-  async use(name: string): Promise<VolumeUse> {
+  async use(name: string, orRecent = false): Promise<VolumeUse> {
     const path = await this.need(name);
-    const { referenced, limit } = await this.quotaAt(path);
+    const quota = this.quotaOf(name);
+    const found = (orRecent ? quota.last : undefined) ?? (await quota.measure(path));
+    const { usedBytes, sizeBytes, quotas } = found;
     const { blocks, bavail, bsize, ...rest } = await statfs(path);
-    const capacityBytes = limit ?? blocks * bsize;
-    const availableBytes = Math.max(0, Math.min(capacityBytes - referenced, bavail * bsize));
-    const isReadOnly = await refusesWrites(path);
-    return { usedBytes: referenced, capacityBytes, availableBytes, inodes: inodesOf(rest), isReadOnly };
+    const capacityBytes = sizeBytes || blocks * bsize;
+    const belowLimit = (quotas.own.limit || Infinity) - quotas.own.referenced;
+    return {
+      usedBytes,
+      capacityBytes,
+      availableBytes: Math.max(0, Math.min(capacityBytes - usedBytes, belowLimit, bavail * bsize)),
+      overheadBytes: overheadOf(found),
+      nestedSubvolumes: quotas.nested.length,
+      inodes: inodesOf(rest),
+      isReadOnly: await refusesWrites(path),
+    };
+  }
+
+  /** Brings the limit of a volume in step with its files. Nothing happens if there is none of that name. */
+  async adjust(name: string, bytes: number, signal?: AbortSignal): Promise<void> {
+    const path = await this.find(name);
+    if (path === undefined) this.quotas.delete(name);
+    else await this.quotaOf(name).adjust(path, bytes, signal);
   }
 
   /** Starts a rescan when the kernel has stopped enforcing sizes. It runs in the background. */
   async checkQuotas(): Promise<void> {
+    for (const name of this.quotas.keys()) if (!(await this.find(name))) this.quotas.delete(name);
     const options = { timeoutMs: TIMEOUT_MS };
     if (!needsRescan((await this.command.run('btrfs', ['qgroup', 'show', '-f', this.root], options)).stderr)) return;
     const { code, stderr } = await this.command.run('btrfs', ['quota', 'rescan', this.root], options);
@@ -120,12 +147,20 @@ export class BtrfsPool implements VolumePool {
     this.log.warn('btrfs quotas are inconsistent: volume sizes are not enforced until a rescan ends', fields);
   }
 
-  async quotaAt(path: string): Promise<ReturnType<typeof quotaOf>> {
-    return quotaOf(await this.btrfs('qgroup', 'show', '-reF', '--raw', path));
+  /** Sets the size of the volume at `path`, whether or not the pool has the room. */
+  async limit(path: string, bytes: number): Promise<void> {
+    await this.quotaOf(basename(path)).resize(path, bytes);
   }
 
-  async limit(path: string, bytes: number): Promise<void> {
-    await this.btrfs('qgroup', 'limit', String(Math.max(Math.ceil(bytes), MIN_QUOTA_BYTES)), path);
+  private quotaOf(name: string): VolumeQuota {
+    const quota = this.quotas.get(name) ?? this.newQuota();
+    this.quotas.set(name, quota);
+    return quota;
+  }
+
+  private newQuota(): VolumeQuota {
+    const setLimit = (id: number, bytes: number) => this.btrfs('qgroup', 'limit', String(bytes), `0/${id}`, this.root);
+    return new VolumeQuota({ command: this.command, extents: this.extents, setLimit });
   }
 
   private async sweep(): Promise<void> {
@@ -166,13 +201,3 @@ const exists = (path: string) =>
       throw error;
     },
   );
-
-/** The last line of `btrfs qgroup show -re --raw`: id, referenced, exclusive, limits of both. */
-export function quotaOf(text: string): { readonly referenced: number; readonly limit: number | undefined } {
-  const words = text.trim().split('\n').at(-1)?.trim().split(/\s+/) ?? [];
-  const [id = '', referenced = '', , limit = ''] = words;
-  if (!id.startsWith('0/') || !/^\d+$/.test(referenced)) {
-    throw new PoolError('ERR_POOL', `unexpected output of btrfs qgroup show: ${text.slice(0, 200)}`);
-  }
-  return { referenced: Number(referenced), limit: /^\d+$/.test(limit) ? Number(limit) : undefined };
-}

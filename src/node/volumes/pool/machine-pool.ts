@@ -24,9 +24,11 @@ import type { Area, Room, Space } from '../trash/trash-disk.js';
 import { BtrfsPool } from './btrfs-pool.js';
 import { keepQuotasConsistent } from './btrfs-quotas.js';
 import { DirectoryPool } from './directory-pool.js';
+import { Extents } from './extents.js';
 import { mountDevice, mountFile } from './pool-disk.js';
 import { deviceAt, mountedVolumes, unmountEverywhere } from './pool-mounts.js';
 import { isVolumeName, PoolError, type VolumePool, type VolumeUse } from './volume-pool.js';
+import type { VolumeQuota } from './volume-quota.js';
 
 export interface MachinePoolOptions {
   /** The node's data directory. */
@@ -53,11 +55,14 @@ const MAX_UNUSED = 1 / 8;
 const MAX_UNUSED_BYTES = 2 ** 30;
 /** Smaller gaps stay with the file: what is written there again costs the disk below no new extents. */
 const MIN_TRIM = '4M';
+/** One turn of reclaiming moves at most this much, and leaves this much of the pool free. */
+const [MAX_MOVED_BYTES, SPARED_BYTES] = [256 * 2 ** 20, 32 * 2 ** 20];
 
 export class MachinePool implements VolumePool {
   private readonly plain: string;
   /** Where the volumes' btrfs is mounted, when there is one. */
   readonly mount: string;
+  readonly extents: Extents;
   private readonly file: string;
   /** Settled once it was tried; a pool that could not be opened is tried again. */
   private opened: Promise<VolumePool> | undefined;
@@ -71,6 +76,7 @@ export class MachinePool implements VolumePool {
     this.plain = join(directory, 'plain');
     this.mount = join(directory, 'btrfs');
     this.file = join(directory, 'pool.img');
+    this.extents = new Extents(deps.command, join(directory, 'extents'));
   }
 
   get unlimited(): string | undefined {
@@ -101,11 +107,11 @@ export class MachinePool implements VolumePool {
     return [...new Set([...limited, ...(await this.directories.listEmpty())])];
   }
 
-  async use(name: string): Promise<VolumeUse> {
+  async use(name: string, orRecent = false): Promise<VolumeUse> {
     const pool = await this.holder(name);
     if (!pool) throw new PoolError('ERR_POOL', `there is no volume ${name} on this machine`);
     try {
-      return await pool.use(name);
+      return await pool.use(name, orRecent);
     } catch (error) {
       if (!(pool instanceof BtrfsPool) || !(await refusesWrites(this.mount))) throw error;
       // A btrfs that has failed may be unable to read its quotas. That it is read-only matters more than the figures.
@@ -117,6 +123,26 @@ export class MachinePool implements VolumePool {
         isReadOnly: true,
       };
     }
+  }
+
+  /** Undefined for a volume that is not on btrfs here, or has not been looked at yet. */
+  quotaOf(name: string): VolumeQuota | undefined {
+    return this.limited?.quotas.get(name);
+  }
+
+  /** See {@link BtrfsPool.adjust}. */
+  async adjust(name: string, bytes: number, signal?: AbortSignal): Promise<void> {
+    if (await this.isMade()) await (await this.btrfs()).pool.adjust(name, bytes, signal);
+  }
+
+  /** Frees some of a volume's overhead. Returns the bytes moved for that, or undefined if the pool is too full. */
+  async reclaim(name: string, signal: AbortSignal): Promise<number | undefined> {
+    // Moved data takes its room twice for as long as a snapshot has the old extent.
+    const { freeBytes, totalBytes, below } = await this.room('btrfs');
+    const room = Math.min(freeBytes - totalBytes / 20, below?.freeBytes ?? Infinity) - SPARED_BYTES;
+    const path = await this.limited?.find(name);
+    if (path === undefined || room <= 0) return undefined;
+    return this.extents.reclaim(path, Math.min(MAX_MOVED_BYTES, Math.ceil(room / 2)), signal);
   }
 
   async checkQuotas(): Promise<void> {
@@ -251,7 +277,7 @@ export class MachinePool implements VolumePool {
     await mkdir(this.mount, { recursive: true, mode: 0o711 });
     if (await this.isOnDevice()) await mountDevice(this.disk, this.options.device ?? '');
     else if (!(await isBtrfs(this.mount))) await mountFile(this.disk, this.file, () => this.fileSize());
-    const pool = new BtrfsPool(this.deps.command, this.subvolumes, this.deps.log);
+    const pool = new BtrfsPool(this.deps.command, this.subvolumes, this.deps.log, this.extents);
     await pool.prepare();
     // This is skipped on a file system that others use too.
     if (await isMountPoint(this.mount)) await keepQuotasConsistent(this.deps.command, this.mount);

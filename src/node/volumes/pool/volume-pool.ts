@@ -11,6 +11,10 @@ export interface VolumeUse {
   /** What the volume may hold: its size where that is enforced, else what the disk has. */
   readonly capacityBytes: number;
   readonly availableBytes: number;
+  /** What it takes in the pool beyond its files. This is not charged to it. */
+  readonly overheadBytes?: number;
+  /** The btrfs subvolumes that pods have created in it. Snapshots show them as empty directories. */
+  readonly nestedSubvolumes?: number;
   /** The inodes of its file system; zero where files need none (btrfs). */
   readonly inodes?: { readonly total: number; readonly free: number };
   /** Nobody can write to it now, whatever their rights. */
@@ -36,7 +40,8 @@ export interface VolumePool {
   resize(name: string, bytes: number): Promise<void>;
   /** Erases a volume that has no files; nothing happens when there is none. Data goes to the trash instead. */
   remove(name: string): Promise<void>;
-  use(name: string): Promise<VolumeUse>;
+  /** @param orRecent a measurement of a moment ago will do, which saves counting the files. */
+  use(name: string, orRecent?: boolean): Promise<VolumeUse>;
   /** Lists the volumes that have not been written to, the only ones that may be removed without a request. */
   listEmpty(): Promise<string[]>;
   /** Gives room that deleted files had back to the disk below, where there is one. */

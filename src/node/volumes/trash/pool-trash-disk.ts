@@ -106,9 +106,8 @@ export class PoolTrashDisk implements TrashDisk {
     if (area === 'btrfs') {
       // The volume of a fenced writer is read-only.
       await this.btrfs('property', 'set', '-ts', path, 'ro', 'false');
-      await (await this.pool.btrfs()).pool.limit(path, bytes);
-    }
-    await renameForGood(path, join(directory, volume));
+      await (await this.pool.btrfs()).pool.publish(path, volume, bytes);
+    } else await renameForGood(path, join(directory, volume));
     await rm(join(directory, RECORD + id), { force: true });
   }
 
@@ -149,7 +148,8 @@ export class PoolTrashDisk implements TrashDisk {
     if (area === 'btrfs') {
       // Quotas count only what is committed.
       await this.btrfs('filesystem', 'sync', path);
-      return (await (await this.pool.btrfs()).pool.quotaAt(path)).referenced;
+      const { own, nested } = await this.pool.extents.quotas(path);
+      return nested.reduce((sum, { referenced }) => sum + referenced, own.referenced);
     }
     return Number.parseInt(await runOrThrow(this.command, 'du', ['-sx', '--block-size=1', path], OPTIONS), 10);
   }

@@ -1,0 +1,89 @@
+/** Runs native/src/extents.c. */
+import { readFile } from 'node:fs/promises';
+import { constants } from 'node:os';
+import { dirname } from 'node:path';
+import { getSystemErrorName } from 'node:util';
+import type { Command, CommandOptions, CommandResult } from '../../../host/command.js';
+import { nativeProgram } from '../../../host/native.js';
+import { putProgram } from '../../../host/put-program.js';
+import { PoolError } from './volume-pool.js';
+
+/** A subvolume's quota group, as of the last commit. */
+export interface QuotaGroup {
+  readonly id: number;
+  readonly referenced: number;
+  /** 0 if there is none. */
+  readonly limit: number;
+}
+
+export interface Quotas {
+  /** The file system's directory in sysfs. */
+  readonly sysfs: string;
+  /** The last transaction that changed the subvolume. */
+  readonly generation: number;
+  readonly own: QuotaGroup;
+  /** The subvolumes that pods have created in it. */
+  readonly nested: readonly QuotaGroup[];
+}
+
+export const RECLAIM_BYTES_PER_SECOND = 8 * 2 ** 20;
+const HOUR_MS = 3_600_000;
+const EUCLEAN = 117;
+
+export class Extents {
+  private installed: Promise<void> | undefined;
+
+  /** @param program where the executable is put. */
+  constructor(
+    private readonly command: Command,
+    private readonly program: string,
+  ) {}
+
+  async quotas(subvolume: string): Promise<Quotas> {
+    const lines = outputOf(await this.run(['quotas', subvolume], { timeoutMs: 60_000 }), `measure ${subvolume}`);
+    const [[hex = '', generation] = [], ...rows] = lines.split('\n').map((line) => line.split(' '));
+    const [own, ...nested] = rows.map((row) => {
+      const [id = 0, referenced = 0, limit = 0] = row.map(Number);
+      return { id, referenced, limit: Number.isSafeInteger(limit) ? limit : 0 };
+    });
+    if (!own) throw new PoolError('ERR_POOL', `${subvolume} has no quota group`);
+    const uuid = hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+    return { sysfs: `/sys/fs/btrfs/${uuid}`, generation: Number(generation), own, nested };
+  }
+
+  /** Reads all data of a subvolume from the disk. */
+  async isDamaged(subvolume: string, signal: AbortSignal): Promise<boolean> {
+    const result = await this.run(['verify', subvolume], { timeoutMs: 72 * HOUR_MS, signal });
+    if (result.code === constants.errno.EIO || result.code === EUCLEAN) return true;
+    outputOf(result, `verify ${subvolume}`);
+    return false;
+  }
+
+  /** Frees partly overwritten extents by moving the rest of their data. Returns the bytes that were moved. */
+  async reclaim(subvolume: string, maxBytes: number, signal: AbortSignal): Promise<number> {
+    const args = ['reclaim', subvolume, dirname(subvolume), String(RECLAIM_BYTES_PER_SECOND), String(maxBytes)];
+    return Number(outputOf(await this.run(args, { timeoutMs: HOUR_MS, signal }), `reclaim space in ${subvolume}`));
+  }
+
+  private async run(args: readonly string[], options: CommandOptions): Promise<CommandResult> {
+    try {
+      await (this.installed ??= this.install());
+      return await this.command.run(this.program, args, options);
+    } catch (error) {
+      this.installed = undefined;
+      throw error;
+    }
+  }
+
+  /** Writes nothing if the program is there, because the disk may be full. */
+  private async install(): Promise<void> {
+    const wanted = nativeProgram('extents', process.arch) ?? Buffer.of();
+    const present = await readFile(this.program).catch(() => undefined);
+    if (!present?.equals(wanted)) await putProgram(this.program, wanted);
+  }
+}
+
+function outputOf({ code, stdout }: CommandResult, action: string): string {
+  if (code === 0) return stdout.trim();
+  throw new PoolError('ERR_POOL', `cannot ${action}: ${code > 0 ? getSystemErrorName(-code) : 'interrupted'}`);
+}

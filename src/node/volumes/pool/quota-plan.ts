@@ -1,0 +1,46 @@
+/**
+ * Decides the kernel's limit for a volume, so that it holds as much as its size says (ADR 69). Pure.
+ *
+ * btrfs counts metadata, and counts an extent whole until its last byte is overwritten. What it counts beyond the
+ * files is overhead, which is not charged to the claim.
+ */
+export interface Footprint {
+  readonly sizeBytes: number;
+  /** What `du` shows, or less where files share extents or are compressed. */
+  readonly usedBytes: number;
+  /** What btrfs counts. */
+  readonly referencedBytes: number;
+}
+
+const MIB = 2 ** 20;
+
+export const overheadOf = ({ usedBytes, referencedBytes }: Footprint): number =>
+  Math.max(0, referencedBytes - usedBytes);
+
+/** Room for metadata, and for what the kernel reserves for writes under way. */
+const marginOf = (sizeBytes: number) => Math.ceil(sizeBytes / 16) + MIB;
+
+/** Bounds the overhead, which a pod can also cause on purpose. */
+export const ceilingOf = (sizeBytes: number): number => 4 * sizeBytes + 32 * MIB;
+
+/** The limit until the files are counted: all that is there may be overhead. */
+export const firstLimitOf = (sizeBytes: number, referencedBytes: number): number =>
+  sizeBytes + referencedBytes + marginOf(sizeBytes);
+
+/**
+ * Files within the size get a reserve with which each of their bytes can be overwritten, also while the agent is down.
+ * The kernel cannot tell that from growth, so files may exceed the size until they are next counted. From then on
+ * nothing can be written until some are deleted.
+ */
+export function limitOf(footprint: Footprint, ceilingBytes: number): number {
+  const { sizeBytes, usedBytes } = footprint;
+  const reserve = usedBytes <= sizeBytes ? usedBytes + marginOf(sizeBytes) : 0;
+  return Math.min(ceilingBytes, sizeBytes + overheadOf(footprint) + reserve);
+}
+
+/** A change of less than this is worth neither a count of the files nor a new limit. */
+export const toleranceOf = (sizeBytes: number): number => sizeBytes / 64;
+
+/** Nothing can be moved in a volume that refuses writes. */
+export const isWasteful = (footprint: Footprint): boolean =>
+  footprint.usedBytes <= footprint.sizeBytes && overheadOf(footprint) > Math.max(footprint.usedBytes / 4, 4 * MIB);

@@ -1,0 +1,157 @@
+/** A volume on a real btrfs holds what its size says, however its files are overwritten. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { randomBytes, randomFillSync } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { mkdtemp, open, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { constants, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
+import { silentLogger as log } from '../../../src/base/log.js';
+import { systemCommand as command } from '../../../src/host/command.js';
+import { unmountBelow } from '../../../src/host/mounts.js';
+import { RECLAIM_BYTES_PER_SECOND } from '../../../src/node/volumes/pool/extents.js';
+import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
+import { SpaceKeeper } from '../../../src/node/volumes/pool/space-keeper.js';
+import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { waiter } from '../../support/eventually.js';
+import { onNode } from '../../unit/api/storage/objects.js';
+
+const MIB = 2 ** 20;
+const [SIZE, PAGE] = [16 * MIB, 16_384];
+const FULL = { errno: -constants.errno.EDQUOT };
+const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && existsSync('/dev/loop-control');
+
+(able ? describe : describe.skip)('the space of a volume (needs root, btrfs-progs and loop devices)', function () {
+  this.timeout(60_000);
+  const { signal } = new AbortController();
+  let root: string;
+  let pool: MachinePool;
+  let rows: Buffer;
+  const at = (name: string) => join(pool.mount, 'volumes/pv', name);
+  const btrfs = (...args: string[]) => execFileSync('btrfs', args, { cwd: pool.mount });
+  const write = (name: string, mib: number) => writeFile(at(name), randomBytes(mib * MIB), { flush: true });
+  const newPool = () => new MachinePool({ command, log }, { root, fileBytes: 512 * MIB });
+  const assertIntact = async () => assert.ok(rows.equals(await readFile(at('rows'))));
+
+  async function adjusted() {
+    btrfs('filesystem', 'sync', '.');
+    await pool.adjust('pv', SIZE);
+    const { usedBytes, overheadBytes = NaN } = await pool.use('pv');
+    return { used: usedBytes / MIB, overhead: Math.round(overheadBytes / MIB) };
+  }
+  async function overwrite(isChosen: (page: number) => boolean): Promise<void> {
+    const file = await open(at('rows'), 'r+');
+    try {
+      for (let start = 0; start < rows.length; start += PAGE)
+        if (isChosen(start / PAGE)) await file.write(randomFillSync(rows, start, PAGE), start, PAGE, start);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  }
+  async function fill(mib: number): Promise<void> {
+    rows = randomBytes(mib * MIB);
+    await writeFile(at('rows'), rows);
+    await adjusted();
+  }
+
+  beforeEach(async () => {
+    root = await mkdtemp(join(tmpdir(), 'skein-space-'));
+    pool = newPool();
+    await pool.create('pv', SIZE);
+  });
+  afterEach(async () => {
+    await unmountBelow(root);
+    await rm(root, { recursive: true, force: true });
+  });
+
+  for (const hasChecksums of [true, false]) {
+    it(`lets a full volume be overwritten, and reclaims the overhead ${hasChecksums ? 'with' : 'without'} checksums`, async () => {
+      if (!hasChecksums) execFileSync('chattr', ['+C', at('')]);
+      await fill(16);
+      btrfs('subvolume', 'snapshot', '-r', at(''), 'snapshot');
+      await overwrite((page) => page % 8 > 0);
+      assert.deepEqual(await adjusted(), { used: 16, overhead: 14 });
+      const [{ mtimeMs }, startMs] = [await stat(at('rows')), performance.now()];
+      assert.equal(await pool.reclaim('pv', signal), 2 * MIB);
+      assert.ok(performance.now() - startMs >= (2 * MIB * 1000) / RECLAIM_BYTES_PER_SECOND);
+      assert.deepEqual(await adjusted(), { used: 16, overhead: 0 });
+      assert.deepEqual([await pool.reclaim('pv', signal), (await stat(at('rows'))).mtimeMs], [0, mtimeMs]);
+      await assertIntact();
+    });
+  }
+
+  it('loses no write that races with reclaiming', async () => {
+    await fill(12);
+    await overwrite((page) => page % 2 > 0);
+    await adjusted();
+    let moved: number | undefined = -1;
+    const reclaiming = pool.reclaim('pv', signal).then((bytes) => (moved = bytes));
+    for (let round = 0; moved === -1 && round < 200; round++) await overwrite((page) => page % 200 === round);
+    assert.ok(await reclaiming);
+    await unmountBelow(root);
+    await (pool = newPool()).btrfs();
+    await assertIntact();
+  });
+
+  it('reclaims what a truncated file left, but not in a fenced volume', async () => {
+    await fill(12);
+    await truncate(at('rows'), (rows = rows.subarray(0, 10_000)).length);
+    btrfs('property', 'set', '-ts', at(''), 'ro', 'true');
+    assert.equal(await pool.reclaim('pv', signal), 0);
+    btrfs('property', 'set', '-ts', at(''), 'ro', 'false');
+    await pool.reclaim('pv', signal);
+    assert.equal((await adjusted()).overhead, 0);
+    await assertIntact();
+  });
+
+  it('refuses writes once the files exceed the size, until some are deleted', async () => {
+    await fill(12);
+    await write('more', 5);
+    await adjusted();
+    await assert.rejects(write('again', 1), FULL);
+    await rm(at('more'));
+    await write('again', 1);
+    await adjusted();
+    await assert.rejects(write('more', 20), FULL);
+  });
+
+  it('charges nested subvolumes to the volume', async () => {
+    for (const name of ['a\nb', 'a\nb/c']) btrfs('subvolume', 'create', at(name));
+    await write('a\nb/c/file', 17);
+    assert.deepEqual([(await adjusted()).used, (await pool.use('pv')).nestedSubvolumes], [17, 2]);
+    for (const name of ['more', 'a\nb/more', 'a\nb/c/more']) await assert.rejects(write(name, 1), FULL);
+    await rm(at('a\nb/c/file'));
+    await adjusted();
+    await write('a\nb/more', 1);
+  });
+
+  it('frees a volume that filled up under an earlier release, and changes it only while it holds the lease', async () => {
+    await fill(10);
+    btrfs('qgroup', 'limit', String(SIZE), at(''));
+    await assert.rejects(
+      overwrite((page) => page % 8 > 0),
+      FULL,
+    );
+    pool = newPool();
+    const spec = { ...onNode('a'), capacity: { storage: '16Mi' }, csi: { driver: SKEIN_DRIVER, volumeHandle: 'pv' } };
+    const volumes = { list: () => [{ metadata: { name: 'pv', annotations: { [COPIES]: 'a' } }, spec }] };
+    let [isHeld, asked] = [false, 0];
+    const clock = new ManualClock();
+    const holds = () => (asked++, isHeld);
+    const keeper = new SpaceKeeper({ clock, log, pool, volumes, holds, onNews: () => undefined }, 'a');
+    const until = waiter(30_000, { between: () => clock.advance(1_000) });
+    await keeper.start();
+    try {
+      await until(() => asked > 2);
+      await overwrite((page) => page % 8 > 0);
+      assert.deepEqual(await adjusted(), { used: 10, overhead: 9 });
+      isHeld = true;
+      await until(async () => (await adjusted()).overhead === 0);
+    } finally {
+      await keeper.stop();
+    }
+    await assertIntact();
+  });
+});
