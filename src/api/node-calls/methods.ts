@@ -167,13 +167,13 @@ export const NODE_METHODS = {
     deadline: { silenceMs: 5 * MINUTE },
   },
 
-  /** Sends a volume's files as a tar archive. */
+  /** Sends a volume's files as a tar archive. The warning says what it lacks. */
   'archives.save': {
     ...ARCHIVE,
     route: 'GET /skein/v1/volume-archives/{volume}',
     parameters: { volume: name, orOutdated: optional(text) },
     headers: { orOutdated: OUTDATED_COPY_HEADER },
-    result: { stream: TAR },
+    result: { stream: TAR, headers: { warning: 'warning' } },
   },
   /** Succeeds when all files are on disk. The warning says how the volume differs from the archive. */
   'archives.load': {

@@ -57,8 +57,9 @@ export const NEARLY_FULL = 'skein.dev/NearlyFull';
 export const READ_ONLY = 'skein.dev/ReadOnly';
 /** The condition of a claim whose volume has data that cannot be read. */
 export const DAMAGED = 'skein.dev/Damaged';
-/** The condition of a claim whose volume has btrfs subvolumes in it, which copies, snapshots and backups leave out. */
+/** The condition of a claim whose volume has btrfs subvolumes in it. */
 export const NESTED_SUBVOLUMES = 'skein.dev/NestedSubvolumes';
+export const NESTED_TEXT = 'the volume contains btrfs subvolumes, which copies, snapshots and backups leave out';
 
 export const annotationOf = (
   { metadata }: DeepReadonly<PersistentVolume> | DeepReadonly<PersistentVolumeClaim>,

@@ -18,7 +18,14 @@ import {
   PERSISTENTVOLUMES,
   PODS,
 } from '../../api/resource.js';
-import { capacityOf, claimNamesOf, isReservedFor, writeLeaseName } from '../../api/storage/claims.js';
+import {
+  capacityOf,
+  claimNamesOf,
+  isReservedFor,
+  NESTED_SUBVOLUMES,
+  NESTED_TEXT,
+  writeLeaseName,
+} from '../../api/storage/claims.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import type { Clock } from '../../base/clock.js';
@@ -138,6 +145,7 @@ export class BackupRun {
     );
     this.volumes.push({ namespace, claim, node: source.node, ...part });
     if (source.warning !== undefined) this.warn(saved, source.warning);
+    if (saved.status?.conditions?.some(({ type }) => type === NESTED_SUBVOLUMES)) this.report(saved, NESTED_TEXT);
   }
 
   private async saveVolume(job: VolumeJob): Promise<Part> {

@@ -15,6 +15,7 @@ import {
   DAMAGED,
   NEARLY_FULL,
   NESTED_SUBVOLUMES,
+  NESTED_TEXT,
   READ_ONLY,
 } from '../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
@@ -168,9 +169,7 @@ export class VolumeUsage implements Service {
       [DAMAGED]: this.deps.integrity?.of(volume).damaged.includes('volume')
         ? `some data cannot be read: the kernel log of node ${this.nodeName} names the files`
         : undefined,
-      [NESTED_SUBVOLUMES]: use.nestedSubvolumes
-        ? 'the volume contains btrfs subvolumes, whose files are missing from its copies, snapshots and backups'
-        : undefined,
+      [NESTED_SUBVOLUMES]: use.nestedSubvolumes ? NESTED_TEXT : undefined,
     };
     const entries = Object.entries(texts);
     if (entries.every(([type, text]) => (text === undefined) === (was(type) === undefined))) return;

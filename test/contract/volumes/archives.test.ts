@@ -198,7 +198,7 @@ function archiveOf(
     const { status, text } = await load('restored', 4 * MIB, archive, ofBackup(archive));
     assert.deepEqual(
       [status, text],
-      [204, 'its files take 51 MiB, but the claim has 4 MiB: expand it, or nothing can be written to it'],
+      [204, 'its files take 50 MiB, but the claim has 4 MiB: expand it, or nothing can be written to it'],
     );
     assert.deepEqual(tree('describe', pathOf('restored')), tree('describe', shared));
   });

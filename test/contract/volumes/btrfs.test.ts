@@ -145,8 +145,9 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
   it('are there after a power failure as soon as they are made', async () => {
     const one = await machine();
     await one.pool.create('data', 20 * MIB);
-    const { capacityBytes } = await (await powerFails(one)).use('data');
-    assert.equal(capacityBytes, 20 * MIB);
+    const rows = await rowsOf(await powerFails(one), 'data');
+    await writeFile(rows, Buffer.alloc(20 * MIB, 1));
+    await assert.rejects(writeFile(`${rows}2`, Buffer.alloc(3 * MIB, 1)), { errno: -constants.errno.EDQUOT });
   });
 
   it('keep through a power failure what was synced right after they were made from a snapshot', async () => {

@@ -87,7 +87,7 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
     const calls = clientAt(() => assert.fail('nothing goes from node to node'));
     const { claims, services } = createNodeVolumes(
       { ...agent, nodes: agent.informers.of(NODES), calls, registeredPeers: () => undefined, hasMajority: () => true },
-      { nodeName, dataDir, kubeletDir, volumeGigabytes: 0, volumeTrashDays: 7 },
+      { nodeName, dataDir, kubeletDir, volumeGigabytes: 0, volumeScrubDays: 0, volumeTrashDays: 7 },
     );
     cleanUps.push(
       () => driver.stop(),

@@ -17,6 +17,7 @@ import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import type { Trash } from '../trash/trash.js';
 import type { NodeHandlers, ParametersOf } from '../../../client/node-calls/calls.js';
+import { NESTED_TEXT } from '../../../api/storage/claims.js';
 import { deferred } from '../../../base/deferred.js';
 import { Refusal } from './archive-error.js';
 import { expectedVolume, type ExpectedVolumeDeps } from './expected-volume.js';
@@ -59,6 +60,9 @@ export function archiveHandlers(deps: VolumeArchivesDeps): NodeHandlers {
   const archives = new VolumeArchives(deps);
   return {
     'archives.save': async ({ volume, orOutdated }) => ({
+      warning: (await archives.hasNested(volume))
+        ? warningOf([`the archive of ${volume} is incomplete: ${NESTED_TEXT}`])
+        : undefined,
       content: await archives.save(volume, orOutdated === 'true'),
     }),
     async 'archives.load'(parameters, { data }) {
@@ -102,6 +106,12 @@ class VolumeArchives {
     const notes = await this.load(load, archive);
     if (notes.length > 0) this.deps.log.warn('a loaded volume differs from its archive', { volume, notes });
     return notes;
+  }
+
+  async hasNested(volume: string): Promise<boolean> {
+    const { pool } = this.deps;
+    const path = await pool.find(volume);
+    return path?.startsWith(pool.mount) === true && (await pool.extents.quotas(path)).nested.length > 0;
   }
 
   /** Resolves as soon as the archive begins. The snapshot behind it is kept until the stream has ended. */
@@ -158,6 +168,7 @@ class VolumeArchives {
       const notes = await this.filler.fill({ ...filling, name, isInUse: false }, archive);
       await unpacked(volume);
       await renameForGood(path, join(dirname(path), volume));
+      if (path.startsWith(pool.mount)) await pool.adjust(volume, expected.bytes);
       return notes;
     });
   }
