@@ -63,12 +63,17 @@ export const PROGRAMS: Readonly<Record<string, string>> = {
 };
 const NO_WIREGUARD = 'pod traffic to other networks is not encrypted and cannot pass a NAT';
 /** Optional programs: without them an agent works, but with fewer features. */
-const USEFUL: Readonly<Record<string, { readonly package: string; readonly without: string }>> = {
-  conntrack: { package: 'conntrack', without: 'UDP flows to deleted endpoints last until they time out' },
-  btrfs: { package: 'btrfs-progs', without: 'volumes have no size limits, replicas or snapshots' },
-  restic: { package: 'restic', without: 'there can be no scheduled backups' },
-  wg: { package: 'wireguard-tools', without: NO_WIREGUARD },
-  'wireguard-go': { package: 'wireguard-go', without: `the kernel has no WireGuard either, so ${NO_WIREGUARD}` },
+const USEFUL: Readonly<Record<string, { readonly packages: readonly string[]; readonly without: string }>> = {
+  nft: { packages: ['nftables'], without: 'NetworkPolicies are not enforced, and internal Compose networks are open' },
+  haproxy: { packages: ['haproxy'], without: 'Ingresses, Gateways and the URLs of Compose projects do not answer' },
+  docker: { packages: ['docker-cli', 'docker-buildx'], without: '`skein up` cannot build images or import projects' },
+  apparmor_parser: { packages: ['apparmor'], without: 'containers cannot start with an AppArmor profile' },
+  arping: { packages: ['iputils-arping'], without: 'the addresses of load balancers are not announced' },
+  conntrack: { packages: ['conntrack'], without: 'UDP flows to deleted endpoints last until they time out' },
+  btrfs: { packages: ['btrfs-progs'], without: 'volumes have no size limits, replicas or snapshots' },
+  restic: { packages: ['restic'], without: 'there can be no scheduled backups' },
+  wg: { packages: ['wireguard-tools'], without: NO_WIREGUARD },
+  'wireguard-go': { packages: ['wireguard-go'], without: `the kernel has no WireGuard either, so ${NO_WIREGUARD}` },
 };
 
 const PORTS = 'TCP 6443, 7443 and 10250 and UDP 7444 and 8472';
@@ -152,7 +157,7 @@ function judgeForPods(facts: MachineFacts, engine: EngineFacts): Finding[] {
     facts.hasMemoryCgroup ? { level: 'ok', text: 'the memory cgroup is enabled' } : NO_MEMORY_CGROUP,
     ...Object.entries(USEFUL)
       .filter(([name]) => missing.includes(name))
-      .map(([name, useful]) => lacks('warning', `${name} is missing: ${useful.without}`, [useful.package])),
+      .map(([name, useful]) => lacks('warning', `${name} is missing: ${useful.without}`, useful.packages)),
     ...(facts.outdated ?? []).map((text): Finding => ({ level: 'warning', text, remedy: NEWER_VERSION })),
     ...judgeWireguard(facts),
   ];
@@ -218,6 +223,25 @@ export async function outdatedPrograms(command: Command): Promise<string[]> {
   return (await Promise.all(problems)).filter((problem) => problem !== undefined);
 }
 
+/** Some programs are needed only on some machines. */
+async function missingPrograms(
+  command: Command,
+  path: string,
+  engine: EngineFacts,
+  servesIngress: boolean,
+): Promise<string[]> {
+  const absent = [...Object.keys(PROGRAMS), ...Object.keys(USEFUL)].filter((name) => !inPath(name, path));
+  const appArmor = await readFile('/sys/module/apparmor/parameters/enabled', 'utf8').catch(() => 'N');
+  const isNeeded: Readonly<Record<string, boolean>> = {
+    haproxy: servesIngress,
+    // The engine's package includes the client before Debian 13, so only an installed engine can lack it.
+    docker: engine.package === 'docker.io' && inPath('dockerd', path),
+    apparmor_parser: appArmor.startsWith('Y'),
+    'wireguard-go': absent.includes('wireguard-go') && !(await kernelOffersWireguard(command)),
+  };
+  return absent.filter((name) => isNeeded[name] ?? true);
+}
+
 export async function readMachine(
   command: Command,
   {
@@ -225,11 +249,13 @@ export async function readMachine(
     dataDir,
     engine,
     hasNetwork,
+    servesIngress,
   }: {
     readonly path: string;
     readonly dataDir: string;
     readonly engine: EngineFacts | undefined;
     readonly hasNetwork: boolean;
+    readonly servesIngress: boolean;
   },
 ): Promise<MachineFacts> {
   let place = dataDir;
@@ -247,9 +273,6 @@ export async function readMachine(
     ufw === true &&
     (await command.run('ufw', ['status']).catch(() => undefined))?.stdout.includes('Status: active') === true;
   const problem = engine && (await iptablesProblem(command));
-  const missing = [...Object.keys(PROGRAMS), ...Object.keys(USEFUL)].filter((name) => !inPath(name, path));
-  const needsWireguardGo =
-    engine !== undefined && missing.includes('wireguard-go') && !(await kernelOffersWireguard(command));
   const isRoot = process.getuid?.() === 0;
   return {
     isRoot,
@@ -257,7 +280,7 @@ export async function readMachine(
     memoryBytes: totalmem(),
     freeDiskBytes: disk.bavail * disk.bsize,
     freeDiskShare: disk.bavail / Math.max(1, disk.blocks),
-    missing: missing.filter((name) => name !== 'wireguard-go' || needsWireguardGo),
+    missing: engine ? await missingPrograms(command, path, engine, servesIngress) : [],
     outdated: engine ? await outdatedPrograms(command) : [],
     wireguardProblem: engine && isRoot ? await wireguardProblem(command) : undefined,
     engine,

@@ -1,5 +1,6 @@
-/** The command that installs what a machine lacks, on its distribution. Packages go by their Debian names. */
+/** Installs what a machine lacks, or names the command that does. Packages go by their Debian names. */
 import { readFile } from 'node:fs/promises';
+import { runOrThrow, type Command } from '../host/command.js';
 
 export interface Distribution {
   /** `apt-get`, `dnf`, `zypper`, `yum`, or undefined. */
@@ -10,7 +11,12 @@ export interface Distribution {
   readonly isEnterpriseLinux: boolean;
 }
 
-const RPM_NAMES: Readonly<Record<string, string>> = { 'docker.io': 'docker', conntrack: 'conntrack-tools' };
+const RPM_NAMES: Readonly<Record<string, string>> = {
+  'docker.io': 'docker',
+  conntrack: 'conntrack-tools',
+  'iputils-arping': 'iputils',
+  apparmor: 'apparmor-parser',
+};
 const RED_HAT_NAMES: Readonly<Record<string, string>> = { ...RPM_NAMES, iproute2: 'iproute', procps: 'procps-ng' };
 const FROM_DOCKER: Readonly<Record<string, { readonly name: string; readonly unit: string }>> = {
   'docker.io': { name: 'docker-ce', unit: 'docker' },
@@ -40,4 +46,24 @@ export function installCommand(distribution: Distribution, packages: readonly st
   }
   const names = manager === 'apt-get' ? {} : manager === 'zypper' ? RPM_NAMES : RED_HAT_NAMES;
   return `${manager} install -y ${packages.map((name) => names[name] ?? name).join(' ')}`;
+}
+
+// A machine that has just started updates itself, and holds apt's lock meanwhile.
+const APT = ['DEBIAN_FRONTEND=noninteractive', 'apt-get', '-q', '-y', '-o', 'DPkg::Lock::Timeout=600'];
+const APT_OPTIONS = { timeoutMs: 900_000 };
+
+/** Installs as many of the packages as apt can get, and throws if any is left. */
+export async function installWithApt(command: Command, packages: readonly string[]): Promise<void> {
+  const install = [...APT, 'install', '--no-install-recommends'];
+  const succeeds = async (...args: readonly string[]) =>
+    (await command.run('env', [...install, ...args], APT_OPTIONS)).code === 0;
+  if (await succeeds(...packages)) return;
+  // The update runs only now: without a network it takes minutes, and the packages may be available anyway.
+  await runOrThrow(command, 'env', [...APT, 'update'], APT_OPTIONS);
+  if (await succeeds(...packages)) return;
+  // apt installs nothing if the distribution lacks one of them.
+  const offered: string[] = [];
+  for (const name of packages) if (await succeeds('--simulate', name)) offered.push(name);
+  if (offered.length < packages.length) await succeeds(...offered);
+  await runOrThrow(command, 'env', [...install, ...packages], APT_OPTIONS);
 }

@@ -50,7 +50,13 @@ export function configure(command: Command, context: CliContext): void {
 export async function examine(settings: Flags, { env, clock }: CliContext): Promise<Finding[]> {
   const config = loadConfig({ ...settings }, { ...env, SKEIN_JOIN: undefined }, undefined);
   const engine = config.witness ? undefined : await engineOf(config, clock);
-  const facts = { path: env['PATH'] ?? '', dataDir: config.dataDir, engine, hasNetwork: hasNetwork() };
+  const facts = {
+    path: env['PATH'] ?? '',
+    dataDir: config.dataDir,
+    engine,
+    hasNetwork: hasNetwork(),
+    servesIngress: config.ingress,
+  };
   return judge(await readMachine(systemCommand, facts));
 }
 

@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { parseDocument } from 'yaml';
 import { loadConfig, type AgentConfig } from '../../agent/config.js';
 import { checkToken } from '../../installation/preflight.js';
-import { systemCommand, runOrThrow } from '../../host/command.js';
+import { systemCommand } from '../../host/command.js';
 import type { Finding } from '../../installation/checks.js';
 import { listImages, loadImages } from '../../installation/containers.js';
 import { install, startService } from '../../installation/install.js';
@@ -18,12 +18,13 @@ import { progress, requireRoot } from '../service.js';
 import { readSettings } from '../settings-file.js';
 import { addSettings } from './agent.js';
 import { examine, report } from './check.js';
-import { onEnterpriseLinux } from '../../installation/packages.js';
+import { installWithApt, onEnterpriseLinux } from '../../installation/packages.js';
 import { isWorker } from '../../workers/role.js';
 import { checkPodRange } from '../../agent/pod-range-check.js';
 
 interface Flags extends Record<string, unknown> {
   readonly withDocker?: boolean;
+  readonly packagesOnly?: boolean;
   readonly image?: readonly string[];
   readonly start: boolean;
   readonly join?: string;
@@ -36,6 +37,7 @@ export function configure(command: Command, context: CliContext): void {
   );
   command
     .option('--with-docker', 'Also install missing packages, including Docker Engine (Debian, Ubuntu)')
+    .option('--packages-only', 'Only install those packages, for running `skein agent` without systemd')
     .option('--image <file...>', 'Load these `docker save` archives first, for a machine without a registry')
     .option('--no-start', 'Do not start the service yet');
   addSettings(command).action((flags: Flags) => installHere(flags, context));
@@ -44,7 +46,7 @@ export function configure(command: Command, context: CliContext): void {
 async function installHere(flags: Flags, context: CliContext): Promise<void> {
   requireRoot('installing');
   const say = progress(context);
-  const { withDocker, image = [], start, join, ...settings } = flags;
+  const { withDocker, packagesOnly, image = [], start, join, ...settings } = flags;
   // Before changing anything, check that there is something to install and that it is valid.
   await buildOf(OWN_ROOT).catch((cause: Error) => {
     throw new CliError(cause.message, 1, { cause });
@@ -52,7 +54,12 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
   const { text, joinToken } = configText(settings, join, context);
   const place = placeIn(text);
   if (place.witness && image.length > 0) throw new CliError('a witness runs no pods: it takes no --image', 2);
-  await prepareMachine(place, withDocker === true, context);
+  if (withDocker || packagesOnly) await installPackages(place, context);
+  if (packagesOnly) {
+    const warnings = (await examine(place, context)).filter(({ level }) => level === 'warning');
+    return void context.stderr.write(report(warnings));
+  }
+  await requireFitMachine(place, context);
   if (image.length > 0) say('loading images');
   await loadImages(context.clock, place, image);
   const known = await readOriginalState();
@@ -102,19 +109,18 @@ async function installHere(flags: Flags, context: CliContext): Promise<void> {
 `);
 }
 
-/** Finds what is missing, and installs it if requested; otherwise prints how to install it. */
-async function prepareMachine(place: AgentConfig, withDocker: boolean, context: CliContext): Promise<void> {
+async function installPackages(place: AgentConfig, context: CliContext): Promise<void> {
   const say = progress(context);
-  let findings = await examine(place, context);
-  if (withDocker) {
-    await installMissing(findings, 'error', say);
-    // An agent works without these, also where they cannot be had.
-    await installMissing(findings, 'warning', say).catch((error: Error) =>
-      say(`continuing without them: ${error.message}`),
-    );
-    findings = await examine(place, context);
-  }
-  const problems = findings.filter(({ level }) => level !== 'ok');
+  await installMissing(await examine(place, context), 'error', say);
+  // What else is missing depends on what those packages brought. An agent works without it.
+  await installMissing(await examine(place, context), 'warning', say).catch((error: Error) =>
+    say(`continuing without some of them: ${error.message}`),
+  );
+}
+
+/** Prints what is missing, and how to install it. */
+async function requireFitMachine(place: AgentConfig, context: CliContext): Promise<void> {
+  const problems = (await examine(place, context)).filter(({ level }) => level !== 'ok');
   if (problems.length > 0) context.stderr.write(report(problems));
   if (problems.some(({ level }) => level === 'error')) {
     throw new CliError('preflight checks failed: see above; --with-docker installs missing packages');
@@ -136,18 +142,7 @@ async function installMissing(
     );
   }
   say(`installing ${packages.join(', ')}`);
-  await installPackages(packages);
-}
-
-async function installPackages(packages: readonly string[]): Promise<void> {
-  const options = { timeoutMs: 900_000 };
-  // A machine that has just started updates itself, and holds apt's lock meanwhile.
-  const apt = ['DEBIAN_FRONTEND=noninteractive', 'apt-get', '-q', '-y', '-o', 'DPkg::Lock::Timeout=600'];
-  const install = [...apt, 'install', '--no-install-recommends', ...packages];
-  if ((await systemCommand.run('env', install, options)).code === 0) return;
-  // The update runs only now: without a network it takes minutes, and the packages may be available anyway.
-  await runOrThrow(systemCommand, 'env', [...apt, 'update'], options);
-  await runOrThrow(systemCommand, 'env', install, options);
+  await installWithApt(systemCommand, packages);
 }
 
 /** The file that is there, with what the flags say put in. Checked as the agent will. */

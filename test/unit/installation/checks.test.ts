@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasMemoryCgroup, judge, outdatedPrograms, type MachineFacts } from '../../../src/installation/checks.js';
 import { commandForSudo } from '../../../src/installation/layout.js';
-import { isEnterpriseLinux } from '../../../src/installation/packages.js';
+import { installWithApt, isEnterpriseLinux } from '../../../src/installation/packages.js';
 
 describe('what a machine lacks', () => {
   const bare: MachineFacts = {
@@ -35,6 +35,32 @@ describe('what a machine lacks', () => {
         ['warning', undefined],
       ],
     );
+  });
+
+  it('includes what policies, Ingresses, builds and load balancers need, without refusing the machine', () => {
+    const found = problems({ ...fit, missing: ['nft', 'haproxy', 'docker', 'arping'] });
+    assert.deepEqual(
+      found.map(({ level, remedy }) => `${level}: ${remedy}`),
+      [
+        'warning: apt-get install -y nftables',
+        'warning: apt-get install -y haproxy',
+        'warning: apt-get install -y docker-cli docker-buildx',
+        'warning: apt-get install -y iputils-arping',
+      ],
+    );
+    assert.match(found[0]?.text ?? '', /internal Compose networks are open/);
+  });
+
+  it('is installed even if the distribution lacks one of the packages', async () => {
+    const installed: string[] = [];
+    const run = (_: string, args: readonly string[]) => {
+      if (args.includes('wireguard-go'))
+        return Promise.resolve({ code: 100, stdout: '', stderr: 'E: Unable to locate package wireguard-go' });
+      if (args.includes('install') && !args.includes('--simulate')) installed.push(...args);
+      return Promise.resolve({ code: 0, stdout: '', stderr: '' });
+    };
+    await assert.rejects(installWithApt({ run }, ['nftables', 'wireguard-go', 'haproxy']), /Unable to locate/);
+    assert.deepEqual(installed.slice(-2), ['nftables', 'haproxy']);
   });
 
   it('includes WireGuard, as a warning', () => {
