@@ -3,21 +3,30 @@ const { readFileSync } = require('node:fs');
 const { join } = require('node:path');
 const { reporters } = require('mocha');
 
-const allowed = readFileSync(join(__dirname, 'allowed-skips.txt'), 'utf8')
-  .split('\n')
-  .filter((line) => line.trim() !== '' && !line.startsWith('#'))
-  .map((line) => new RegExp(line));
+function titlesIn(file) {
+  const patterns = readFileSync(join(__dirname, file), 'utf8')
+    .split('\n')
+    .filter((line) => line.trim() !== '' && !line.startsWith('#'))
+    .map((line) => new RegExp(line));
+  return (title) => patterns.some((pattern) => pattern.test(title));
+}
+
+const isAllowed = titlesIn('allowed-skips.txt');
+const isNotSelected = titlesIn('not-selected.txt');
 
 module.exports = class extends reporters.Spec {
   constructor(runner, options) {
     super(runner, options);
     const unexpected = [];
+    let notSelected = 0;
     runner.on('pending', (test) => {
       const title = test.fullTitle();
-      if (!allowed.some((pattern) => pattern.test(title))) unexpected.push(title);
+      if (isNotSelected(title)) notSelected++;
+      else if (!isAllowed(title)) unexpected.push(title);
     });
     runner.once('end', () => {
       for (const title of unexpected) process.stdout.write(`  skipped, but not in test/allowed-skips.txt: ${title}\n`);
+      if (notSelected > 0) process.stdout.write(`  ${notSelected} not selected\n`);
       process.stdout.write(`  ${unexpected.length} unexpected skips\n`);
     });
   }

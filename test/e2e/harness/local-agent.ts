@@ -132,15 +132,19 @@ function raisePriority(pid: number | undefined): void {
 }
 
 /** Starts them with one build: the first founds a cluster, the others join it. Resolves when each follows a sequencer with all the others. */
-export async function startTogether(main: string, agents: readonly LocalAgent[]): Promise<void> {
+export async function startTogether(
+  main: string,
+  agents: readonly LocalAgent[],
+  flags: readonly string[] = [],
+): Promise<void> {
   const [first, ...others] = agents;
   if (!first) throw new Error('a cluster needs a peer');
-  await first.start(main);
+  await first.start(main, ...flags);
   await first.ready(1);
   await defaultsExist(await first.open(), READY_MS);
   if (others.length === 0) return;
   const token = await first.skein(main, 'token', 'create');
-  await Promise.all(others.map((one) => one.start(main, '--join', token)));
+  await Promise.all(others.map((one) => one.start(main, ...flags, '--join', token)));
   await Promise.all(agents.map((one) => one.ready(agents.length)));
 }
 

@@ -49,6 +49,7 @@ describe('the test reporter', function () {
         ['a in a skipped suite', 'b c below a hook that skips', 'Kubernetes conformance api row (no kubectl)'],
       );
       assert.match(output, /^ {2}3 unexpected skips$/m);
+      assert.match(output, /^ {2}1 not selected$/m);
     } finally {
       await rm(folder, { recursive: true });
     }
