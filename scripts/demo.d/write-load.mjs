@@ -1,21 +1,13 @@
 // Writes through given peers, ten a second in turn, until the input ends; then says in one line how that went. Exits
 // with 1 when a write failed. Arguments: kubeconfig, then the URLs of peers.
-import { readFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';
-import { parse } from 'yaml';
+import { credentialsIn } from './credentials.mjs';
 
 const WRITES_A_SECOND = 10;
 const TIMEOUT_MS = 20_000;
 
 const [kubeconfig, ...servers] = process.argv.slice(2);
-const { clusters, users } = parse(readFileSync(kubeconfig, 'utf8'));
-const decode = (text) => Buffer.from(text, 'base64');
-const agent = new Agent({
-  keepAlive: true,
-  ca: decode(clusters[0].cluster['certificate-authority-data']),
-  cert: decode(users[0].user['client-certificate-data']),
-  key: decode(users[0].user['client-key-data']),
-});
+const agent = new Agent({ keepAlive: true, ...credentialsIn(kubeconfig) });
 
 const successes = [];
 const failures = [];
