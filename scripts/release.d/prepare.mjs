@@ -3,14 +3,19 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, realpathSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { hideDependencies } from './packed-manifest.mjs';
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const {
   npm_command: npmCommand,
   npm_config_global: global,
   npm_config_global_prefix: prefix = '',
+  npm_config_ignore_scripts: ignoreScripts,
+  // npm sets this in the temporary clone of a Git dependency.
+  _PACOTE_NO_PREPARE_: gitSource,
   npm_execpath: npm = 'npm',
 } = process.env;
+const isPacking = npmCommand === 'pack' || npmCommand === 'publish';
 const hasPackages = () => existsSync(join(root, 'node_modules/esbuild'));
 
 // `npm install -g git+…` should install the packages of its clone, but passes `--global` on to the npm that does it, which then
@@ -34,7 +39,9 @@ function installPackages() {
 
 if (!hasPackages()) {
   if (global === 'true') removeLinkToClone();
-  if (global === 'true' || npmCommand === 'pack' || npmCommand === 'publish') installPackages();
+  if (global === 'true' || isPacking) installPackages();
 }
 // `npm ci --omit=dev` in a checkout has nothing to build with, and needs no bundle.
 if (hasPackages()) await import('./bundle.mjs');
+// With --ignore-scripts, npm 10 runs `prepare` but not `postpack`.
+if (gitSource || (isPacking && ignoreScripts !== 'true')) hideDependencies();

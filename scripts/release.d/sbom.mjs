@@ -1,4 +1,4 @@
-// The bundle's software bill of materials, in CycloneDX. package.json has no runtime dependencies, so scanners need this to see any.
+// The bundle's software bill of materials, in CycloneDX. The packed package.json has no dependencies, so scanners need this to see any.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 

@@ -52,6 +52,11 @@ describe('the packed program', function () {
     const names = new Set<string>(components.map(({ name }: Json) => name));
     // ssh2 is a dependency of dockerode that the bundle leaves out.
     for (const name of ['mocha', 'esbuild', 'ssh2']) assert(!names.has(name), name);
+
+    // `npm audit --omit=dev` covers what is shipped, and packing has left the checkout's manifest as it was.
+    const { dependencies, devDependencies } = read(join(ROOT, 'package.json'));
+    const shipped = Object.keys({ ...dependencies, ...devDependencies }).filter((name) => names.has(name));
+    assert.deepEqual(Object.keys(dependencies), shipped);
   });
 
   it('founds a cluster and runs a pod', async () => {

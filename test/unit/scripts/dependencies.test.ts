@@ -16,11 +16,12 @@ describe('package.json', () => {
       .filter((file) => /\.(tsx?|[cm]js)$/.test(file))
       .map((file) => readFileSync(file, 'utf8'))
       .join('\n');
-    const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as {
+    const { dependencies, devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as {
+      dependencies: object;
       devDependencies: object;
     };
     const isUsed = (name: string) => TOOLS.has(name) || code.includes(`'${name}'`) || code.includes(`'${name}/`);
-    const unused = Object.keys(devDependencies).filter(
+    const unused = Object.keys({ ...dependencies, ...devDependencies }).filter(
       (name) => name !== '@types/node' && !isUsed(name.replace('@types/', '')),
     );
     assert.deepEqual(unused, []);
