@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154,SC2016
-# A Debian machine with systemd that shares only the kernel with this one, for scripts/install-trial and fresh-clone.
+# A Debian machine that shares only the kernel with this one, for scripts/install-trial and fresh-clone.
 #
 # The caller sets: debian and suite; dir, the cache; run, where machine N has its root in $run/N/root; net, the network
 # namespace with the bridge "switch"; pids, each machine's first process; and at, the machine that commands go to.
@@ -7,7 +7,10 @@
 say() { printf '%s  %s\n' "$(date +%T)" "$*" >&2; }
 die() { say "FAILED: $*"; exit 1; }
 
-# make_debian ROOT [PACKAGE...]: a minimal Debian with systemd and these packages.
+# shellcheck disable=SC2034 # for the callers
+SYSTEMD_PACKAGES=(systemd-sysv udev dbus)
+
+# make_debian ROOT PACKAGE...: a minimal Debian with these packages.
 make_debian() {
   local root=$1 log=$1.log
   shift
@@ -16,7 +19,7 @@ make_debian() {
   debootstrap --variant=minbase --include=ca-certificates "$suite" "$root" >"$log" 2>&1 || { tail -n 5 "$log" >&2; die 'debootstrap failed'; }
   # With apt for the rest: debootstrap is slow for many packages. No services start in here.
   printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d" && chmod +x "$root/usr/sbin/policy-rc.d"
-  DEBIAN_FRONTEND=noninteractive chroot "$root" sh -c 'apt-get -q update && apt-get -qy -o Dpkg::Options::=--force-unsafe-io install --no-install-recommends "$@"' sh systemd-sysv udev dbus "$@" >>"$log" 2>&1 ||
+  DEBIAN_FRONTEND=noninteractive chroot "$root" sh -c 'apt-get -q update && apt-get -qy -o Dpkg::Options::=--force-unsafe-io install --no-install-recommends "$@"' sh "$@" >>"$log" 2>&1 ||
     { tail -n 5 "$log" >&2; die 'apt-get failed'; }
   rm "$root/usr/sbin/policy-rc.d"
   echo trial >"$root/etc/hostname"
@@ -39,6 +42,14 @@ for n in 0:stdin 1:stdout 2:stderr; do ln -s "fd/${n%:*}" "$root/dev/${n#*:}"; d
 mount -t tmpfs tmpfs "$root/dev/shm"; mount -t tmpfs -o mode=755 tmpfs "$root/run"; mount -t tmpfs tmpfs "$root/tmp"
 mkdir "$root/.old" && cd "$root" && pivot_root . .old && umount -l /.old && rmdir /.old
 hostname "$3"
+# Without systemd, the first process only reaps orphans, and nothing else mounts the cgroups.
+if [ ! -e /lib/systemd/systemd ]; then
+  if [ "$2" = 1 ]; then mount -t cgroup2 cgroup2 /sys/fs/cgroup; else
+    mount -t tmpfs tmpfs /sys/fs/cgroup
+    for name in $(cut -d : -f 2 /proc/self/cgroup | grep -v =); do mount --mkdir -t cgroup -o "$name" cgroup "/sys/fs/cgroup/$name"; done
+  fi
+  exec env -i /bin/dash -c "sleep infinity & wait"
+fi
 exec env -i container=skein-trial PATH=/usr/sbin:/usr/bin SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 \
   SYSTEMD_PROC_CMDLINE="systemd.unified_cgroup_hierarchy=$2 SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1" /lib/systemd/systemd --log-target=console'
 # Its own group in each hierarchy, which it sees as the root.
@@ -64,7 +75,7 @@ power_on() {
     unshare --mount --pid --uts --ipc --cgroup --fork --kill-child=KILL bash -c "$BOOT" boot "$run/$at/root" $unified "trial$at" </dev/null >>"$run/$at/console" 2>&1 &
   local outer=$! deadline=$((SECONDS + 60))
   disown $outer
-  until pids[at]=$(pgrep -P "$outer" -x systemd); do
+  until pids[at]=$(pgrep -P "$outer" -x 'systemd|dash'); do
     [ $SECONDS -lt $deadline ] && kill -0 $outer 2>/dev/null || { tail -n 5 "$run/$at/console" >&2; die 'the machine does not start'; }
     sleep 0.1
   done
