@@ -13,14 +13,18 @@ import { readyCondition } from '../../api/readiness.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { ANY_PORT, type EndpointState, type ServicePortState } from './model.js';
 
-/** Established connections outlast a cut of 5 s and the endpoint's return. Attempts to connect are moved at once. */
+/**
+ * Established connections outlast a cut of 5 s and the endpoint's return. Attempts to connect are moved at once: for
+ * two minutes, their entries would also lead each new connection from the same source port to the dead endpoint.
+ */
 export const RESET_AFTER_MS = 8_000;
 const CHECK_MS = 250;
 const MAX_DEPARTED = 4_096;
 
 interface Departed {
   readonly endpoint: EndpointState;
-  readonly sinceMs: number;
+  /** When it left, and then when its node was found to be lost. */
+  sinceMs: number;
   areAttemptsMoved: boolean;
 }
 
@@ -38,6 +42,8 @@ const endpointsOf = (ports: readonly ServicePortState[]) =>
 
 export class DeadEndpoints {
   private ports: readonly ServicePortState[] = [];
+  /** The endpoints of `ports`, once they were needed. */
+  private used: ReadonlySet<string> | undefined;
   private readonly departed = new Map<string, Departed>();
   private cancel: Cancel | undefined;
 
@@ -57,6 +63,7 @@ export class DeadEndpoints {
       this.departed.set(keyOf(endpoint), { endpoint, sinceMs, areAttemptsMoved: false });
     }
     this.ports = ports;
+    this.used = undefined;
     this.schedule(0);
   }
 
@@ -81,16 +88,21 @@ export class DeadEndpoints {
     const lost = this.nodes()
       .filter((node) => readyCondition(node)?.status === 'Unknown')
       .map(isAddressOf);
-    let used: ReadonlySet<string> | undefined;
     for (const [key, one] of this.departed) {
-      const isDue = this.deps.clock.monotonicMs() - one.sinceMs >= RESET_AFTER_MS;
+      const nowMs = this.deps.clock.monotonicMs();
+      const isDead = lost.some((has) => has(one.endpoint.ip)) && !this.isUsed(key);
+      if (isDead && !one.areAttemptsMoved) one.sinceMs = nowMs;
+      const isDue = nowMs - one.sinceMs >= RESET_AFTER_MS;
       if (isDue) this.departed.delete(key);
-      if ((one.areAttemptsMoved && !isDue) || !lost.some((has) => has(one.endpoint.ip))) continue;
+      if (!isDead || (one.areAttemptsMoved && !isDue)) continue;
       one.areAttemptsMoved = true;
-      // Another Service still counts on it.
-      if ((used ??= new Set(endpointsOf(this.ports).map(keyOf))).has(key)) continue;
       await this.forget(one.endpoint, isDue ? [] : ['--state', 'SYN_SENT']);
     }
+  }
+
+  /** Whether another Service still counts on the endpoint. */
+  private isUsed(key: string): boolean {
+    return (this.used ??= new Set(endpointsOf(this.ports).map(keyOf))).has(key);
   }
 
   /** The exit code is 1 when there was nothing to delete. */

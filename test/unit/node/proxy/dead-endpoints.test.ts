@@ -12,12 +12,15 @@ describe('connections to an endpoint that has left its Service', () => {
   let clock: ManualClock;
   let calls: string[];
   let status: string;
+  let duringCall: () => void;
   let dead: DeadEndpoints;
 
   beforeEach(() => {
     [clock, calls, status] = [new ManualClock(), [], 'Unknown'];
+    duringCall = () => undefined;
     const run = async (_: string, args: readonly string[]) => {
       calls.push(args.join(' '));
+      duringCall();
       return { code: 0, stdout: '', stderr: '' };
     };
     dead = new DeadEndpoints({ clock, command: { run }, log: silentLogger }, () => [
@@ -34,6 +37,14 @@ describe('connections to an endpoint that has left its Service', () => {
     status = 'Unknown';
     await clock.advance(3 * RESET_AFTER_MS);
     assert.deepEqual(calls, [ATTEMPTS, ALL]);
+  });
+
+  it('are moved if it leaves while those to another endpoint are', async () => {
+    dead.update([web(A, endpoint('10.244.1.3', 80))]);
+    dead.update([web(A)]);
+    duringCall = () => dead.update([web()]);
+    await clock.advance(1_000);
+    assert.deepEqual(calls.slice(1), [ATTEMPTS]);
   });
 
   it('outlast a short cut once they are established', async () => {
