@@ -36,6 +36,7 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
   'Deploy applications:': [
     { name: 'up', summary: 'Deploy a Compose project', load: () => import('./commands/up.js') },
     { name: 'down', summary: 'Remove a Compose project', load: () => import('./commands/down.js') },
+    { name: 'ls', summary: 'List applications with their addresses', load: () => import('./commands/ls.js') },
     { name: 'ps', summary: 'List the containers of a Compose project', load: () => import('./commands/ps.js') },
     { name: 'run', summary: 'Run a one-off command for a Compose service', load: () => import('./commands/run.js') },
     { name: 'restart', summary: 'Restart Compose services', load: () => import('./commands/restart.js') },
@@ -126,7 +127,7 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
     },
     {
       name: 'volume',
-      summary: 'Back up and restore the data of volumes, and manage their trash',
+      summary: 'List volumes, back up and restore their data, and manage their trash',
       load: () => import('./commands/volume.js'),
     },
     {

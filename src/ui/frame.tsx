@@ -6,7 +6,7 @@ import { NAMESPACES } from './kinds.js';
 import { homeOf } from './model/token.js';
 import { Asked, Notices } from './parts/dialogue.js';
 import { Mark } from './parts/mark.js';
-import { useTroubles } from './troubles.js';
+import { useProblems } from './problems.js';
 
 export interface Door {
   readonly path: string;
@@ -23,7 +23,7 @@ export function Frame({
   const { router, api } = useApp();
   const { parts } = router.place.value;
   const [here = ''] = parts;
-  const { found } = useTroubles();
+  const { items: found = [], omitted = 0 } = useProblems().value ?? {};
   const title = parts.length > 1 ? (parts.at(-1) ?? '') : (doors.find(({ path }) => path === here)?.title ?? '');
   useEffect(() => {
     document.title = `${title} · skein`;
@@ -60,7 +60,7 @@ export function Frame({
             <a key={path} href={`#/${path}`} aria-current={here === path ? 'page' : undefined}>
               {title}
               {path === '' && found.length > 0 ? (
-                <Badge count={found.length} bad={found.some(({ severity }) => severity === 'critical')} />
+                <Badge count={found.length + omitted} bad={found.some(({ severity }) => severity === 'critical')} />
               ) : undefined}
             </a>
           ))}

@@ -6,6 +6,7 @@ const PLACES: Readonly<Record<string, string>> = {
   w: '#/workloads',
   p: '#/pods',
   s: '#/services',
+  v: '#/volumes',
   o: '#/nodes',
   c: '#/cluster',
   a: '#/apply',

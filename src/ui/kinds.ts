@@ -1,7 +1,16 @@
 /** The kinds that views follow, with their types. */
 import type { DaemonSet, Deployment, ReplicaSet, StatefulSet, ControllerRevision } from '../api/types/apps-v1.js';
 import type { CronJob, Job } from '../api/types/batch-v1.js';
-import type { Event, Namespace, Node, PersistentVolumeClaim, Pod, Service } from '../api/types/core-v1.js';
+import type { Lease } from '../api/types/coordination-v1.js';
+import type {
+  Event,
+  Namespace,
+  Node,
+  PersistentVolume,
+  PersistentVolumeClaim,
+  Pod,
+  Service,
+} from '../api/types/core-v1.js';
 import type { EndpointSlice } from '../api/types/discovery-v1.js';
 import type { Ingress } from '../api/types/networking-v1.js';
 import type { KindOf } from './model/kinds.js';
@@ -27,6 +36,8 @@ export const NAMESPACES = core<Namespace>('Namespace', 'namespaces', false);
 export const SERVICES = core<Service>('Service', 'services');
 export const EVENTS = core<Event>('Event', 'events');
 export const CLAIMS = core<PersistentVolumeClaim>('PersistentVolumeClaim', 'persistentvolumeclaims');
+export const VOLUMES = core<PersistentVolume>('PersistentVolume', 'persistentvolumes', false);
+export const LEASES = of<Lease>('coordination.k8s.io', 'Lease', 'leases');
 export const DEPLOYMENTS = of<Deployment>('apps', 'Deployment', 'deployments');
 export const REPLICA_SETS = of<ReplicaSet>('apps', 'ReplicaSet', 'replicasets');
 export const STATEFUL_SETS = of<StatefulSet>('apps', 'StatefulSet', 'statefulsets');

@@ -4,27 +4,34 @@ import { AppProvider, createApp, useApp } from './app.js';
 import { Frame, type Door } from './frame.js';
 import { listenToKeys } from './keys.js';
 import { loadAll } from './parts/lazy.js';
+import { ProblemsProvider } from './problems.js';
 import './styles.css';
+import { Alerts } from './views/alerts.js';
 import { Apply } from './views/apply.js';
 import { Cluster } from './views/cluster.js';
 import { Conflicts } from './views/conflicts.js';
 import { NodePage, Nodes } from './views/nodes.js';
-import { Now } from './views/overview.js';
+import { Overview } from './views/overview.js';
 import { Kinds, ObjectPage, ObjectsOfKind } from './views/objects.js';
 import { PodPage } from './views/pod.js';
 import { Pods } from './views/pods.js';
+import { ProjectPage, Projects } from './views/projects.js';
 import { ServicePage, Services } from './views/services.js';
 import { SignIn } from './views/sign-in.js';
+import { VolumePage, Volumes } from './views/volumes.js';
 import { WorkloadPage } from './views/workload.js';
 import { Workloads } from './views/workloads.js';
 
 const DOORS: readonly Door[] = [
   { path: '', title: 'Overview' },
+  { path: 'projects', title: 'Projects' },
   { path: 'workloads', title: 'Workloads' },
   { path: 'pods', title: 'Pods' },
   { path: 'services', title: 'Services' },
+  { path: 'volumes', title: 'Volumes' },
   { path: 'nodes', title: 'Nodes' },
   { path: 'cluster', title: 'Cluster' },
+  { path: 'alerts', title: 'Alerts' },
   { path: 'conflicts', title: 'Conflicts' },
   { path: 'objects', title: 'Objects' },
   { path: 'apply', title: 'Apply' },
@@ -36,16 +43,22 @@ const LOAD_ALL_MS = 3_000;
 function viewOf([door = '', ...at]: readonly string[]): JSX.Element {
   const [a = '', b = '', c = '', d = '', e = ''] = at;
   switch (door) {
+    case 'projects':
+      return at.length === 2 ? <ProjectPage namespace={a} project={b} /> : <Projects />;
     case 'workloads':
       return at.length === 3 ? <WorkloadPage kind={a} namespace={b} name={c} /> : <Workloads />;
     case 'pods':
       return at.length === 2 ? <PodPage namespace={a} name={b} /> : <Pods />;
     case 'services':
       return at.length === 2 ? <ServicePage namespace={a} name={b} /> : <Services />;
+    case 'volumes':
+      return at.length === 2 ? <VolumePage namespace={a} name={b} /> : <Volumes />;
     case 'nodes':
       return at.length === 1 ? <NodePage name={a} /> : <Nodes />;
     case 'cluster':
       return <Cluster />;
+    case 'alerts':
+      return <Alerts />;
     case 'conflicts':
       return <Conflicts />;
     case 'apply':
@@ -54,7 +67,7 @@ function viewOf([door = '', ...at]: readonly string[]): JSX.Element {
       if (at.length === 5) return <ObjectPage group={a} version={b} resource={c} namespace={d} name={e} />;
       return at.length === 3 ? <ObjectsOfKind group={a} version={b} resource={c} /> : <Kinds />;
     default:
-      return <Now />;
+      return <Overview />;
   }
 }
 
@@ -63,9 +76,11 @@ function Page(): JSX.Element {
   if (api.token.value === undefined) return <SignIn />;
   const { parts } = router.place.value;
   return (
-    <Frame doors={DOORS}>
-      <div key={parts.join('/')}>{viewOf(parts)}</div>
-    </Frame>
+    <ProblemsProvider>
+      <Frame doors={DOORS}>
+        <div key={parts.join('/')}>{viewOf(parts)}</div>
+      </Frame>
+    </ProblemsProvider>
   );
 }
 

@@ -8,9 +8,9 @@ const WORKLOADS = ['Deployment', 'StatefulSet', 'DaemonSet', 'Job', 'CronJob'];
 const OTHERS: Readonly<Record<string, readonly [group: string, version: string, resource: string]>> = {
   ConfigMap: ['', 'v1', 'configmaps'],
   Secret: ['', 'v1', 'secrets'],
-  PersistentVolumeClaim: ['', 'v1', 'persistentvolumeclaims'],
   ReplicaSet: ['apps', 'v1', 'replicasets'],
   ReplicationController: ['', 'v1', 'replicationcontrollers'],
+  BackupSchedule: ['backup.skein.dev', 'v1', 'backupschedules'],
   Ingress: ['networking.k8s.io', 'v1', 'ingresses'],
 };
 
@@ -19,6 +19,8 @@ export function placeOf({ kind, namespace, name }: Subject): string | undefined 
   if (kind === 'Pod') return hrefTo('pods', namespace, name);
   if (kind === 'Node') return hrefTo('nodes', name);
   if (kind === 'Service') return hrefTo('services', namespace, name);
+  if (kind === 'PersistentVolumeClaim') return hrefTo('volumes', namespace, name);
+  if (kind === 'Cluster' || kind === 'Witness') return hrefTo('cluster');
   const other = OTHERS[kind];
   return other && objectHref(...other, namespace, name);
 }

@@ -5,7 +5,7 @@ import { rfc3339 } from './model/time.js';
 import { useObjects, type App } from './app.js';
 import { CRON_JOBS, DAEMON_SETS, DEPLOYMENTS, JOBS, STATEFUL_SETS } from './kinds.js';
 import { pathOf, type KindOf } from './model/kinds.js';
-import type { WorkloadObject } from './model/workload-state.js';
+import type { WorkloadObject } from '../api/summaries/workload-state.js';
 
 export const WORKLOAD_KINDS: Readonly<Record<string, KindOf>> = {
   Deployment: DEPLOYMENTS,

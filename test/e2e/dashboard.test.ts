@@ -1,9 +1,12 @@
 /** The dashboard in Chromium, on three hosts: each view, and what becomes of an open page when peers die and part. */
 import assert from 'node:assert/strict';
 import type { Locator, Page } from 'playwright-core';
+import { receiverSecret } from '../../src/api/alerts/receiver.js';
+import { PROBLEMS_PATH, type ProblemList } from '../../src/api/problems/problem.js';
 import { assertAccessible, Browser, chromiumProgram } from './harness/browser.js';
 import { useCluster } from './harness/cluster.js';
 import { must } from './harness/command.js';
+import { useProject } from './harness/compose.js';
 import { loudlySkipped, note } from './harness/report.js';
 import { eachGoesOn } from './harness/steps.js';
 import { eventually } from '../support/eventually.js';
@@ -61,6 +64,17 @@ subjects: [{ kind: ServiceAccount, name: viewer, namespace: default }]
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: view }
 `;
 
+const BLOG = `name: blog
+services:
+  web:
+    image: busybox:skein
+    command: sh -c 'echo hello >/site/index.html; head -c 8388608 /dev/urandom >/site/photo; echo serving; exec httpd -f -h /site'
+    ports: ['8080:80']
+    volumes: [site:/site]
+    stop_grace_period: 1s
+volumes: {site: {x-skein: {size: 64m}}}
+`;
+
 const SHELF = '/api/v1/namespaces/default/configmaps/shelf';
 
 describe('the dashboard', function () {
@@ -73,6 +87,7 @@ describe('the dashboard', function () {
     });
   }
   const cluster = useCluster(program === undefined ? 0 : 3);
+  const project = useProject(cluster);
   eachGoesOn();
   let browser: Browser;
   let page: Page;
@@ -93,11 +108,15 @@ describe('the dashboard', function () {
   const button = (name: string) => page.getByRole('main').getByRole('button', { name, exact: true });
   const confirm = (name: string) => page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
 
+  const cli = (...words: string[]) => {
+    const agent = cluster.agent(1);
+    const { program: skein, args, env } = agent.skein(...words, '--data-dir', agent.dataDir);
+    return must(skein, args, { env });
+  };
+
   it('opens signed in, and tells what is wrong with the way out', async () => {
     await (await cluster.api(1)).applyYaml(SHOP);
-    const agent = cluster.agent(1);
-    const { program: skein, args, env } = agent.skein('ui', '--no-open', '--data-dir', agent.dataDir);
-    const address = (await must(skein, args, { env })).trim();
+    const address = (await cli('ui', '--no-open')).trim();
     ({ page, errors } = await browser.page());
     await page.goto(address);
     await page.getByText('It needs the ConfigMap settings, which does not exist.').waitFor();
@@ -171,6 +190,86 @@ describe('the dashboard', function () {
     await assertAccessible(page, 'a Service');
   });
 
+  it('shows a Compose project with a link that answers, as `skein ls` does', async () => {
+    await project.write({ 'compose.yaml': BLOG });
+    await project.must('up');
+    await view('Overview');
+    await row(/^h2.*Ready.*of/).waitFor();
+    await page.getByText('No backup is scheduled.').waitFor();
+    const link = row(/^blog.*Running 1\/1/).getByRole('link', { name: /^http:.*:8080$/ });
+    const [opened] = await Promise.all([page.context().waitForEvent('page'), link.click()]);
+    await opened.getByText('hello').waitFor();
+    await opened.close();
+    const listed = /^blog +blog +Compose +Running +1\/1 +(\S+)$/m.exec(await cli('ls'));
+    assert.equal(listed?.[1], await link.innerText());
+    await assertAccessible(page, 'Overview with a project');
+    await view('Projects');
+    await page.getByRole('link', { name: 'blog', exact: true }).click();
+    await row(/^web.*Running.*busybox/).waitFor();
+    await assertAccessible(page, 'a project');
+    await page.getByRole('tab', { name: 'Log' }).click();
+    await page.getByRole('log').getByText('serving').waitFor();
+    await page.getByRole('tab', { name: 'Volumes' }).click();
+    await row(/^site/).waitFor();
+  });
+
+  it("shows exactly the peer's problems, and never calls an unknown state healthy", async () => {
+    await view('Overview');
+    await eventually('the lists are the same', 20_000, async () => {
+      const { items }: ProblemList = await (await cluster.api(1)).get(PROBLEMS_PATH);
+      const shown = await page.getByRole('list', { name: 'Problems' }).getByRole('heading').allInnerTexts();
+      assert.deepEqual(
+        shown,
+        items.map(({ about, summary }) => `${about.name || about.kind} ${summary}`),
+      );
+      return shown.length > 0;
+    });
+    await page.route(`**${PROBLEMS_PATH}*`, (route) => route.abort());
+    await page.getByText('The list of problems cannot be read').waitFor();
+    await page.unrouteAll();
+  });
+
+  it('shows who is told of problems, and a receiver that fails', async () => {
+    await view('Alerts');
+    await page.getByText('Nobody is told of problems.').waitFor();
+    // Nothing listens on this port of the lab's hosts.
+    const secret = receiverSecret('chat', { type: 'webhook', url: `http://${cluster.lab.address(2)}:9/hook` });
+    await (await cluster.api(1)).call('POST', '/api/v1/namespaces/kube-system/secrets', secret);
+    await view('Overview');
+    await view('Alerts');
+    await row(/^chat webhook/).waitFor();
+    await button('Send a test').click();
+    await row(/^chat webhook fails: .*refused/).waitFor();
+    await assertAccessible(page, 'Alerts');
+    await cli('alerts', 'remove', 'chat');
+  });
+
+  it('shows the usage and copies of a volume, as `skein volume list` does, and then its data in the trash', async () => {
+    await eventually(
+      'the volume is measured and copied',
+      90_000,
+      async () => {
+        assert.match(await cli('volume', 'list'), /^blog +site +Bound +8\.\d MiB +64 MiB +h\d +h\d \(.+\) +none$/m);
+        return true;
+      },
+      { pollMs: 1_000 },
+    );
+    await view('Volumes');
+    await row(/^site Bound 8\.\d MiB of 64 MiB h\d h\d \(.+\) none blog$/).waitFor();
+    await assertAccessible(page, 'Volumes');
+    await row(/^site/).getByRole('link').click();
+    await page.getByRole('link', { name: /^web-/ }).waitFor();
+    await assertAccessible(page, 'a volume');
+    await project.must('down', '--volumes');
+    await eventually('it is in the trash', 60_000, async () =>
+      (await cli('volume', 'trash', 'list')).includes('blog/site'),
+    );
+    await view('Volumes');
+    await page.getByRole('tab', { name: 'Trash' }).click();
+    await row(/^blog\/site ClaimDeleted.* in [67]d/).waitFor();
+    await assertAccessible(page, 'the trash');
+  });
+
   it('shows the load of nodes, and drains one', async () => {
     await view('Nodes');
     await row(/^h3.*of/).waitFor();
@@ -235,6 +334,9 @@ data: { tea: black }`);
     await phone.page.goto(new URL('/ui/', page.url()).href);
     await phone.page.getByLabel('Token').fill(status.token as string);
     await phone.page.getByRole('button', { name: 'Sign in' }).click();
+    await phone.page.getByText('It needs the ConfigMap settings, which does not exist.').waitFor();
+    await phone.page.getByRole('row', { name: /^shop / }).waitFor();
+    await assertAccessible(phone.page, 'Overview on a dark phone');
     await phone.page.getByRole('link', { name: 'Pods' }).click();
     await phone.page
       .getByRole('row', { name: /^shop-/ })

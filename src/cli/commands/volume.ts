@@ -18,6 +18,7 @@ import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
 import { moved, movesOf, standIn } from '../moved-volumes.js';
 import { printable } from '../printers/printable.js';
+import { configureList } from '../volume-list.js';
 import { configureTrash } from '../volume-trash.js';
 
 type HttpClient = Awaited<ReturnType<typeof connect>>['client'];
@@ -25,6 +26,7 @@ type HttpClient = Awaited<ReturnType<typeof connect>>['client'];
 const ENDING = '.tar';
 
 export function configure(command: Command, context: CliContext): void {
+  configureList(command.command('list'), context);
   addConnectionOptions(
     command.command('save').description("Save the data of all claims of skein's classes, each as NAMESPACE.CLAIM.tar"),
   )

@@ -1,10 +1,8 @@
 /** Names and labels of a project's objects. */
 import { createHash } from 'node:crypto';
 
-export const PROJECT_LABEL = 'compose.skein.dev/project';
-/** On every object: the project's name as written. The label is the same for `my_app` and `my-app`. */
-export const PROJECT_ANNOTATION = 'compose.skein.dev/project-name';
-export const SERVICE_LABEL = 'compose.skein.dev/service';
+export { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../../api/compose-labels.js';
+
 /** On a pod of `skein run`, in place of the service label: its own name. No Service or workload selects it. */
 export const ONE_OFF_LABEL = 'compose.skein.dev/one-off';
 /** On a pod: distinguishes the pods of one template from those of another, whatever the kind of workload. */

@@ -23,7 +23,6 @@ export interface Status {
   readonly majority: { readonly held: boolean };
   readonly revision: number;
   readonly peers: readonly Peer[];
-  readonly warnings: readonly string[];
   readonly backups?: readonly BackupHealth[];
 }
 
@@ -44,7 +43,6 @@ export interface ClusterState {
   /** The peers that are in no reachable partition. */
   readonly missing: readonly Peer[];
   readonly peers: readonly Peer[];
-  readonly warnings: readonly string[];
   readonly backups: readonly BackupHealth[];
 }
 
@@ -83,7 +81,6 @@ export function clusterState(answers: readonly Status[]): ClusterState {
     parts: apart,
     missing: peers.filter(({ name }) => !placed.has(name)),
     peers: peers.toSorted((a, b) => (a.name < b.name ? -1 : 1)),
-    warnings: answers[0]?.warnings ?? [],
     backups: answers[0]?.backups ?? [],
   };
 }

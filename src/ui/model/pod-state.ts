@@ -1,7 +1,8 @@
 /** A pod's status, as `kubectl get pods` words it. */
+import type { Tone } from '../../api/summaries/workload-state.js';
 import type { ContainerStatus, Pod } from '../../api/types/core-v1.js';
 
-export type Tone = 'good' | 'busy' | 'bad' | 'idle';
+export type { Tone };
 
 export interface PodState {
   readonly text: string;

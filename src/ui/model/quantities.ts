@@ -30,11 +30,3 @@ export function cpuText(cores: number): string {
   if (cores === 0) return '0';
   return cores >= 1 ? cores.toFixed(cores >= 10 ? 0 : 1).replace(/\.0$/, '') : `${Math.round(cores * 1000)}m`;
 }
-
-const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
-
-export function bytesText(bytes: number): string {
-  const step = bytes < 1 ? 0 : Math.min(UNITS.length - 1, Math.floor(Math.log2(bytes) / 10));
-  const value = bytes / 2 ** (10 * step);
-  return `${step > 0 && value < 10 ? value.toFixed(1) : Math.round(value)} ${UNITS[step]}`;
-}

@@ -1,4 +1,4 @@
-/** The sources of a pod's volumes, and how full the claimed ones are according to their node. */
+/** The sources of a pod's volumes. */
 import type { Pod } from '../../api/types/core-v1.js';
 
 export interface PodVolume {
@@ -36,23 +36,4 @@ export function volumesOf({ spec }: Pod): PodVolume[] {
       ...sourceOf(volume),
       paths: [...new Set(mounts.filter(({ name }) => name === volume.name).map(({ mountPath }) => mountPath))],
     }));
-}
-
-export interface Fullness {
-  readonly usedBytes: number;
-  readonly capacityBytes: number;
-}
-
-/** The usage by claim name, from `kubelet_volume_stats_*` in a node's metrics. */
-export function claimsFullness(metrics: string, namespace: string): ReadonlyMap<string, Fullness> {
-  const found = new Map<string, Fullness>();
-  const line = /^kubelet_volume_stats_(used|capacity)_bytes\{(.*)\} (\S+)/gm;
-  for (const [, which, labels = '', value] of metrics.matchAll(line)) {
-    const label = (name: string) => `,${labels}`.split(`,${name}="`)[1]?.split('"')[0];
-    const claim = label('persistentvolumeclaim');
-    if (claim === undefined || label('namespace') !== namespace) continue;
-    const known = found.get(claim) ?? { usedBytes: 0, capacityBytes: 0 };
-    found.set(claim, { ...known, [`${which}Bytes`]: Number(value) });
-  }
-  return found;
 }

@@ -1,17 +1,11 @@
 /** The cluster's backup schedules, and how old their last good backups are. */
 import type { JSX } from 'preact';
 import type { BackupHealth } from '../../api/backups/summary.js';
-import { Age, Dim, State } from './small.js';
+import { useApp } from '../app.js';
+import { Ago, Dim, State } from './small.js';
 import { Table, type Column } from './table.js';
 
-const ago = (at: string | undefined) =>
-  at === undefined ? (
-    <Dim>none</Dim>
-  ) : (
-    <>
-      <Age at={at} /> ago
-    </>
-  );
+const ago = (at: string | undefined) => (at === undefined ? <Dim>none</Dim> : <Ago at={at} />);
 
 const TONES = { Running: 'busy', Succeeded: 'good', Incomplete: 'bad', Failed: 'bad' } as const;
 
@@ -37,12 +31,20 @@ const COLUMNS: readonly Column<BackupHealth>[] = [
   },
 ];
 
-export function Backups({ schedules }: { readonly schedules: readonly BackupHealth[] }): JSX.Element | null {
-  if (schedules.length === 0) return null;
+/** Shows nothing to a user who may not see the cluster's status. */
+export function Backups(): JSX.Element | null {
+  const schedules = useApp().cluster.state.value?.backups;
+  if (!schedules) return null;
   return (
     <>
       <h2 class="section">Backups</h2>
-      <Table label="Backups" items={schedules} columns={COLUMNS} keyOf={({ name }) => name} empty="" />
+      {schedules.length === 0 ? (
+        <p class="card quiet">
+          No backup is scheduled. Set one up with <code>skein backup schedule</code>.
+        </p>
+      ) : (
+        <Table label="Backups" items={schedules} columns={COLUMNS} keyOf={({ name }) => name} empty="" />
+      )}
     </>
   );
 }

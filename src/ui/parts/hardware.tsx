@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { useApp } from '../app.js';
 import { NODES } from '../kinds.js';
 import { pathOf } from '../model/kinds.js';
-import { bytesText } from '../model/quantities.js';
+import { bytesText } from '../../base/bytes-text.js';
 import { Failure } from './failure.js';
 import { Facts } from './small.js';
 

@@ -39,7 +39,7 @@ const COLUMNS: readonly Column<Protection>[] = [
 
 export function Protections(): JSX.Element | null {
   // A cluster without links does not serve the kind.
-  const items = usePolled<{ readonly items: readonly Protection[] }>(PATH)?.items ?? [];
+  const items = usePolled<{ readonly items: readonly Protection[] }>(PATH).value?.items ?? [];
   if (items.length === 0) return null;
   return (
     <>

@@ -25,6 +25,12 @@ export function Age({ at }: { readonly at: string | undefined }): JSX.Element {
   );
 }
 
+export const Ago = ({ at }: { readonly at: string }): JSX.Element => (
+  <>
+    <Age at={at} /> ago
+  </>
+);
+
 /** A link where there is a place for it. */
 export const Link = ({
   to,

@@ -57,13 +57,17 @@ function useWindow(count: number, rowPx: number) {
     const look = () => {
       const top = body.current?.getBoundingClientRect().top ?? 0;
       const from = Math.max(0, Math.floor(-top / rowPx) - MARGIN);
-      const to = Math.ceil((innerHeight - top) / rowPx) + MARGIN;
+      const to = Math.max(0, Math.ceil((innerHeight - top) / rowPx)) + MARGIN;
       setRange((now) => (now.from === from && now.to === to ? now : { from, to }));
     };
     look();
     addEventListener('scroll', look, { passive: true });
     addEventListener('resize', look);
+    // What is above the table may grow or shrink.
+    const page = new ResizeObserver(look);
+    page.observe(document.body);
     return () => {
+      page.disconnect();
       removeEventListener('scroll', look);
       removeEventListener('resize', look);
     };

@@ -2,7 +2,8 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { useApp } from '../app.js';
-import { bytesText, cpuText } from '../model/quantities.js';
+import { bytesText } from '../../base/bytes-text.js';
+import { cpuText } from '../model/quantities.js';
 import type { Points } from './chart.js';
 
 export function UseCharts({ of }: { readonly of: string }): JSX.Element | null {

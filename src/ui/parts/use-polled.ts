@@ -1,25 +1,39 @@
 import { useEffect, useState } from 'preact/hooks';
 import { useApp } from '../app.js';
 
-const EVERY_MS = 5_000;
+const TIMEOUT_MS = 10_000;
 
-/** Returns the JSON at `path`, read again while the page is visible. It is undefined while the request fails. */
-export function usePolled<T>(path: string): T | undefined {
+/** Has neither field before the first answer. A failure replaces the value, so nothing outdated is shown. */
+export interface Polled<T> {
+  readonly value?: T;
+  readonly failure?: Error;
+}
+
+/** Returns the JSON at `path`, read again while the page is visible. */
+export function usePolled<T>(path: string, everyMs = 5_000): Polled<T> {
   const { api, clock } = useApp();
-  const [value, setValue] = useState<T>();
+  const { url } = api.link.current.value;
+  const [last, setLast] = useState<Polled<T> & { readonly path?: string }>({});
   useEffect(() => {
-    const abort = new AbortController();
+    const closed = new AbortController();
+    const ask = async () => {
+      const overdue = new AbortController();
+      const cancel = clock.timer(TIMEOUT_MS, () => overdue.abort(new Error('the peer does not answer')));
+      const answer = await api.jsonAt<T>(url, path, overdue.signal).then(
+        (value) => ({ value }),
+        (failure: Error) => ({ failure }),
+      );
+      cancel();
+      if (!closed.signal.aborted) setLast({ path, ...answer });
+    };
     const poll = async () => {
-      while (!abort.signal.aborted) {
-        if (document.visibilityState === 'visible') {
-          const answer = await api.jsonAt<T>(api.link.current.value.url, path, abort.signal).catch(() => undefined);
-          if (!abort.signal.aborted) setValue(answer);
-        }
-        await clock.sleep(EVERY_MS);
+      while (!closed.signal.aborted) {
+        if (document.visibilityState === 'visible') await ask();
+        await clock.sleep(everyMs);
       }
     };
     void poll();
-    return () => abort.abort();
-  }, [api, clock, path]);
-  return value;
+    return () => closed.abort();
+  }, [url, path]);
+  return last.path === path ? last : {};
 }

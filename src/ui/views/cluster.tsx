@@ -8,9 +8,11 @@ import { Backups } from '../parts/backups.js';
 import { Failure } from '../parts/failure.js';
 import { Flight } from '../parts/flight.js';
 import { Paths } from '../parts/paths.js';
+import { Problems } from '../parts/problem.js';
 import { Protections } from '../parts/protections.js';
 import { Age, Dim, State } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
+import { useProblems } from '../problems.js';
 import { hrefTo } from '../router.js';
 
 export function Cluster(): JSX.Element {
@@ -36,7 +38,8 @@ function summaryOf({ parts, missing, peers }: ClusterState): string {
 
 function Shown({ state }: { readonly state: ClusterState }): JSX.Element {
   const { happenings } = useApp().cluster;
-  const { parts, peers, warnings } = state;
+  const { parts, peers } = state;
+  const problems = useProblems().value?.items ?? [];
   return (
     <>
       {parts.length > 1 ? (
@@ -45,11 +48,7 @@ function Shown({ state }: { readonly state: ClusterState }): JSX.Element {
           are merged, and <a href="#/conflicts">what was overridden</a> is kept with both values.
         </div>
       ) : undefined}
-      {warnings.map((text) => (
-        <p key={text} class="notice">
-          {text}
-        </p>
-      ))}
+      <Problems items={problems.filter(({ about }) => about.namespace === '')} />
       <Flight state={state} />
       <Table
         label="Peers"
@@ -59,7 +58,7 @@ function Shown({ state }: { readonly state: ClusterState }): JSX.Element {
         hrefOf={({ name }) => hrefTo('nodes', name)}
         empty=""
       />
-      <Backups schedules={state.backups} />
+      <Backups />
       <Paths />
       <Protections />
       <h2 class="section">What happened</h2>

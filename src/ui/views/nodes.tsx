@@ -7,7 +7,8 @@ import { drainPlan } from '../model/drain.js';
 import { matches } from '../model/filter.js';
 import { pathOf } from '../model/kinds.js';
 import type { Tone } from '../model/pod-state.js';
-import { bytesOf, bytesText, cpuOf, cpuText } from '../model/quantities.js';
+import { bytesText } from '../../base/bytes-text.js';
+import { bytesOf, cpuOf, cpuText } from '../model/quantities.js';
 import { ApiFailure } from '../net/api.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Events } from '../parts/events.js';
@@ -99,7 +100,11 @@ const COLUMNS: readonly Column<Row>[] = [
   },
 ];
 
-function useRows(): { readonly rows: readonly Row[]; readonly complete: boolean; readonly failure: Error | undefined } {
+export function useNodeRows(): {
+  readonly rows: readonly Row[];
+  readonly complete: boolean;
+  readonly failure: Error | undefined;
+} {
   const nodes = useObjects(NODES);
   const pods = useObjects(PODS, { namespace: '' });
   const rows = useMemo(() => {
@@ -114,8 +119,19 @@ function useRows(): { readonly rows: readonly Row[]; readonly complete: boolean;
   return { rows, complete: nodes.complete.value, failure: nodes.failure.value };
 }
 
+export const NodeTable = ({ rows }: { readonly rows: readonly Row[] }): JSX.Element => (
+  <Table
+    label="Nodes"
+    items={rows}
+    columns={COLUMNS}
+    keyOf={nameOf}
+    hrefOf={(row) => hrefTo('nodes', nameOf(row))}
+    empty="No node matches."
+  />
+);
+
 export function Nodes(): JSX.Element {
-  const { rows, complete, failure } = useRows();
+  const { rows, complete, failure } = useNodeRows();
   const filter = useFilter();
   const shown = useMemo(() => rows.filter(({ node }) => matches(filter, node, [nodeState(node).text])), [rows, filter]);
   return (
@@ -126,21 +142,14 @@ export function Nodes(): JSX.Element {
       failure={failure}
       hint="name, state or label=value"
     >
-      <Table
-        label="Nodes"
-        items={shown}
-        columns={COLUMNS}
-        keyOf={nameOf}
-        hrefOf={(row) => hrefTo('nodes', nameOf(row))}
-        empty="No node matches."
-      />
+      <NodeTable rows={shown} />
     </ListPage>
   );
 }
 
 export function NodePage({ name }: { readonly name: string }): JSX.Element {
   const { usage } = useApp();
-  const { rows, complete } = useRows();
+  const { rows, complete } = useNodeRows();
   const row = rows.find((one) => nameOf(one) === name);
   const up = { href: '#/nodes', title: 'Nodes' };
   if (!row)

@@ -1,111 +1,63 @@
-/** What is wrong now, why, and what to do about it. */
+/** What is wrong, what runs, on which machines, and when it was last backed up. */
 import type { JSX } from 'preact';
-import { useApp, useObjects } from '../app.js';
-import { NODES, PODS } from '../kinds.js';
-import type { Problem } from '../../api/problems/problem.js';
-import { LastLogLines } from '../parts/last-log-lines.js';
-import { Age } from '../parts/small.js';
-import { placeOf } from '../places.js';
-import { hrefTo } from '../router.js';
-import { useTroubles } from '../troubles.js';
-import { Mark } from '../parts/mark.js';
+import { useApp } from '../app.js';
+import { Applications, useApplications } from '../parts/applications.js';
+import { Backups } from '../parts/backups.js';
+import { Failure } from '../parts/failure.js';
+import { Problems } from '../parts/problem.js';
+import { useProblems } from '../problems.js';
+import { NodeTable, useNodeRows } from './nodes.js';
 
-export function Now(): JSX.Element {
-  const { found, complete } = useTroubles();
+export const Overview = (): JSX.Element => (
+  <>
+    <header class="page">
+      <h1>Overview</h1>
+    </header>
+    <Health />
+    <Running />
+    <Machines />
+    <Backups />
+  </>
+);
+
+function Health(): JSX.Element {
+  const namespace = useApp().namespace.value;
+  const { value, failure } = useProblems();
+  if (failure) return <p class="notice">The list of problems cannot be read: {failure.message}</p>;
+  if (!value) return <p class="card quiet">Loading …</p>;
+  if (value.items.length === 0) return <p class="notice good">No problems{namespace && ` in ${namespace}`}.</p>;
   return (
     <>
-      <header class="page">
-        <h1>{found.length === 0 ? 'Overview' : 'What is wrong'}</h1>
-        <span class="count" role="status">
-          {found.length === 0 ? '' : found.length}
-        </span>
-      </header>
-      {found.length > 0 ? (
-        <ul class="troubles">
-          {found.map((trouble) => (
-            <TroubleCard
-              key={`${trouble.about.kind}/${trouble.about.namespace}/${trouble.about.name}/${trouble.summary}`}
-              trouble={trouble}
-            />
-          ))}
-        </ul>
-      ) : (
-        <AllIsWell complete={complete} />
-      )}
+      <Problems items={value.items} />
+      {value.omitted > 0 ? <p class="notice">{value.omitted} more problems are not shown.</p> : undefined}
     </>
   );
 }
 
-function AllIsWell({ complete }: { readonly complete: boolean }): JSX.Element {
-  const { link } = useApp();
-  const pods = useObjects(PODS).all.value.length;
-  const nodes = useObjects(NODES).all.value.length;
-  if (!complete) return <div class="empty quiet">Looking …</div>;
-  const counted = (count: number, word: string) => `${count} ${word}${count === 1 ? '' : 's'}`;
+function Running(): JSX.Element {
+  const { applications, complete, failure } = useApplications();
+  const none = (
+    <p>
+      Nothing runs here yet. Deploy a Compose project with <code>skein up</code>, or <a href="#/apply">a manifest</a>.
+    </p>
+  );
   return (
-    <div class="empty well">
-      <Mark />
-      <p>Everything runs.</p>
-      <p class="quiet">
-        {counted(pods, 'pod')} on {counted(nodes, 'node')}, {counted(link.peers.value.length, 'peer')}
-      </p>
-    </div>
+    <>
+      <h2 class="section">Applications</h2>
+      {failure ? <Failure failure={failure} /> : undefined}
+      <Applications label="Applications" items={applications} empty={failure ? '' : complete ? none : 'Loading …'} />
+    </>
   );
 }
 
-export function TroubleCard({
-  trouble,
-  bare = false,
-}: {
-  readonly trouble: Problem;
-  readonly bare?: boolean;
-}): JSX.Element {
-  const { about, summary: what, cause: why, remedy: wayOut, message: said, sinceMs, pods = [], log: spoke } = trouble;
-  const tone = trouble.severity === 'critical' ? 'bad' : 'busy';
-  const href = placeOf(about);
-  const [first] = pods;
-  const speaker = about.kind === 'Pod' ? about.name : first;
-  const words = about.kind.replaceAll(/(?<=[a-z])(?=[A-Z])/g, ' ').toLowerCase();
+/** Shows nothing to a user who may not list nodes. */
+function Machines(): JSX.Element | null {
+  const { rows } = useNodeRows();
+  if (rows.length === 0) return null;
   return (
-    <li class={`trouble ${tone}`}>
-      <h2>
-        {bare ? undefined : href ? <a href={href}>{about.name}</a> : about.name} {bare ? capital(what) : what}
-      </h2>
-      <p class="where quiet">
-        {[words, about.namespace, pods.length > 1 ? `${pods.length} pods` : ''].filter(Boolean).join(' · ')}
-        {sinceMs ? (
-          <>
-            {' · for '}
-            <Age at={new Date(sinceMs).toISOString()} />
-          </>
-        ) : undefined}
-      </p>
-      <p>{why}</p>
-      <p class="way">
-        <WithCode text={wayOut} />
-      </p>
-      {said ? <pre class="said">{said}</pre> : undefined}
-      {spoke && speaker ? (
-        <LastLogLines
-          of={{ namespace: about.namespace, pod: speaker, container: spoke.container }}
-          before={spoke.previous}
-        />
-      ) : undefined}
-      {first !== undefined && !bare ? (
-        <p class="links">
-          {spoke || what.startsWith('runs') ? (
-            <a href={`${hrefTo('pods', about.namespace, first)}?tab=log`}>Log</a>
-          ) : undefined}
-          <a href={`${hrefTo('pods', about.namespace, first)}?tab=events`}>Events</a>
-        </p>
-      ) : undefined}
-    </li>
+    <>
+      <h2 class="section">Nodes</h2>
+      <NodeTable rows={rows} />
+    </>
   );
 }
-
-const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
-
-/** Text between backticks is a command. */
-const WithCode = ({ text }: { readonly text: string }): JSX.Element => (
-  <>{text.split('`').map((part, i) => (i % 2 === 1 ? <code key={part}>{part}</code> : part))}</>
-);

@@ -14,13 +14,13 @@ import { Events } from '../parts/events.js';
 import { Log } from '../parts/log.js';
 import { ObjectPast } from '../parts/history.js';
 import { Shell } from '../parts/shell.js';
+import { Problems } from '../parts/problem.js';
 import { Age, Dim, Facts, Link, State } from '../parts/small.js';
 import { Tabs } from '../parts/tabs.js';
 import { UseCharts } from '../parts/use-chart.js';
 import { VolumeUse } from '../parts/volume-use.js';
 import { placeOf } from '../places.js';
 import { hrefTo } from '../router.js';
-import { TroubleCard } from './overview.js';
 
 export function PodPage({ namespace, name }: { readonly namespace: string; readonly name: string }): JSX.Element {
   const app = useApp();
@@ -59,11 +59,7 @@ export function PodPage({ namespace, name }: { readonly namespace: string; reado
         </button>
       }
     >
-      {trouble ? (
-        <ul class="troubles">
-          <TroubleCard trouble={{ ...trouble, about, pods: [] }} bare />
-        </ul>
-      ) : undefined}
+      <Problems items={trouble ? [{ ...trouble, about, pods: [] }] : []} bare />
       <PodFacts pod={pod} />
       <Tabs
         label="About the pod"

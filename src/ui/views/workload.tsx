@@ -6,18 +6,18 @@ import { pathOf, type KindOf } from '../model/kinds.js';
 import { workloadOf } from '../../api/problems/owner.js';
 import { versionsOfDeployment, versionsOfSet, type Version } from '../model/rollout.js';
 import { objectProblems } from '../../api/problems/objects.js';
-import { imagesOf, workloadState, type WorkloadObject } from '../model/workload-state.js';
+import { imagesOf, workloadState, type WorkloadObject } from '../../api/summaries/workload-state.js';
 import { Detail, Missing } from '../parts/detail.js';
 import { Diff } from '../parts/diff.js';
 import { Events } from '../parts/events.js';
 import { useDocuments } from '../parts/lazy.js';
 import { Log } from '../parts/log.js';
 import { ObjectPast } from '../parts/history.js';
+import { Problems } from '../parts/problem.js';
 import { Age, Dim, Facts } from '../parts/small.js';
 import { Table } from '../parts/table.js';
 import { Tabs } from '../parts/tabs.js';
 import { change, restart, scale, useWorkloads, WORKLOAD_KINDS } from '../workloads.js';
-import { TroubleCard } from './overview.js';
 import { logSourcesOf, useSteady } from './pod.js';
 import { POD_COLUMNS, podHref } from './pods.js';
 
@@ -52,13 +52,7 @@ export function WorkloadPage({ kind, namespace, name }: Named): JSX.Element {
   const hasVersions = ['Deployment', 'StatefulSet', 'DaemonSet'].includes(kind);
   return (
     <Detail up={up} name={name} state={workloadState(object)} actions={<Actions object={object} />}>
-      {found.length > 0 ? (
-        <ul class="troubles">
-          {found.map((trouble) => (
-            <TroubleCard key={trouble.summary} trouble={trouble} bare />
-          ))}
-        </ul>
-      ) : undefined}
+      <Problems items={found} bare />
       <Rollout object={object} />
       <Tabs
         label={`About the ${kind}`}

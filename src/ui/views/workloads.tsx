@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { useApp } from '../app.js';
 import { matches } from '../model/filter.js';
-import { imagesOf, templateOf, workloadState, type WorkloadObject } from '../model/workload-state.js';
+import { imagesOf, templateOf, workloadState, type WorkloadObject } from '../../api/summaries/workload-state.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
 import { Age, Dim, State } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';

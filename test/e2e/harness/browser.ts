@@ -47,8 +47,10 @@ interface AxeResult {
   }[];
 }
 
-/** Holds what is shown to WCAG 2.2 A and AA, as far as axe-core can tell. */
+/** Holds what is shown to WCAG 2.2 A and AA, as far as axe-core can tell. `SKEIN_SCREENSHOTS=DIR` keeps pictures. */
 export async function assertAccessible(page: Page, what: string): Promise<void> {
+  const pictures = process.env['SKEIN_SCREENSHOTS'];
+  if (pictures) await page.screenshot({ path: `${pictures}/${what}.png`, fullPage: true });
   const source = readFileSync(AXE, 'utf8');
   // The page's policy lets nobody add scripts; the debugger may.
   if (!(await page.evaluate('"axe" in window'))) await page.evaluate(source);

@@ -34,6 +34,7 @@ Set up a machine:
 Deploy applications:
   up              Deploy a Compose project
   down            Remove a Compose project
+  ls              List applications with their addresses
   ps              List the containers of a Compose project
   run             Run a one-off command for a Compose service
   restart         Restart Compose services
@@ -70,7 +71,7 @@ Manage the cluster:
 Back up and restore:
   backup          Back up the cluster to a file, or on a schedule to S3 or SFTP
   restore         Restore a whole cluster from a backup, into a data directory
-  volume          Back up and restore the data of volumes, and manage their trash
+  volume          List volumes, back up and restore their data, and manage their trash
   store           Verify, dump, encrypt or salvage the store of a machine
 
 Fail over between clusters:

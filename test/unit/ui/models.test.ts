@@ -7,10 +7,12 @@ import { drainPlan } from '../../../src/ui/model/drain.js';
 import { fieldPatch } from '../../../src/ui/model/field-patch.js';
 import { matches } from '../../../src/ui/model/filter.js';
 import { podState } from '../../../src/ui/model/pod-state.js';
-import { bytesText, cpuOf, cpuText } from '../../../src/ui/model/quantities.js';
+import { bytesText } from '../../../src/base/bytes-text.js';
+import { cpuOf, cpuText } from '../../../src/ui/model/quantities.js';
 import { durationText } from '../../../src/ui/model/time.js';
 import { homeOf } from '../../../src/ui/model/token.js';
-import { claimsFullness, volumesOf } from '../../../src/ui/model/volumes.js';
+import { claimsFullness } from '../../../src/api/summaries/volume-use.js';
+import { volumesOf } from '../../../src/ui/model/volumes.js';
 
 describe('the dashboard', () => {
   it('tells where volumes come from, and how full claims are', () => {
@@ -27,7 +29,13 @@ describe('the dashboard', () => {
     const line = (which: string, namespace: string, value: number) =>
       `kubelet_volume_stats_${which}_bytes{namespace="${namespace}",persistentvolumeclaim="ledger"} ${value}\n`;
     const metrics = line('used', 'shop', 3) + line('capacity', 'shop', 5e7) + line('used', 'other', 9);
-    assert.deepEqual([...claimsFullness(metrics, 'shop')], [['ledger', { usedBytes: 3, capacityBytes: 5e7 }]]);
+    assert.deepEqual(
+      [...claimsFullness(metrics)],
+      [
+        ['shop/ledger', { usedBytes: 3, capacityBytes: 5e7 }],
+        ['other/ledger', { usedBytes: 9, capacityBytes: 0 }],
+      ],
+    );
   });
 
   it('knows the namespace of a ServiceAccount by its token', () => {
@@ -133,7 +141,6 @@ describe('the state of a cluster', () => {
     majority: { held: members.length > 1 },
     revision: 1,
     peers,
-    warnings: [],
   });
 
   it('is whole, loses a peer, splits, and is one again', () => {

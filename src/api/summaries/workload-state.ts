@@ -1,8 +1,9 @@
 /** What runs pods, whatever its kind: how many there should be, and how far it is. */
-import type { DaemonSet, Deployment, StatefulSet } from '../../api/types/apps-v1.js';
-import type { CronJob, Job } from '../../api/types/batch-v1.js';
-import type { PodTemplateSpec } from '../../api/types/core-v1.js';
-import type { Tone } from './pod-state.js';
+import type { DaemonSet, Deployment, StatefulSet } from '../types/apps-v1.js';
+import type { CronJob, Job } from '../types/batch-v1.js';
+import type { PodTemplateSpec } from '../types/core-v1.js';
+
+export type Tone = 'good' | 'busy' | 'bad' | 'idle';
 
 export type WorkloadObject =
   | ({ readonly kind: 'Deployment' } & Omit<Deployment, 'kind'>)

@@ -1,0 +1,114 @@
+/**
+ * What people run, for `skein ls` and the dashboard: each Compose project, and each workload outside of one. Pure.
+ */
+import { groupBy } from '../../base/group-by.js';
+import { compareText } from '../../base/text-order.js';
+import { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../compose-labels.js';
+import type { Node, Service } from '../types/core-v1.js';
+import type { Ingress } from '../types/networking-v1.js';
+import { addressFinder, isLink } from './addresses.js';
+import { imagesOf, templateOf, workloadState, type Tone, type WorkloadObject } from './workload-state.js';
+
+export interface Runnable {
+  readonly kind: WorkloadObject['kind'] | 'Compose';
+  readonly namespace: string;
+  readonly name: string;
+  readonly state: string;
+  readonly tone: Tone;
+  /** Pods. Those of Jobs do not count, because they are meant to end. */
+  readonly ready: number;
+  readonly wanted: number;
+  /** URLs, then `HOST:PORT`. */
+  readonly addresses: readonly string[];
+}
+
+export interface Component extends Runnable {
+  /** The Compose service; outside of a project, the workload's name. */
+  readonly service: string;
+  readonly images: readonly string[];
+}
+
+export interface Application extends Runnable {
+  /** The value of the label that the objects of a Compose project carry. */
+  readonly project: string | undefined;
+  readonly components: readonly Component[];
+}
+
+export interface ApplicationSources {
+  readonly workloads: readonly WorkloadObject[];
+  readonly services: readonly Service[];
+  readonly ingresses: readonly Ingress[];
+  readonly nodes: readonly Node[];
+}
+
+const WORST_FIRST: readonly Tone[] = ['bad', 'busy', 'good', 'idle'];
+const MAX_ADDRESSES = 100;
+
+const projectOf = ({ metadata }: WorkloadObject) => metadata.labels?.[PROJECT_LABEL];
+const listed = (addresses: readonly string[]) =>
+  [...new Set(addresses)].sort((a, b) => Number(isLink(b)) - Number(isLink(a))).slice(0, MAX_ADDRESSES);
+
+function componentReader({ services, ingresses, nodes }: ApplicationSources): (workload: WorkloadObject) => Component {
+  const addressesOf = addressFinder(ingresses, nodes);
+  const exposed = services
+    .map((service) => ({
+      namespace: service.metadata.namespace,
+      selector: Object.entries(service.spec?.selector ?? {}),
+      addresses: listed(addressesOf(service)),
+    }))
+    .filter(({ selector, addresses }) => selector.length > 0 && addresses.length > 0);
+  const byNamespace = groupBy(exposed, ({ namespace }) => namespace);
+  return (workload) => {
+    const { namespace = '', name = '', labels } = workload.metadata;
+    const template = templateOf(workload);
+    const { text: state, tone, ready, wanted } = workloadState(workload);
+    const addresses = (byNamespace.get(namespace) ?? [])
+      .filter(({ selector }) => selector.every(([key, value]) => template?.metadata?.labels?.[key] === value))
+      .slice(0, MAX_ADDRESSES)
+      .flatMap((one) => one.addresses);
+    return {
+      kind: workload.kind,
+      namespace,
+      name,
+      service: labels?.[SERVICE_LABEL] ?? name,
+      state,
+      tone,
+      ...(workload.kind === 'Job' || workload.kind === 'CronJob' ? { ready: 0, wanted: 0 } : { ready, wanted }),
+      addresses: listed(addresses),
+      images: imagesOf(template),
+    };
+  };
+}
+
+/** Sorted by namespace and name. A project is in the state of its worst service. A Job alone is no application. */
+export function applicationsOf(sources: ApplicationSources): Application[] {
+  const componentOf = componentReader(sources);
+  const groups = groupBy(
+    sources.workloads.filter((one) => one.kind !== 'Job' || projectOf(one) !== undefined),
+    (one) => (projectOf(one) === undefined ? one : `${one.metadata.namespace}/${projectOf(one)}`),
+  );
+  return [...groups.values()]
+    .flatMap((workloads): Application[] => {
+      const components = workloads.map(componentOf).sort((a, b) => compareText(a.service, b.service));
+      const [worst] = components.toSorted((a, b) => WORST_FIRST.indexOf(a.tone) - WORST_FIRST.indexOf(b.tone));
+      const [first] = workloads;
+      if (!first || !worst) return [];
+      const project = projectOf(first);
+      const application: Application = {
+        kind: project === undefined ? first.kind : 'Compose',
+        namespace: worst.namespace,
+        name: project === undefined ? worst.name : (first.metadata.annotations?.[PROJECT_ANNOTATION] ?? project),
+        project,
+        state: worst.state,
+        tone: worst.tone,
+        ready: components.reduce((sum, { ready }) => sum + ready, 0),
+        wanted: components.reduce((sum, { wanted }) => sum + wanted, 0),
+        addresses: listed(components.flatMap(({ addresses }) => addresses)),
+        components,
+      };
+      return [application];
+    })
+    .sort((a, b) => compareText(a.namespace, b.namespace) || compareText(a.name, b.name));
+}
+
+export const readyText = ({ ready, wanted }: Runnable): string => (ready + wanted === 0 ? '-' : `${ready}/${wanted}`);

@@ -1,0 +1,77 @@
+/** The table of applications that the Overview and the list of projects share. */
+import type { ComponentChildren, JSX } from 'preact';
+import { useMemo } from 'preact/hooks';
+import { isLink } from '../../api/summaries/addresses.js';
+import { applicationsOf, readyText, type Application, type Runnable } from '../../api/summaries/applications.js';
+import { useObjects } from '../app.js';
+import { INGRESSES, NODES, SERVICES } from '../kinds.js';
+import { placeOf } from '../places.js';
+import { hrefTo } from '../router.js';
+import { useWorkloads } from '../workloads.js';
+import { Dim, State } from './small.js';
+import { Table, type Column } from './table.js';
+
+export function useApplications(namespace?: string) {
+  const options = namespace === undefined ? {} : { namespace };
+  const { objects: workloads, complete, failure } = useWorkloads(namespace);
+  const services = useObjects(SERVICES, options).all.value;
+  const ingresses = useObjects(INGRESSES, options).all.value;
+  const nodes = useObjects(NODES).all.value;
+  const applications = useMemo(
+    () => applicationsOf({ workloads, services, ingresses, nodes }),
+    [workloads, services, ingresses, nodes],
+  );
+  return { applications, complete, failure };
+}
+
+export const Addresses = ({ of }: { readonly of: readonly string[] }): JSX.Element => (
+  <span class="addresses" title={of.join('\n')}>
+    {of.map((address) =>
+      isLink(address) ? (
+        <a key={address} href={address} target="_blank" rel="noreferrer">
+          {address}
+        </a>
+      ) : (
+        <span key={address}>{address}</span>
+      ),
+    )}
+  </span>
+);
+
+export const RUNNING_COLUMNS: readonly Column<Runnable>[] = [
+  {
+    title: 'State',
+    width: 'minmax(7rem, 1fr)',
+    small: 'side',
+    cell: ({ state, tone }) => <State tone={tone}>{state}</State>,
+    by: ({ state }) => state,
+  },
+  { title: 'Ready', width: '4rem', cell: readyText, by: ({ ready }) => ready },
+  { title: 'Addresses', width: 'minmax(10rem, 3fr)', cell: ({ addresses }) => <Addresses of={addresses} /> },
+];
+
+const COLUMNS: readonly Column<Application>[] = [
+  { title: 'Name', width: 'minmax(8rem, 1.2fr)', cell: ({ name }) => name, by: ({ name }) => name },
+  ...RUNNING_COLUMNS,
+  { title: 'Kind', width: '7rem', small: 'hide', cell: ({ kind }) => <Dim>{kind}</Dim>, by: ({ kind }) => kind },
+  {
+    title: 'Namespace',
+    width: 'minmax(6rem, 1fr)',
+    small: 'hide',
+    cell: (one) => one.namespace,
+    by: (one) => one.namespace,
+  },
+];
+
+export const Applications = (props: {
+  readonly label: string;
+  readonly items: readonly Application[];
+  readonly empty: ComponentChildren;
+}): JSX.Element => (
+  <Table
+    {...props}
+    columns={COLUMNS}
+    keyOf={({ kind, namespace, name, project = name }) => `${kind}/${namespace}/${project}`}
+    hrefOf={(one) => (one.project === undefined ? placeOf(one) : hrefTo('projects', one.namespace, one.project))}
+  />
+);

@@ -1,0 +1,139 @@
+/** The Compose projects that `skein up` has deployed. */
+import type { JSX } from 'preact';
+import { PROJECT_LABEL } from '../../api/compose-labels.js';
+import type { Component } from '../../api/summaries/applications.js';
+import type { Pod } from '../../api/types/core-v1.js';
+import { useObjects } from '../app.js';
+import { PODS } from '../kinds.js';
+import { matches } from '../model/filter.js';
+import { Addresses, Applications, RUNNING_COLUMNS, useApplications } from '../parts/applications.js';
+import { Detail, Missing } from '../parts/detail.js';
+import { Failure } from '../parts/failure.js';
+import { ListPage, useFilter } from '../parts/list-page.js';
+import { Log } from '../parts/log.js';
+import { Problems } from '../parts/problem.js';
+import { Facts } from '../parts/small.js';
+import { Table, type Column } from '../parts/table.js';
+import { Tabs } from '../parts/tabs.js';
+import { placeOf } from '../places.js';
+import { useProblems } from '../problems.js';
+import { logSourcesOf, useSteady } from './pod.js';
+import { POD_COLUMNS, podHref } from './pods.js';
+import { useVolumes, VolumeTable } from './volumes.js';
+
+interface Named {
+  readonly namespace: string;
+  readonly project: string;
+}
+
+export function Projects(): JSX.Element {
+  const { applications, complete, failure } = useApplications();
+  const filter = useFilter();
+  const shown = applications.filter(
+    ({ kind, name, namespace, state, addresses }) =>
+      kind === 'Compose' && matches(filter, { metadata: { name, namespace } }, [state, ...addresses]),
+  );
+  const none = (
+    <>
+      No Compose project runs here. Deploy one with <code>skein up</code>.
+    </>
+  );
+  return (
+    <ListPage title="Projects" count={shown.length} loading={!complete} failure={failure} hint="name, state or address">
+      <Applications label="Projects" items={shown} empty={filter === '' ? none : 'No project matches.'} />
+    </ListPage>
+  );
+}
+
+const SERVICE_COLUMNS: readonly Column<Component>[] = [
+  { title: 'Service', width: 'minmax(8rem, 1.2fr)', cell: ({ service }) => service, by: ({ service }) => service },
+  ...RUNNING_COLUMNS,
+  {
+    title: 'Images',
+    width: 'minmax(8rem, 2fr)',
+    small: 'hide',
+    cell: ({ images }) => <span title={images.join('\n')}>{images.map((one) => one.split('@')[0]).join(', ')}</span>,
+  },
+];
+
+export function ProjectPage({ namespace, project }: Named): JSX.Element {
+  const { applications, complete, failure } = useApplications(namespace);
+  const allPods = useObjects(PODS, { namespace }).all.value;
+  const pods = allPods.filter(({ metadata }) => metadata.labels?.[PROJECT_LABEL] === project);
+  const found = applications.find((one) => one.project === project);
+  const problems = (useProblems().value?.items ?? []).filter(
+    ({ about }) =>
+      about.namespace === namespace &&
+      found?.components.some(({ kind, name }) => kind === about.kind && name === about.name),
+  );
+  const up = { href: '#/projects', title: 'Projects' };
+  if (!found)
+    return (
+      <Detail up={up} name={project}>
+        {failure ? (
+          <Failure failure={failure} />
+        ) : (
+          <Missing what={`project ${project} in ${namespace}`} complete={complete} />
+        )}
+      </Detail>
+    );
+  const { name, state, tone, ready, wanted, addresses, components } = found;
+  return (
+    <Detail up={up} name={name} state={{ text: state, tone }}>
+      <Problems items={problems} />
+      <Facts
+        of={[
+          ['Namespace', namespace],
+          ['Ready', `${ready} of ${wanted}`],
+          ['Addresses', addresses.length > 0 ? <Addresses of={addresses} /> : undefined],
+        ]}
+      />
+      <Tabs
+        label="About the project"
+        tabs={[
+          {
+            id: 'services',
+            title: 'Services',
+            show: () => (
+              <Table
+                label="Services"
+                items={components}
+                columns={SERVICE_COLUMNS}
+                keyOf={(one) => `${one.kind}/${one.name}`}
+                hrefOf={placeOf}
+                empty=""
+              />
+            ),
+          },
+          {
+            id: 'pods',
+            title: 'Pods',
+            show: () => (
+              <Table
+                label="Pods"
+                items={pods}
+                columns={POD_COLUMNS.filter(({ title }) => title !== 'Namespace')}
+                keyOf={({ metadata }) => metadata.uid ?? ''}
+                hrefOf={podHref}
+                empty="It has no pods now."
+              />
+            ),
+          },
+          { id: 'volumes', title: 'Volumes', show: () => <ProjectVolumes namespace={namespace} project={project} /> },
+          { id: 'log', title: 'Log', show: () => <ProjectLog pods={pods} /> },
+        ]}
+      />
+    </Detail>
+  );
+}
+
+function ProjectVolumes({ namespace, project }: Named): JSX.Element {
+  const { volumes, complete } = useVolumes(namespace);
+  const own = volumes.filter((one) => one.project === project);
+  return <VolumeTable volumes={own} empty={complete ? 'It has no volumes.' : 'Loading …'} />;
+}
+
+function ProjectLog({ pods }: { readonly pods: readonly Pod[] }): JSX.Element {
+  const sources = useSteady(pods.flatMap(logSourcesOf));
+  return sources.length === 0 ? <div class="empty">No container has started yet.</div> : <Log sources={sources} />;
+}
