@@ -86,7 +86,13 @@ export class HollowCluster {
     const membership = new HollowMembership(base, transport);
     this.membership = membership;
     membership.setAttributes({ address: addressOf(0), apiPort: 6443, kubeletPort: 10_250, version: 'hollow' });
-    const mesh = { transport, membership, tcpProbe: async () => true, podAnswers: async () => true };
+    const mesh = {
+      transport,
+      membership,
+      hasLink: () => true,
+      tcpProbe: async () => true,
+      podAnswers: async () => true,
+    };
     const founding = { identity: IDENTITY, founded: true };
     const store = createStore(base, SETTINGS, founding, mesh, registry, new LevelDisk(directory));
     const { replica, writes } = store;

@@ -52,6 +52,7 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
   'When machines fail': [
     'tolerationSeconds',
     'silentSeconds',
+    'minorityEvictionSeconds',
     'shutdownSeconds',
     'ack',
     'fsync',

@@ -435,6 +435,12 @@ export const agentConfigSchema = z.strictObject({
     .describe(
       'How long pods are not evicted from a node whose machine is reachable but whose agent or container runtime does not respond, in seconds',
     ),
+  minorityEvictionSeconds: integer
+    .min(0)
+    .default(60)
+    .describe(
+      'How long peers without a majority wait before they replace the pods of unreachable nodes, in seconds; 0 also ends the waits for a link that is down and for a flapping node',
+    ),
   shutdownSeconds: integer
     .min(0)
     .max(1200)

@@ -31,8 +31,10 @@ import {
   createApiEndpoints,
   createMachineWatch,
   createNodeLiveness,
+  hearsMajority,
   nodesWithoutKubelet,
 } from '../cluster/liveness.js';
+import { EvictionDelays } from '../cluster/eviction-delays.js';
 import { MajorityConditions } from '../cluster/majority-conditions.js';
 import { MajorityWatch } from '../cluster/majority-watch.js';
 import { serviceEndpointOf } from '../cluster/network/path-summary.js';
@@ -58,7 +60,14 @@ export interface Authority {
 
 export type ControlPlaneSettings = Pick<
   AgentConfig,
-  'eventTtlMinutes' | 'silentSeconds' | 'ingress' | 'ingressHttpPort' | 'ingressHttpsPort' | 'loadBalancer'
+  | 'eventTtlMinutes'
+  | 'silentSeconds'
+  | 'tolerationSeconds'
+  | 'minorityEvictionSeconds'
+  | 'ingress'
+  | 'ingressHttpPort'
+  | 'ingressHttpsPort'
+  | 'loadBalancer'
 > &
   Partial<Pick<AgentConfig, 'safeMode' | 'cloudLoadBalancers' | 'clusterDomain'>> &
   MachinePorts;
@@ -83,9 +92,13 @@ export function createControlPlane(
   const { transport, membership } = mesh;
   const watch = createMachineWatch(base, mesh, replica);
   const majority = new MajorityWatch({ ...base, replica });
+  const delays = new EvictionDelays(
+    { clock, watch, hasLink: mesh.hasLink, hearsMajority: () => hearsMajority(membership, replica.registry) },
+    settings.minorityEvictionSeconds * 1_000,
+  );
   const factories = settings.safeMode
     ? {}
-    : roleFactories({ ...base, majority }, settings, authority, mesh, watch, api, registry);
+    : roleFactories({ ...base, majority }, settings, authority, mesh, { watch, delays }, api, registry);
   const roles = new RoleRunner(clock, transport.self.id, factories, log);
   // The controllers publish the CAs and sign tokens in Secrets.
   authority.keyring.onKeysChange(() => roles.restart('controllers'));
@@ -110,7 +123,7 @@ export function createControlPlane(
     }),
   );
   if (settings.safeMode) return [watch, listeners];
-  return [watch, majority, roles, leases.controller, minority, listeners];
+  return [watch, delays, majority, roles, leases.controller, minority, listeners];
 }
 
 function roleFactories(
@@ -118,7 +131,7 @@ function roleFactories(
   settings: ControlPlaneSettings,
   { identity, keyring, ipv6 }: Authority,
   { membership, podAnswers }: MeshView,
-  watch: MachineWatch,
+  { watch, delays }: { readonly watch: MachineWatch; readonly delays: EvictionDelays },
   api: RoleApi,
   registry: KindRegistry,
 ): Record<string, RoleFactory> {
@@ -182,7 +195,13 @@ function roleFactories(
           versions: (group, kind) => registry.all().filter((info) => info.group === group && info.kind === kind),
         },
         nodeLifecycle: { unknownGraceMs: UNKNOWN_GRACE_MS, silentMs, podAnswers },
-        taintEviction: { unknownGraceMs: UNKNOWN_GRACE_MS, silentMs },
+        taintEviction: {
+          unknownGraceMs: UNKNOWN_GRACE_MS,
+          silentMs,
+          defaultTolerationSeconds: settings.tolerationSeconds,
+          delaysOf: (node) => delays.of(node),
+          maxDelayMs: settings.minorityEvictionSeconds * 1_000,
+        },
         more: (deps) => api.features?.controllers(deps) ?? [],
         eventTtl: { ttlMs: settings.eventTtlMinutes * 60_000 },
         ingress: settings.ingress,

@@ -94,6 +94,7 @@ export function createMesh(
     membership,
     peerMesh,
     tcpProbe,
+    hasLink: () => address.hasLink,
     podAnswers: createPodAnswers(base.clock),
     services,
     announce,

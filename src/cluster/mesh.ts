@@ -17,6 +17,8 @@ export interface MeshView {
   readonly membership: Membership;
   /** Asks a machine, not its agent, for a sign of life. */
   readonly tcpProbe: TcpProbe;
+  /** Whether this machine is connected to a network. */
+  readonly hasLink: () => boolean;
   /** Asks a pod on another machine whether it serves. */
   readonly podAnswers: PodAnswers;
 }

@@ -125,6 +125,11 @@ export class MachineAddress implements Service {
     return [...new Set([this.current, this.own, ...others.map(({ ip }) => ip)])];
   }
 
+  /** False while the machine has no address to be reached at. A device that has lost its carrier has none. */
+  get hasLink(): boolean {
+    return this.has(this.own);
+  }
+
   /** Whether that address is on this machine. */
   has(ip: string): boolean {
     return ip.startsWith('127.') || this.network.addresses.some((one) => one.ip === ip);

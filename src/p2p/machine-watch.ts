@@ -79,6 +79,8 @@ interface Machine {
 
 /** Time for an agent to restart, in milliseconds. */
 export const PRESUMED_MS = 15_000;
+/** Probes do not back off for this long, so that the end of a short cut is known before any pod is evicted. */
+const HICCUP_MS = 5_000;
 /** Ports of a machine that are tried at once. */
 const MAX_ADDRESSES = 4;
 /**
@@ -189,7 +191,7 @@ export class MachineWatch implements Service {
     machine.answered = answered;
     if (isNews) this.concludeSoon();
     const darkMs = clock.monotonicMs() - (machine.darkSinceMs ?? clock.monotonicMs());
-    const waitMs = answered ? againMs : Math.min(Math.max(retryMs, darkMs / 4), maxRetryMs);
+    const waitMs = answered ? againMs : Math.min(Math.max(retryMs, (darkMs - HICCUP_MS) / 4), maxRetryMs);
     // One lost probe must not leave a machine without an answer for long enough to lose its pods.
     const isInDoubt = !answered && machine.missed < UNPACED_PROBES;
     machine.cancel = clock.timer(

@@ -86,7 +86,7 @@ export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' |
   readonly instead?: (parts: ProcessParts) => SimProcess | undefined;
 }
 
-type Surroundings = Pick<MeshView, 'tcpProbe' | 'podAnswers'> & { readonly kubelets: KubeletReader };
+type Surroundings = Pick<MeshView, 'tcpProbe' | 'hasLink' | 'podAnswers'> & { readonly kubelets: KubeletReader };
 
 function createAgent(
   parts: ProcessParts,
@@ -297,6 +297,7 @@ export class WholeCluster {
       return machine?.powered && there ? machine : undefined;
     };
     return {
+      hasLink: () => this.machineOf(id).hasLink,
       async tcpProbe(address, timeoutMs) {
         const answers = () => reached((machine) => address.startsWith(`${machine.address}:`)) !== undefined;
         await clock.sleep(1);

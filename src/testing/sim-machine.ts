@@ -34,6 +34,8 @@ export class SimMachine {
   readonly address: string;
   /** False: the plug is pulled. Its kernel answers otherwise, whatever its agent does. */
   powered = true;
+  /** What the machine knows of its cable. The network is cut separately. */
+  hasLink = true;
   /** Time that passed without being simulated, in milliseconds. */
   skippedMs = 0;
   private readonly random: Random;

@@ -10,10 +10,12 @@ import { note } from './harness/report.js';
 
 const HOSTS = [1, 2, 3];
 const LOAD = 'load';
+/** Less than the default, to save time. A majority that waited this long would still miss its figures. */
+const MINORITY_SECONDS = 15;
 
 describe('a cluster of three loses peers', function () {
   this.timeout(400_000);
-  const cluster = useCluster(3);
+  const cluster = useCluster(3, { env: { SKEIN_MINORITY_EVICTION_SECONDS: String(MINORITY_SECONDS) } });
 
   before('workloads are up', async () => {
     await cluster.createNamespace(LOAD, 1);

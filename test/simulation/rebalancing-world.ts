@@ -17,6 +17,7 @@ import { Rebalancer } from '../../src/rebalancing/rebalancer.js';
 import { WholeCluster, type WholeClusterOptions } from '../../src/testing/sim-agent.js';
 import type { SimClusterOptions, SimPeer } from '../../src/testing/sim-cluster.js';
 import { withSkippedTime } from '../../src/testing/sim-node.js';
+import { faultLengthMs } from './hiccups.js';
 import { deployment, NAMESPACE } from './whole-cluster-users.js';
 
 export const REPLICAS = 6;
@@ -174,9 +175,8 @@ async function restart(world: RebalancingWorld, peer: SimPeer, down: (peer: SimP
 async function isolate(world: RebalancingWorld, peer: SimPeer): Promise<void> {
   const { network, peers } = world.sim;
   network.partition([[peer.id], peers.filter((other) => other !== peer).map(({ id }) => id)]);
-  // The cut ends before the node's pods are evicted, or after they are replaced. If it ended in between, the evicted pods
-  // would stop before their replacements run, with or without a move.
-  await world.run(world.random.int(3) === 0 ? 500 + world.random.int(3_000) : 10_000 + world.random.int(50_000));
+  // A third of the cuts end while the node's pods are being replaced.
+  await world.run(world.random.int(3) === 0 ? 3_500 + world.random.int(6_500) : faultLengthMs(world.random));
   network.heal();
 }
 

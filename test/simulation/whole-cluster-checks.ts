@@ -12,8 +12,6 @@ import type { SimPeer } from '../../src/testing/sim-cluster.js';
 import { NAMESPACE, SETS } from './whole-cluster-users.js';
 
 const LOOK_MS = 100;
-/** How soon a replaced pod must end once its machine is back in the part that replaced it. */
-const TWINS_MS = 10_000;
 
 interface Running {
   readonly machine: string;
@@ -54,9 +52,6 @@ export class MachineObserver {
   extraSeconds = 0;
   /** When more pods than wished ran the last time. */
   lastExtraMs = 0;
-  /** Seconds that two pods of one identity ran at once. */
-  twinSeconds = 0;
-  private readonly together = new Map<string, number>();
   private readonly reported = new Set<string>();
 
   constructor(private readonly cluster: WholeCluster) {
@@ -67,7 +62,6 @@ export class MachineObserver {
     const { sim, machines } = this.cluster;
     const running: Running[] = [];
     for (const [id, machine] of machines) for (const pod of await machine.running()) running.push({ machine: id, pod });
-    this.noteCompany();
     this.checkIdentities(running);
     const { leader } = sim;
     if (!leader) return;
@@ -85,23 +79,7 @@ export class MachineObserver {
     }
   }
 
-  /** Since when each two machines have been in one part of the cluster. */
-  private noteCompany(): void {
-    const { peers, clock } = this.cluster.sim;
-    const sees = (a: SimPeer, b: SimPeer) => a.life?.replica.view?.members.includes(b.id) ?? false;
-    for (const a of peers) {
-      for (const b of peers) {
-        const pair = `${a.id} ${b.id}`;
-        if (!sees(a, b) || !sees(b, a)) this.together.delete(pair);
-        else if (!this.together.has(pair)) this.together.set(pair, clock.monotonicMs());
-      }
-    }
-  }
-
-  /**
-   * A pod of a StatefulSet that was replaced runs on at most while its machine is cut off from its replacement's, or without its
-   * agent, and is ended soon after.
-   */
+  /** A StatefulSet's pod never runs twice. */
   private checkIdentities(running: readonly Running[]): void {
     const nowMs = this.cluster.sim.clock.monotonicMs();
     for (const set of SETS) {
@@ -109,11 +87,7 @@ export class MachineObserver {
       for (const { machine, pod } of running.filter(({ pod: { name } }) => new RegExp(`^${set}-\\d+$`).test(name))) {
         const other = held.get(pod.name);
         held.set(pod.name, machine);
-        if (other === undefined) continue;
-        this.twinSeconds += LOOK_MS / 1000;
-        const sinceMs = this.together.get(`${other} ${machine}`) ?? nowMs;
-        if (nowMs - sinceMs > TWINS_MS)
-          this.problem(`${pod.name} runs on ${other} and on ${machine}, which see each other`, nowMs);
+        if (other !== undefined) this.problem(`${pod.name} runs on ${other} and on ${machine}`, nowMs);
       }
     }
   }

@@ -36,7 +36,7 @@ export const deployment = (name: string, replicas: number, namespace = NAMESPACE
     namespace,
   );
 
-const statefulSet = (name: string, replicas: number, podManagementPolicy: string) =>
+export const statefulSet = (name: string, replicas: number, podManagementPolicy: string) =>
   object('apps/v1', 'StatefulSet', name, {
     replicas,
     serviceName: name,
@@ -45,7 +45,7 @@ const statefulSet = (name: string, replicas: number, podManagementPolicy: string
     template: { ...labelled(name), spec: { containers: [container()] } },
   });
 
-const job = (name: string, completions: number, seconds: number) =>
+export const job = (name: string, completions: number, seconds: number) =>
   object('batch/v1', 'Job', name, {
     completions,
     parallelism: 2,

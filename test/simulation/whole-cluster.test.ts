@@ -45,8 +45,7 @@ describe('a cluster of whole agents', function () {
         `${sum((one) => one.faults.length)} faults, ${sum((one) => one.acknowledged)} acts acknowledged, ` +
         `${sum((one) => one.failed)} refused or lost; longest time to what was wished ` +
         `${seconds(most((one) => one.repairedMs))} s, without extra pods ${seconds(most((one) => one.extraMs))} s; ` +
-        `${sum((one) => one.extraSeconds).toFixed(0)} extra pod seconds, ` +
-        `${sum((one) => one.twinSeconds).toFixed(0)} s of replaced identities that ran on behind a cut`,
+        `${sum((one) => one.extraSeconds).toFixed(0)} extra pod seconds`,
     );
     assert.deepEqual(failures, []);
     assert.deepEqual(await runWholeHistory(first), done[0], 'a replay from the same seed');

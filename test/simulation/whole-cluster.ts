@@ -4,6 +4,7 @@ import { WholeCluster, type WholeClusterOptions } from '../../src/testing/sim-ag
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
 import { createHash } from 'node:crypto';
 import { Observer } from './checks.js';
+import { anyHiccup, faultLengthMs, HICCUPS } from './hiccups.js';
 import { duplicates, MachineObserver, resurrected, unsettled, wholeState } from './whole-cluster-checks.js';
 import { Users } from './whole-cluster-users.js';
 
@@ -22,7 +23,6 @@ export interface WholeHistory {
   /** From the last repair until no Deployment ran more pods than wished. */
   readonly extraMs: number;
   readonly extraSeconds: number;
-  readonly twinSeconds: number;
   readonly simulatedMs: number;
   readonly digest: string;
 }
@@ -32,7 +32,9 @@ type Note = (what: string) => void;
 export async function runWholeHistory(seed: number, onLog?: WholeClusterOptions['onLog']): Promise<WholeHistory> {
   const random = seededRandom(seed * 4_409 + 29);
   const peers = [3, 3, 3, 4, 5][random.int(5)] as number;
-  const cluster = new WholeCluster({ seed, peers, ...(onLog ? { onLog } : {}) });
+  // Without the delay, minorities replace pods in short partitions too.
+  const settings = seed % 2 === 0 ? { minorityEvictionSeconds: 0 } : {};
+  const cluster = new WholeCluster({ seed, peers, settings, ...(onLog ? { onLog } : {}) });
   const { sim } = cluster;
   const faults: string[] = [];
   const note: Note = (what) => {
@@ -48,7 +50,7 @@ export async function runWholeHistory(seed: number, onLog?: WholeClusterOptions[
   await sim.until(users.prepare());
   await sim.clock.run(10_000);
   users.start(2);
-  await sim.until(disturb(cluster, random, note), 600_000, 'the faults');
+  await sim.until(disturb(cluster, random, note), 1_500_000, 'the faults');
   users.stop();
   await sim.until(mend(cluster, note), 60_000, 'the repair');
   const fromMs = sim.clock.monotonicMs();
@@ -72,7 +74,6 @@ export async function runWholeHistory(seed: number, onLog?: WholeClusterOptions[
     repairedMs,
     extraMs,
     extraSeconds: machines.extraSeconds,
-    twinSeconds: machines.twinSeconds,
     simulatedMs,
     digest,
   };
@@ -97,7 +98,7 @@ async function disturb(cluster: WholeCluster, random: Random, note: Note): Promi
   for (let round = 0; round < rounds; round++) {
     await clock.sleep(1_000 + random.int(10_000));
     const peer = peers[random.int(peers.length)] as SimPeer;
-    switch (random.int(9)) {
+    switch (random.int(12)) {
       case 0:
       case 1: {
         const target = random.int(2) === 0 ? (cluster.sim.leader ?? peer) : peer;
@@ -134,6 +135,11 @@ async function disturb(cluster: WholeCluster, random: Random, note: Note): Promi
         note('mend');
         await mend(cluster, () => undefined);
         break;
+      default: {
+        const [hiccup, ms] = [anyHiccup(random), faultLengthMs(random)];
+        note(`${hiccup} ${peer.id} ${ms}`);
+        await HICCUPS[hiccup]({ cluster, random, peer, ms });
+      }
     }
     if (random.int(2) === 0) await startAll(cluster, note);
   }

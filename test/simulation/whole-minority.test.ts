@@ -72,7 +72,7 @@ describe('a minority of whole agents', function () {
   }
 
   async function found(peers: number): Promise<void> {
-    cluster = new WholeCluster({ seed: 5, peers });
+    cluster = new WholeCluster({ seed: 5, peers, settings: { minorityEvictionSeconds: 15 } });
     await cluster.sim.found();
     await until('a mesh', () => cluster.sim.isMeshed());
     await run(8_000);

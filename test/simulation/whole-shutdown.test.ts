@@ -205,7 +205,8 @@ describe('an orderly shutdown', function () {
     await open(3);
     const [peer, ...others] = cluster.sim.peers as [SimPeer, ...SimPeer[]];
     for (const other of others) await cluster.sim.until(cluster.losePower(other));
-    await cluster.sim.clock.run(30_000);
+    // The last peer replaces the pods of the others after a minute.
+    await cluster.sim.clock.run(75_000);
     const before = uids();
     holders.set('data', peer.id);
     assert.ok((await prepare(peer)) < 3_000);

@@ -230,7 +230,12 @@ export class Cluster {
 /** Declares set-up and tear-down of a cluster for the enclosing suite; skipped, loudly, where there can be no hosts. */
 export function useCluster(
   count: number,
-  { agents = true, sites, runtime }: { agents?: boolean; sites?: string; runtime?: string } = {},
+  {
+    agents = true,
+    sites,
+    runtime,
+    env,
+  }: { agents?: boolean; sites?: string; runtime?: string; env?: Record<string, string> } = {},
 ): Cluster {
   const cluster = new Cluster(new Lab(runtime));
   let failed = false;
@@ -242,7 +247,9 @@ export function useCluster(
       this.skip();
     }
     try {
-      await (agents ? cluster.open(count, sites) : cluster.openHosts(count, sites));
+      await cluster.openHosts(count, sites);
+      for (const agent of cluster.agents) Object.assign(agent.env, env);
+      if (agents) await cluster.startAgents();
     } catch (error) {
       failed = true;
       dump(await cluster.describe());

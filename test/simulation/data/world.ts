@@ -14,7 +14,12 @@ const INSPECT_MS = 250;
 /** A user waits this long for an answer. The request may still succeed afterwards. */
 const PATIENCE_MS = 2_000;
 /** Gateway API's definitions are most of a new cluster's state, and no data history needs them. */
-const SETTINGS = { ingress: false, loadBalancer: false };
+const SETTINGS = {
+  ingress: false,
+  loadBalancer: false,
+  // These histories are about what follows from a minority's evictions, so they do not wait a minute for each.
+  minorityEvictionSeconds: 0,
+};
 
 export type DiskImage = ReadonlyMap<string, Uint8Array>;
 

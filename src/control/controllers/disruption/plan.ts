@@ -8,6 +8,7 @@ import type { IntOrString } from '../../../api/types/machinery.js';
 import type { Condition } from '../../../api/types/meta-v1.js';
 import type { PodDisruptionBudget, PodDisruptionBudgetStatus } from '../../../api/types/policy-v1.js';
 import { KEPT } from '../nodelifecycle/plan.js';
+import { REPLACING } from '../replicaset/replacement.js';
 
 /** An evicted pod whose deletion has not shown after this long counts as healthy again. */
 export const DISRUPTION_TIMEOUT_MS = 120_000;
@@ -140,6 +141,6 @@ export function staleDisruptionInMs({ metadata, status }: DeepReadonly<Pod>, now
   if (metadata.deletionTimestamp || status?.phase === 'Succeeded' || status?.phase === 'Failed') return undefined;
   const condition = status?.conditions?.find(({ type }) => type === 'DisruptionTarget');
   // A pod that stays with its lost node is updated when the node is back.
-  if (condition?.status !== 'True' || condition.reason === KEPT) return undefined;
+  if (condition?.status !== 'True' || condition.reason === KEPT || condition.reason === REPLACING) return undefined;
   return remainingMs(Date.parse(condition.lastTransitionTime ?? '') || 0, DISRUPTION_TIMEOUT_MS, nowMs);
 }

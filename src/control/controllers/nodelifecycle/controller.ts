@@ -8,7 +8,7 @@
  * taints go when its kubelet has reported Ready; its kubelet also reports its pods again.
  *
  * Split: each component of a split cluster sees the machines of the others as gone and repairs with the nodes it has,
- * down to the last one standing.
+ * down to the last one standing. One without a majority takes its time (`Delays` in `eviction-limits.ts`).
  */
 import type { Service } from '../../../base/lifecycle.js';
 import { NODES, PODS } from '../../../api/resource.js';

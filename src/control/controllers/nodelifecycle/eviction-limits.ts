@@ -27,6 +27,18 @@ export function patienceLeftMs(state: NodeLife['state'], forMs: number, { goneMs
   return (state === 'gone' ? (goneMs ?? 1_500) : (silentMs ?? 120_000)) - forMs;
 }
 
+/** How much longer a node keeps pods whose toleration has run out, in milliseconds, for each reason to doubt its loss. */
+export interface Delays {
+  /** This peer's own link is down or was lately, or its majority has just returned. It holds for every pod. */
+  readonly ownFaultMs: number;
+  /** This peer is in a minority. It holds for pods with the default toleration. */
+  readonly minorityMs: number;
+  /** The node keeps coming back. It holds for the same pods unless they are fenced, and so do not run meanwhile. */
+  readonly flappingMs: number;
+}
+
+export const NO_DELAYS: Delays = { ownFaultMs: 0, minorityMs: 0, flappingMs: 0 };
+
 export interface Pace {
   /** Nodes that may newly lose their pods in a second; 10 by default. */
   readonly taintedNodesPerSecond?: number;

@@ -96,7 +96,7 @@ function isManaged(key: string): boolean {
 }
 
 /** Says of a pod's readiness that it was not its kubelet who judged. */
-const NOT_ANSWERING = 'PodNotAnswering';
+export const NOT_ANSWERING = 'PodNotAnswering';
 
 /**
  * Returns the status of a pod whose kubelet is not reporting, based on whether the pod responds; undefined if it is

@@ -2,6 +2,15 @@
 import { isTakenBack } from '../../../base/clock.js';
 import { tolerates } from '../../../api/placement/taints.js';
 import type { Pod, Taint } from '../../../api/types/core-v1.js';
+import { UNREACHABLE } from './plan.js';
+
+/** Whether the pod tolerates an unreachable node as admission has it by default, which nothing else records. */
+export function hasDefaultToleration({ spec }: Pod, defaultSeconds: number): boolean {
+  const [first, ...others] = (spec?.tolerations ?? []).filter((toleration) =>
+    tolerates(toleration, { key: UNREACHABLE, effect: 'NoExecute' }),
+  );
+  return others.length === 0 && first?.key === UNREACHABLE && first.tolerationSeconds === defaultSeconds;
+}
 
 /**
  * When the pod is to be evicted, in milliseconds since the epoch: -Infinity for at once, undefined for never. Seconds

@@ -2,7 +2,7 @@
  * Keeps the pods of each ReplicaSet, and of each ReplicationController, its older form, at the wished number.
  *
  * Guarantee: never more creations than missing pods, however far the cache lags (see `expectations.ts`). Pods that are
- * being deleted do not count, so a pod that cannot finish on a lost node does not block its replacement.
+ * being deleted or replaced (`replacement.ts`) do not count, so a pod on a lost node does not block its replacement.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/log.js';
@@ -23,6 +23,7 @@ import { isPodActive, isPodTerminating } from '../pod-state.js';
 import { RejectedPods } from '../rejected-pods.js';
 import { moveAmong } from './move.js';
 import { isMereProgress, planPods, planStatus, type ManageFailure, type ReplicaSetPlan } from './plan.js';
+import { asReplacement, isBeingReplaced } from './replacement.js';
 
 /**
  * The interval between status updates while pods become ready one after the other, in milliseconds. Each update costs
@@ -167,7 +168,7 @@ class ReplicaSetReconciler {
     }
     const met = this.expectations.met(key);
     const selects = this.kind.selectorOf(replicaSet);
-    const pods = await claim<Pod>({
+    const active = await claim<Pod>({
       client: this.deps.client,
       resource: PODS,
       ownerResource: this.kind.resource,
@@ -176,6 +177,7 @@ class ReplicaSetReconciler {
       selects: (pod) => selects.matches(pod.metadata.labels),
       adoptable: isPodActive,
     });
+    const pods = active.filter((pod) => !isBeingReplaced(pod));
     const nowMs = this.deps.clock.nowMs();
     const heldMs = this.rejected.waitMs(replicaSet);
     const move = moveAmong(pods, replicaSet.spec?.replicas ?? 1, nowMs);
@@ -184,7 +186,7 @@ class ReplicaSetReconciler {
     if (met && !replicaSet.metadata.deletionTimestamp) {
       const related = () => this.relatedPods(replicaSet);
       const plan = planPods({ replicaSet, pods, related, burst: this.options.burst ?? 500, nowMs, move });
-      failed = await this.execute(key, replicaSet, heldMs > 0 ? { ...plan, create: 0 } : plan);
+      failed = await this.execute(key, replicaSet, heldMs > 0 ? { ...plan, create: 0 } : plan, active);
       if (failed) failure = { reason: plan.create > 0 ? 'FailedCreate' : 'FailedDelete', message: failed.message };
     } else {
       const before = replicaSet.status?.conditions?.find(({ type }) => type === 'ReplicaFailure');
@@ -243,11 +245,21 @@ class ReplicaSetReconciler {
   }
 
   /** Returns the first failure; what was not done is taken off the expectations. */
-  private async execute(key: string, replicaSet: ReplicaSet, plan: ReplicaSetPlan): Promise<Error | undefined> {
+  private async execute(
+    key: string,
+    replicaSet: ReplicaSet,
+    plan: ReplicaSetPlan,
+    active: readonly Pod[],
+  ): Promise<Error | undefined> {
     if (plan.create > 0) {
       this.rejected.creating(replicaSet);
       this.expectations.expect(key, plan.create, []);
-      return this.createPods(key, replicaSet, plan.create);
+      return this.createPods(
+        key,
+        replicaSet,
+        asReplacement(podOf(this.kind.resource, replicaSet), active),
+        plan.create,
+      );
     }
     if (plan.remove.length === 0) return undefined;
     this.expectations.expect(
@@ -260,8 +272,7 @@ class ReplicaSetReconciler {
   }
 
   /** Batches of 1, 2, 4, …: when creation fails for a reason common to all, few calls are wasted. */
-  private async createPods(key: string, replicaSet: ReplicaSet, count: number): Promise<Error | undefined> {
-    const pod = podOf(this.kind.resource, replicaSet);
+  private async createPods(key: string, replicaSet: ReplicaSet, pod: Pod, count: number): Promise<Error | undefined> {
     for (let left = count, batch = 1; left > 0; batch *= 2) {
       const size = Math.min(batch, left);
       const errors = await Promise.all(Array.from({ length: size }, () => this.createPod(key, replicaSet, pod)));

@@ -5,6 +5,7 @@ import type { DeepReadonly } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { maxRestarts, readySinceMs } from '../pod-state.js';
 import { isStandIn } from '../presumed-lost.js';
+import { replacesOneOf } from './replacement.js';
 
 export const POD_DELETION_COST = 'controller.kubernetes.io/pod-deletion-cost';
 
@@ -30,17 +31,19 @@ export function podsToDelete<T extends ReadonlyPod>(
     if (node) perNode.set(node, (perNode.get(node) ?? 0) + 1);
   }
   const rank = (pod: ReadonlyPod) => perNode.get(pod.spec?.nodeName ?? '') ?? 0;
-  return [...pods].sort((a, b) => compare(a, b, rank, nowMs, spare)).slice(0, count);
+  const isReplacement = replacesOneOf(related);
+  return [...pods].sort((a, b) => compare(a, b, { rank, isReplacement, nowMs, spare })).slice(0, count);
+}
+
+interface Context {
+  readonly rank: (pod: ReadonlyPod) => number;
+  readonly isReplacement: (pod: ReadonlyPod) => boolean;
+  readonly nowMs: number;
+  readonly spare: ReadonlyPod | undefined;
 }
 
 /** Negative when `a` is to be deleted before `b`. */
-function compare(
-  a: ReadonlyPod,
-  b: ReadonlyPod,
-  rank: (pod: ReadonlyPod) => number,
-  nowMs: number,
-  spare: ReadonlyPod | undefined,
-): number {
+function compare(a: ReadonlyPod, b: ReadonlyPod, { rank, isReplacement, nowMs, spare }: Context): number {
   const ready = isReady(a);
   return (
     // Unassigned before assigned, pending before running, not ready before ready, cheap before dear.
@@ -50,7 +53,8 @@ function compare(
     // This rule is not in upstream. It comes after readiness, so that a move never costs a ready pod.
     Number(b === spare) - Number(a === spare) ||
     deletionCost(a) - deletionCost(b) ||
-    // This rule is not in upstream: after a merge, the original pod keeps its work and its ephemeral volumes.
+    // These rules are not in upstream: when its node returns, the original keeps its work and its ephemeral volumes.
+    Number(isReplacement(b)) - Number(isReplacement(a)) ||
     Number(isStandIn(b)) - Number(isStandIn(a)) ||
     rank(b) - rank(a) ||
     (ready ? ageBucket(readySinceMs(a), nowMs) - ageBucket(readySinceMs(b), nowMs) : 0) ||

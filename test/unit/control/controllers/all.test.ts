@@ -197,11 +197,12 @@ describe('all controllers together', () => {
     assert.deepEqual(ready(), ['10.1.0.2']);
     assert.equal(h.client.all(PODS).length, 2);
     await h.clock.advance(10_500);
-    const alive = h.client.all<Pod>(PODS).filter(({ metadata }) => !metadata.deletionTimestamp);
-    assert.deepEqual(
-      alive.map(({ spec }) => spec?.nodeName),
-      ['n2', undefined],
-    );
+    const alive = () => h.client.all<Pod>(PODS).filter(({ metadata }) => !metadata.deletionTimestamp);
+    const nodes = () => alive().map(({ spec }) => spec?.nodeName);
+    assert.deepEqual(nodes(), ['n1', 'n2', undefined]);
+    await runPod(h, alive()[2] as Pod, true, 'n2', '10.1.0.3');
+    await h.clock.advance(6_000);
+    assert.deepEqual(nodes(), ['n2', 'n2']);
     await service.stop();
   });
 });

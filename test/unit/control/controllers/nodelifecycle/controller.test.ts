@@ -1,6 +1,14 @@
 import assert from 'node:assert/strict';
 import { ApiError } from '../../../../../src/api/errors.js';
-import { EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../../../src/api/resource.js';
+import {
+  EVENTS,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+  REPLICASETS,
+  STATEFULSETS,
+} from '../../../../../src/api/resource.js';
 import type {
   Event,
   Node,
@@ -15,6 +23,12 @@ import { rfc3339, type Clock } from '../../../../../src/base/clock.js';
 import type { NodeLiveness, NodeTrace } from '../../../../../src/control/controllers/nodelifecycle/liveness.js';
 import type { PodAnswers } from '../../../../../src/control/controllers/nodelifecycle/pod-readiness.js';
 import { taintEvictionController } from '../../../../../src/control/controllers/nodelifecycle/taint-eviction.js';
+import { KUBELET_LABEL } from '../../../../../src/api/node-kinds.js';
+import type { ReplicaSet } from '../../../../../src/api/types/apps-v1.js';
+import { controllerRef } from '../../../../../src/control/controllers/claim.js';
+import { NO_DELAYS, type Delays } from '../../../../../src/control/controllers/nodelifecycle/eviction-limits.js';
+import { replicaSetController } from '../../../../../src/control/controllers/replicaset/controller.js';
+import { NFS } from '../../../../../src/api/storage/claims.js';
 import { harness, runPod, type Harness } from '../harness.js';
 
 type State = 'alive' | 'silent' | 'gone';
@@ -76,6 +90,7 @@ describe('node lifecycle', () => {
   let h: Harness;
   let liveness: Liveness;
   let answers: PodAnswers;
+  let delays: Delays;
   const node = () => h.client.get<Node>(NODES, '', 'node-1');
   const taints = async () => ((await node()).spec?.taints ?? []).map(({ key, effect }) => `${key}:${effect}`);
   const pods = () => h.client.all<Pod>(PODS).map(({ metadata }) => metadata.name);
@@ -95,9 +110,11 @@ describe('node lifecycle', () => {
     liveness.set('refuge', 'alive');
     h.client.seed(NODES, readyNode('refuge'));
     answers = () => Promise.resolve(true);
+    delays = NO_DELAYS;
     await h.run(
       nodeLifecycleController(h, liveness, { podAnswers: (pod) => answers(pod) }),
-      taintEvictionController(h, liveness),
+      taintEvictionController(h, liveness, { delaysOf: () => delays }),
+      replicaSetController(h),
       staleDisruptionController(h),
     );
   });
@@ -375,5 +392,148 @@ describe('node lifecycle', () => {
     assert.deepEqual(pods(), ['of-local']);
     await h.clock.advance(30_000);
     assert.deepEqual(pods(), []);
+  });
+
+  const active = () => h.client.all<Pod>(PODS).filter(({ metadata }) => !metadata.deletionTimestamp);
+  const activeNames = () => active().map(({ metadata }) => metadata.name);
+
+  for (const [delay, kept] of [
+    ['minorityMs', ['default']],
+    ['flappingMs', ['default']],
+    ['ownFaultMs', ['default', 'own']],
+  ] as const) {
+    it(`applies the delay ${delay} to ${kept.join(' and ')} tolerations`, async () => {
+      await addPod(h, 'default', tolerate(5));
+      await addPod(h, 'own', tolerate(10));
+      delays = { ...NO_DELAYS, [delay]: 60_000 };
+      liveness.set('node-1', 'gone');
+      await h.clock.advance(11_000);
+      assert.deepEqual(activeNames(), kept);
+      delays = NO_DELAYS;
+      await h.clock.advance(6_000);
+      assert.deepEqual(activeNames(), []);
+    });
+  }
+
+  describe("a ReplicaSet's pod on a lost node", () => {
+    const homes = () => active().map(({ spec }) => spec?.nodeName);
+
+    async function deploy(more: object = {}): Promise<void> {
+      const labels = { app: 'web' };
+      const template = { metadata: { labels }, spec: { containers: [], tolerations: tolerate(5), ...more } };
+      await h.client.create<ReplicaSet>(REPLICASETS, {
+        metadata: { namespace: 'ns', name: 'web' },
+        spec: { replicas: 1, selector: { matchLabels: labels }, template },
+      });
+      await h.clock.advance(100);
+      await runPod(h, active()[0] as Pod, true, 'node-1');
+      liveness.set('node-1', 'gone');
+    }
+
+    it('waits five minutes at most for its replacement', async () => {
+      await deploy();
+      await h.clock.advance(300_000);
+      assert.deepEqual(homes(), ['node-1', undefined]);
+      await h.clock.advance(10_000);
+      assert.deepEqual(homes(), [undefined]);
+    });
+
+    it('stays when its node returns first, also if its kubelet reports it late', async () => {
+      await deploy();
+      await h.clock.advance(30_000);
+      await runPod(h, active()[1] as Pod, false, 'refuge');
+      liveness.set('node-1', 'alive');
+      await h.clock.advance(3_000);
+      assert.deepEqual(homes(), ['node-1', 'refuge']);
+      await runPod(h, active()[0] as Pod, true, 'node-1');
+      await h.clock.advance(1_000);
+      assert.deepEqual(homes(), ['node-1']);
+    });
+
+    it('makes room if the replacement is refused', async () => {
+      await deploy();
+      const error = new ApiError(403, 'Forbidden', 'exceeded quota');
+      h.client.failNext({ verb: 'create', resource: PODS, times: 1_000, error });
+      await h.clock.advance(12_000);
+      assert.deepEqual(homes(), []);
+    });
+
+    it('goes first if it keeps the replacement out of its zone', async () => {
+      const terms = [{ topologyKey: 'topology.kubernetes.io/zone', labelSelector: {} }];
+      await deploy({ affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: terms } } });
+      await h.clock.advance(6_000);
+      assert.deepEqual(homes(), [undefined]);
+    });
+  });
+
+  describe("a StatefulSet's pod on a lost node", () => {
+    const accessModes = ['ReadWriteOnce'];
+    const disk = { accessModes, csi: { driver: 'disks.example.com', volumeHandle: 'a' } };
+    const own = { driver: 'volumes.skein.dev', volumeHandle: 'a' };
+    const nfs = { accessModes, nfs: { server: 'nas', path: '/' } };
+
+    async function addMember(volume: object): Promise<void> {
+      const set = await h.client.create(STATEFULSETS, { metadata: { namespace: 'ns', name: 'db' } });
+      const metadata = { name: 'data', annotations: { 'volumes.skein.dev/copies': 'node-1,refuge' } };
+      await h.client.create<PersistentVolume>(PERSISTENTVOLUMES, { metadata, spec: volume });
+      await h.client.create<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+        metadata: { namespace: 'ns', name: 'data' },
+        spec: { volumeName: 'data' },
+      });
+      await addPod(h, 'db-0', tolerate(5), {
+        metadata: { ownerReferences: [controllerRef(STATEFULSETS, set)] },
+        spec: { containers: [], volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }] },
+      });
+    }
+
+    async function expectAfterLoss(names: readonly string[], ms = 45_000): Promise<void> {
+      liveness.set('node-1', 'gone');
+      await h.clock.advance(ms);
+      assert.deepEqual(pods(), names);
+    }
+
+    for (const [what, volume] of Object.entries({ replicated: { csi: own }, CSI: disk })) {
+      it(`is removed at once if a ${what} volume fences it, also from a flapping node`, async () => {
+        await addMember(volume);
+        delays = { ...NO_DELAYS, flappingMs: 60_000 };
+        await expectAfterLoss([], 5_500);
+      });
+    }
+
+    const shared = { csi: { ...own, volumeAttributes: { [NFS]: 'true' } } };
+    for (const [what, volume] of Object.entries({ NFS: nfs, shared, block: { ...disk, volumeMode: 'Block' } })) {
+      it(`stays if it has only ${what} storage`, async () => {
+        await addMember(volume);
+        await expectAfterLoss(['db-0']);
+        assert.deepEqual(activeNames(), ['db-0']);
+        assert.match((await conditionOf('db-0', 'DisruptionTarget'))?.message ?? '', /out-of-service/);
+      });
+    }
+
+    it('stays on an upstream kubelet, which fences nothing', async () => {
+      await addMember(disk);
+      await h.client.patch(NODES, '', 'node-1', 'merge', { metadata: { labels: { [KUBELET_LABEL]: 'upstream' } } });
+      await expectAfterLoss(['db-0']);
+    });
+
+    it('keeps its name when it is deleted, until its set is deleted too', async () => {
+      await addMember(nfs);
+      await h.client.delete(PODS, 'ns', 'db-0', { gracePeriodSeconds: 1 });
+      await expectAfterLoss(['db-0']);
+      await h.client.delete(STATEFULSETS, 'ns', 'db');
+      await expectAfterLoss([]);
+    });
+
+    it('is removed if its set may run on both sides, unless its claim is for one pod', async () => {
+      await addMember(nfs);
+      const metadata = { annotations: { 'skein.dev/partition': 'replicate' } };
+      await h.client.patch(STATEFULSETS, 'ns', 'db', 'merge', { metadata });
+      const claim = (mode: string) =>
+        h.client.patch(PERSISTENTVOLUMECLAIMS, 'ns', 'data', 'merge', { spec: { accessModes: [mode] } });
+      await claim('ReadWriteOncePod');
+      await expectAfterLoss(['db-0']);
+      await claim('ReadWriteMany');
+      await expectAfterLoss([]);
+    });
   });
 });
