@@ -49,6 +49,8 @@ export function diagnosePod(
       severity: 'critical',
       isWait: true,
     };
+  const kept = stranded(pod);
+  if (kept) return kept;
   const containers = new Map(
     [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].map((one) => [one.name, one]),
   );
@@ -59,6 +61,22 @@ export function diagnosePod(
     if (found) return found;
   }
   return slow(pod, warnings, nowMs);
+}
+
+/** Reports a pod that is not replaced although its node is lost. What its containers last reported is outdated. */
+function stranded({ spec, status }: Pod): Diagnosis | undefined {
+  const mark = status?.conditions?.find(({ type, reason }) => type === 'DisruptionTarget' && reason === 'NodeLost');
+  if (mark?.status !== 'True') return undefined;
+  const node = spec?.nodeName ?? '';
+  return {
+    summary: 'stays on a lost node',
+    cause: `It may still run on ${node}, or nothing could take its place.`,
+    remedy: `Bring the machine back. If it is certainly off, this deletes its pods: \`kubectl taint node ${node} node.kubernetes.io/out-of-service:NoExecute\`.`,
+    message: mark.message,
+    sinceMs: timeOf(mark.lastTransitionTime),
+    severity: 'critical',
+    isWait: true,
+  };
 }
 
 function overdue({ metadata, spec }: Pod, nowMs: number): Diagnosis | undefined {

@@ -28,6 +28,7 @@ import type { ReplicaSet } from '../../../../../src/api/types/apps-v1.js';
 import { controllerRef } from '../../../../../src/control/controllers/claim.js';
 import { NO_DELAYS, type Delays } from '../../../../../src/control/controllers/nodelifecycle/eviction-limits.js';
 import { replicaSetController } from '../../../../../src/control/controllers/replicaset/controller.js';
+import { diagnosePod } from '../../../../../src/api/problems/pods.js';
 import { NFS } from '../../../../../src/api/storage/claims.js';
 import { harness, runPod, type Harness } from '../harness.js';
 
@@ -450,6 +451,14 @@ describe('node lifecycle', () => {
       assert.deepEqual(homes(), ['node-1']);
     });
 
+    it('goes when its ReplicaSet is scaled to 0, as by the strategy Recreate', async () => {
+      await deploy();
+      await h.clock.advance(30_000);
+      await h.client.patch(REPLICASETS, 'ns', 'web', 'merge', { spec: { replicas: 0 } });
+      await h.clock.advance(2_000);
+      assert.deepEqual(homes(), []);
+    });
+
     it('makes room if the replacement is refused', async () => {
       await deploy();
       const error = new ApiError(403, 'Forbidden', 'exceeded quota');
@@ -507,6 +516,7 @@ describe('node lifecycle', () => {
         await expectAfterLoss(['db-0']);
         assert.deepEqual(activeNames(), ['db-0']);
         assert.match((await conditionOf('db-0', 'DisruptionTarget'))?.message ?? '', /out-of-service/);
+        assert.match(diagnosePod(await pod('db-0'), [], h.clock.nowMs())?.remedy ?? '', /kubectl taint node node-1/);
       });
     }
 
