@@ -115,6 +115,7 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     parameters: { volume: 'data', orOutdated: 'true' },
     request: { line: 'GET /skein/v1/volume-archives/data', headers: { 'skein-outdated-copy': 'true' } },
     ...streams('tar'),
+    result: { content: 'tar', warning: undefined },
   },
   'archives.load': {
     parameters: { volume: '_trial', archiveBytes: '3', volumeBytes: '1024', isDirectory: 'false' },
