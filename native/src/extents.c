@@ -3,7 +3,7 @@
  * that a pod chose is ever followed or printed. The exit code is the error number of what failed.
  *
  *   extents quotas SUBVOLUME    prints the file system's UUID in hex and the subvolume's generation, and then a line
- *                               "ID REFERENCED LIMIT" for the subvolume and for each one nested in it
+ *                               "ID REFERENCED EXCLUSIVE LIMIT" for the subvolume and for each one nested in it
  *   extents verify SUBVOLUME    reads all data from the disk at idle priority; damage gives EIO or EUCLEAN
  *   extents reclaim SUBVOLUME SCRATCH BYTES_PER_SECOND MAX_BYTES
  *                               moves what files still use of partly overwritten extents, and prints the bytes moved
@@ -84,12 +84,13 @@ static void search(u64 tree, Key from, Key to, void (*visit)(const Item *, const
 
 /* ---- quotas ---- */
 
-static u64 ids[MAX_SUBVOLUMES], id_count, referenced, limit;
+static u64 ids[MAX_SUBVOLUMES], id_count, referenced, exclusive, limit;
 
 static void note_quota(const Item *item, const void *body) {
+  const struct btrfs_qgroup_info_item *use = body;
   const struct btrfs_qgroup_limit_item *limits = body;
   if (item->type == BTRFS_ROOT_REF_KEY && id_count < MAX_SUBVOLUMES) ids[id_count++] = item->offset;
-  if (item->type == BTRFS_QGROUP_INFO_KEY) referenced = ((const struct btrfs_qgroup_info_item *)body)->rfer;
+  if (item->type == BTRFS_QGROUP_INFO_KEY) referenced = use->rfer, exclusive = use->excl;
   if (item->type == BTRFS_QGROUP_LIMIT_KEY && limits->flags & BTRFS_QGROUP_LIMIT_MAX_RFER) limit = limits->max_rfer;
 }
 
@@ -104,11 +105,11 @@ static void quotas(void) {
   for (u64 at = 0; at < id_count; at++) {
     u64 id = ids[at];
     Key use = {0, BTRFS_QGROUP_INFO_KEY, id}, limits = {0, BTRFS_QGROUP_LIMIT_KEY, id};
-    referenced = limit = 0;
+    referenced = exclusive = limit = 0;
     search(BTRFS_QUOTA_TREE_OBJECTID, use, use, note_quota);
     search(BTRFS_QUOTA_TREE_OBJECTID, limits, limits, note_quota);
     search(BTRFS_ROOT_TREE_OBJECTID, (Key){id, BTRFS_ROOT_REF_KEY, 0}, (Key){id, BTRFS_ROOT_REF_KEY, -1}, note_quota);
-    print(id, ' '), print(referenced, ' '), print(limit, '\n');
+    print(id, ' '), print(referenced, ' '), print(exclusive, ' '), print(limit, '\n');
   }
 }
 

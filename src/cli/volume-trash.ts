@@ -1,10 +1,11 @@
 /** `skein volume trash list|restore|purge`. Each node keeps its own trash, which is reached through `nodes/proxy`. */
 import { Option, type Command } from 'commander';
+import { UNDELETED } from '../api/backups/deleted-namespace.js';
 import { ApiError, isForbidden, isNotFound } from '../api/errors.js';
 import { isUpstreamKubelet } from '../api/node-kinds.js';
 import { Quantity } from '../api/quantity.js';
 import { isReady } from '../api/readiness.js';
-import { NODES, PERSISTENTVOLUMECLAIMS } from '../api/resource.js';
+import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS } from '../api/resource.js';
 import { ANNOTATION } from '../api/storage/claims.js';
 import { isTrashId, isTrashRecord, TRASH_PATH, trashIdOf, trashSource } from '../api/storage/trash.js';
 import type { ListedTrash } from '../api/storage/trash.js';
@@ -65,7 +66,13 @@ export function configureTrash(trash: Command, context: CliContext): void {
     .action(async (name: string, flags: RestoreFlags) => {
       const { client, namespace } = await connect(flags, context);
       const entry = await find(client, name);
-      await restore(client, entry, claimFor(entry, flags, namespace), context);
+      const claim = claimFor(entry, flags, namespace);
+      if (await goesToSuccessor(client, entry, claim)) {
+        const text = `the namespace ${claim.metadata.namespace} was deleted and created again since it had this data`;
+        context.stderr.write(`Warning: ${printable(text)}, and may have other users now\n`);
+        if (process.stdin.isTTY && flags.namespace === undefined) await confirm('Give them the data?', {}, context);
+      }
+      await restore(client, entry, claim, context);
     });
   addConnectionOptions(trash.command('purge').description('Erase entries for good'))
     .argument('[entry...]', 'NODE/ID, as listed')
@@ -164,10 +171,24 @@ function claimFor(entry: Found, flags: RestoreFlags, ownNamespace: string): Pers
     metadata: {
       namespace: flags.namespace ?? claim?.namespace ?? ownNamespace,
       name,
+      ...(claim?.labels && { labels: claim.labels }),
       annotations: { [ANNOTATION.selectedNode]: entry.node },
     },
     spec: { accessModes, storageClassName, resources: { requests: { storage } }, dataSourceRef: trashSource(entry.id) },
   };
+}
+
+/** An entry without the uid of its namespace is judged by its time. */
+async function goesToSuccessor(client: HttpClient, { claim, trashedAt }: Found, wanted: PersistentVolumeClaim) {
+  if (!claim || claim.namespace !== wanted.metadata.namespace) return false;
+  const namespace = await client.get(NAMESPACES, '', claim.namespace).catch((error: unknown) => {
+    if (!isForbidden(error)) throw error;
+    return undefined;
+  });
+  if (!namespace) return false;
+  const { uid, annotations, creationTimestamp = '' } = namespace.metadata;
+  if (claim.namespaceUid === undefined) return Date.parse(creationTimestamp) > Date.parse(trashedAt);
+  return ![uid, annotations?.[UNDELETED]].includes(claim.namespaceUid);
 }
 
 /** The claim is created first and waits for its data, so an interrupted run can be repeated. */

@@ -1,8 +1,11 @@
 /** The trash of a {@link SimPool}. It outlives the agent's process, and stores no records while the disk is full. */
 import type { TrashRecord } from '../api/storage/trash.js';
 import { PoolError } from '../node/volumes/pool/volume-pool.js';
-import type { Area, Room, StoredEntry, TrashDisk } from '../node/volumes/trash/trash-disk.js';
+import type { Area, Room, StoredEntry, TrashDisk, Weight } from '../node/volumes/trash/trash-disk.js';
 import type { SimPool } from './sim-pool.js';
+
+/** The room that one record of a pod takes in the trash. */
+export const RECORD_BYTES = 2 ** 17;
 
 export class SimTrashDisk implements TrashDisk {
   /** By the id of an entry: the contents that its volume had. */
@@ -77,11 +80,15 @@ export class SimTrashDisk implements TrashDisk {
   }
 
   room(): Promise<Room> {
-    return Promise.resolve({ freeBytes: this.pool.freeBytes, totalBytes: this.pool.capacityBytes });
+    const taken = [...this.contents.values()].reduce((sum, { length }) => sum + length * RECORD_BYTES, 0);
+    return Promise.resolve({
+      freeBytes: Math.max(0, this.pool.freeBytes - taken),
+      totalBytes: this.pool.capacityBytes,
+    });
   }
 
-  usedBytes(_area: Area, id: string): Promise<number> {
-    return Promise.resolve(this.contents.get(id)?.join('').length ?? 0);
+  weigh(_area: Area, id: string): Promise<Weight> {
+    return Promise.resolve({ ownBytes: (this.contents.get(id)?.length ?? 0) * RECORD_BYTES, sharedBytes: 0 });
   }
 
   private drop(id: string): void {

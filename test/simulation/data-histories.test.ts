@@ -14,7 +14,7 @@ const workerCount = Number(process.env['WORKER_HISTORIES'] ?? 6);
 const roleCount = Number(process.env['ROLE_HISTORIES'] ?? 2);
 const first = Number(process.env['FIRST'] ?? 1);
 /** The outcomes that a run must reach, each from the number of histories at which it cannot be missing by chance. */
-const COVERAGE = { kept: 20, erased: 20, takeovers: 200, retained: 200, 'kept-with-witness': 100 };
+const COVERAGE = { kept: 20, erased: 20, 'crowd-trash': 40, takeovers: 200, retained: 200, 'kept-with-witness': 100 };
 const WORKER_COVERAGE = {
   'kept-on-workers': 6,
   'erased-on-workers': 40,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createTokenStore } from '../../src/admin/tokens.js';
-import { JOBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
+import { JOBS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
 import type { SimPeer } from '../../src/testing/sim-cluster.js';
 import { apply, deleteNamespace, type Project } from './data/commands.js';
 import { isolate, passDays } from './data/faults.js';
@@ -54,6 +54,18 @@ describe('the invariants of the data histories', function () {
     assert.equal(problems(), '');
     machine().trash.contents.clear();
     await expect(/^erased: .* after 518\d{3} s in the trash$/);
+  });
+
+  it('find an entry that names the successor of its namespace', async () => {
+    const uidNow = () => findAt(peer, NAMESPACES, '', 'shop')?.metadata.uid ?? '';
+    const former = uidNow();
+    await run(deleteNamespace(world, peer, PROJECT));
+    assert.ok(await run(world.waitFor(() => world.invariants.count('trash') === 1 && !uidNow(), 30_000)));
+    await run(apply(world, peer, PROJECT));
+    const [record] = machine().trash.records.values();
+    assert.equal(record?.claim?.namespaceUid, former);
+    Object.assign(record.claim, { namespaceUid: uidNow() });
+    await expect(/^origin: /);
   });
 
   it('find a volume that is reclaimed although no user deleted it', async () => {

@@ -2,7 +2,8 @@
  * What the trash of a node records about the volume data in it. Nodes store these records, and the API and the CLI show
  * them.
  */
-import type { PersistentVolumeClaim } from '../types/core-v1.js';
+import { isRecord } from '../../base/is-record.js';
+import type { PersistentVolume, PersistentVolumeClaim } from '../types/core-v1.js';
 import { SKEIN_DRIVER } from './claims.js';
 
 /**
@@ -11,8 +12,31 @@ import { SKEIN_DRIVER } from './claims.js';
  */
 export type TrashCause = 'deleted' | 'set-aside';
 
+/** What the PersistentVolume of a claim does not say about it. */
+export interface ClaimDetails {
+  readonly labels?: Readonly<Record<string, string>>;
+  /** Tells the claim's namespace from a later one of the same name. */
+  readonly namespaceUid?: string;
+}
+
+/** On a PersistentVolume: the {@link ClaimDetails} and uid of its claim as JSON, once the claim is being deleted. */
+export const CLAIM_DETAILS = 'volumes.skein.dev/claim-details';
+const MAX_LABELS_LENGTH = 8_192;
+
+export function detailsOf({ metadata: { labels } }: PersistentVolumeClaim, namespaceUid?: string): ClaimDetails {
+  const fits = labels !== undefined && JSON.stringify(labels).length <= MAX_LABELS_LENGTH;
+  return { ...(fits && { labels }), ...(namespaceUid !== undefined && { namespaceUid }) };
+}
+
+export function recordedDetailsOf({ metadata, spec }: PersistentVolume): ClaimDetails {
+  const value = jsonIn(metadata.annotations?.[CLAIM_DETAILS] ?? 'null');
+  if (!isRecord(value) || value['uid'] !== spec?.claimRef?.uid || !hasDetails(value)) return {};
+  const { labels, namespaceUid } = value;
+  return detailsOf({ metadata: labels ? { labels } : {} }, namespaceUid);
+}
+
 /** The claim that the data belonged to, with what is needed to create a claim like it. */
-export interface TrashOrigin {
+export interface TrashOrigin extends ClaimDetails {
   readonly namespace: string;
   readonly name: string;
   readonly uid?: string;
@@ -65,8 +89,13 @@ export const isTrashId = (id: string): boolean => /^[a-z0-9][a-z0-9.-]{0,199}$/.
 const isText = (value: unknown): value is string => typeof value === 'string';
 const isOptionalText = (value: unknown) => value === undefined || isText(value);
 
+function hasDetails(value: object): value is ClaimDetails {
+  const { labels = {}, namespaceUid } = value as Record<string, unknown>;
+  return isRecord(labels) && Object.values(labels).every(isText) && isOptionalText(namespaceUid);
+}
+
 function isOrigin(value: unknown): value is TrashOrigin {
-  if (typeof value !== 'object' || value === null) return false;
+  if (typeof value !== 'object' || value === null || !hasDetails(value)) return false;
   const { namespace, name, uid, storageClass, capacity, accessModes = [] } = value as Record<string, unknown>;
   const hasModes = Array.isArray(accessModes) && accessModes.every(isText);
   return isText(namespace) && isText(name) && [uid, storageClass, capacity].every(isOptionalText) && hasModes;
@@ -88,9 +117,13 @@ export function isTrashRecord(value: unknown): value is TrashRecord {
 
 /** Undefined for anything that is not a whole record. */
 export function parseTrashRecord(text: string): TrashRecord | undefined {
+  const value = jsonIn(text);
+  return isTrashRecord(value) ? value : undefined;
+}
+
+function jsonIn(text: string): unknown {
   try {
-    const value: unknown = JSON.parse(text);
-    return isTrashRecord(value) ? value : undefined;
+    return JSON.parse(text);
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;
     throw error;

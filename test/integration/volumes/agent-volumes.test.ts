@@ -1,6 +1,6 @@
 /** An agent as a process with a real btrfs, and its volumes as the command line shows, saves and loads them. */
 import assert from 'node:assert/strict';
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { chown, copyFile, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
@@ -49,7 +49,7 @@ async function portFlags(): Promise<string[]> {
     await apply({
       apiVersion: 'v1',
       kind: 'PersistentVolumeClaim',
-      metadata: { namespace, name, annotations: { [ANNOTATION.selectedNode]: 'one' } },
+      metadata: { namespace, name, labels: { app: name }, annotations: { [ANNOTATION.selectedNode]: 'one' } },
       spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '20Mi' } }, ...more },
     });
     return rowsOf(name, namespace);
@@ -242,5 +242,31 @@ async function portFlags(): Promise<string[]> {
       names.filter((name) => name.startsWith('.')),
       [],
     );
+  });
+
+  it('come back from the trash with their labels, and with a warning if their namespace has a successor', async () => {
+    const createNamespace = () => apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'team' } });
+    const restore = async () => {
+      const [entry = ''] = await entriesOf('team/files', 'ClaimDeleted');
+      const { code, err } = await run('volume', 'trash', 'restore', entry);
+      assert.equal(code, 0, err);
+      assert.match(await ok('get', 'pvc', '-n', 'team', '-l', 'app=files'), /^files +Bound/m);
+      return err;
+    };
+    await createNamespace();
+    await writeFile(await claim('files', {}, 'team'), 'rows');
+    await ok('delete', 'pvc/files', '-n', 'team');
+    assert.equal(await restore(), '');
+    await ok('delete', 'ns/team');
+    await eventually('the namespace is gone', 60_000, async () => (await run('get', 'ns/team')).code !== 0);
+    await createNamespace();
+    assert.match(await restore(), /^Warning: the namespace team was deleted and created again/);
+  });
+
+  it('are saved with a warning if a pod has created a subvolume in them', async () => {
+    execFileSync('btrfs', ['subvolume', 'create', `${rows}.d`]);
+    const { code, err } = await run('volume', 'save', join(dir, 'nested'));
+    assert.equal(code, 0, err);
+    assert.match(err, /^Warning: the archive of pvc-\S+ is incomplete: the volume contains btrfs subvolumes/);
   });
 });

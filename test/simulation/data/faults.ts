@@ -1,5 +1,6 @@
 /** The faults of the data histories. Each lasts until the next repair, so they overlap. */
 import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import { RECORD_BYTES } from '../../../src/testing/sim-trash-disk.js';
 import type { World } from './world.js';
 
 export const DAY_MS = 86_400_000;
@@ -69,6 +70,29 @@ const fillDisk: Fault = (world, peer) => {
   world.cluster.machineOf(peer.id).volumes.isFull = true;
   if (withStore) peer.disk.fill();
 };
+
+/**
+ * Wherever the trash has entries, another namespace fills and deletes claims until they exceed the pool. Then something else
+ * leaves the pool nearly full. Neither excuses the loss of the small entries that were there.
+ */
+export async function crowdTrash(world: World): Promise<void> {
+  for (const [id, { volumes: pool, trash: disk }] of world.cluster.machines) {
+    const trash = world.cluster.trashOf(id)?.trash;
+    if (!trash || disk.contents.size === 0) continue;
+    world.note(`crowd-trash ${id}`);
+    for (const name of ['a', 'b', 'c', 'd', 'e']) {
+      const records = Object.assign([], { length: pool.capacityBytes / 4 / RECORD_BYTES });
+      world.invariants.ignored.add(records);
+      pool.volumes.set(name, 0);
+      pool.contents.set(name, records);
+      await trash.put(name, { cause: 'deleted', reason: 'ClaimDeleted', claim: { namespace: 'busy', name } });
+      await trash.maintain();
+    }
+    pool.volumes.set('ballast', pool.freeBytes - pool.capacityBytes / 20);
+    await trash.maintain();
+    pool.volumes.delete('ballast');
+  }
+}
 
 /** The wall clock stays wrong until the end, as it does without a time daemon. */
 const wrongClock: Fault = (world, peer) => {

@@ -19,7 +19,7 @@ import {
   type Command,
   type Project,
 } from './commands.js';
-import { OTHER_FAULTS, OUTAGES, passDays, repair } from './faults.js';
+import { crowdTrash, OTHER_FAULTS, OUTAGES, passDays, repair } from './faults.js';
 import { findAt } from './ledger.js';
 import { LOCK_STYLES, LockCandidates } from './locks.js';
 import { APPS } from './manifests.js';
@@ -214,6 +214,7 @@ export async function settle(world: World, rotations?: Rotations): Promise<void>
   }
   if (cluster.workers.length > 0) await joinWorkers(world, peer);
   await world.sleep(AFTERMATH_MS);
+  await crowdTrash(world);
   await passDays(world, 8);
   // The trash is looked at every five seconds.
   if (invariants.count('trash') > 0) await world.sleep(3_500);

@@ -8,6 +8,7 @@
  * | `reclaimed` | data leaves its volume only after a deletion that can have reached a majority |
  * | `claim` | a claim that nobody deleted stays bound to its data; the loser of a conflict is retained, listed and out of use |
  * | `listed` | data that no PersistentVolume refers to is in the trash list, and data that one refers to is not |
+ * | `origin` | an entry of the trash never names a later namespace of the same name as its own |
  * | `job` | a Job is not Failed, on any peer, if its pods ran undisturbed |
  * | `lock` | at most one candidate leads at a time; checked in `locks.ts` |
  * | `rotation` | a key rotation locks nobody out, and finishes or says what it waits for; checked in `rotation.ts` |
@@ -15,6 +16,7 @@
  */
 import { JOBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { nodesOfVolume } from '../../../src/api/storage/claims.js';
+import type { TrashRecord } from '../../../src/api/storage/trash.js';
 import type { Job } from '../../../src/api/types/batch-v1.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import { conflictsIn } from '../../../src/store/replication/conflict-log.js';
@@ -45,6 +47,8 @@ export class Invariants {
   private readonly ran = new Set<string>();
   /** By `machine/volume`: the peers that have shown its PersistentVolume. */
   private readonly knownTo = new Map<string, Set<SimPeer>>();
+  /** Data that a fault made up. */
+  readonly ignored = new Set<readonly string[]>();
   /** Volumes that lost a conflict. */
   readonly retained = new Set<string>();
 
@@ -90,9 +94,11 @@ export class Invariants {
     const { volumes: pool, trash, skippedMs } = this.cluster.machineOf(id);
     const nowMs = this.cluster.sim.clock.monotonicMs() + skippedMs;
     for (const [volume, records] of pool.contents) {
+      if (this.ignored.has(records)) continue;
       const growth = { length: records.length, isWritten: records.length > (this.data.get(records)?.length ?? 0) };
       this.data.set(records, { machine: id, volume, place: 'volume', liveMs: nowMs, mayBePurged: false, ...growth });
     }
+    for (const record of trash.records.values()) this.checkOrigin(record);
     const trashed = new Set<readonly string[]>(trash.contents.values());
     for (const [records, data] of this.data) {
       if (data.machine !== id || data.place === 'erased' || pool.contents.get(data.volume) === records) continue;
@@ -105,6 +111,13 @@ export class Invariants {
       if (data.place === 'erased' && !data.mayBePurged && nowMs - data.liveMs < TRASH_MS * 0.998 - TOLERANCE_MS)
         this.onProblem(`erased: ${what}, after ${((nowMs - data.liveMs) / 1000).toFixed(0)} s in the trash`);
     }
+  }
+
+  private checkOrigin({ id, claim }: TrashRecord): void {
+    const find = (uid = '') => this.ledger.incarnations.get(uid);
+    const own = find(find(claim?.uid)?.namespaceUid);
+    if (own && find(claim?.namespaceUid)?.predecessors.has(own))
+      this.onProblem(`origin: ${id} belongs to a deleted namespace, but names its successor`);
   }
 
   private claimOf({ volume }: Data) {

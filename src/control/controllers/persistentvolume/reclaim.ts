@@ -2,7 +2,8 @@
 import { isNotFound } from '../../../api/errors.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { CLAIM_DELETED, isGivenUpBy, WAITING_FOR_MAJORITY } from '../../../api/storage/reclaim.js';
-import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import { CLAIM_DETAILS, detailsOf, type ClaimDetails } from '../../../api/storage/trash.js';
+import type { Namespace, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { ReconcileResult } from '../../../client/controller.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
@@ -20,8 +21,20 @@ export function volumesOfClaim(volumes: Lister<PersistentVolume>, claim: Persist
   return candidates.filter((volume) => isGivenUpBy(volume, claim));
 }
 
-export async function setClaimDeleted(client: Client, volume: PersistentVolume, isDeleted: boolean): Promise<void> {
-  const annotations = { [CLAIM_DELETED]: isDeleted ? volume.spec?.claimRef?.uid : null };
+/** What the trash needs to know of a claim that is about to go. */
+export const detailsIn = (namespaces: Lister<Namespace>, claim: PersistentVolumeClaim): ClaimDetails =>
+  detailsOf(claim, namespaces.get('', claim.metadata.namespace ?? '')?.metadata.uid);
+
+export async function setClaimDeleted(
+  client: Client,
+  volume: PersistentVolume,
+  isDeleted: boolean,
+  details?: ClaimDetails,
+): Promise<void> {
+  const uid = volume.spec?.claimRef?.uid;
+  const annotations = isDeleted
+    ? { [CLAIM_DELETED]: uid, ...(details && { [CLAIM_DETAILS]: JSON.stringify({ ...details, uid }) }) }
+    : { [CLAIM_DELETED]: null, [CLAIM_DETAILS]: null };
   // Only removing the annotation depends on the rest of the volume's state.
   const version = isDeleted ? {} : { resourceVersion: volume.metadata.resourceVersion };
   try {

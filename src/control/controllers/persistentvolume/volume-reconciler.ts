@@ -1,7 +1,7 @@
 /** Carries out the plan for one PersistentVolume. */
 import { isNotFound } from '../../../api/errors.js';
 import { keyOf } from '../../../api/object.js';
-import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../api/resource.js';
+import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { nodesOfVolume, DATA_FINALIZER } from '../../../api/storage/claims.js';
 import { VOLUME_RETAINED } from '../../../api/storage/reclaim.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
@@ -9,7 +9,7 @@ import type { Client } from '../../../client/client.js';
 import type { ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { unbind } from './binding.js';
-import { setClaimDeleted, waitForMajority } from './reclaim.js';
+import { detailsIn, setClaimDeleted, waitForMajority } from './reclaim.js';
 import { planVolume } from './volume-plan.js';
 
 /** `deletedClaims` has, by uid, the volume that each recently deleted claim named. `addClaim` queues a claim. */
@@ -23,6 +23,7 @@ export function volumeReconciler(
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
   const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
   const nodes = deps.informers.of<Node>(NODES);
+  const namespaces = deps.informers.of(NAMESPACES);
 
   async function reconcileVolume(name: string): Promise<ReconcileResult | void> {
     const volume = volumes.get('', name);
@@ -42,9 +43,12 @@ export function volumeReconciler(
         return unbind(client, volume);
       case 'forget':
         return forget(client, volume);
-      case 'mark':
+      case 'mark': {
+        const isOwn = claim && claim.metadata.uid === claimRef?.uid;
+        return setClaimDeleted(client, volume, true, isOwn ? detailsIn(namespaces, claim) : undefined);
+      }
       case 'unmark':
-        return setClaimDeleted(client, volume, step.type === 'mark');
+        return setClaimDeleted(client, volume, false);
       case 'release':
         if (claimRef && (await isThere(claimRef))) return;
         if (!(await deps.majority.confirm())) return waitForMajority(deps, events, volume);

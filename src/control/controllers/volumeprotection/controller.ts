@@ -9,7 +9,13 @@
  */
 import { isNotFound } from '../../../api/errors.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
-import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, type ResourceRef } from '../../../api/resource.js';
+import {
+  NAMESPACES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+  type ResourceRef,
+} from '../../../api/resource.js';
 import { claimNameOf, claimNamesOf, DATA_FINALIZER, foreignClaimText } from '../../../api/storage/claims.js';
 import { DELETION_RECORDED, isClaimDeleted, isReclaimedByDeletion } from '../../../api/storage/reclaim.js';
 import {
@@ -21,7 +27,7 @@ import {
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
-import { setClaimDeleted, volumesOfClaim, waitForMajority } from '../persistentvolume/reclaim.js';
+import { detailsIn, setClaimDeleted, volumesOfClaim, waitForMajority } from '../persistentvolume/reclaim.js';
 
 export { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES };
 
@@ -67,7 +73,12 @@ export function claimProtectionController(deps: SharedDeps): Controller {
   const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
   const pods = deps.informers.of<Pod>(PODS);
   const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
-  const controller = new Controller(deps, { name: 'pvcprotection', waitFor: [claims, pods, volumes], reconcile });
+  const namespaces = deps.informers.of(NAMESPACES);
+  const controller = new Controller(deps, {
+    name: 'pvcprotection',
+    waitFor: [claims, pods, volumes, namespaces],
+    reconcile,
+  });
   claims.addHandler({
     onUpsert: (claim) => {
       if (isLeaving(claim) || isDue(claim, CLAIM_FINALIZER)) controller.queue.add(keyOf(claim));
@@ -97,7 +108,7 @@ export function claimProtectionController(deps: SharedDeps): Controller {
     const claim = claims.get(namespace, name);
     if (!claim) return;
     for (const volume of isLeaving(claim) ? volumesOfClaim(volumes, claim) : []) {
-      if (!isClaimDeleted(volume)) await setClaimDeleted(deps.client, volume, true);
+      if (!isClaimDeleted(volume)) await setClaimDeleted(deps.client, volume, true, detailsIn(namespaces, claim));
     }
     if (!isDue(claim, CLAIM_FINALIZER)) return;
     if (isLeaving(claim) && (await isUsed(claim))) return;

@@ -12,6 +12,7 @@ import { PoolError } from './volume-pool.js';
 export interface QuotaGroup {
   readonly id: number;
   readonly referenced: number;
+  readonly exclusive: number;
   /** 0 if there is none. */
   readonly limit: number;
 }
@@ -43,8 +44,8 @@ export class Extents {
     const lines = outputOf(await this.run(['quotas', subvolume], { timeoutMs: 60_000 }), `measure ${subvolume}`);
     const [[hex = '', generation] = [], ...rows] = lines.split('\n').map((line) => line.split(' '));
     const [own, ...nested] = rows.map((row) => {
-      const [id = 0, referenced = 0, limit = 0] = row.map(Number);
-      return { id, referenced, limit: Number.isSafeInteger(limit) ? limit : 0 };
+      const [id = 0, referenced = 0, exclusive = 0, limit = 0] = row.map(Number);
+      return { id, referenced, exclusive, limit: Number.isSafeInteger(limit) ? limit : 0 };
     });
     if (!own) throw new PoolError('ERR_POOL', `${subvolume} has no quota group`);
     const uuid = hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');

@@ -53,7 +53,11 @@ export class TrashKeeper implements Service {
   ) {
     const { metrics, volumes } = deps;
     this.trash = new Trash(
-      { ...deps, originOf: (name) => originOf(volumes.get('', name)), onChange: (change) => this.report(change) },
+      {
+        ...deps,
+        originOf: (name) => originOf(volumes.get('', name), deps.claims),
+        onChange: (change) => this.report(change),
+      },
       retentionMs,
     );
     this.gauges = {

@@ -15,7 +15,7 @@ import { isTrashId, parseTrashRecord, type TrashRecord } from '../../../api/stor
 import type { MachinePool } from '../pool/machine-pool.js';
 import { checkVolumeName, isVolumeName, PoolError } from '../pool/volume-pool.js';
 import { eraseDirectory, eraseSubvolume, GOING } from './erase.js';
-import type { Area, Room, StoredEntry, TrashDisk } from './trash-disk.js';
+import type { Area, Room, StoredEntry, TrashDisk, Weight } from './trash-disk.js';
 
 const DATA = '.trash-';
 const RECORD = '.record-';
@@ -49,7 +49,8 @@ export class PoolTrashDisk implements TrashDisk {
   async volumeBytes(volume: string): Promise<number> {
     const path = await this.pool.find(volume);
     if (path === undefined) throw new PoolError('ERR_POOL', `there is no volume ${volume} on this machine`);
-    return this.bytesAt(path.startsWith(this.pool.mount) ? 'btrfs' : 'plain', path);
+    const { ownBytes, sharedBytes } = await this.weightAt(path.startsWith(this.pool.mount) ? 'btrfs' : 'plain', path);
+    return ownBytes + sharedBytes;
   }
 
   async load(): Promise<StoredEntry[]> {
@@ -136,22 +137,24 @@ export class PoolTrashDisk implements TrashDisk {
     return this.pool.room(area);
   }
 
-  async usedBytes(area: Area, id: string): Promise<number> {
-    return this.bytesAt(area, await this.pathOf(area, id));
+  async weigh(area: Area, id: string): Promise<Weight> {
+    return this.weightAt(area, await this.pathOf(area, id));
   }
 
   private async areas(): Promise<Area[]> {
     return (await this.pool.hasBtrfs()) ? ['plain', 'btrfs'] : ['plain'];
   }
 
-  private async bytesAt(area: Area, path: string): Promise<number> {
+  private async weightAt(area: Area, path: string): Promise<Weight> {
     if (area === 'btrfs') {
       // Quotas count only what is committed.
       await this.btrfs('filesystem', 'sync', path);
       const { own, nested } = await this.pool.extents.quotas(path);
-      return nested.reduce((sum, { referenced }) => sum + referenced, own.referenced);
+      const sumOf = (field: 'referenced' | 'exclusive') => nested.reduce((sum, one) => sum + one[field], own[field]);
+      return { ownBytes: sumOf('exclusive'), sharedBytes: sumOf('referenced') - sumOf('exclusive') };
     }
-    return Number.parseInt(await runOrThrow(this.command, 'du', ['-sx', '--block-size=1', path], OPTIONS), 10);
+    const text = await runOrThrow(this.command, 'du', ['-sx', '--block-size=1', path], OPTIONS);
+    return { ownBytes: Number.parseInt(text, 10), sharedBytes: 0 };
   }
 
   /** The data is renamed first, so that half of it cannot be restored after a crash. */

@@ -1,6 +1,7 @@
 /** Decides which entry of the trash is erased next. Pure. */
 import type { TrashRecord } from '../../../api/storage/trash.js';
-import type { Area, Room, Space } from './trash-disk.js';
+import { groupBy } from '../../../base/group-by.js';
+import type { Area, Room, Space, Weight } from './trash-disk.js';
 
 export interface Entry extends TrashRecord {
   readonly area: Area;
@@ -10,6 +11,8 @@ export interface AreaState {
   readonly room: Room;
   /** How long {@link isFull} has been continuously true. */
   readonly fullForMs: number;
+  /** By id. An entry without one is not erased for room. */
+  readonly weights: ReadonlyMap<string, Weight>;
 }
 
 export type PurgeReason = 'Expired' | 'TooManyEntries' | 'DiskPressure' | 'PoolFull';
@@ -26,12 +29,15 @@ const MAX_LOW_BYTES = 10 * 2 ** 30;
 const MIN_LOW_BYTES = 80 * 2 ** 20;
 const FULL_SHARE = 0.02;
 const FULL_BYTES = 2 ** 30;
+/** A namespace's entries are not erased for less than this. */
+const MIN_GAIN_BYTES = 2 ** 20;
 
-const isShort = ({ freeBytes, totalBytes }: Space) =>
-  freeBytes < Math.max(Math.min(totalBytes * LOW_SHARE, MAX_LOW_BYTES), MIN_LOW_BYTES);
+const shortageOf = ({ freeBytes, totalBytes }: Space) =>
+  Math.max(Math.min(totalBytes * LOW_SHARE, MAX_LOW_BYTES), MIN_LOW_BYTES) - freeBytes;
 
-export const isUnderPressure = (room: Room): boolean =>
-  isShort(room) || (room.below !== undefined && isShort(room.below));
+const shortSpaces = (room: Room) => [room, room.below ?? room].filter((space) => shortageOf(space) > 0);
+
+export const isUnderPressure = (room: Room): boolean => shortSpaces(room).length > 0;
 
 /** Only the pool itself counts: whatever fills the disk below it is not volume data. */
 export const isFull = ({ freeBytes, totalBytes }: Room): boolean =>
@@ -49,17 +55,48 @@ export function nextPurge(
   if (expired) return { entry: expired, reason: 'Expired' };
   const surplus = deleted.length > MAX_DELETED_ENTRIES ? ofBusiestNamespace(deleted) : undefined;
   if (surplus) return { entry: surplus, reason: 'TooManyEntries' };
-  const inTheWay = deleted.find(({ area }) => {
-    const state = areas.get(area);
-    return state !== undefined && isUnderPressure(state.room);
-  });
-  if (inTheWay) return { entry: inTheWay, reason: 'DiskPressure' };
-  const last = oldestFirst.find(({ area, agedMs }) => {
-    const state = areas.get(area);
-    return state !== undefined && isFull(state.room) && Math.min(state.fullForMs, agedMs) >= FULL_GRACE_MS;
-  });
-  return last && { entry: last, reason: 'PoolFull' };
+  for (const [area, state] of areas) {
+    const entry = forRoom(
+      deleted.filter((one) => one.area === area),
+      state,
+    );
+    if (entry) return { entry, reason: 'DiskPressure' };
+  }
+  for (const [area, state] of areas) {
+    const due = oldestFirst.filter(
+      (one) => one.area === area && Math.min(state.fullForMs, one.agedMs) >= FULL_GRACE_MS,
+    );
+    const entry = isFull(state.room) ? forRoom(due, state) : undefined;
+    if (entry) return { entry, reason: 'PoolFull' };
+  }
+  return undefined;
 }
+
+/**
+ * The namespace that takes the most room gives up its oldest entry, except for those that are tiny beside its others.
+ * Nothing is erased if all entries together would add less than a quarter both of what is free and of what is missing.
+ */
+function forRoom(oldestFirst: readonly Entry[], { room, weights }: AreaState): Entry | undefined {
+  const namespaces = [...groupBy(oldestFirst, ({ claim }) => claim?.namespace ?? '').values()]
+    .map((entries) => gainsOf(entries, weights))
+    .filter(({ bytes }) => bytes >= MIN_GAIN_BYTES)
+    .sort((a, b) => b.bytes - a.bytes);
+  const total = sumOf(namespaces.map(({ bytes }) => bytes));
+  if (!shortSpaces(room).some((space) => total >= Math.min(space.freeBytes, shortageOf(space)) / 4)) return undefined;
+  const { entries = [], gains = [] } = namespaces[0] ?? {};
+  const least = Math.max(...gains) / 10;
+  return entries[gains.findIndex((gain) => gain >= least)];
+}
+
+/** A volume and its snapshot each free nothing alone, so shared bytes count half where another entry may have them. */
+function gainsOf(entries: readonly Entry[], weights: AreaState['weights']) {
+  const found = entries.map(({ id }) => weights.get(id) ?? { ownBytes: 0, sharedBytes: 0 });
+  const allShared = sumOf(found.map(({ sharedBytes }) => sharedBytes));
+  const gains = found.map(({ ownBytes, sharedBytes }) => ownBytes + Math.min(sharedBytes, allShared - sharedBytes) / 2);
+  return { entries, gains, bytes: sumOf(gains) };
+}
+
+const sumOf = (numbers: readonly number[]) => numbers.reduce((sum, one) => sum + one, 0);
 
 /** A namespace that deletes many volumes pushes out only its own. */
 function ofBusiestNamespace(oldestFirst: readonly Entry[]): Entry | undefined {

@@ -21,6 +21,14 @@ export interface Room extends Space {
   readonly below?: Space;
 }
 
+/** The room that an entry takes. */
+export interface Weight {
+  /** What erasing it frees. */
+  readonly ownBytes: number;
+  /** What it has in common with snapshots, clones or volumes. */
+  readonly sharedBytes: number;
+}
+
 export interface TrashDisk {
   /** Where a volume is, and whether it has no files. Undefined when this machine does not have it. */
   inspect(volume: string): Promise<{ readonly area: Area; readonly isEmpty: boolean } | undefined>;
@@ -47,6 +55,5 @@ export interface TrashDisk {
   /** Resolves when {@link room} reflects all that was erased. */
   settle(area: Area): Promise<void>;
   room(area: Area): Promise<Room>;
-  /** The size of the files in an entry. */
-  usedBytes(area: Area, id: string): Promise<number>;
+  weigh(area: Area, id: string): Promise<Weight>;
 }

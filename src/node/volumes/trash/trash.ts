@@ -11,8 +11,9 @@ import { errorText, type Logger } from '../../../base/log.js';
 import type { TrashCause, TrashOrigin, TrashRecord } from '../../../api/storage/trash.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { checkVolumeName, PoolError } from '../pool/volume-pool.js';
-import { isFull, nextPurge, type AreaState, type Entry, type PurgeReason } from './purge-plan.js';
+import { isFull, isUnderPressure, nextPurge, type AreaState, type Entry, type PurgeReason } from './purge-plan.js';
 import type { Area, TrashDisk } from './trash-disk.js';
+import { Weights } from './weights.js';
 
 /** Why data goes to the trash. */
 export interface Disposal {
@@ -58,6 +59,7 @@ interface Held {
 
 export class Trash {
   private readonly turns = new KeyedMutex();
+  private readonly weights: Weights;
   private held: Map<string, Held> | undefined;
   /** Whether {@link held} must be read from the disk again. */
   private isStale = false;
@@ -69,7 +71,9 @@ export class Trash {
   constructor(
     private readonly deps: TrashDeps,
     readonly retentionMs = DEFAULT_RETENTION_MS,
-  ) {}
+  ) {
+    this.weights = new Weights(deps);
+  }
 
   /**
    * Moves a volume to the trash. Returns undefined if it does not exist or has no files, in which case it is just
@@ -107,8 +111,9 @@ export class Trash {
     return this.aged(this.held ?? (await this.inTurn((held) => Promise.resolve(held))));
   }
 
-  usedBytes({ area, id }: Entry): Promise<number> {
-    return this.deps.disk.usedBytes(area, id);
+  async usedBytes({ area, id }: Entry): Promise<number> {
+    const { ownBytes, sharedBytes } = await this.deps.disk.weigh(area, id);
+    return ownBytes + sharedBytes;
   }
 
   /** Turns an entry into a volume that does not exist yet. Returns false if there is no such entry. */
@@ -119,6 +124,7 @@ export class Trash {
       if (await this.deps.disk.inspect(volume)) throw new PoolError('ERR_POOL', `the volume ${volume} already exists`);
       await this.changing(() => this.deps.disk.moveOut(entry.area, id, volume, bytes));
       held.delete(id);
+      this.weights.forget(id);
       this.deps.log.info('restored a volume from the trash', { id, volume });
       this.deps.onChange?.({ type: 'restored', entry });
       return true;
@@ -138,10 +144,13 @@ export class Trash {
   async maintain(): Promise<void> {
     const failures = new Map<string, unknown>();
     for (;;) {
-      const areas = await this.measure();
+      const measured = await this.list();
+      const areas = await this.measure(measured);
       const isDone = await this.inTurn(async (held) => {
         // Something else was erased during the measurement.
         for (const area of this.unsettled) areas.delete(area);
+        // An entry that arrived meanwhile has no weight yet, and others must not be erased in its place.
+        if (held.size > measured.length) return false;
         const entries = this.aged(held).filter(({ id }) => !failures.has(id));
         const next = nextPurge(entries, areas, this.retentionMs);
         if (!next) return true;
@@ -205,14 +214,14 @@ export class Trash {
     this.unsettled.add(entry.area);
     await this.changing(() => this.deps.disk.erase(entry.area, entry.id));
     held.delete(entry.id);
+    this.weights.forget(entry.id);
     this.deps.log.info('erased volume data from the trash', { id: entry.id, volume: entry.volume, reason });
     this.deps.onChange?.({ type: 'purged', entry, reason });
   }
 
   /** Leaves out an area whose free space is not known, so that nothing in it is erased for lack of room. */
-  private async measure(): Promise<Map<Area, AreaState>> {
+  private async measure(entries: readonly Entry[]): Promise<Map<Area, AreaState>> {
     const { disk, clock, log } = this.deps;
-    const entries = await this.list();
     const areas = new Map<Area, AreaState>();
     for (const area of ['btrfs', 'plain'] as const) {
       const here = entries.filter((entry) => entry.area === area);
@@ -229,8 +238,9 @@ export class Trash {
           for (const entry of here)
             if (entry.cause === 'set-aside') this.deps.onChange?.({ type: 'threatened', entry });
         }
+        const weights = await this.weights.of(isUnderPressure(room) ? here : []);
         const nowMs = clock.monotonicMs();
-        areas.set(area, { room, fullForMs: nowMs - (this.fullSinceMs.get(area) ?? nowMs) });
+        areas.set(area, { room, weights, fullForMs: nowMs - (this.fullSinceMs.get(area) ?? nowMs) });
       } catch (error) {
         this.unsettled.add(area);
         this.fullSinceMs.delete(area);

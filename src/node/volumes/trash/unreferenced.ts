@@ -36,7 +36,7 @@ export async function findUnreferenced(deps: UnreferencedDeps, node: string): Pr
     const found = await disk.inspect(volume);
     if (!found || found.isEmpty) continue;
     const namesake = volumes.get('', volume);
-    const claim = originOf(namesake);
+    const claim = originOf(namesake, claims);
     const note = namesake
       ? `The PersistentVolume of this name has its data on ${nodesOfVolume(namesake).join(' and ') || 'another system'}.`
       : 'No PersistentVolume refers to it.';

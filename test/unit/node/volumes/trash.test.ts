@@ -6,7 +6,7 @@ import { DAY_MS, Trash, type Disposal } from '../../../../src/node/volumes/trash
 import { SimPool } from '../../../../src/testing/sim-pool.js';
 import { SimTrashDisk } from '../../../../src/testing/sim-trash-disk.js';
 
-const GIB = 2 ** 30;
+const [MIB, GIB] = [2 ** 20, 2 ** 30];
 const DELETED: Disposal = { cause: 'deleted', reason: 'ClaimDeleted' };
 const SET_ASIDE: Disposal = { cause: 'set-aside', reason: 'StaleWriter' };
 
@@ -41,6 +41,7 @@ describe('the trash of a node', () => {
   const kept = () => [...disk.contents.values()].flat();
   /** Each entry takes 4 GiB of what would be free without any. */
   const limitRoom = (freeBytes: number, roomOf = (room: Room) => room) => {
+    disk.weigh = () => Promise.resolve({ ownBytes: 4 * GIB, sharedBytes: 0 });
     disk.room = () =>
       Promise.resolve(roomOf({ freeBytes: Math.max(0, freeBytes - 4 * GIB * kept().length), totalBytes: 100 * GIB }));
   };
@@ -149,6 +150,29 @@ describe('the trash of a node', () => {
     assert.equal(pool.volumes.size, 0);
     await assert.rejects(trash.eraseScratch('pvc-1'), /not a scratch volume/);
   });
+
+  /** Entries are `namespace own shared` in MiB, oldest first. The pool of 1000 MiB wants 150 free. */
+  for (const [what, freeMib, rows, erased] of [
+    ['from the namespace that takes the most', 100, ['quiet 90 0', 'busy 60 0', 'busy 60 0'], 1],
+    ['a large entry before a tiny older one', 100, ['a 1 0', 'a 60 0'], 1],
+    ['no tiny entry, even in a full pool', 0, ['a 0.1 0'], undefined],
+    ['nothing that would hardly help', 70, ['a 5 0', 'b 5 0'], undefined],
+    ['many tiny entries that add up', 0, ['a 0.6 0', 'a 0.6 0'], 0],
+    ['no snapshot whose data a volume still has', 0, ['a 0 500'], undefined],
+    ['a volume whose data only its deleted snapshot has too', 100, ['b 50 0', 'a 0 500', 'a 0 500'], 1],
+  ] as const) {
+    it(`erases for room ${what}`, () => {
+      const entries = rows.map((row, index) => {
+        const [namespace = '', own, shared] = row.split(' ');
+        const weight = { ownBytes: Number(own) * MIB, sharedBytes: Number(shared) * MIB };
+        const place = { id: `v${index}`, volume: 'v', area: 'btrfs' as const, claim: { namespace, name: 'c' } };
+        return { ...DELETED, ...place, weight, trashedAt: '', agedMs: DAY_MS - index };
+      });
+      const weights = new Map(entries.map(({ id, weight }) => [id, weight]));
+      const state = { room: { freeBytes: freeMib * MIB, totalBytes: 1000 * MIB }, fullForMs: DAY_MS, weights };
+      assert.equal(nextPurge(entries, new Map([['btrfs', state]]), 7 * DAY_MS)?.entry, entries[erased ?? -1]);
+    });
+  }
 
   it('lets a namespace that deletes many volumes push out only its own', () => {
     const entries = Array.from({ length: MAX_DELETED_ENTRIES + 1 }, (_, index) => ({
