@@ -23,13 +23,20 @@ const NOTICES = new Map<string, readonly [rule: string, summary: string, remedy:
   ['Node/VolumeSetAside', ['DataSetAside', 'has set data aside', TRASH]],
   ['Node/VolumeTrashAtRisk', ['TrashAtRisk', 'is about to erase data in its trash', TRASH]],
   ['Node/VolumePoolReadOnly', ['VolumePoolReadOnly', 'has a read-only volume pool', 'Free space on its disk.']],
+  ['Node/VolumePoolErrors', ['VolumePoolErrors', 'has disk errors in its volume pool', 'Check its disk.']],
   ['Protection/FailedOver', ['NamespaceFailedOver', 'failed over to this cluster', PROTECTION]],
   ['Protection/Forced', ['NamespaceFailedOver', 'was forced to this cluster', PROTECTION]],
   ['Protection/Superseded', ['NamespaceFailedOver', 'was taken over by the other cluster', PROTECTION]],
 ]);
 
 /** These Events recur while their cause lasts. In the others, each repetition is a new occurrence. */
-const RECURRING = new Set(['VolumeDataMissing', 'VolumeDataOutdated', 'VolumePoolFailed', 'VolumePoolReadOnly']);
+const RECURRING = new Set([
+  'VolumeDataMissing',
+  'VolumeDataOutdated',
+  'VolumePoolFailed',
+  'VolumePoolReadOnly',
+  'VolumePoolErrors',
+]);
 
 /** A notice waits this long, so that the failure of a machine that caused it is known. */
 const NOTICE_MS = 10_000;

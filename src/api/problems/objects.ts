@@ -4,7 +4,7 @@
  */
 import { ADDRESS, POOL } from '../load-balancer-annotations.js';
 import { keyOf, type KubeObject } from '../object.js';
-import { NEARLY_FULL, READ_ONLY } from '../storage/claims.js';
+import { DAMAGED, NEARLY_FULL, NESTED_SUBVOLUMES, READ_ONLY } from '../storage/claims.js';
 import type { Deployment } from '../types/apps-v1.js';
 import type { Job } from '../types/batch-v1.js';
 import type { Event, PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
@@ -231,7 +231,9 @@ function diagnoseClaim(
 /** The worse condition comes first. */
 const CLAIM_CONDITIONS = [
   [READ_ONLY, 'is read-only', 'Check the disk of its node, and free space there.'],
+  [DAMAGED, 'has damaged data', 'Check the disk of its node. Unless a copy takes over, restore those files.'],
   [NEARLY_FULL, 'is nearly full', 'Delete data, raise the size of the claim, or add disk space to its node.'],
+  [NESTED_SUBVOLUMES, 'has files that no backup gets', 'Move them to ordinary directories.'],
 ] as const;
 
 function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeClaim['status']>): Diagnosis | undefined {

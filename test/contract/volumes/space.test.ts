@@ -3,16 +3,19 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes, randomFillSync } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdtemp, open, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { appendFile, mkdtemp, open, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { silentLogger as log } from '../../../src/base/log.js';
-import { systemCommand as command } from '../../../src/host/command.js';
+import { systemCommand as command, type Command } from '../../../src/host/command.js';
 import { unmountBelow } from '../../../src/host/mounts.js';
+import { clearStaleGroups } from '../../../src/node/volumes/pool/btrfs-quotas.js';
 import { RECLAIM_BYTES_PER_SECOND } from '../../../src/node/volumes/pool/extents.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { SpaceKeeper } from '../../../src/node/volumes/pool/space-keeper.js';
+import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { waiter } from '../../support/eventually.js';
 import { onNode } from '../../unit/api/storage/objects.js';
@@ -125,6 +128,41 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await rm(at('a\nb/c/file'));
     await adjusted();
     await write('a\nb/more', 1);
+  });
+
+  it('sends no difference that is mostly the zeros of a hole', async () => {
+    const snapshots = new Snapshots(command, pool.mount);
+    await snapshots.prepare();
+    const take = (count: number) => snapshots.take('pv', { term: 1, count });
+    const sent = async (count: number, base?: number) =>
+      (
+        await buffer(
+          await snapshots.send('pv', { term: 1, count }, base ? { term: 1, count: base } : undefined, signal),
+        )
+      ).length;
+    await take(1);
+    await write('log', 12);
+    await take(2);
+    assert.ok((await sent(2, 1)) > 12 * MIB);
+    await truncate(at('log'));
+    await truncate(at('log'), 600 * MIB);
+    await appendFile(at('log'), 'a line');
+    await take(3);
+    await assert.rejects(sent(3, 2), /the difference is larger than the volume/);
+    assert.ok((await sent(3)) < PAGE);
+  });
+
+  it('clears stale quota groups, and no others, with btrfs-progs that have no command for it', async () => {
+    const old: Command = { run: (program, args) => command.run(args[1] === 'clear-stale' ? 'false' : program, args) };
+    const groups = () =>
+      btrfs('qgroup', 'show', '.')
+        .toString()
+        .match(/^0\/\d+/gm);
+    const before = groups();
+    btrfs('qgroup', 'create', '0/99', '.');
+    assert.notDeepEqual(groups(), before);
+    await clearStaleGroups(old, at('..'));
+    assert.deepEqual(groups(), before);
   });
 
   it('frees a volume that filled up under an earlier release, and changes it only while it holds the lease', async () => {

@@ -39,6 +39,7 @@ import { mountNfs } from '../nfs/nfs-mount.js';
 import type { VolumePool } from '../pool/volume-pool.js';
 import type { ExclusiveVolumes } from './exclusive-volumes.js';
 import { applyFsGroup } from './ownership.js';
+import { shareWithContainers } from './selinux.js';
 import { VolumeError } from '../volume-error.js';
 
 export interface MountedClaim {
@@ -183,8 +184,9 @@ export class ClaimVolumes implements ClaimMounter {
     if (spec?.csi?.driver === SKEIN_DRIVER) {
       if (annotationOf(volume, COPIES) !== undefined) await this.deps.acquire(spec.csi.volumeHandle, directory);
       const path = await this.deps.pool.find(spec.csi.volumeHandle);
-      if (path !== undefined) return path;
-      throw new VolumeError(`the data of volume ${metadata.name} is not on this machine`);
+      if (path === undefined) throw new VolumeError(`the data of volume ${metadata.name} is not on this machine`);
+      await shareWithContainers(this.deps.command, path);
+      return path;
     }
     const named = spec?.csi
       ? `csi (${spec.csi.driver})`

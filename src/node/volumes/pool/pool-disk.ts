@@ -2,7 +2,7 @@
  * What the btrfs of a machine's volumes is on, where the data directory has none: a file, or a disk that is there for
  * volumes alone.
  */
-import { open, stat } from 'node:fs/promises';
+import { open, readFile, stat } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -38,7 +38,17 @@ export async function mountFile({ command, log, mount }: PoolDisk, file: string,
       await handle.truncate(size);
       await handle.close();
       // Two copies of each record would be in one file of one disk, and cost every fsync twice.
-      await run('mkfs.btrfs', '--quiet', '--force', '--metadata', 'single', '--label', LABEL, making);
+      await run(
+        'mkfs.btrfs',
+        '--quiet',
+        '--force',
+        '--metadata',
+        'single',
+        '--label',
+        LABEL,
+        ...(await sectorSize()),
+        making,
+      );
       await renameForGood(making, file);
       log.info('created the volume pool file', { file, megabytes: Math.floor(size / 2 ** 20) });
     }
@@ -52,6 +62,7 @@ export async function mountFile({ command, log, mount }: PoolDisk, file: string,
     await command.run('losetup', ['--direct-io=on', device]);
     // The loop device stays while it is mounted, and is released automatically afterwards.
     await command.run('losetup', ['--detach', device]);
+    await reserveMetadata(command, mount);
   } catch (error) {
     if (error instanceof PoolError) throw error;
     throw new PoolError('ERR_POOL', `cannot mount ${file}: ${errorText(error)}`, { cause: error });
@@ -73,13 +84,31 @@ export async function mountDevice({ command, log, mount }: PoolDisk, device: str
     const [other] = [...content].filter((type) => type !== 'btrfs');
     if (other !== undefined) throw refuse(`it holds ${other}, which is left alone`);
     if (content.size === 0) {
-      await run('mkfs.btrfs', '--quiet', '--label', LABEL, device);
+      await run('mkfs.btrfs', '--quiet', '--label', LABEL, ...(await sectorSize()), device);
       log.info('created a file system for volumes', { device });
     }
     await run('mount', ...btrfsArguments('noatime', device, mount));
   } catch (error) {
     throw error instanceof PoolError ? error : refuse(errorText(error), error);
   }
+}
+
+/** btrfs-progs before 6.7 take the page size, and a kernel with smaller pages cannot mount the result. */
+async function sectorSize(): Promise<string[]> {
+  const sizes = await readFile('/sys/fs/btrfs/features/supported_sectorsizes', 'latin1').catch(() => '');
+  return sizes.split(/\s/).includes('4096') ? ['--sectorsize', '4096'] : [];
+}
+
+/**
+ * mkfs.btrfs gives metadata 8 MiB, most of which the kernel holds back. Once data had claimed all other chunks, no file
+ * could be created although a tenth of the pool was free. A balance replaces that chunk with one of the usual size.
+ * It fails in a pool that is full already, which is no worse off then.
+ */
+async function reserveMetadata(command: Command, mount: string): Promise<void> {
+  const { stdout } = await command.run('btrfs', ['filesystem', 'df', '--raw', mount]);
+  if (!stdout.includes(`Metadata, single: total=${8 * 2 ** 20},`)) return;
+  // The filter leaves out the system chunk, which is all but empty.
+  await command.run('btrfs', ['balance', 'start', '-musage=1..100', mount], { timeoutMs: TIMEOUT_MS });
 }
 
 const isThere = (path: string) =>

@@ -113,7 +113,8 @@ export class Snapshots {
     // byte on.
     const path = join(this.own, basename(kept, DONE));
     if (path !== kept) await this.subvolumes.take(kept, path);
-    return this.subvolumes.send(path, base && pathOf(base), signal);
+    const parent = base && pathOf(base);
+    return parent ? this.subvolumes.sendDifference(path, parent, signal) : this.subvolumes.send(path, parent, signal);
   }
 
   /**

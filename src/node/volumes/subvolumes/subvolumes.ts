@@ -6,14 +6,18 @@
  */
 import { spawn } from 'node:child_process';
 import { dirname } from 'node:path';
-import { PassThrough, type Readable } from 'node:stream';
+import { PassThrough, pipeline, Transform, type Readable } from 'node:stream';
+import { callbackify } from 'node:util';
 import { runOrThrow, type Command } from '../../../host/command.js';
+import { clearStaleGroups } from '../pool/btrfs-quotas.js';
 import { writeBack } from '../write-back.js';
 import { Receiver, type Sender } from './receiver.js';
 
 const OPTIONS = { timeoutMs: 60_000 };
 const SWEEP_EVERY = 100;
 const UUID_LENGTH = 36;
+/** A difference of up to this size is sent without a look at its snapshot. */
+const SMALL_BYTES = 8 * 2 ** 20;
 
 export class Subvolumes {
   private readonly receiver: Receiver;
@@ -77,6 +81,31 @@ export class Subvolumes {
     return content;
   }
 
+  /**
+   * Like {@link send}, but fails once the difference is far larger than the snapshot, which should then be sent whole.
+   * In a difference, a hole that covers any earlier data travels as zeros, and takes that room at the receiver.
+   */
+  sendDifference(path: string, parent: string, signal: AbortSignal): Readable {
+    let sent = 0;
+    let most: number | undefined;
+    const pass = async (chunk: Buffer) => {
+      if ((sent += chunk.length) <= SMALL_BYTES) return chunk;
+      most ??= SMALL_BYTES + 2 * ((await this.bytesOf(path)) ?? Infinity);
+      if (sent > most) throw new Error('the difference is larger than the volume');
+      return chunk;
+    };
+    const bounded = new Transform({ transform: (chunk: Buffer, _encoding, done) => callbackify(pass)(chunk, done) });
+    // A failure propagates to the reader.
+    return pipeline(this.send(path, parent, signal), bounded, () => undefined);
+  }
+
+  /** The room that a snapshot takes, shared or not. Undefined while btrfs warns that its counts are wrong. */
+  async bytesOf(path: string): Promise<number | undefined> {
+    const { stdout, stderr } = await this.command.run('btrfs', ['qgroup', 'show', '-f', '--raw', path], OPTIONS);
+    const referenced = /^0\/\d+ +(\d+)/m.exec(stdout)?.[1];
+    return referenced === undefined || stderr !== '' ? undefined : Number(referenced);
+  }
+
   /** Resolves when the snapshot is complete and on disk. The caller deletes what a failure leaves. */
   async receive(path: string, content: Readable, sender: Sender): Promise<void> {
     await this.receiver.receive(path, content, sender);
@@ -86,9 +115,7 @@ export class Subvolumes {
 
   async erase(path: string): Promise<void> {
     await this.btrfs('subvolume', 'delete', path);
-    // Kernels before 6.11 keep the quota group of each, which makes every write slower in the end.
-    if (++this.deleted % SWEEP_EVERY === 0)
-      await this.command.run('btrfs', ['qgroup', 'clear-stale', dirname(path)], OPTIONS);
+    if (++this.deleted % SWEEP_EVERY === 0) await clearStaleGroups(this.command, dirname(path));
   }
 
   private async show(subvolume: string): Promise<ReadonlyMap<string, string>> {
