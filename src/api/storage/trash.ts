@@ -31,7 +31,7 @@ export function detailsOf({ metadata: { labels } }: PersistentVolumeClaim, names
 export function recordedDetailsOf({ metadata, spec }: PersistentVolume): ClaimDetails {
   const value = jsonIn(metadata.annotations?.[CLAIM_DETAILS] ?? 'null');
   if (!isRecord(value) || value['uid'] !== spec?.claimRef?.uid || !hasDetails(value)) return {};
-  const { labels, namespaceUid } = value;
+  const { labels, namespaceUid } = value as ClaimDetails;
   return detailsOf({ metadata: labels ? { labels } : {} }, namespaceUid);
 }
 

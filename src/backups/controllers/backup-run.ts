@@ -145,7 +145,9 @@ export class BackupRun {
     );
     this.volumes.push({ namespace, claim, node: source.node, ...part });
     if (source.warning !== undefined) this.warn(saved, source.warning);
-    if (saved.status?.conditions?.some(({ type }) => type === NESTED_SUBVOLUMES)) this.report(saved, NESTED_TEXT);
+    // A pod can cause this, so it must not spoil the backup for other namespaces.
+    if (saved.status?.conditions?.some(({ type }) => type === NESTED_SUBVOLUMES))
+      this.warn(saved, `its archive is incomplete: ${NESTED_TEXT}`);
   }
 
   private async saveVolume(job: VolumeJob): Promise<Part> {

@@ -14,7 +14,7 @@
  * | `rotation` | a key rotation locks nobody out, and finishes or says what it waits for; checked in `rotation.ts` |
  * | `role` | a promotion or demotion leaves the machine in a role that works; checked in `roles.ts` |
  */
-import { JOBS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
+import { JOBS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { nodesOfVolume } from '../../../src/api/storage/claims.js';
 import type { TrashRecord } from '../../../src/api/storage/trash.js';
 import type { Job } from '../../../src/api/types/batch-v1.js';
@@ -47,6 +47,8 @@ export class Invariants {
   private readonly ran = new Set<string>();
   /** By `machine/volume`: the peers that have shown its PersistentVolume. */
   private readonly knownTo = new Map<string, Set<SimPeer>>();
+  /** By uid: when any peer showed a claim or a namespace. */
+  private readonly seen = new Map<string | undefined, { readonly firstMs: number; readonly lastMs: number }>();
   /** Data that a fault made up. */
   readonly ignored = new Set<readonly string[]>();
   /** Volumes that lost a conflict. */
@@ -72,6 +74,10 @@ export class Invariants {
   async check(): Promise<void> {
     for (const machine of this.cluster.machines.values())
       for (const { uid } of await machine.running()) this.ran.add(uid);
+    const lastMs = this.cluster.sim.clock.monotonicMs();
+    for (const peer of this.cluster.serving)
+      for (const { metadata } of [...listAt(peer, NAMESPACES), ...listAt(peer, PERSISTENTVOLUMECLAIMS)])
+        this.seen.set(metadata.uid, { firstMs: this.seen.get(metadata.uid)?.firstMs ?? lastMs, lastMs });
     for (const id of this.cluster.machines.keys()) this.checkDisk(id);
     for (const peer of this.cluster.serving) for (const job of listAt<Job>(peer, JOBS)) this.checkJob(job);
     for (const peer of this.cluster.serving)
@@ -114,9 +120,8 @@ export class Invariants {
   }
 
   private checkOrigin({ id, claim }: TrashRecord): void {
-    const find = (uid = '') => this.ledger.incarnations.get(uid);
-    const own = find(find(claim?.uid)?.namespaceUid);
-    if (own && find(claim?.namespaceUid)?.predecessors.has(own))
+    const [own, named] = [this.seen.get(claim?.uid), this.seen.get(claim?.namespaceUid)];
+    if (own && named && named.firstMs > own.lastMs)
       this.onProblem(`origin: ${id} belongs to a deleted namespace, but names its successor`);
   }
 

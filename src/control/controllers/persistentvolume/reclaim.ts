@@ -1,9 +1,10 @@
 /** The steps that the binder and the protection controllers share on the way to reclaiming a volume. */
 import { isNotFound } from '../../../api/errors.js';
+import type { KubeObject } from '../../../api/object.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { CLAIM_DELETED, isGivenUpBy, WAITING_FOR_MAJORITY } from '../../../api/storage/reclaim.js';
 import { CLAIM_DETAILS, detailsOf, type ClaimDetails } from '../../../api/storage/trash.js';
-import type { Namespace, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { ReconcileResult } from '../../../client/controller.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
@@ -22,7 +23,7 @@ export function volumesOfClaim(volumes: Lister<PersistentVolume>, claim: Persist
 }
 
 /** What the trash needs to know of a claim that is about to go. */
-export const detailsIn = (namespaces: Lister<Namespace>, claim: PersistentVolumeClaim): ClaimDetails =>
+export const detailsIn = (namespaces: Lister<KubeObject>, claim: PersistentVolumeClaim): ClaimDetails =>
   detailsOf(claim, namespaces.get('', claim.metadata.namespace ?? '')?.metadata.uid);
 
 export async function setClaimDeleted(

@@ -9,7 +9,7 @@ import {
 } from '../../../../src/api/backups/resources.js';
 import { backupWarnings } from '../../../../src/api/backups/summary.js';
 import { EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../../src/api/resource.js';
-import { ANNOTATION, COPIES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
+import { ANNOTATION, COPIES, NESTED_SUBVOLUMES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
 import type { Event } from '../../../../src/api/types/core-v1.js';
 import type { BackupActions, OpenTarget, VolumeJob } from '../../../../src/backups/controllers/actions.js';
 import { backupControllers } from '../../../../src/backups/controllers/controllers.js';
@@ -239,6 +239,14 @@ describe('a backup schedule', () => {
     await start();
     assert.deepEqual([count('volume'), fake.states, status().lastRun?.warnings], [1, ['complete'], 1]);
     assert.match(warnings(), /with warnings: claim ns\/data: .* must be a JSON array/);
+  });
+
+  it('warns that the archive of a volume with nested subvolumes is incomplete', async () => {
+    const claim = await h.client.get(PERSISTENTVOLUMECLAIMS, 'ns', 'data');
+    const nested = { ...claim, status: { phase: 'Bound', conditions: [{ type: NESTED_SUBVOLUMES, status: 'True' }] } };
+    await h.client.updateStatus(PERSISTENTVOLUMECLAIMS, nested);
+    await start();
+    assert.match(warnings(), /with warnings: claim ns\/data: its archive is incomplete/);
   });
 
   it("goes on as usual while one namespace's command fails, and keeps that namespace's last good backup", async () => {
