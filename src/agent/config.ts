@@ -325,6 +325,11 @@ export const agentConfigSchema = z.strictObject({
     .default('majority')
     .describe('How many of the live peers must have a write on disk before it is acknowledged'),
   fsync: flag.default(true).describe('Call fsync before acknowledging a write'),
+  minorityHoldSeconds: integer
+    .min(0)
+    .max(45)
+    .default(10)
+    .describe('How long peers without a majority hold requests before they go on alone, in seconds'),
   historyEvents: positive.default(10_000).describe('Number of events kept for watches to resume from'),
   changesPerObject: positive.default(50).describe('Number of changes per object kept for `skein history`'),
   changesMegabytes: positive

@@ -23,6 +23,7 @@ export type ReplicaConfig = Pick<
   AgentConfig,
   | 'ack'
   | 'fsync'
+  | 'minorityHoldSeconds'
   | 'historyEvents'
   | 'changesPerObject'
   | 'changesMegabytes'
@@ -36,6 +37,7 @@ export const replicaSettings = (config: ReplicaConfig, mayFound: boolean): Repli
   ...DEFAULT_REPLICA_OPTIONS,
   ack: config.ack,
   fsync: config.fsync,
+  holdMs: config.minorityHoldSeconds * 1000,
   historyEvents: config.historyEvents,
   historyBytes: usableMemoryBytes() * HISTORY_SHARE,
   ...(config.historyEvents <= EXPIRING_HISTORY.events ? { historyMs: EXPIRING_HISTORY.ms } : {}),

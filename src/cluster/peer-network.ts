@@ -95,6 +95,11 @@ export function createPeerNetwork(
       return () => stops.forEach((stop) => stop());
     },
     alive: () => membership.alive(),
+    isStopped(peer) {
+      const member = membership.members().find(({ id, liveness }) => id === peer && liveness === 'dead');
+      // A machine that shuts down may be off before it can refuse a connection.
+      return member?.stopped === true || (member?.closedWhileHeard === true && member.attributes['leaving'] === true);
+    },
     nameOf: (peer) => membership.members().find(({ id }) => id === peer)?.name,
     formatsOf: (peer) => (peer === self ? own : formats.get(peer)),
     kubernetesOf: (peer) => {

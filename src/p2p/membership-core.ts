@@ -49,6 +49,8 @@ export interface MemberState {
   slackMs: number;
   /** The member's last connection was closed while it was still being heard. */
   closedWhileHeard: boolean;
+  /** See `Member.stopped`. */
+  stopped: boolean;
   /** The time at which a suspect is declared dead, unless a peer vouches for it or it is heard. */
   deadlineMs: number;
   nextAskMs: number;
@@ -126,7 +128,7 @@ export function decide(
       member.closedWhileHeard = member.liveness === 'alive' && nowMs - member.lastHeardMs < timing.timeoutMs / 2;
       return suspect(state, member, nowMs, timing);
     case 'refused':
-      return member.connected ? [] : bury(state, member, nowMs, timing);
+      return member.connected ? [] : refused(state, member, nowMs, timing);
     case 'heard':
       member.lastHeardMs = nowMs;
       member.slackMs = event.slackMs ?? member.slackMs;
@@ -157,6 +159,7 @@ function connected(
       relay,
       slackMs: 0,
       closedWhileHeard: false,
+      stopped: false,
       deadlineMs: 0,
       nextAskMs: 0,
       vouchedMs: -Infinity,
@@ -168,9 +171,23 @@ function connected(
   present.connected = true;
   present.relay = relay;
   present.closedWhileHeard = false;
+  present.stopped = false;
   present.lastHeardMs = nowMs;
   revive(present, nowMs);
   return [{ type: 'changed' }];
+}
+
+function refused(
+  state: MembershipState,
+  member: MemberState,
+  nowMs: number,
+  timing: MembershipTiming,
+): MembershipAction[] {
+  const isDead = member.liveness === 'dead';
+  // A refusal after a silence may come from a firewall.
+  if (isDead && (member.stopped || !member.closedWhileHeard)) return [];
+  member.stopped = true;
+  return isDead ? [{ type: 'changed' }] : bury(state, member, nowMs, timing);
 }
 
 function revive(member: MemberState, nowMs: number): MembershipAction[] {

@@ -14,6 +14,8 @@ export interface Member extends PeerInfo {
    * machine.
    */
   readonly closedWhileHeard?: boolean;
+  /** The member's process has ended: its connection was closed, and its machine refused a new one. */
+  readonly stopped?: boolean;
   /** Opaque facts this peer spreads about itself with its heartbeats (node load, addresses); at most 4 KiB. */
   readonly attributes: Readonly<Record<string, unknown>>;
 }

@@ -154,14 +154,17 @@ export class Membership implements Service, MembershipView {
 
   members(): readonly Member[] {
     const self: Member = { ...this.self, liveness: 'alive', sinceMs: this.startedMs, attributes: this.own };
-    const others = [...this.state.members.values()].map(({ peer, liveness, sinceMs, slackMs, closedWhileHeard }) => ({
-      ...peer,
-      liveness,
-      sinceMs,
-      slackMs,
-      closedWhileHeard,
-      attributes: trusted(peer, this.attributes.get(peer.id)?.value ?? {}),
-    }));
+    const others = [...this.state.members.values()].map(
+      ({ peer, liveness, sinceMs, slackMs, closedWhileHeard, stopped }) => ({
+        ...peer,
+        liveness,
+        sinceMs,
+        slackMs,
+        closedWhileHeard,
+        stopped,
+        attributes: trusted(peer, this.attributes.get(peer.id)?.value ?? {}),
+      }),
+    );
     return [self, ...others].toSorted((a, b) => (a.id < b.id ? -1 : 1));
   }
 

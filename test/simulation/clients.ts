@@ -141,6 +141,7 @@ export class Clients {
   private stopped = false;
   private running = 0;
   private count = 0;
+  private restUntilMs = 0;
 
   constructor(
     private readonly cluster: SimCluster,
@@ -188,10 +189,16 @@ export class Clients {
     this.stopped = true;
   }
 
+  /** No operation begins for that long. */
+  rest(ms: number): void {
+    this.restUntilMs = this.cluster.clock.monotonicMs() + ms;
+  }
+
   private async loop(): Promise<void> {
     this.running += 1;
     while (!this.stopped) {
       await this.cluster.clock.sleep(this.pauseMs * (0.5 + this.random.next()));
+      if (this.cluster.clock.monotonicMs() < this.restUntilMs) continue;
       const up = this.cluster.up.filter(({ failed, isWitness }) => !failed && !isWitness);
       const peer = up[this.random.int(up.length || 1)];
       if (peer?.life && !this.stopped) await this.step(peer);

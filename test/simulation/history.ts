@@ -8,6 +8,7 @@ import { checkConvergence, checkOperations, checkOrder, dump, Observer } from '.
 import { Clients, drawMix } from './clients.js';
 import { JOINING, SPLITTING, strike, WHOLE, type Fault, type FaultContext } from './faults.js';
 import { sizeOf } from './history-shape.js';
+import { Outages } from './outages.js';
 import { Removals } from './removals.js';
 import { checkSessions } from './session-guarantees.js';
 import { topologyOf } from './topologies.js';
@@ -33,12 +34,20 @@ export const CONVERGENCE_MS = 5_000;
 /** … where messages are lost all the time: each that belongs to a synchronisation costs two seconds, and there may be two. */
 const LOSSY_CONVERGENCE_MS = 10_000;
 
-/** Every eighth history each has the faults of upgrades, and of removals, too; every 128th has absences of weeks. */
+/**
+ * Every eighth history each has the faults of upgrades, and of removals, too; every 128th has absences of weeks, and as many have
+ * outages of up to minutes. Every 32nd has only hiccups.
+ */
 function traitOf(seed: number): TraitName {
   if (seed % 128 === 38) return 'absences';
+  if (seed % 128 === 70) return 'outages';
+  if (seed % 32 === 3) return 'hiccups';
   return ({ 5: 'upgrades', 7: 'removals' } as const)[seed % 8] ?? 'none';
 }
-export type TraitName = 'none' | 'upgrades' | 'removals' | 'absences';
+export type TraitName = 'none' | 'upgrades' | 'removals' | 'absences' | 'outages' | 'hiccups';
+
+/** Most faults last a second or two, so only a shorter hold than the default lets both sides write and then merge. */
+const SHORT_HOLDS_MS = [0, 0, 100];
 
 /** What of a history is otherwise, to see that its checks notice. */
 export type Breakage = Partial<Omit<SimClusterOptions, 'seed' | 'peers' | 'onLog'>> & {
@@ -48,10 +57,11 @@ export type Breakage = Partial<Omit<SimClusterOptions, 'seed' | 'peers' | 'onLog
   readonly staleReads?: boolean;
 };
 
-function clusterFor(seed: number, random: Random, breakage: Breakage, onLog?: SimClusterOptions['onLog']) {
+function clusterFor(seed: number, random: Random, trait: TraitName, breakage: Breakage, onLog?: SimClusterOptions['onLog']) {
   const { peers, rounds } = sizeOf(seed, random);
   const topology = breakage.whole === undefined && breakage.trait === undefined ? topologyOf(seed) : undefined;
-  const whole = breakage.whole ?? (random.int(3) === 0 && !topology?.splits);
+  const whole = breakage.whole ?? (trait === 'hiccups' || (random.int(3) === 0 && !topology?.splits && trait !== 'outages'));
+  const holdMs = whole || trait === 'outages' ? undefined : SHORT_HOLDS_MS[seed % SHORT_HOLDS_MS.length];
   const link = {
     ...(random.int(5) === 0 ? { lossChance: 0.003, breakChance: 0.0005 } : {}),
     ...(random.int(5) === 0 ? { duplicateChance: 0.02 } : {}),
@@ -70,6 +80,7 @@ function clusterFor(seed: number, random: Random, breakage: Breakage, onLog?: Si
     ...topology?.options,
     settings: {
       ...(random.int(3) === 0 ? { logFrames: 8, logBytes: 4096, syncChunkBytes: 2048 } : {}),
+      ...(holdMs === undefined ? {} : { holdMs }),
       // Every fourth one compresses its log and the objects' changes at once.
       ...(seed % 4 === 0 ? { recent: 0 } : {}),
       ...topology?.options.settings,
@@ -97,6 +108,7 @@ export async function runHistory(
   const { cluster, rounds, whole, link, topology } = clusterFor(
     seed,
     random,
+    name,
     breakage,
     name === 'none' ? onLog : listen,
   );
@@ -114,13 +126,15 @@ export async function runHistory(
   if (name === 'upgrades') trait = new Upgrades(cluster, note, random.int(3) > 0);
   else if (name === 'removals') trait = new Removals(cluster, clients);
   else if (name === 'absences') trait = new Absences(cluster, clients);
+  else if (name !== 'none') trait = new Outages(cluster, clients, whole);
   const members = () => trait?.members?.() ?? cluster.peers;
-  clients.start(3);
+  // A client whose request is held sends no other, and some must be left to write on the other side.
+  clients.start(trait instanceof Outages ? 6 : 3);
   if (whole) observer.wander(random);
   const faultsDone = whole
-    ? disturbWhole({ cluster, random, note }, rounds, [...WHOLE, ...(trait?.wholeFaults ?? [])])
+    ? disturbWhole({ cluster, random, note }, rounds, [...(name === 'hiccups' ? [] : WHOLE), ...(trait?.wholeFaults ?? [])])
     : disturb(cluster, random, note, rounds, [...SPLITTING, ...JOINING, ...(trait?.faults ?? [])]);
-  await cluster.until(faultsDone, 120_000, 'the faults');
+  await cluster.until(faultsDone, name === 'outages' ? 600_000 : 120_000, 'the faults');
   clients.stop();
   const fromMs = cluster.clock.monotonicMs();
   trait?.beforeMending();

@@ -24,6 +24,8 @@ async function runHistory(seed: number, onLog?: SimClusterOptions['onLog']) {
     seed,
     peers,
     witnesses: peers > 2 && seed % 3 === 0 ? 1 : 0,
+    // The faults are shorter than the default hold, which would keep every minority from leading.
+    settings: { holdMs: seed % 4 === 0 ? 100 : 0 },
     ...(onLog ? { onLog } : {}),
     ...(loss ? { link: { lossChance: 0.003, breakChance: 0.0005 } } : {}),
     settings: random.int(3) === 0 ? { logFrames: 8, logBytes: 4096, syncChunkBytes: 2048 } : {},

@@ -42,7 +42,7 @@ describe('a peer that comes back from a split', function () {
       // Twice: the second time both come from a merge.
       for (const round of ['first', 'second']) {
         stage.split([one], [two]);
-        await stage.until(() => [one, two].every(({ replica }) => replica.view?.members.length === 1), 'alone');
+        await stage.afterHold(() => [one, two].every(({ replica }) => replica.view?.members.length === 1), 'alone');
         const change = async (at: typeof one, name: string) => {
           const object = { data: { [round]: at.id } };
           assert.equal(

@@ -77,7 +77,7 @@ describe('a peer that is removed', function () {
       await stage.until(() => stage.cluster.isSettled(others), 'its absence to be noticed');
       await stage.remove(away, others[0] as SimPeer);
       await stage.cluster.until(away.start());
-      await stage.until(() => away.replica.view?.members.length === 1, 'it to be alone');
+      await stage.afterHold(() => away.replica.view?.members.length === 1, 'it to be alone');
       await stage.create(away, 'alone');
       await stage.create(others[1] as SimPeer, 'after');
       await stage.cluster.clock.run(5_000);
@@ -93,7 +93,7 @@ describe('a peer that is removed', function () {
       const stage = await Stage.of(5, seed);
       const [a, b, c, y, x] = stage.cluster.peers as [SimPeer, SimPeer, SimPeer, SimPeer, SimPeer];
       stage.split([a, b, c], [x, y]);
-      await stage.until(() => a.replica.view?.members.length === 3 && x.replica.view?.members.length === 2, 'a split');
+      await stage.afterHold(() => a.replica.view?.members.length === 3 && x.replica.view?.members.length === 2, 'a split');
       await stage.remove(x, a);
       await stage.create(x, 'through-the-removed');
       await stage.create(y, 'through-its-mate');
@@ -109,7 +109,7 @@ describe('a peer that is removed', function () {
       const stage = await Stage.of(4, seed);
       const [a, x, y, z] = stage.cluster.peers as [SimPeer, SimPeer, SimPeer, SimPeer];
       stage.split([a], [x, y, z]);
-      await stage.until(() => a.replica.view?.members.length === 1 && x.replica.view?.members.length === 3, 'a split');
+      await stage.afterHold(() => a.replica.view?.members.length === 1 && x.replica.view?.members.length === 3, 'a split');
       await stage.remove(x, a, true);
       await stage.create(y, 'over-there');
       stage.cluster.network.heal();
@@ -130,8 +130,8 @@ describe('a peer that is removed', function () {
     // With their old stores they are three machines, and one registered peer.
     for (const gone of [d, e]) await stage.cluster.until(gone.start());
     stage.split([a, b], [c, d, e]);
-    await stage.until(() => a.replica.view?.members.length === 2, 'a split');
-    await stage.until(() => c.replica.view?.members.length === 1, 'a split');
+    await stage.afterHold(() => a.replica.view?.members.length === 2, 'a split');
+    await stage.afterHold(() => c.replica.view?.members.length === 1, 'a split');
     assert.equal(await create(c), 503);
     assert.equal(await create(a), 201);
   });

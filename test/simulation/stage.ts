@@ -1,7 +1,7 @@
 /** A simulated cluster for one situation after the other, with what a test says and asks of it. */
 import assert from 'node:assert/strict';
 import type { PeerRemoval } from '../../src/cluster/peer-removal.js';
-import { SimCluster, type SimClusterOptions, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SIM_SETTINGS, SimCluster, type SimClusterOptions, type SimPeer } from '../../src/testing/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 
 export class Stage {
@@ -54,6 +54,11 @@ export class Stage {
 
   async until(isTrue: () => boolean, what: string): Promise<void> {
     await this.cluster.clock.run(isTrue, { limitMs: 10_000, what });
+  }
+
+  /** Like {@link until}, for what happens only after a minority has waited for the others. */
+  async afterHold(isTrue: () => boolean, what: string): Promise<void> {
+    await this.cluster.clock.run(isTrue, { limitMs: SIM_SETTINGS.holdMs + 10_000, what });
   }
 
   names(at: SimPeer): string[] {

@@ -44,6 +44,7 @@ export const toWitness = (seal: Sealer): Allowlist => ({
   view: { view: 'plain', commit: 'plain' },
   append: { epoch: 'plain', previous: 'plain', frame: (bytes) => seal.frame(bytes), commit: 'plain' },
   commit: { epoch: 'plain', revision: 'plain' },
+  confirm: { epoch: 'plain', round: 'plain' },
   'sync-start': { ...SESSION, epoch: 'plain', ends: 'plain' },
   'sync-narrow': { ...SESSION, buckets: 'plain', leaves: 'plain' },
   'sync-differ': {
@@ -75,6 +76,7 @@ export const toWitness = (seal: Sealer): Allowlist => ({
   stand: 'refuse',
   ack: 'refuse',
   nack: 'refuse',
+  confirmed: 'refuse',
   write: 'refuse',
   reply: 'refuse',
   read: 'refuse',
@@ -109,9 +111,10 @@ function peerState(state: MessageOf<'state'>['state']): MessageOf<'state'>['stat
  */
 export const FROM_WITNESS: Allowlist = {
   state: { state: peerState },
-  promise: { epoch, head: position },
+  promise: { epoch, head: position, completeFrom: 'omit' },
   refuse: { epoch, promised: epoch, why: 'plain', state: peerState },
   ack: { epoch, position },
+  confirmed: { epoch, round: Number },
   nack: { epoch, promised: epoch, state: peerState },
   'sync-digest': {
     ...SESSION,
@@ -140,6 +143,7 @@ export const FROM_WITNESS: Allowlist = {
   view: 'refuse',
   append: 'refuse',
   commit: 'refuse',
+  confirm: 'refuse',
   write: 'refuse',
   reply: 'refuse',
   read: 'refuse',

@@ -3,7 +3,7 @@
  * sends, waits and acts.
  */
 import type { Cancel } from '../../base/clock.js';
-import { comparePositions, type Epoch, type Position } from '../log-entry.js';
+import { compareEpochs, comparePositions, type Epoch, type Position } from '../log-entry.js';
 import type { Component } from './view.js';
 
 export type RefusalReason = 'promised' | 'leader-alive' | 'larger';
@@ -26,6 +26,7 @@ export type Outcome =
 
 export class Candidacy {
   private readonly promises = new Map<string, Position>();
+  private readonly completeFrom = new Map<string, Epoch | undefined>();
   private readonly refusals = new Map<string, Refusal>();
   /** The candidate's own promise is on disk. Until then, no peer may be asked and nothing may be concluded. */
   ready = false;
@@ -39,7 +40,8 @@ export class Candidacy {
     readonly cancel: Cancel,
   ) {}
 
-  promised(peer: string, head: Position): void {
+  promised(peer: string, head: Position, completeFrom?: Epoch): void {
+    this.completeFrom.set(peer, completeFrom);
     this.promises.set(peer, head);
   }
 
@@ -65,11 +67,16 @@ export class Candidacy {
     if (refusals.some(({ why }) => why === 'promised')) return { type: 'refused', why: 'overtaken' };
     if (patient && refusals.length > 0) return { type: 'refused', why: 'stubborn' };
     const heads = [...this.promises].filter(([peer]) => alive.includes(peer));
+    // A candidate that leads a group keeps its own log, and merges what others have beyond it, unless a quorum has
+    // replaced it meanwhile.
+    const givesWayTo = (peer: string) => {
+      const from = this.completeFrom.get(peer);
+      return !this.component || (from !== undefined && compareEpochs(from, head.epoch) <= 0);
+    };
     const [fullest] = heads
-      .filter(([peer, other]) => mayLead(peer) && comparePositions(other, head) > 0)
+      .filter(([peer, other]) => mayLead(peer) && givesWayTo(peer) && comparePositions(other, head) > 0)
       .toSorted(([, a], [, b]) => comparePositions(b, a));
-    // A candidate that leads a group keeps its own log: what others have beyond it is merged.
-    if (fullest && !this.component) return { type: 'yield', to: fullest[0] };
+    if (fullest) return { type: 'yield', to: fullest[0] };
     return { type: 'lead', heads: new Map(heads) };
   }
 }

@@ -21,6 +21,8 @@ export interface PeerNetwork {
   onMessage(handler: (from: string, message: Uint8Array) => void): () => void;
   /** Peers that are not dead, this one included, sorted. */
   alive(): readonly string[];
+  /** Whether a dead peer's process is known to have ended, so that it is not in another partition. */
+  isStopped?(peer: string): boolean;
   /** The node's name of a peer; undefined when it is not known. */
   nameOf(peer: string): string | undefined;
   /** The formats that a peer's build knows, this one's included; undefined while it is not connected. */
@@ -73,7 +75,9 @@ export interface ReplicaOptions {
   readonly handoverAfterMs: number;
   /** The least time between the first two handovers of one peer, in milliseconds; it doubles with each. */
   readonly handoverPauseMs: number;
-  /** How long a request waits for a sequencer and its answer, in milliseconds. */
+  /** How long a group without a quorum holds requests before it goes on alone, in milliseconds. */
+  readonly holdMs: number;
+  /** How long a request waits for a sequencer and its answer, in milliseconds. A hold adds `holdMs`. */
   readonly requestMs: number;
   /** How long requests still wait for a sequencer to appear once this peer is about to end, in milliseconds. */
   readonly windDownMs: number;
@@ -107,6 +111,7 @@ export const DEFAULT_REPLICA_OPTIONS: ReplicaOptions = {
   inviteMs: 2_000,
   handoverAfterMs: 10_000,
   handoverPauseMs: 60_000,
+  holdMs: 10_000,
   requestMs: 10_000,
   windDownMs: 2_000,
   resendMs: 1_000,
@@ -135,6 +140,7 @@ export interface ReplicaContext {
   formatsOf(peer: string): VersionRange | undefined;
   kubernetesOf?(peer: string): number | undefined;
   isWitness(peer: string): boolean;
+  isStopped(peer: string): boolean;
   declinesRoles?(peer: string): boolean;
   rttMs?(peer: string): number | undefined;
   /** What a merge overrode, once. */

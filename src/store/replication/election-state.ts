@@ -6,7 +6,7 @@
  * |---|---|---|
  * | idle | no sequencer | one invites it, or it is its turn to stand |
  * | candidate | asked the living peers for their promise | enough answered, or somebody with a higher claim asks |
- * | leading | is the sequencer | a higher epoch shows up, or it hands over |
+ * | leading | is the sequencer | a higher epoch shows up, it loses its quorum, or it hands over |
  * | following | promised an epoch | its sequencer dies, or a higher claim asks |
  */
 import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js';
@@ -14,8 +14,11 @@ import { laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import { CaughtUp } from './caught-up.js';
 import type { ReplicaContext } from './context.js';
 import { DiskDelay } from './disk-delay.js';
+import { Hold } from './hold.js';
 import type { LeaderTerm } from './leader-term.js';
+import { Lineage } from './lineage.js';
 import { holdsMajority, MAJORITY_SETTLE_MS, REGISTRY_KEY, registryOf } from './peer-registry.js';
+import { READ_LEASE_MS } from './read-lease.js';
 import { isRevoked } from './revoked-peer.js';
 import { majorityRtt } from './placement.js';
 import { acknowledgers, type Component, type PeerState, type RoleHolder, type View } from './view.js';
@@ -37,6 +40,16 @@ export interface ElectionStateEvents {
 export class ElectionState {
   mode: ReplicaMode = 'idle';
   readonly diskDelay: DiskDelay;
+  readonly hold: Hold;
+  readonly lineage: Lineage;
+  /** This peer reaches too few others to elect a sequencer, and waits for them. */
+  isHolding = false;
+  /** It has done so since its last view. */
+  hasHeld = false;
+  /** The sequencer whose term this peer last confirmed, and until when no other gets its promise. */
+  private lease: { readonly holder: string; readonly untilMs: number } | undefined;
+  /** The last view that was taken in the present mode. */
+  private taken: View | undefined;
   /** The highest epoch that this peer promised to follow; lower ones are refused. */
   promised: Epoch = NO_EPOCH;
   highestSeen: Epoch = NO_EPOCH;
@@ -80,11 +93,15 @@ export class ElectionState {
     private readonly events: ElectionStateEvents,
   ) {
     this.diskDelay = new DiskDelay(context.clock);
+    this.hold = new Hold(context);
+    this.lineage = new Lineage(context.state);
   }
 
   /** Restores the state that earlier runs left on disk. */
   start(): void {
     this.noteMajority();
+    this.hold.start();
+    this.lineage.note(undefined);
     this.promised = this.context.storage.current.promised;
     this.highestSeen = this.promised;
     this.idleSinceMs = this.context.clock.monotonicMs();
@@ -131,17 +148,45 @@ export class ElectionState {
     if (compareEpochs(epoch, this.highestSeen) > 0) this.highestSeen = epoch;
   }
 
-  /** Resolves once the promise is on disk. Until then, no peer may be notified of it. */
+  /** Resolves once the promise is on disk and breaks no read lease. Until then, no peer may be notified of it. */
   async promise(epoch: Epoch): Promise<void> {
     this.promised = epoch;
     this.see(epoch);
     await this.diskDelay.measure(this.context.storage.promise(epoch));
+    const { lease, context } = this;
+    if (!lease || lease.holder === epoch.leader || context.isStopped(lease.holder)) return;
+    const leftMs = lease.untilMs - context.clock.monotonicMs();
+    if (leftMs > 0) await context.clock.sleep(leftMs);
+  }
+
+  /** See `read-lease.ts`. */
+  grantLease(): void {
+    this.lease = { holder: this.following, untilMs: this.context.clock.monotonicMs() + READ_LEASE_MS };
+  }
+
+  /** The sequencer has ended its term itself. */
+  endLease(): void {
+    this.lease = undefined;
+  }
+
+  /** Level-triggered: keeps the count of the hold, and reports when this peer begins or ceases to wait. */
+  reviewHold(): void {
+    const { view, hold, context } = this;
+    hold.observe(view, this.term?.registry);
+    const isHolding = !view && !hold.permits(context.alive());
+    if (isHolding === this.isHolding) return;
+    this.isHolding = isHolding;
+    this.hasHeld ||= isHolding;
+    if (isHolding) context.log.info('holds requests until more peers are reachable', { ms: context.options.holdMs });
+    if (!view) this.events.onView();
   }
 
   /** The way from one mode to another: remembers the group that is left, unless this peer had not come up to it. */
   enter(mode: ReplicaMode, following = ''): void {
     const { view } = this;
     if (view && (this.mode === 'leading' || this.isOnLine)) this.formerVoters = view.voters;
+    if (this.mode === 'leading' || this.isOnLine) this.lineage.note(view);
+    this.taken = undefined;
     this.events.onLeave();
     this.mode = mode;
     this.following = following;
@@ -204,6 +249,10 @@ export class ElectionState {
   /** The group this peer is in has another view. */
   tookView(view: View): void {
     const { storage, clock } = this.context;
+    if (this.isOnLine || (this.mode === 'leading' && this.taken)) this.lineage.note(this.taken);
+    this.taken = view;
+    this.hasHeld = false;
+    this.reviewHold();
     if (this.hadView && !this.isMajorityInDoubt) this.noteMajority();
     if (this.wasMinority) this.minorityMs = clock.monotonicMs();
     this.lastVoters = view.voters;
@@ -278,6 +327,7 @@ export class ElectionState {
       leader: this.leader,
       size: view?.members.length ?? 0,
       head: context.state.head,
+      confirms: true,
       ...(majorityRttMs === undefined ? {} : { majorityRttMs }),
     };
   }

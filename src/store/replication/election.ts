@@ -45,6 +45,11 @@ export class Election {
     if (!electionState.mayFound && state.head.revision === 0) return;
     if (now < electionState.standFromMs) return;
     const alive = context.alive();
+    if (!electionState.hold.permits(this.electorsAmong(alive))) {
+      // The order of succession counts from when an election becomes possible.
+      electionState.idleSinceMs = now;
+      return;
+    }
     const waited = now - electionState.idleSinceMs;
     const led = [...electionState.peerStates.values()].some(
       ({ size, leader }) => size > 0 && leader !== self && alive.includes(leader),
@@ -59,6 +64,19 @@ export class Election {
       (peer) => (peer === self ? state.head : electionState.peerStates.get(peer)?.head),
     );
     if (waited >= order.indexOf(self) * (options.successionMs + 2 * diskMs)) this.stand(null);
+  }
+
+  /**
+   * The peers that might promise. Like Raft's pre-vote, this keeps a returning peer from raising the epoch and thereby
+   * ending a healthy term.
+   */
+  private electorsAmong(alive: readonly string[]): string[] {
+    const { context, electionState } = this;
+    return alive.filter((peer) => {
+      const state = electionState.peerStates.get(peer);
+      if (!state) return peer === context.self;
+      return state.size === 0 || alive.includes(state.leader) || context.isStopped(state.leader);
+    });
   }
 
   /**
@@ -135,6 +153,7 @@ export class Election {
       }
     }
     if (order === 0 && epoch.leader !== from) return;
+    if (isHandedOver) electionState.endLease();
     this.follow(from, epoch);
   }
 
@@ -142,13 +161,15 @@ export class Election {
   onStand(from: string, { epoch, handover }: Message & { t: 'stand' }): void {
     const { mode, promised } = this.electionState;
     if (handover) {
-      if (this.electionState.follows(from, epoch)) this.stand(null, epoch);
+      if (!this.electionState.follows(from, epoch)) return;
+      this.electionState.endLease();
+      this.stand(null, epoch);
     } else if (mode !== 'leading' && compareEpochs(epoch, promised) >= 0) this.stand(null);
   }
 
-  onPromise(from: string, epoch: Epoch, head: Position): void {
+  onPromise(from: string, { epoch, head, completeFrom }: Message & { t: 'promise' }): void {
     if (!this.candidacy || !sameEpoch(this.candidacy.epoch, epoch)) return;
-    this.candidacy.promised(from, head);
+    this.candidacy.promised(from, head, completeFrom);
     this.check();
   }
 
@@ -175,7 +196,8 @@ export class Election {
     electionState.promise(epoch).then(
       () => {
         if (!electionState.follows(leader, epoch)) return;
-        context.send(leader, { t: 'promise', epoch, head: context.state.head });
+        const { completeFrom } = electionState.lineage;
+        context.send(leader, { t: 'promise', epoch, head: context.state.head, completeFrom });
       },
       (error: unknown) => electionState.fail(error),
     );
@@ -202,7 +224,9 @@ export class Election {
         electionState.becomeIdle('another log is longer', context.options.gatherMs);
         return;
       case 'lead':
-        this.lead(candidacy.epoch, outcome.heads, candidacy.component !== null);
+        if (electionState.hold.permits([context.self, ...outcome.heads.keys()])) {
+          this.lead(candidacy.epoch, outcome.heads, candidacy.component !== null);
+        } else electionState.becomeIdle('too few peers answered', this.waitAfterRefusal('overtaken'));
     }
   }
 

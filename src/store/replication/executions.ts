@@ -24,11 +24,13 @@ export interface Answer {
 }
 
 /**
- * Determines when a response may be sent. Both methods reject with `TermEnded` when the next sequencer has to be asked.
+ * Determines when a response may be sent. All methods reject with `TermEnded` when the next sequencer has to be asked.
  */
 export interface Certainty {
   /** Resolves once everything up to there is acknowledged. */
   acknowledged(revision: Revision): Promise<void>;
+  /** Resolves once it is known that no other sequencer had replaced this one at the time of the call. */
+  confirmed(): Promise<void>;
   /** Whether a majority of the registered peers has everything up to there: false when that majority is lost. */
   byMajority(revision: Revision): Promise<boolean>;
 }
@@ -76,8 +78,11 @@ export class Executions {
     const { reply, logged, revision } = this.execute(id, request);
     this.writer.flushSoon();
     const answer = this.onceCertain({ reply, bodyOf: logged?.bodyOf ?? null, revision }, reply.majority);
-    if (!logged) this.remember(id, answer);
-    return answer;
+    if (logged) return answer;
+    // An answer that writes nothing is a read.
+    const read = answer.then((certain) => this.certainty.confirmed().then(() => certain));
+    this.remember(id, read);
+    return read;
   }
 
   private execute(id: string, request: unknown): { reply: WriteReply; logged?: LoggedReply; revision: Revision } {

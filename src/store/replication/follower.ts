@@ -102,7 +102,22 @@ export class Follower {
     if (this.electionState.follows(from, epoch) && this.electionState.onLine) this.context.state.commitUpTo(revision);
   }
 
+  onConfirm(from: string, { epoch, round }: Message & { t: 'confirm' }): void {
+    if (!this.electionState.follows(from, epoch)) {
+      this.nack(from, epoch);
+      return;
+    }
+    this.electionState.grantLease();
+    this.context.send(from, { t: 'confirmed', epoch, round });
+  }
+
   onSync(from: string, message: SyncMessage): void {
+    const { electionState } = this;
+    const { followedView, onLine, lineage } = electionState;
+    if (message.t === 'sync-start' && message.ends && followedView && electionState.follows(from, message.epoch)) {
+      // If the rest of the log matches, the sequencer abandons the resynchronization, and watches here continue.
+      if (!onLine && lineage.discardTail(followedView, message.ends)) this.nack(from, message.epoch);
+    }
     this.syncClient.onMessage(from, message);
   }
 

@@ -108,6 +108,14 @@ export class FrameLog {
     return { type: 'put', key: frameKey(kept.end.revision), value: bytes };
   }
 
+  /** Removes the frames after a known position; returns what to do on disk. */
+  truncate({ revision }: Position): DiskOperation[] {
+    const dropped = this.frames.splice(this.firstEndingAfter(revision));
+    for (const { size } of dropped) this.bytesKept -= size;
+    this.packedUpTo = Math.min(this.packedUpTo, revision);
+    return dropped.map(({ end }) => ({ type: 'del', key: frameKey(end.revision) }));
+  }
+
   /** Whether that position is on this log's line and still known. */
   has(position: Position): boolean {
     if (samePosition(position, this.basePosition)) return true;

@@ -1,8 +1,8 @@
 /**
  * The sequencer at work: one term is one epoch. Its members promised to follow it; its voters are those whose log is on
- * its line, and a write is acknowledged when the configured share of them has it on disk. Dead members leave at once
- * (whoever is left goes on); peers whose log is on another line are brought over by a synchronisation first and vote
- * afterwards.
+ * its line, and a write is acknowledged when the configured share of them has it on disk, and in a strict view a quorum
+ * of the registered peers too. Dead members leave at once; peers whose log is on another line are brought over by a
+ * synchronisation first and vote afterwards.
  *
  * Requests are executed in {@link Executions}, and get their revisions and frames from {@link LogWriter}; this says who
  * follows, and what is acknowledged.
@@ -17,6 +17,8 @@ import { CONFLICT_KIND, ConflictLog, isTold, type MergeReport } from './conflict
 import type { ReplicaContext } from './context.js';
 import { Executions, type Answer } from './executions.js';
 import { Feeds, type FeedEvents } from './feeds.js';
+import type { Hold } from './hold.js';
+import type { Lineage } from './lineage.js';
 import { LogWriter } from './log-writer.js';
 import {
   holdsMajority,
@@ -27,6 +29,8 @@ import {
   type PeerRegistry,
   type MajorityStanding,
 } from './peer-registry.js';
+import { isQuorum, reachedByQuorum } from './quorum.js';
+import { ReadLease } from './read-lease.js';
 import { isRevoked } from './revoked-peer.js';
 import { TermEnded, Waiters } from './waiters.js';
 import { watermark, WATERMARK_KEY, WATERMARK_OBJECT } from './watermark.js';
@@ -51,7 +55,19 @@ export interface LeaderTermEvents extends Omit<FeedEvents, 'onOutrun'> {
   onUnfollowed(peer: string, promised: Epoch, state: PeerState): void;
 }
 
+/** What this peer knows across terms. */
+interface PeerMemory {
+  readonly lastRoles: Readonly<Record<string, RoleHolder>>;
+  readonly peerStates: ReadonlyMap<string, PeerState>;
+  readonly hold: Hold;
+  readonly lineage: Lineage;
+}
+
 export class LeaderTerm {
+  readonly lease: ReadLease;
+  private readonly completeFrom: Epoch;
+  /** The newest revision that a merge waits for. */
+  private mergedUpTo: Revision = 0;
   private current: View;
   private readonly feeds: Feeds;
   private readonly waiters = new Waiters();
@@ -69,7 +85,7 @@ export class LeaderTerm {
     private readonly context: ReplicaContext,
     readonly epoch: Epoch,
     heads: ReadonlyMap<string, Position>,
-    rolesBefore: Readonly<Record<string, RoleHolder>>,
+    private readonly memory: PeerMemory,
     private readonly events: LeaderTermEvents,
     /** All roles get a new epoch, sticky holders too: another group may have assigned the same numbers. */
     renewRoles = false,
@@ -80,8 +96,16 @@ export class LeaderTerm {
       onFrame: () => this.feeds.feedAll(),
       onPersisted: () => this.advance(),
     });
+    this.completeFrom = memory.lineage.completeFromFor(epoch, heads);
+    this.lease = new ReadLease(context.clock, {
+      ask: (round) => {
+        for (const peer of this.current.members) if (peer !== self) context.send(peer, { t: 'confirm', epoch, round });
+      },
+      confirmed: (roundOf) => this.confirmedRound(roundOf),
+    });
     this.executions = new Executions(context, this.writer, {
       acknowledged: (revision) => this.acknowledged(revision),
+      confirmed: () => this.lease.confirm(),
       byMajority: (revision) => this.byMajority(revision),
     });
     this.conflicts = new ConflictLog(context.options.conflicts);
@@ -91,7 +115,7 @@ export class LeaderTerm {
       onOutrun: () => this.change(this.current.members),
     });
     for (const [peer, head] of heads) this.feeds.track(peer, head);
-    this.current = { epoch, version: 0, members: [], voters: [], roles: rolesBefore };
+    this.current = { epoch, version: 0, members: [], voters: [], roles: memory.lastRoles };
     if (this.registry?.peers.some(({ id }) => id !== self && !heads.has(id))) {
       this.writer.stayAbove(this.writer.next + UNSEEN_TAIL + context.random.int(UNSEEN_SPREAD) - 1);
     }
@@ -147,9 +171,14 @@ export class LeaderTerm {
     return isRevoked(this.writer, this.context.self);
   }
 
+  /** Requests wait until enough members have become voters. */
+  private get lacksVoters(): boolean {
+    return this.current.strict === true && !isQuorum(this.registry, this.current.voters);
+  }
+
   /** Executes a request, once, and resolves when its answer may be given. Rejects with {@link TermEnded}. */
   submit(id: string, request: unknown): Promise<Answer> {
-    if (this.paused || this.isLast) return Promise.reject(new TermEnded());
+    if (this.paused || this.lacksVoters || this.isLast) return Promise.reject(new TermEnded());
     return this.executions.submit(id, request);
   }
 
@@ -162,7 +191,19 @@ export class LeaderTerm {
   async readRevision(): Promise<Revision> {
     if (this.isLast) throw new TermEnded();
     await this.acknowledged(this.termStartRevision);
+    await this.lease.confirm();
     return this.context.state.applied.revision;
+  }
+
+  private confirmedRound(roundOf: (peer: string) => number): number {
+    const { strict, voters } = this.current;
+    if (!strict) return Infinity;
+    return reachedByQuorum(this.registry, (peer) => {
+      if (!voters.includes(peer)) return 0;
+      const state = this.memory.peerStates.get(peer);
+      // A peer of an older build cannot be asked.
+      return peer === this.context.self || (state && !state.confirms) ? Infinity : roundOf(peer);
+    });
   }
 
   /** What may be called certain in this term is what came after a majority had noted its epoch. */
@@ -253,6 +294,8 @@ export class LeaderTerm {
     const unknown = replies.filter(({ id }) => !state.replies.to(id));
     state.replies.remember(unknown.map((reply) => ({ ...reply, revision: newest })));
     writer.flush();
+    this.mergedUpTo = newest;
+    if (this.lacksVoters) this.advance();
     await this.acknowledged(newest);
   }
 
@@ -287,12 +330,15 @@ export class LeaderTerm {
     if (!this.feeds.has(peer)) return;
     this.feeds.track(peer, position, true);
     this.change(this.current.members);
+    this.advance();
   }
 
-  /** Dead members leave; what was waiting for them may be acknowledged now. */
+  /** Dead members leave, and a hold ends; what was waiting for them may be acknowledged now. */
   setAlive(alive: readonly string[]): void {
     const members = this.current.members.filter((peer) => alive.includes(peer));
-    if (members.length === this.current.members.length) return;
+    const { voters, strict = false } = this.current;
+    const isAsStrict = strict === this.memory.hold.isStrict(voters, this.registry);
+    if (members.length === this.current.members.length && isAsStrict) return;
     for (const peer of this.current.members) if (!members.includes(peer)) this.feeds.drop(peer);
     this.change(members);
     this.advance();
@@ -357,6 +403,7 @@ export class LeaderTerm {
     this.tended = undefined;
     this.tendRegistry();
     this.feeds.probe(all);
+    this.lease.review();
   }
 
   /** Ends the term: waiting callers must retry with the next sequencer. The log is kept. */
@@ -364,6 +411,7 @@ export class LeaderTerm {
     this.over = true;
     this.writer.stop();
     this.waiters.stop();
+    this.lease.stop();
   }
 
   /** Acknowledges what enough voters have on disk. */
@@ -372,7 +420,7 @@ export class LeaderTerm {
     const { state, options } = this.context;
     const counted = acknowledgers(this.current.voters, (peer) => this.context.isWitness(peer));
     const onDisk = counted.map((peer) => this.persistedBy(peer)).toSorted((a, b) => b - a);
-    const revision = onDisk[quorum(onDisk.length, options.ack) - 1] ?? 0;
+    const revision = Math.min(onDisk[quorum(onDisk.length, options.ack) - 1] ?? 0, this.commitLimit);
     this.settleMajorityWaiters();
     this.tendRegistry();
     if (revision <= state.applied.revision) return;
@@ -382,6 +430,15 @@ export class LeaderTerm {
     this.writer.flushWhenBatchIsFull();
     if (!this.writer.isGathering) this.feeds.tell(revision);
     this.waiters.acknowledge(revision);
+  }
+
+  private get commitLimit(): Revision {
+    if (!this.current.strict) return Infinity;
+    // The members that would complete the quorum can vote only after their merge is committed.
+    if (this.mergedUpTo > this.context.state.applied.revision && this.lacksVoters) return Infinity;
+    const revision = reachedByQuorum(this.registry, (peer) => this.persistedBy(peer));
+    // Entries of earlier terms are safe only behind one of this term (Ongaro, 3.6.2).
+    return revision >= this.termStartRevision ? revision : 0;
   }
 
   private acknowledged(revision: Revision): Promise<void> {
@@ -401,7 +458,8 @@ export class LeaderTerm {
     const roles = renewRoles
       ? Object.fromEntries(Object.entries(assigned).map(([name, { holder }]) => [name, { holder, epoch: roleEpoch }]))
       : assigned;
-    return { epoch: this.epoch, version, members: sorted, voters, roles };
+    const view = { epoch: this.epoch, version, members: sorted, voters, roles, completeFrom: this.completeFrom };
+    return this.memory.hold.isStrict(voters, this.registry) ? { ...view, strict: true } : view;
   }
 
   private change(members: readonly string[]): void {
@@ -412,6 +470,7 @@ export class LeaderTerm {
     this.settleMajorityWaiters();
     this.tendRegistry();
     this.feeds.review();
+    this.lease.review();
   }
 
   private announce(): void {

@@ -48,7 +48,9 @@ export class Leader {
         if (isCurrent()) this.onUnfollowed(peer, promised, state);
       },
     };
-    const term: LeaderTerm = new LeaderTerm(context, epoch, heads, electionState.lastRoles, events, takesIn);
+    // What the roles decided during a hold rests on the absence of peers that may be back.
+    const renewRoles = takesIn || electionState.hasHeld;
+    const term: LeaderTerm = new LeaderTerm(context, epoch, heads, electionState, events, renewRoles);
     electionState.term = term;
     const namesOf = (peers: readonly string[]) => peers.flatMap((peer) => context.nameOf(peer) ?? []);
     const server = new SyncServer(context, term, {
@@ -94,6 +96,11 @@ export class Leader {
       return;
     }
     const alive = context.alive();
+    const remaining = term.view.members.filter((peer) => alive.includes(peer));
+    if (!electionState.hold.permits(remaining, term.registry)) {
+      electionState.becomeIdle('too few peers are left');
+      return;
+    }
     term.setAlive(alive);
     term.moveDeclinedRoles();
     for (const peer of alive) {
@@ -137,6 +144,11 @@ export class Leader {
     if (this.syncServer?.finished(from, position)) term.joined(from, position);
     else term.onAck(from, position);
     if (this.electionState.term === term) this.handover.proceed(term);
+  }
+
+  onConfirmed(from: string, { epoch, round }: Message & { t: 'confirmed' }): void {
+    const { term } = this.electionState;
+    if (term && sameEpoch(term.epoch, epoch)) term.lease.onConfirmed(from, round);
   }
 
   onNack(from: string, { epoch, promised, state }: Message & { t: 'nack' }): void {

@@ -24,6 +24,10 @@ export class LoggedReplies {
     forgetOldest(this.byId, this.limit);
   }
 
+  forget(replies: readonly LoggedReply[]): void {
+    for (const { id } of replies) this.byId.delete(id);
+  }
+
   /** Discards the replies to majority-only writes, because another history may have undone those writes. */
   forgetMajority(): void {
     for (const [id, { majority }] of this.byId) if (majority) this.byId.delete(id);

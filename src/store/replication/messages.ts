@@ -26,7 +26,7 @@ export type Message =
       readonly removed?: string;
       readonly succeeds?: Epoch;
     }
-  | { readonly t: 'promise'; readonly epoch: Epoch; readonly head: Position }
+  | { readonly t: 'promise'; readonly epoch: Epoch; readonly head: Position; readonly completeFrom?: Epoch }
   | {
       readonly t: 'refuse';
       readonly epoch: Epoch;
@@ -50,6 +50,9 @@ export type Message =
   /** The sender cannot append: its log ends elsewhere, or it does not follow that epoch. `state` shows which. */
   | { readonly t: 'nack'; readonly epoch: Epoch; readonly promised: Epoch; readonly state: PeerState }
   | { readonly t: 'commit'; readonly epoch: Epoch; readonly revision: Revision }
+  /** Asks whether the receiver still follows that epoch; see `read-lease.ts`. */
+  | { readonly t: 'confirm'; readonly epoch: Epoch; readonly round: number }
+  | { readonly t: 'confirmed'; readonly epoch: Epoch; readonly round: number }
   /** `full`: the answer with its body, whatever the log of the asker holds. */
   | { readonly t: 'write'; readonly id: string; readonly request: unknown; readonly full: boolean }
   /** With `bodyOf`, the body is what that revision wrote. Without `reply`, the receiver must ask another peer. */

@@ -189,6 +189,15 @@ export class ReplicaState {
     return this.saving;
   }
 
+  /** Discards the frames after `head`, none of which may be committed. Their requests can then be executed again. */
+  truncate(head: Position): void {
+    for (const { frame } of this.log.since(head.revision)) this.replies.forget(frame.replies);
+    this.own.clear();
+    this.ownMerged.clear();
+    this.savedRevision = Math.min(this.savedRevision, head.revision);
+    this.deps.storage.appendFrames(this.log.truncate(head)).catch((error: unknown) => this.failed?.(error));
+  }
+
   /** Whether that revision shows here and is on this peer's disk, so that it shows after a restart too. */
   holds(revision: Revision): boolean {
     return revision <= this.appliedPosition.revision && revision <= this.savedRevision;

@@ -122,6 +122,7 @@ export class Replica implements Service, ObjectStore {
       formatsOf: (peer) => network.formatsOf(peer),
       kubernetesOf: (peer) => network.kubernetesOf?.(peer),
       isWitness: (peer) => network.isWitness?.(peer) ?? false,
+      isStopped: (peer) => network.isStopped?.(peer) ?? false,
       declinesRoles: (peer) => network.declinesRoles?.(peer) ?? false,
       rttMs: (peer) => network.rttMs?.(peer),
       onMerge: (report) => this.listeners.forEach((listener) => listener.onMerge?.(report)),
@@ -202,6 +203,11 @@ export class Replica implements Service, ObjectStore {
   /** The sequencer's peer id; empty without one. */
   get leader(): string {
     return this.electionState.leader;
+  }
+
+  /** There is no view, because this peer waits for a quorum before it goes on alone. `onView` reports each change. */
+  get isHolding(): boolean {
+    return this.electionState.isHolding;
   }
 
   get currentMode(): ReplicaMode {
@@ -292,17 +298,17 @@ export class Replica implements Service, ObjectStore {
   async barrier(signal?: AbortSignal): Promise<Revision> {
     // Alone, this peer still knows what is newest.
     if (this.diskWaits && this.electionState.mode !== 'leading') throw this.withoutRoom(this.diskWaits);
-    const untilMs = this.deps.clock.monotonicMs() + this.settings.requestMs;
+    const startMs = this.deps.clock.monotonicMs();
     const revision = await this.requests.readRevision();
-    if (this.revision < revision) await this.catchUp(revision, untilMs, signal);
+    if (this.revision < revision) await this.catchUp(revision, startMs, signal);
     return revision;
   }
 
-  private async catchUp(revision: Revision, untilMs: number, signal: AbortSignal | undefined): Promise<void> {
-    const { clock } = this.deps;
+  private async catchUp(revision: Revision, startMs: number, signal: AbortSignal | undefined): Promise<void> {
     const late = new AbortController();
-    const cancel = clock.timer(Math.max(0, untilMs - clock.monotonicMs()), () =>
-      late.abort(new StoreUnavailable('this peer did not catch up in time', true)),
+    const cancel = this.requests.deadline(
+      () => late.abort(new StoreUnavailable('this peer did not catch up in time', true)),
+      startMs,
     );
     try {
       await this.state.waitFor(revision, signal ? AbortSignal.any([signal, late.signal]) : late.signal);
@@ -325,6 +331,11 @@ export class Replica implements Service, ObjectStore {
   /** Level-triggered: examines all known state and takes the next step, if there is one. */
   private evaluate(): void {
     if (this.stopped || this.leaveForWantOfRoom()) return;
+    this.step();
+    this.electionState.reviewHold();
+  }
+
+  private step(): void {
     switch (this.electionState.mode) {
       case 'leading':
         this.leading.tend();
@@ -428,7 +439,7 @@ export class Replica implements Service, ObjectStore {
         return;
       case 'promise':
         if (!leading.onPromise(from, message.epoch, message.head)) {
-          election.onPromise(from, message.epoch, message.head);
+          election.onPromise(from, message);
         }
         return;
       case 'refuse':
@@ -453,6 +464,12 @@ export class Replica implements Service, ObjectStore {
         return;
       case 'commit':
         following.onCommit(from, message.epoch, message.revision);
+        return;
+      case 'confirm':
+        following.onConfirm(from, message);
+        return;
+      case 'confirmed':
+        leading.onConfirmed(from, message);
         return;
       case 'write':
         this.forwarded.onWrite(from, message);

@@ -59,6 +59,7 @@ export interface SequencerLocator {
   readonly term: LeaderTerm | undefined;
   /** The term on whose line this peer is. */
   readonly answering: Epoch | undefined;
+  readonly hold: { readonly heldMs: number };
 }
 
 export class Requests {
@@ -81,7 +82,7 @@ export class Requests {
    * says that the request was refused, the outcome is unknown.
    */
   write(id: string, request: unknown): Promise<WriteReply> {
-    const { options, clock } = this.context;
+    const { options } = this.context;
     if (this.pending.size >= options.pendingRequests) {
       return Promise.reject(new StoreUnavailable('too many writes are waiting', true));
     }
@@ -96,7 +97,7 @@ export class Requests {
         full: false,
         resolve,
         reject,
-        cancelDeadline: clock.timer(options.requestMs, () => this.giveUp(entry, 'no sequencer answered in time')),
+        cancelDeadline: this.deadline(() => this.giveUp(entry, 'no sequencer answered in time')),
       };
       this.pending.set(id, entry);
       this.dispatch(entry);
@@ -109,7 +110,7 @@ export class Requests {
       const fresh = !this.next;
       this.next ??= { n: ++this.readSequence, sentTo: undefined, sentMs: 0, waiting: new Set() };
       const read = this.next;
-      const cancel = this.context.clock.timer(this.context.options.requestMs, () => {
+      const cancel = this.deadline(() => {
         read.waiting.delete(waiter);
         if (read.waiting.size === 0) this.dropRead(read);
         reject(new StoreUnavailable('no sequencer answered in time', true));
@@ -118,6 +119,18 @@ export class Requests {
       read.waiting.add(waiter);
       if (fresh && !this.asked) this.ask();
     });
+  }
+
+  /** Calls back when a request's time is up. One that met a hold gets that much longer, so that it outlasts it. */
+  deadline(expire: () => void, startMs = this.context.clock.monotonicMs()): Cancel {
+    const { clock, options } = this.context;
+    const after = (ms: number, run: () => void) =>
+      clock.timer(Math.max(0, Math.round(startMs + ms - clock.monotonicMs())), run);
+    let cancel = after(options.requestMs, () => {
+      if (this.locate.hold.heldMs < startMs) expire();
+      else cancel = after(options.requestMs + options.holdMs, expire);
+    });
+    return () => cancel();
   }
 
   /** Nobody waits for an answer. */

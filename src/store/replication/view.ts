@@ -2,7 +2,7 @@
  * Views: who orders for whom. A view is one term of one sequencer over the peers that promised to follow it. Pure
  * decisions; the state machine that uses them is `replica.ts`.
  *
- * There is no quorum of the registered peers: any group that can talk elects a sequencer and goes on. Fencing makes
+ * Any group that can talk elects a sequencer and goes on, one without a quorum after a wait (`hold.ts`). Fencing makes
  * that safe inside a group: a peer follows exactly one epoch, the highest it promised, and refuses every lower one.
  */
 import { compareEpochs, comparePositions, type Epoch, type Position } from '../log-entry.js';
@@ -23,6 +23,13 @@ export interface View {
   /** The members whose log matches the sequencer's history, sorted. They count for acknowledgements. */
   readonly voters: readonly string[];
   readonly roles: Readonly<Record<string, RoleHolder>>;
+  /** The sequencer answers only with the agreement of a quorum of the registered peers. Older builds never do. */
+  readonly strict?: true;
+  /**
+   * The sequencer has every write that a quorum committed in this epoch or a later one: each later term in its history
+   * was elected by a quorum with no fuller log. Absent from older builds.
+   */
+  readonly completeFrom?: Epoch;
 }
 
 /** A group as seen from outside, for deciding which group absorbs which. */
@@ -79,6 +86,8 @@ export interface PeerState {
    * sequencer.
    */
   readonly majorityRttMs?: number;
+  /** The peer answers `confirm`, which older builds do not. */
+  readonly confirms?: true;
 }
 
 /**
