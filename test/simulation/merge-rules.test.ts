@@ -221,6 +221,37 @@ describe('how a merge decides in a cluster', function () {
     },
   );
 
+  rule('a spec changed on both sides: `generation` rises for each side whose spec the merge changed', async () => {
+    const labels = { app: 'web' };
+    const template = { metadata: { labels }, spec: { containers: [{ name: 'c', image: 'i' }] } };
+    const spec = { replicas: 1, selector: { matchLabels: labels }, template };
+    const apps = { group: 'apps' };
+    // Merged by field and as a whole, with either side as the later writer.
+    const cases = ['Deployment', 'ReplicaSet'].flatMap((kind) =>
+      [0, 2].map((later) => ({ kind, later, resource: `${kind.toLowerCase()}s`, name: `later-${later}` })),
+    );
+    await split(false);
+    for (const { kind, resource, name } of cases) {
+      await create(0, resource, { apiVersion: 'apps/v1', kind, metadata: { name }, spec }, apps);
+    }
+    await heal();
+    cluster.network.partition([[peer(0).id, peer(1).id], [peer(2).id]]);
+    for (const { resource, name, later } of cases) {
+      await patch(2 - later, resource, name, { spec: { replicas: 5 } }, apps);
+      await cluster.clock.run(1_000);
+      await patch(later, resource, name, { spec: { replicas: 7 } }, apps);
+    }
+    await heal();
+    for (const { resource, name } of cases) {
+      const merged = peer(2).replica.get({ ...keyOf(resource, name), ...apps }) ?? assert.fail(name);
+      assert.deepEqual(
+        [(merged.spec as typeof spec).replicas, merged.metadata.generation],
+        [7, 3],
+        `${resource}/${name}`,
+      );
+    }
+  });
+
   rule('an object that needs a majority: the majority’s version wins; the other side gets 503', async () => {
     await split(false);
     const majority = (name: string) => {

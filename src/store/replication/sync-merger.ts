@@ -4,6 +4,7 @@
  */
 import { SALVAGE_KEY } from '../backup/salvaged-store.js';
 import { conflictsAtHome, conflictsOfLoser, otherSide, type OneSide, type Sides } from '../crdt/conflicts.js';
+import { withGeneration } from '../crdt/generation.js';
 import { withdrawGuess } from '../crdt/guesses.js';
 import { mergeIncarnations, type Meeting } from '../crdt/incarnations.js';
 import type { MergeResult } from '../crdt/merge.js';
@@ -80,7 +81,9 @@ export class SyncMerger {
         changed.push(theirs);
         continue;
       }
-      const { record, conflicts } = this.judge({ ours, theirs, since: newcomer.common }, policy, newcomer);
+      const { record: judged, conflicts } = this.judge({ ours, theirs, since: newcomer.common }, policy, newcomer);
+      // Binding changes a Pod's spec without a new generation.
+      const record = policy.homeOf ? judged : withGeneration(judged, [ours, theirs], () => stamps.next());
       if (record !== ours || wasShownLater(ours, theirs)) changed.push(record);
       if (conflicts.length > 0)
         reports.push({ key: theirs.key, parts, conflicts, isDerived: policy.isDerived ?? false });
