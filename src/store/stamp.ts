@@ -44,6 +44,11 @@ export class StampClock {
     this.suffix = createHash('sha256').update(writer).digest('hex').slice(0, 16);
   }
 
+  /** The wall-clock part of the latest stamp given or observed. */
+  get latestMs(): number {
+    return this.ms;
+  }
+
   /** A stamp later than every one given or observed before. */
   next(): Stamp {
     const now = Math.max(0, Math.floor(this.nowMs()));

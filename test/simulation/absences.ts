@@ -41,6 +41,8 @@ export class Absences implements Trait {
   private sequence = 0;
   /** The incarnations that a name may show in the end, by `resource/name`. */
   private readonly due = new Map<string, readonly (Content | undefined)[]>();
+  /** Objects written just before an absence: their deletion may be lost, but they return whole. */
+  private readonly mayReturn = new Map<string, Content>();
 
   constructor(
     private readonly cluster: SimCluster,
@@ -55,9 +57,11 @@ export class Absences implements Trait {
 
   finish(): void {
     const { replica } = this.cluster.peers[0] as SimPeer;
-    for (const [key, allowed] of this.due) {
+    for (const [key, due] of this.due) {
       const [resource = '', name = ''] = key.split('/');
       const shown = essence(replica.get(keyOf(resource, name)) as Content | undefined);
+      const old = this.mayReturn.get(key);
+      const allowed = old && shown === essence(old) ? [old, ...due] : due;
       if (!allowed.map(essence).includes(shown)) {
         this.problems.push(`${key} is ${shown}, and should be ${allowed.map(essence).join(' or ')}`);
       }
@@ -85,6 +89,13 @@ export class Absences implements Trait {
     }));
     for (const { key } of names) await this.create(rest[0], key);
     await this.shareEverything();
+    // The absence may begin right after a write, which peers show before their disks have it and no note covers.
+    const late = random.int(2) === 0 ? `${CLAIMS}/late-${round}` : undefined;
+    if (late) {
+      this.mayReturn.set(late, await this.create(rest[0], late));
+      await this.create(rest[0], `configmaps/last-${round}`);
+      names.push({ key: late, through: rest[0], isReused: random.int(2) === 0 });
+    }
 
     note(`absence ${away.map(({ id }) => id).join('')} ${isOff ? 'off' : 'cut'}`);
     if (isOff) for (const peer of away) await bringDown(context, peer);
@@ -127,17 +138,10 @@ export class Absences implements Trait {
     await this.until(() => this.clients.idle && cluster.isSettled());
   }
 
-  /** Lets enough time pass that every peer knows, also on its disk, that the others have all it has. */
+  /** Lets an hour pass in which nothing is written. */
   private async shareEverything(): Promise<void> {
     const { cluster } = this;
     for (const peer of cluster.peers) peer.jump(3_600_000);
-    await cluster.clock.sleep(CONTACT_MS);
-    for (const peer of cluster.peers) await this.create(peer, `configmaps/noted-${++this.sequence}`);
-    await cluster.clock.sleep(CONTACT_MS);
-    // The notes were written without fsync, which the next write makes up for.
-    await this.create(cluster.peers[0] as SimPeer, `configmaps/noted-${++this.sequence}`);
-    await this.until(() => cluster.isSettled());
-    // A peer shows a write before its disk has it.
     await cluster.clock.sleep(CONTACT_MS);
   }
 

@@ -72,6 +72,19 @@ describe('a peer that was away longer than deletions are remembered', function (
     for (const i of [0, 1, 2]) assert.deepEqual(names(i), ['changed', 'deleted-by-one', 'kept'], `p${i}`);
   });
 
+  it('brings nothing back if the cluster was quiet before it lost power', async () => {
+    await create(0, 'last');
+    await cluster.clock.run(8_000);
+    peer(2).crash({ powerLoss: true });
+    await remove(0, 'last');
+    for (const one of cluster.peers) one.jump(21 * 24 * 3_600_000);
+    await cluster.clock.run(() => collected(0) > 0);
+    await cluster.clock.run(1_000);
+    await cluster.until(peer(2).start());
+    await cluster.clock.run(() => cluster.isSettled());
+    for (const i of [0, 1, 2]) assert.ok(!names(i).includes('last'), `p${i}`);
+  });
+
   it('keeps what it wrote when a returning peer joins it, and leaves again before it has caught up', async () => {
     peer(0).crash({ powerLoss: true });
     cluster.network.partition([[peer(0).id, peer(2).id], [peer(1).id]]);

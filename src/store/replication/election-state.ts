@@ -12,6 +12,7 @@
 import { compareEpochs, NO_EPOCH, sameEpoch, type Epoch } from '../log-entry.js';
 import { laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import { CaughtUp } from './caught-up.js';
+import { ContactNotes } from './contact-notes.js';
 import type { ReplicaContext } from './context.js';
 import { DiskDelay } from './disk-delay.js';
 import { Hold } from './hold.js';
@@ -85,6 +86,7 @@ export class ElectionState {
   /** When this peer last left a view without a majority; monotonic milliseconds. */
   private minorityMs = -Infinity;
   private readonly caughtUp = new CaughtUp();
+  private readonly contacts: ContactNotes;
 
   constructor(
     private readonly context: ReplicaContext,
@@ -93,6 +95,7 @@ export class ElectionState {
     private readonly events: ElectionStateEvents,
   ) {
     this.diskDelay = new DiskDelay(context.clock);
+    this.contacts = new ContactNotes(context);
     this.hold = new Hold(context);
     this.lineage = new Lineage(context.state);
   }
@@ -100,6 +103,7 @@ export class ElectionState {
   /** Restores the state that earlier runs left on disk. */
   start(): void {
     this.noteMajority();
+    this.contacts.start();
     this.hold.start();
     this.lineage.note(undefined);
     this.promised = this.context.storage.current.promised;
@@ -346,13 +350,13 @@ export class ElectionState {
   /** A peer that is in sync with this one has the same data. */
   private noteContacts(): void {
     const { view } = this;
-    const { self, state, storage, stamps } = this.context;
+    const { self, state } = this.context;
     if (!view?.voters.includes(self) || (this.mode !== 'leading' && !this.isOnLine)) return;
     const alive = this.context.alive();
     const others = view.voters.filter((peer) => peer !== self && alive.includes(peer));
     const heads = others.map((peer) => [peer, this.peerStates.get(peer)?.head] as const);
     const inStep = this.caughtUp.among(view.epoch, state.head, heads);
-    if (inStep.length > 0) storage.noteContacts(inStep, stamps.next());
+    if (inStep.length > 0) this.contacts.note(inStep).catch((error: unknown) => this.fail(error));
   }
 }
 

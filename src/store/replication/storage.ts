@@ -199,6 +199,11 @@ export class ReplicaStorage {
     this.meta = { ...this.meta, contacts };
   }
 
+  /** Durable when it resolves (with `fsync`). */
+  async saveContacts(): Promise<void> {
+    await this.writeMeta({}, [], true);
+  }
+
   /** Allows values in that format from now on. The level is saved with the next write, so never after such a value. */
   raise(level: number): void {
     if (level <= this.meta.level) return;

@@ -36,7 +36,7 @@ export const stampAt = (ms: number): Stamp =>
   (Math.max(0, Math.floor(ms)).toString(16).padStart(12, '0') + NO_STAMP.slice(12)) as Stamp;
 
 /** A voter may be so far behind when it is lost, in milliseconds: what is younger may not have reached it. */
-const LAG_MS = 5_000;
+export const LAG_MS = 5_000;
 
 /** Returns until when a peer was in sync with any of `others`, by the peer's records. */
 export function commonUntil(contacts: Readonly<Record<string, Stamp>>, others: readonly string[]): Stamp {
