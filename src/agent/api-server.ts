@@ -8,6 +8,7 @@ import { createAdminApi, type AdminDeps } from '../admin/routes.js';
 import { describeStatus } from '../admin/status.js';
 import { Upgrades } from '../admin/upgrades.js';
 import type { Node } from '../api/types/core-v1.js';
+import { checkLockRead } from '../cluster/lock-reads.js';
 import { storeWarnings } from '../cluster/store-damage.js';
 import { ApiServer } from '../control/apiserver/http/server.js';
 import { nodeRangeWarnings } from '../joining/pod-range.js';
@@ -22,6 +23,7 @@ export function createApiServer(peer: Peer, features: PeerFeatures, importImage:
     {
       ...api.server,
       ...(audit ? { audit: audit.log } : {}),
+      checkRead: (read) => checkLockRead(replica, read),
       health: [{ name: 'store', live: false, check: () => (replica.view ? undefined : 'no sequencer is reachable') }],
       metrics,
       ...(tracer ? { tracer } : {}),

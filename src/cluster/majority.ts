@@ -16,7 +16,7 @@ import { stricter } from './partitions.js';
 import { removePeer, type PeerRemoval } from './peer-removal.js';
 
 /** How soon a refused client may try again, in seconds. */
-const RETRY_AFTER_SECONDS = 5;
+export const RETRY_AFTER_SECONDS = 5;
 
 /**
  * A request that writes nothing, and is answered with 200 once a majority has the sequencer's whole log. It names a

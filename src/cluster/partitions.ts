@@ -70,6 +70,13 @@ export function partitionOf(key: ObjectKey, object: KubeObject, get: Get): Parti
   return isControlled ? ofControlled(object, key.namespace, inherited, get) : stricter(own, inherited);
 }
 
+/** Like a `majority` policy, but without StatefulSets and whatever has that policy only from its controller. */
+export function isLockOrMarked(key: ObjectKey, object: KubeObject, get: Get): boolean {
+  if (partitionOf(key, object, get) !== 'majority') return false;
+  const isLock = key.resource !== 'statefulsets' && ofKind(`${key.group}/${key.resource}`, key, object) === 'majority';
+  return isLock || (annotated(object) ?? inheritedBy(key, get)) === 'majority';
+}
+
 function ofKind(kind: string, { resource, namespace, name }: ObjectKey, object: KubeObject): Partition {
   if (kind === '/configmaps' || kind === '/endpoints') return isLeaderLock(name, object) ? 'majority' : 'replicate';
   if (resource === 'leases' && (namespace === NODE_LEASES || OWN_LEASES.has(`${namespace}/${name}`)))

@@ -88,7 +88,7 @@ export class InProcessClient implements Client {
     if (signal.aborted) return;
     const queue = new WatchQueue<T>(this.options.watchBuffer ?? 10_000);
     const from = resourceVersion === undefined || resourceVersion === '0' ? undefined : Number(resourceVersion);
-    if (from !== undefined && from > this.deps.store.revision) await this.deps.reads.fresh(resourceVersion);
+    if (from !== undefined && from > this.deps.store.revision) await this.deps.reads.beforeResuming(from);
     const { store, reads } = this.deps;
     const start = { from, convert: reads.converted.bind(reads) };
     const stop = watchObjects(store, resource, parseSelection(resource, options), start, queue);

@@ -17,9 +17,10 @@ import type { UserInfo } from '../../../security/authn/user.js';
 import { refusalText, type AuthorizationAttributes, type Authorizer } from '../../../security/authz/authorizer.js';
 import type { ObjectStore, WriteReply } from '../../../store/object-store.js';
 import { addAuditAnnotations } from '../audit/annotations.js';
+import { consistentRead, type ConsistentRead } from '../reads/consistent-read.js';
 import { storeFailure, type ObjectReads } from '../reads/object-reads.js';
 import { deleteAll } from './collection-deletion.js';
-import { parseSelection } from '../reads/selection.js';
+import { parseSelection, type Selection } from '../reads/selection.js';
 import { unknownPath } from '../unknown-path.js';
 import { creatableOnUpdate } from '../writes/kind-rules.js';
 import type { DeleteParameters, PatchKind, WriteRequest, WriteVerb } from '../writes/write-request.js';
@@ -53,6 +54,7 @@ export interface ResourceHandlerDeps {
   readonly authorizer: Authorizer;
   readonly store: ObjectStore;
   readonly reads: ObjectReads;
+  readonly checkRead?: (read: ConsistentRead) => void;
   readonly registry: KindRegistry;
   readonly clock: Clock;
   readonly fanOut: MakeFanOut;
@@ -176,15 +178,20 @@ export class ResourceHandler {
       if (!known) throw unknownSubresource(info, path);
       if (!known.verbs.includes('get')) throw methodNotAllowed();
     } else if (!info.verbs.includes('get')) throw methodNotAllowed();
-    const object = await this.deps.reads.get(
-      info,
-      path.namespace,
-      path.name,
-      query.get('resourceVersion') ?? undefined,
-    );
+    const { namespace, name } = path;
+    const object = await this.deps.reads
+      .get(info, namespace, name, query.get('resourceVersion') ?? undefined)
+      .finally(() => this.checkRead(call, { namespace, name, matches: () => true }));
     checkPartialKind(shown, 'object', info.kind);
     const view = subresource === 'scale' ? toScale(info, object) : object;
     await sendOne(call, 200, view, shown, this.deps.clock.nowMs());
+  }
+
+  private checkRead(
+    { query, user, info }: ResourceRequest,
+    selection: Pick<Selection, 'namespace' | 'name' | 'matches'>,
+  ): void {
+    if (!query.get('resourceVersion')) this.deps.checkRead?.(consistentRead(this.deps, user, info, selection));
   }
 
   private selectionOf({ query, path, info }: ResourceRequest) {
@@ -215,14 +222,16 @@ export class ResourceHandler {
     // Only a watch uses this parameter, but it must be a number.
     numberOf(query, 'timeoutSeconds');
     const shape = [info.group, info.resource, path.namespace, query.get('labelSelector'), query.get('fieldSelector')];
+    const selection = this.selectionOf(call);
     const result = await this.deps.reads.list(info, {
-      selection: this.selectionOf(call),
+      selection,
       resourceVersion: query.get('resourceVersion') ?? undefined,
       resourceVersionMatch: query.get('resourceVersionMatch') ?? undefined,
       limit: numberOf(query, 'limit'),
       continueToken: query.get('continue') ?? undefined,
       shape: shape.join('\u0000'),
     });
+    this.checkRead(call, selection);
     const metadata = {
       resourceVersion: String(result.revision),
       // Kubernetes writes an empty token in lists of custom resources.
@@ -236,13 +245,15 @@ export class ResourceHandler {
   private async watch(call: ResourceRequest): Promise<void> {
     if (!call.info.verbs.includes('watch')) throw methodNotAllowed();
     const { query, request, response, info } = call;
+    const selection = this.selectionOf(call);
     await streamWatch(
       { ...this.deps, flushes: this.flushes, channels: this.channels },
       {
         request,
         response,
         info,
-        selection: this.selectionOf(call),
+        selection,
+        check: () => this.checkRead(call, selection),
         shown: representationFor(call),
         resourceVersion: query.get('resourceVersion') ?? undefined,
         resourceVersionMatch: query.get('resourceVersionMatch') ?? undefined,

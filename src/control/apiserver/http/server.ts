@@ -28,6 +28,7 @@ import { listWidth } from '../fairness/seats.js';
 import { connectSubject } from '../webhooks/connection.js';
 import type { WebhookStage } from '../webhooks/webhook-stage.js';
 import type { NodeProxy } from '../proxy/node-proxy.js';
+import type { ConsistentRead } from '../reads/consistent-read.js';
 import { ObjectReads } from '../reads/object-reads.js';
 import { METRICS_GROUP } from '../resourcemetrics/kinds.js';
 import type { ResourceMetrics } from '../resourcemetrics/resource-metrics.js';
@@ -59,6 +60,8 @@ export interface ApiServerDeps {
   readonly admission?: Pick<WebhookStage, 'admit'>;
   readonly store: ObjectStore;
   readonly reads?: ObjectReads;
+  /** May refuse a read of the newest state by throwing, once this peer has all that its partition has. */
+  readonly checkRead?: (read: ConsistentRead) => void;
   readonly registry: KindRegistry;
   readonly authenticator: Authenticator;
   readonly authorizer: Authorizer;

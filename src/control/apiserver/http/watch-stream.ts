@@ -51,6 +51,8 @@ export interface WatchStreamRequest {
   /** 0: the default. */
   readonly timeoutSeconds: number;
   readonly includeObject: string;
+  /** May refuse the watch by throwing, once this peer is as new as it asks for. */
+  readonly check?: () => void;
 }
 
 export interface WatchStreamDeps {
@@ -253,8 +255,9 @@ export async function streamWatch(
   watchOf(call.shown);
   checkInitialEvents(call);
   const revision = parseRevision(call.resourceVersion);
-  await deps.reads.fresh(call.resourceVersion);
   const initial = call.sendInitialEvents ?? (revision === undefined || revision === 0);
+  await (initial || !revision ? deps.reads.fresh(call.resourceVersion) : deps.reads.beforeResuming(revision));
+  call.check?.();
   // Without initial events and version, the watch starts now.
   const from = initial ? undefined : revision || deps.store.revision;
   if (from !== undefined && deps.reads.isRecreatedSince(call.selection.namespace, from)) {

@@ -152,6 +152,11 @@ export class ObjectReads {
     }
   }
 
+  /** A revision that is still ahead of this replica afterwards is of another partition, and its watch gets 410. */
+  async beforeResuming(revision: Revision): Promise<void> {
+    if (revision > this.deps.store.revision) await this.fresh(undefined);
+  }
+
   /** Throws a 404. */
   async get(resource: ResourceRef, namespace: string, name: string, resourceVersion?: string): Promise<KubeObject> {
     await this.fresh(resourceVersion);

@@ -50,6 +50,7 @@ export function watchObjects(
   { from, convert }: WatchStart,
   sink: WatchSink,
 ): () => void {
+  if (from !== undefined && from > store.revision) return endAsForeign(from, sink);
   const view = viewOf(target);
   const { group, resource } = view?.storage ?? target;
   const deliver = (event: StoreEvent) => {
@@ -93,9 +94,16 @@ export function watchObjects(
       stop();
     };
   } catch (error) {
-    if (error instanceof RevisionGone) throw goneError(error);
-    throw error;
+    if (!(error instanceof RevisionGone)) throw error;
+    if (error.requested >= error.oldest) return endAsForeign(start, sink);
+    throw goneError(error);
   }
+}
+
+/** This 410 is an event, because client-go's RetryWatcher repeats a refused request for ever. */
+function endAsForeign(from: Revision, sink: WatchSink): () => void {
+  sink.failed(expired(`resource version ${from} is from another partition; list again`));
+  return () => undefined;
 }
 
 function remoteWatch(

@@ -275,6 +275,13 @@ describe('the HTTP surface', () => {
     assert.equal((await fetch(`${url}/api/v1/configmaps?watch=1&resourceVersion=2`)).status, 410);
   });
 
+  it('ends a watch from a revision of another partition with a 410 event', async () => {
+    await start();
+    const answer = await fetch(`${url}/api/v1/configmaps?watch=1&resourceVersion=${parts.store.revision + 2 ** 20}`);
+    const { type, object } = (await answer.json()) as { type: string; object: { code: number; reason: string } };
+    assert.deepEqual([answer.status, type, object.code, object.reason], [200, 'ERROR', 410, 'Expired']);
+  });
+
   it('refuses strangers and bad tokens', async () => {
     await start(false);
     const refused = await fetch(`${url}/api/v1/namespaces/default/pods`);
