@@ -62,10 +62,13 @@ export class Api {
     method: string,
     path: string,
     body?: unknown,
-    { type = 'application/json', timeoutMs = 20_000 }: { type?: string; timeoutMs?: number } = {},
+    { type = 'application/json', timeoutMs = 20_000, as }: { type?: string; timeoutMs?: number; as?: string } = {},
   ): Promise<Answer> {
     const data = body === undefined ? undefined : typeof body === 'string' ? body : JSON.stringify(body);
-    const headers = data === undefined ? {} : { 'Content-Type': type, 'Content-Length': Buffer.byteLength(data) };
+    const headers = {
+      ...(data !== undefined && { 'Content-Type': type, 'Content-Length': Buffer.byteLength(data) }),
+      ...(as !== undefined && { 'Impersonate-User': as }),
+    };
     return new Promise((resolve, reject) => {
       const { agent, peer, port } = this;
       const signal = AbortSignal.timeout(timeoutMs);
