@@ -11,8 +11,8 @@ import { bringDown, bringUp, type Fault, type FaultContext } from './faults.js';
 import type { Trait } from './trait.js';
 
 const DAY_MS = 24 * 3_600_000;
-/** Peers note their contacts with every state that they broadcast; this covers that, and writing the note. */
-const CONTACT_MS = 1_500;
+/** Peers note their contacts with every state that they broadcast; this covers a few of those, because some are lost. */
+const CONTACT_MS = 4_500;
 const CLAIMS = 'persistentvolumeclaims';
 
 type Part = Parameters<typeof requestOf>[1];

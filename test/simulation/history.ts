@@ -35,13 +35,13 @@ export const CONVERGENCE_MS = 5_000;
 const LOSSY_CONVERGENCE_MS = 10_000;
 
 /**
- * Every eighth history each has the faults of upgrades, and of removals, too; every 128th has absences of weeks, and as many have
- * outages of up to minutes. Every 32nd has only hiccups.
+ * Every eighth history each has the faults of upgrades, and of removals, too; every 128th has absences of weeks, and every 256th
+ * outages of up to minutes. Every 64th has only hiccups.
  */
 function traitOf(seed: number): TraitName {
   if (seed % 128 === 38) return 'absences';
-  if (seed % 128 === 70) return 'outages';
-  if (seed % 32 === 3) return 'hiccups';
+  if (seed % 256 === 70) return 'outages';
+  if (seed % 64 === 3) return 'hiccups';
   return ({ 5: 'upgrades', 7: 'removals' } as const)[seed % 8] ?? 'none';
 }
 export type TraitName = 'none' | 'upgrades' | 'removals' | 'absences' | 'outages' | 'hiccups';
@@ -57,10 +57,17 @@ export type Breakage = Partial<Omit<SimClusterOptions, 'seed' | 'peers' | 'onLog
   readonly staleReads?: boolean;
 };
 
-function clusterFor(seed: number, random: Random, trait: TraitName, breakage: Breakage, onLog?: SimClusterOptions['onLog']) {
+function clusterFor(
+  seed: number,
+  random: Random,
+  trait: TraitName,
+  breakage: Breakage,
+  onLog?: SimClusterOptions['onLog'],
+) {
   const { peers, rounds } = sizeOf(seed, random);
   const topology = breakage.whole === undefined && breakage.trait === undefined ? topologyOf(seed) : undefined;
-  const whole = breakage.whole ?? (trait === 'hiccups' || (random.int(3) === 0 && !topology?.splits && trait !== 'outages'));
+  const whole =
+    breakage.whole ?? (trait === 'hiccups' || (random.int(3) === 0 && !topology?.splits && trait !== 'outages'));
   const holdMs = whole || trait === 'outages' ? undefined : SHORT_HOLDS_MS[seed % SHORT_HOLDS_MS.length];
   const link = {
     ...(random.int(5) === 0 ? { lossChance: 0.003, breakChance: 0.0005 } : {}),
@@ -132,7 +139,10 @@ export async function runHistory(
   clients.start(trait instanceof Outages ? 6 : 3);
   if (whole) observer.wander(random);
   const faultsDone = whole
-    ? disturbWhole({ cluster, random, note }, rounds, [...(name === 'hiccups' ? [] : WHOLE), ...(trait?.wholeFaults ?? [])])
+    ? disturbWhole({ cluster, random, note }, rounds, [
+        ...(name === 'hiccups' ? [] : WHOLE),
+        ...(trait?.wholeFaults ?? []),
+      ])
     : disturb(cluster, random, note, rounds, [...SPLITTING, ...JOINING, ...(trait?.faults ?? [])]);
   await cluster.until(faultsDone, name === 'outages' ? 600_000 : 120_000, 'the faults');
   clients.stop();

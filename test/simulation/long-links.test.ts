@@ -54,7 +54,10 @@ describe('a cluster across sites', function () {
     for (let seed = 1; seed <= 5; seed++) {
       const stage = await hubAndHomes(seed);
       await stage.peer(0).stop();
-      await stage.until(() => [1, 2].every((i) => stage.peer(i).replica.view?.members.length === 1), 'two partitions');
+      await stage.afterHold(
+        () => [1, 2].every((i) => stage.peer(i).replica.view?.members.length === 1),
+        'two partitions',
+      );
       for (const i of [1, 2]) await stage.create(stage.peer(i), `at-${i}`);
       await stage.cluster.until(stage.peer(0).start());
       await stage.until(() => stage.cluster.isSettled(), 'one cluster');

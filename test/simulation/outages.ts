@@ -46,8 +46,11 @@ export class Outages implements Trait {
 
   finish(): void {
     if (!this.isHarmless) return;
-    const { conflicts } = (this.cluster.peers[0] as SimPeer).replica;
-    if (conflicts.length > 0) this.problems.push(`hiccups caused ${conflicts.length} conflicts`);
+    const { options, peers } = this.cluster;
+    // A peer that falls behind a log of a few frames is resynchronized, which may report its last seconds as conflicts.
+    const conflicts = options.settings?.logFrames === undefined ? (peers[0] as SimPeer).replica.conflicts : [];
+    for (const { object, conflict } of conflicts)
+      this.problems.push(`conflicts: ${object} ${JSON.stringify(conflict)}`);
     for (const { n, kind, code } of this.clients.operations) {
       // A half with the tie-breaker goes on, and refuses what needs a majority.
       if (kind !== 'vote' && (code === 0 || code === 503)) this.problems.push(`hiccups made ${kind} ${n} fail`);

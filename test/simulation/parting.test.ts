@@ -35,7 +35,8 @@ describe('a peer that comes back from a split', function () {
   it('offers what its side wrote, and nothing that the other has gone on from', async () => {
     const sequencers = new Set<number>();
     for (let seed = 1; seed <= 4; seed++) {
-      const stage = await Stage.of(2, seed);
+      // With the hold, the half that waited has the higher epoch and leads every merge.
+      const stage = await Stage.of(2, seed, 0, seed > 2 ? { settings: { holdMs: 0 } } : {});
       const [one, two] = [stage.peer(0), stage.peer(1)];
       for (const name of names) await stage.create(one, name);
       await stage.until(() => stage.cluster.isSettled(), 'all have it');
