@@ -56,6 +56,7 @@ const GROUPS: Readonly<Record<string, readonly Key[]>> = {
     'shutdownSeconds',
     'ack',
     'fsync',
+    'minorityHoldSeconds',
     'tombstoneRetentionHours',
     'safeMode',
   ],

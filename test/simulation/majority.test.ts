@@ -24,11 +24,13 @@ async function runHistory(seed: number, onLog?: SimClusterOptions['onLog']) {
     seed,
     peers,
     witnesses: peers > 2 && seed % 3 === 0 ? 1 : 0,
-    // The faults are shorter than the default hold, which would keep every minority from leading.
-    settings: { holdMs: seed % 4 === 0 ? 100 : 0 },
     ...(onLog ? { onLog } : {}),
     ...(loss ? { link: { lossChance: 0.003, breakChance: 0.0005 } } : {}),
-    settings: random.int(3) === 0 ? { logFrames: 8, logBytes: 4096, syncChunkBytes: 2048 } : {},
+    settings: {
+      ...(random.int(3) === 0 ? { logFrames: 8, logBytes: 4096, syncChunkBytes: 2048 } : {}),
+      // The faults are shorter than the default hold, which would keep every minority from leading.
+      holdMs: seed % 4 === 0 ? 100 : 0,
+    },
   });
   const faults: string[] = [];
   const note = (what: string) => {
@@ -181,8 +183,8 @@ describe('a part of the cluster without a majority', function () {
         name: 'leader',
         object: { spec: { holderIdentity: who } },
       });
-    const unsure = await update(leader, 'tail');
-    assert.equal(unsure.code, 504);
+    // The outcome is unknown, which the API answers with 504.
+    await assert.rejects(update(leader, 'tail'), { code: 'ERR_STORE_UNAVAILABLE', refused: false });
     assert.equal(holder(cluster, leader), 'tail', 'two of five have it');
     assert.equal((await update(one, 'majority')).code, 200);
     // The part with the lost write is to be the one that takes in a peer of the former majority.

@@ -93,7 +93,10 @@ describe('a peer that is removed', function () {
       const stage = await Stage.of(5, seed);
       const [a, b, c, y, x] = stage.cluster.peers as [SimPeer, SimPeer, SimPeer, SimPeer, SimPeer];
       stage.split([a, b, c], [x, y]);
-      await stage.afterHold(() => a.replica.view?.members.length === 3 && x.replica.view?.members.length === 2, 'a split');
+      await stage.afterHold(
+        () => a.replica.view?.members.length === 3 && x.replica.view?.members.length === 2,
+        'a split',
+      );
       await stage.remove(x, a);
       await stage.create(x, 'through-the-removed');
       await stage.create(y, 'through-its-mate');
@@ -109,7 +112,10 @@ describe('a peer that is removed', function () {
       const stage = await Stage.of(4, seed);
       const [a, x, y, z] = stage.cluster.peers as [SimPeer, SimPeer, SimPeer, SimPeer];
       stage.split([a], [x, y, z]);
-      await stage.afterHold(() => a.replica.view?.members.length === 1 && x.replica.view?.members.length === 3, 'a split');
+      await stage.afterHold(
+        () => a.replica.view?.members.length === 1 && x.replica.view?.members.length === 3,
+        'a split',
+      );
       await stage.remove(x, a, true);
       await stage.create(y, 'over-there');
       stage.cluster.network.heal();

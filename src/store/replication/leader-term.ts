@@ -99,12 +99,14 @@ export class LeaderTerm {
     this.completeFrom = memory.lineage.completeFromFor(epoch, heads);
     this.lease = new ReadLease(context.clock, {
       ask: (round) => {
-        for (const peer of this.current.members) if (peer !== self) context.send(peer, { t: 'confirm', epoch, round });
+        for (const peer of this.current.members) {
+          if (memory.peerStates.get(peer)?.confirms) context.send(peer, { t: 'confirm', epoch, round });
+        }
       },
       confirmed: (roundOf) => this.confirmedRound(roundOf),
     });
     this.executions = new Executions(context, this.writer, {
-      acknowledged: (revision) => this.acknowledged(revision),
+      acknowledged: (revision) => this.answerable(revision),
       confirmed: () => this.lease.confirm(),
       byMajority: (revision) => this.byMajority(revision),
     });
@@ -439,6 +441,12 @@ export class LeaderTerm {
     const revision = reachedByQuorum(this.registry, (peer) => this.persistedBy(peer));
     // Entries of earlier terms are safe only behind one of this term (Ongaro, 3.6.2).
     return revision >= this.termStartRevision ? revision : 0;
+  }
+
+  /** A write that a merge committed along with its own is answered only once the voters are a quorum again. */
+  private async answerable(revision: Revision): Promise<void> {
+    await this.acknowledged(revision);
+    if (revision <= this.mergedUpTo && this.lacksVoters) await this.lease.confirm();
   }
 
   private acknowledged(revision: Revision): Promise<void> {

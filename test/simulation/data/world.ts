@@ -15,6 +15,7 @@ const INSPECT_MS = 250;
 const PATIENCE_MS = 2_000;
 /** Gateway API's definitions are most of a new cluster's state, and no data history needs them. */
 const SETTINGS = {
+  minorityHoldSeconds: 0,
   ingress: false,
   loadBalancer: false,
   // These histories are about what follows from a minority's evictions, so they do not wait a minute for each.
