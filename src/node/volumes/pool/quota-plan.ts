@@ -6,7 +6,9 @@
  */
 export interface Footprint {
   readonly sizeBytes: number;
-  /** What `du` shows, or less where files share extents or are compressed. */
+  /** What `du` shows. */
+  readonly fileBytes: number;
+  /** The same, or less where files share extents or are compressed. */
   readonly usedBytes: number;
   /** What btrfs counts. */
   readonly referencedBytes: number;
@@ -33,8 +35,9 @@ export const firstLimitOf = (sizeBytes: number, referencedBytes: number): number
  * nothing can be written until some are deleted.
  */
 export function limitOf(footprint: Footprint, ceilingBytes: number): number {
-  const { sizeBytes, usedBytes } = footprint;
-  const reserve = usedBytes <= sizeBytes ? usedBytes + marginOf(sizeBytes) : 0;
+  const { sizeBytes, fileBytes, usedBytes } = footprint;
+  // The kernel's counts start from zero in a rescan, so the reserve does not rest on them.
+  const reserve = usedBytes <= sizeBytes ? Math.min(fileBytes, sizeBytes) + marginOf(sizeBytes) : 0;
   return Math.min(ceilingBytes, sizeBytes + overheadOf(footprint) + reserve);
 }
 

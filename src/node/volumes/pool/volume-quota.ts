@@ -74,10 +74,12 @@ export class VolumeQuota {
       last?.quotas.own.id === quotas.own.id &&
       last.quotas.generation === quotas.generation &&
       last.chargedBytes === chargedBytes;
+    const fileBytes = isSame ? last.fileBytes : await this.count(path, quotas, signal);
     return {
       quotas,
       chargedBytes,
-      usedBytes: isSame ? last.usedBytes : Math.min(await this.count(path, quotas, signal), chargedBytes ?? Infinity),
+      fileBytes,
+      usedBytes: Math.min(fileBytes, chargedBytes ?? Infinity),
       sizeBytes: this.sizeBytes ?? quotas.own.limit,
       referencedBytes: referencedBy(groupsOf(quotas)),
     };
