@@ -121,6 +121,13 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
     },
   };
 
+  /** The most that btrfs counts for the volume or one of its snapshots. */
+  async function countedMib(host: number, volume: string): Promise<number> {
+    const { stdout } = await run('btrfs', ['qgroup', 'show', '--mbytes', poolOf(host)]);
+    const rows = stdout.split('\n').filter((line) => line.includes(volume));
+    return Math.max(0, ...rows.map((row) => Number.parseInt(row.split(/ +/)[1] ?? '', 10)));
+  }
+
   async function check(): Promise<void> {
     await until('the pod answers', () => sql('select 1'));
     await inPod('db-0', 'pg_amcheck --install-missing --heapallindexed');
@@ -131,9 +138,8 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
     listen(await cluster.kubectlMust(1, ['logs', 'db-0']));
     assert.deepEqual([...complaints, ...database.broken], []);
     for (const [index, claim] of CLAIMS.entries()) {
-      const path = join(poolOf(await writer()), 'volumes', volumes[index] ?? '');
-      const counted = /^0\/\d+ +(\d+)/m.exec(await must('btrfs', ['qgroup', 'show', '-f', '--mbytes', path]))?.[1];
-      say(`${claim}: ${await usedMib(claim)} of ${CLAIM_MIB} MiB are used, and btrfs counts ${counted}`);
+      const counted = await Promise.all(HOSTS.map((host) => countedMib(host, volumes[index] ?? '')));
+      say(`${claim}: ${await usedMib(claim)} of ${CLAIM_MIB} MiB are used, and the hosts count ${counted.join(', ')}`);
     }
   }
 
@@ -144,7 +150,7 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
     const [copy = 0] = await copies();
     const [host, behindMs, sinceMs] = [await writer(), await database.behindMs(), performance.now()];
     assert.ok(Number.isFinite(behindMs), 'the claim says how far behind its copy is');
-    say(`${name}: h${host} writes, and h${copy} is at most ${behindMs / 1000} s behind`);
+    say(`${name}: h${host} writes, and h${copy} has the copy`);
     await fault.strike(host, copy);
     cluster.closeConnections();
     await cluster.allReady(LIMIT_MS);
