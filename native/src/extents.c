@@ -149,8 +149,12 @@ static void walk(void) {
 static u64 unread, unread_end;
 
 static void read_range(void) {
-  for (; unread < unread_end && opened(O_DIRECT) > 0; unread += MIB)
-    must(call(SYS_pread64, file.descriptor, (long)data, least(MIB, unread_end - unread), unread));
+  for (; unread < unread_end && opened(O_DIRECT) > 0; unread += MIB) {
+    u64 length = least(MIB, unread_end - unread);
+    /* If a page of the buffer is not resident, btrfs reads from the page cache instead, which hides the damage. */
+    for (u64 at = 0; at < length; at += BLOCK) ((volatile char *)data)[at] = 0;
+    must(call(SYS_pread64, file.descriptor, (long)data, length, unread));
+  }
   unread = unread_end = 0;
 }
 

@@ -81,8 +81,9 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
   /** Flips a bit in a table, and scrubs at once in place of the weekly schedule. */
   async function rotAt(host: number): Promise<void> {
     const table = `pg/${await sql("select pg_relation_filepath('cold')")}`;
+    // With larger blocks, dd may be served from the page cache.
     const script = `for f in "$0"/{volumes,copies}/${volumes[0]}*/${table}; do
-      [ ! -e "$f" ] || dd if="$f" of=/dev/null bs=8k iflag=direct || exit; done`;
+      [ ! -e "$f" ] || dd if="$f" of=/dev/null bs=4k iflag=direct || exit; done`;
     await rot(join(poolOf(host), '../pool.img'), MARKER);
     await until('a scrub meets the damage', async () => {
       return (await run('btrfs', ['scrub', 'start', '-B', poolOf(host)], { timeoutMs: LIMIT_MS })).code === 3;
@@ -121,11 +122,11 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
     },
   };
 
-  /** The most that btrfs counts for the volume or one of its snapshots. */
+  /** What btrfs counts for the newest snapshot of the volume. */
   async function countedMib(host: number, volume: string): Promise<number> {
     const { stdout } = await run('btrfs', ['qgroup', 'show', '--mbytes', poolOf(host)]);
-    const rows = stdout.split('\n').filter((line) => line.includes(volume));
-    return Math.max(0, ...rows.map((row) => Number.parseInt(row.split(/ +/)[1] ?? '', 10)));
+    const row = stdout.split('\n').findLast((line) => line.includes(`${volume}@`));
+    return Number.parseInt(row?.split(/ +/)[1] ?? '0', 10);
   }
 
   async function check(): Promise<void> {
@@ -146,6 +147,7 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
   async function suffer(name: string): Promise<void> {
     const fault = FAULTS[name] ?? assert.fail(`there is no fault ${name}`);
     await sleep(SECONDS * 1000);
+    await until('updates go on', async () => Number(await sql('select count(*) from pgbench_history')) > 100);
     listen(await cluster.kubectlMust(1, ['logs', 'db-0']));
     const [copy = 0] = await copies();
     const [host, behindMs, sinceMs] = [await writer(), await database.behindMs(), performance.now()];

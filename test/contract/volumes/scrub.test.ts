@@ -89,6 +89,12 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.deepEqual(await readdir(join(pool.mount, 'volumes')), ['sound', 'written']);
   });
 
+  it('is not deceived by sound data in the page cache', async () => {
+    await writeFile(fileOf('written'), `${' '.repeat(8_000)}the rows of a small table`, { flush: true });
+    await damage('a small table');
+    assert.deepEqual((await scrubber.verify('written')).damaged, ['volume']);
+  });
+
   it('notices a failed read without a scrub, and takes no check that failed for a good one', async () => {
     failing = 'scrub';
     await pass(SCRUB_DELAY_MS);
