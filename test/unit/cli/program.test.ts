@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { agentConfigSchema, environmentName } from '../../../src/agent/config.js';
-import { asOrdinaryUser } from '../ordinary-user.js';
+import { nodeAsOrdinaryUser } from '../ordinary-user.js';
 import { skein } from './terminal.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
@@ -135,7 +135,7 @@ Options:
 
   it('completes commands, their parts, options and choices', async () => {
     const after = async (...words: string[]) => (await skein(['__complete', ...words])).out.trim().split('\n');
-    assert.deepEqual(await after('un'), ['uninstall', 'unprotect']);
+    assert.deepEqual(await after('un'), ['undelete', 'uninstall', 'unprotect']);
     assert.deepEqual(await after('token', ''), ['create', 'list', 'revoke']);
     assert.deepEqual(await after('get', 'pods', '--name'), ['--namespace']);
     assert.deepEqual(await after('store', 'dump', '-o', ''), ['json', 'yaml']);
@@ -236,15 +236,16 @@ Options:
     }
   });
 
-  it('tells a data directory that may not be read from one without an agent', async () => {
+  it('tells a data directory that may not be read from one without an agent', async function () {
+    this.timeout(120_000);
     const dir = mkdtempSync(join(tmpdir(), 'skein-closed-'));
     writeFileSync(join(dir, 'admin.kubeconfig'), '');
     chmodSync(dir, 0o000);
     try {
       const expected = `error: this user may not read ${dir}/admin.kubeconfig: use sudo, or a kubeconfig of your own\n`;
       for (const command of [['get', 'pods'], ['kubeconfig']]) {
-        const { code, err } = await asOrdinaryUser(() => skein([...command, '--data-dir', dir]));
-        assert.deepEqual([code, err], [1, expected]);
+        const { code, stderr } = await nodeAsOrdinaryUser('src/cli/main.ts', ...command, '--data-dir', dir);
+        assert.deepEqual([code, stderr], [1, expected]);
       }
     } finally {
       chmodSync(dir, 0o700);

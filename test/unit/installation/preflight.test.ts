@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadConfig } from '../../../src/agent/config.js';
 import { preflight } from '../../../src/installation/preflight.js';
-import { asOrdinaryUser } from '../ordinary-user.js';
+import { nodeAsOrdinaryUser } from '../ordinary-user.js';
 
 describe('what an agent looks at before it starts', () => {
   let dir: string;
@@ -35,15 +35,14 @@ describe('what an agent looks at before it starts', () => {
     await assert.rejects(check({ dataDir: join(dir, 'file') }), /is a file: name a directory with --data-dir/);
   });
 
-  it('says how an ordinary user runs it', async () => {
+  it('says how an ordinary user runs it', async function () {
+    this.timeout(120_000);
     await chmod(dir, 0o500);
     try {
-      await asOrdinaryUser(() =>
-        assert.rejects(
-          check({ dataDir: join(dir, 'own') }),
-          /this user may not write to the data directory .*own: run the agent as root/,
-        ),
-      );
+      const script = `import { preflight } from './src/installation/preflight.ts';
+        await preflight({ dataDir: process.argv[1] }, '127.0.0.1');`;
+      const { stderr } = await nodeAsOrdinaryUser('--input-type=module', '-e', script, join(dir, 'own'));
+      assert.match(stderr, /this user may not write to the data directory .*own: run the agent as root/);
     } finally {
       await chmod(dir, 0o700);
     }
