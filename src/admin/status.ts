@@ -1,4 +1,5 @@
 /** What `skein status` shows, as JSON. */
+import { warningTexts, type PeerWarnings } from '../api/problems/peer.js';
 import type { Member, MembershipView } from '../p2p/membership-view.js';
 import type { Refusal } from '../p2p/libp2p/refusals.js';
 import { FORMATS } from '../store/formats.js';
@@ -16,24 +17,19 @@ interface StatusSources {
 export function describeStatus(
   clusterId: string,
   replica: Replica,
-  { transport, membership }: StatusSources,
+  sources: StatusSources,
   nowMs: number,
   otherWarnings: readonly string[],
 ) {
+  const { membership } = sources;
   const view = replica.view;
   const members = membership.members();
-  const missing = members.filter(({ liveness }) => liveness === 'dead');
-  const heard = members.filter(({ liveness }) => liveness !== 'dead');
-  const answering = new Set(heard.flatMap((member) => attributesOf(member).answering ?? []));
   const majority = majorityState(replica.registry, view?.voters ?? []);
   const warnings = [
     ...otherWarnings,
     ...(view ? [] : ['no sequencer is reachable: reads may be stale, writes wait']),
     ...(view && !majority.held ? [`${withoutMajority(majority)}: Leases and StatefulSets are read-only`] : []),
-    ...transport.refusals().map(refusalText),
-    ...displacedText(replica.registry),
-    ...heard.filter((member) => attributesOf(member).safeMode).map(safeModeText),
-    ...missing.map((member) => missingText(member, answering.has(member.name))),
+    ...warningTexts([memberWarnings(replica, sources)]),
   ];
   return {
     cluster: { id: clusterId },
@@ -56,6 +52,20 @@ export function describeStatus(
       ...attributesOf(member),
     })),
     warnings,
+  };
+}
+
+export function memberWarnings(replica: Replica, { transport, membership }: StatusSources): PeerWarnings {
+  const members = membership.members();
+  const missing = members.filter(({ liveness }) => liveness === 'dead');
+  const heard = members.filter(({ liveness }) => liveness !== 'dead');
+  const answering = new Set(heard.flatMap((member) => attributesOf(member).answering ?? []));
+  return {
+    PeerRefused: transport.refusals().map(refusalText),
+    NodeNameTaken: displacedText(replica.registry),
+    SafeMode: heard.filter((member) => attributesOf(member).safeMode).map(safeModeText),
+    PeerUnresponsive: missing.filter(({ name }) => answering.has(name)).map((member) => missingText(member, true)),
+    repeated: missing.filter(({ name }) => !answering.has(name)).map((member) => missingText(member, false)),
   };
 }
 

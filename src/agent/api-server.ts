@@ -1,4 +1,5 @@
 /** The HTTPS server of this peer: the Kubernetes API, with skein's own routes and those of the features beside it. */
+import { warningTexts } from '../api/problems/peer.js';
 import { processHarm } from '../admin/chaos.js';
 import { ClusterMetrics } from '../admin/cluster-metrics.js';
 import { dashboardPeers, Dashboard } from '../admin/dashboard.js';
@@ -9,9 +10,7 @@ import { describeStatus } from '../admin/status.js';
 import { Upgrades } from '../admin/upgrades.js';
 import type { Node } from '../api/types/core-v1.js';
 import { checkLockRead } from '../cluster/lock-reads.js';
-import { storeWarnings } from '../cluster/store-damage.js';
 import { ApiServer } from '../control/apiserver/http/server.js';
-import { nodeRangeWarnings } from '../joining/pod-range.js';
 import type { PeerFeatures } from './features.js';
 import type { Peer } from './peer.js';
 
@@ -53,22 +52,13 @@ function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importI
   const { servers } = sites;
   const fresh = () => api.reads.fresh(undefined);
   const nodes = () => replica.list('', 'nodes') as readonly Node[];
-  const warnings = () => [
-    ...storeWarnings(config.dataDir, replica),
-    ...sites.warnings(),
-    ...nodeRangeWarnings(identity.clusterCidr, nodes()),
-    ...peer.containment.warnings(),
-    ...mesh.warnings(),
-    ...release.warnings(),
-    ...features.warnings(),
-  ];
   const joining = { ...base, ...features.joins, client, replica, keyring, release, mesh, address };
   return {
     ...joinEndpoints({ ...joining, tls: () => peer.certificates.tls }, config),
     removePeer: (name, force) => fresh().then(() => removeMachine(joining, name, force)),
     caPem: () => keyring.ca.certPem,
     status: () => ({
-      ...describeStatus(identity.clusterId, replica, mesh, clock.monotonicMs(), warnings()),
+      ...describeStatus(identity.clusterId, replica, mesh, clock.monotonicMs(), warningTexts(features.warnings())),
       kubernetes: release.state,
       ...features.status(),
     }),

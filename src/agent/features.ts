@@ -1,4 +1,8 @@
 /** The optional features of a full peer (ADR 54). Those that run on every node are listed in `node.ts`. */
+import { memberWarnings } from '../admin/status.js';
+import { peerProblems, type PeerWarnings } from '../api/problems/peer.js';
+import { storeWarnings } from '../cluster/store-damage.js';
+import { nodeRangeWarnings } from '../joining/pod-range.js';
 import { problemLister } from '../cluster/problems.js';
 import { createAlerts } from '../alerts/feature.js';
 import type { Node } from '../api/types/core-v1.js';
@@ -56,11 +60,26 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const rebalancing = createRebalancing({ ...base, client, replica, newCluster: peer.newCluster });
   const shutdown = createShutdown(base, { mesh, replica });
   const reboots = createReboots({ ...base, replica, calls: servers.calls });
-  const problems = problemLister(base.clock, replica);
+  const warnings = (): PeerWarnings[] => [...coreWarnings(peer), ...all.warnings()];
+  const problems = problemLister(base.clock, replica, () =>
+    peerProblems([...warnings(), memberWarnings(replica, mesh)]),
+  );
   const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
+  const all = combineFeatures([
+    rotation,
+    workers,
+    registry,
+    backups,
+    federation,
+    shutdown,
+    reboots,
+    alerts,
+    rebalancing,
+  ]);
 
   return {
-    ...combineFeatures([rotation, workers, registry, backups, federation, shutdown, reboots, alerts, rebalancing]),
+    ...all,
+    warnings,
     problems,
     /** What a join depends on. */
     joins: { rotation, workers: { exist: () => directory.size > 0, refusal: () => workers.refusal() } },
@@ -68,3 +87,14 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
     node: { peerMesh: workers.pathMesh, registry, roles: shutdown.roles },
   };
 }
+
+const coreWarnings = ({ config, identity, replica, sites, containment, mesh, api }: Peer): PeerWarnings[] => [
+  storeWarnings(config.dataDir, replica),
+  {
+    PodsUnreachable: sites.warnings(),
+    PodRangeOverlap: nodeRangeWarnings(identity.clusterCidr, replica.list('', 'nodes') as readonly Node[]),
+    WorkQuarantined: containment.warnings(),
+    PeerUnconnected: mesh.warnings(),
+    FeatureIgnored: api.release.warnings(),
+  },
+];

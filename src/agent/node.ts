@@ -3,6 +3,7 @@
  * end.
  */
 import { join } from 'node:path';
+import { diskProbe } from '../node/kubelet/disk-probe.js';
 import { NodeFaults } from '../node/kubelet/node-faults.js';
 import { createNodeFeatures } from '../feature/node-feature.js';
 import { createNodeFederation } from '../federation/node-feature.js';
@@ -120,6 +121,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
       proxy,
       poolAddresses(deps, settings),
       ...(ingress ? [ingress] : []),
+      diskProbe(deps.clock, config.dataDir, (cause) => deps.faults.set('DiskUnusable', cause)),
       eviction.manager,
       eviction.collector,
       shutdown,

@@ -1,5 +1,7 @@
 /** The parts of a full peer on which its features, its control plane and its node are built. */
 import { join } from 'node:path';
+import { withRelease } from '../api/features/version.js';
+import { packageVersion } from '../host/package-version.js';
 import { CAPABILITIES } from '../api/capabilities.js';
 import { VERSION } from '../api/features/build-version.js';
 import { KindRegistry } from '../api/schema/registry.js';
@@ -53,7 +55,7 @@ export async function createPeer(
   const mesh = createMesh(base, config, address, listenHost, enrolment, gate, {
     apiPort: config.apiPort,
     kubeletPort: config.kubeletPort,
-    version: VERSION.gitVersion,
+    version: withRelease(VERSION.gitVersion, packageVersion()),
     ...(config.safeMode ? { safeMode: true } : {}),
   });
   // This is set before connecting, because an agent without this attribute is treated as a release that cannot encrypt.

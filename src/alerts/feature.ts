@@ -41,7 +41,7 @@ interface Running {
 export const createAlerts = (deps: AlertsDeps, load: Load = () => import('./sender.js')): Feature => ({
   routes: alertRoutes(deps),
   whileElected: (term) => onDemand(deps, term, load),
-  warnings: () => alertWarnings(deps.replica),
+  warnings: () => ({ AlertsUndelivered: alertWarnings(deps.replica) }),
 });
 
 export function alertRoutes(deps: AlertsDeps): Route[] {

@@ -51,7 +51,7 @@ export function createBackups(
   return {
     routes: backupRoutes(store),
     whileElected: (term) => backupStarter(term, load),
-    warnings: () => backupWarningsIn(replica, clock.nowMs()),
+    warnings: () => ({ repeated: backupWarningsIn(replica, clock.nowMs()) }),
     status: () => ({ backups: backupHealth(replica) }),
     metrics: () => backupMetrics(replica, clock.nowMs()),
     nodeHandlers: lazyHandlers('backups', async () => (await load()).handlers()),

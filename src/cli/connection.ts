@@ -124,11 +124,11 @@ export async function connect(
   overrides: Partial<HttpClientOptions> = {},
 ): Promise<Connected> {
   const { namespace, server, ...credentials } = credentialsFor(flags, context);
-  const { packageVersion } = await import('./package-version.js');
+  const { packageVersion } = await import('../host/package-version.js');
   const options = {
     ...credentials,
     server,
-    userAgent: `skein/${await packageVersion()}`,
+    userAgent: `skein/${packageVersion()}`,
     onWarning: warnOnce(context),
     ...overrides,
   };

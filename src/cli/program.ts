@@ -7,7 +7,7 @@ import { candidates } from './completion.js';
 import type { CliContext } from './context.js';
 import { describeFailure, SilentExit, UsageError } from './failure.js';
 import { runKubectl } from './kubectl.js';
-import { packageVersion } from './package-version.js';
+import { packageVersion } from '../host/package-version.js';
 
 /** Adds arguments, options and the action to a command that has its name and summary already. */
 export type Configure = (command: Command, context: CliContext) => void;
@@ -215,7 +215,7 @@ async function buildProgram(args: readonly string[], context: CliContext): Promi
     .helpOption('-h, --help', 'Show help')
     .commandsGroup(OTHER_COMMANDS)
     .helpCommand('help [command]', 'Show help for a command')
-    .version(await packageVersion(), '--version', 'Print the version of this program')
+    .version(packageVersion(), '--version', 'Print the version of this program')
     .configureHelp({ helpWidth: HELP_WIDTH, showGlobalOptions: false })
     .configureOutput({
       writeOut: (text) => context.stdout.write(text),

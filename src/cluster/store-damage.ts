@@ -5,6 +5,7 @@
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import type { PeerWarnings } from '../api/problems/peer.js';
 import { rfc3339 } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import type { Gauge } from '../base/metrics.js';
@@ -33,13 +34,12 @@ export function setAsideStores(dataDir: string): string[] {
     .map((name) => join(dataDir, name));
 }
 
-/** Sentences for `skein status`. */
-export function storeWarnings(dataDir: string, { storeDamage, diskTrouble }: DamagedReplica): string[] {
+export function storeWarnings(dataDir: string, { storeDamage, diskTrouble }: DamagedReplica): PeerWarnings {
   const asides = setAsideStores(dataDir);
-  return [
-    ...(diskTrouble === undefined ? [] : [`${diskTrouble}: this peer has left the cluster until there is`]),
-    ...(asides.length === 0 ? [] : [damageText(asides, storeDamage)]),
-  ];
+  return {
+    StoreFull: diskTrouble === undefined ? [] : [`${diskTrouble}: this peer has left the cluster until there is`],
+    repeated: asides.length === 0 ? [] : [damageText(asides, storeDamage)],
+  };
 }
 
 function damageText(asides: readonly string[], damage: Replica['storeDamage']): string {

@@ -2,6 +2,7 @@
  * What an optional feature adds to a full peer (ADR 54). Creating a feature is cheap: its code is loaded at first use.
  */
 import type { Duplex } from 'node:stream';
+import type { PeerWarnings } from '../api/problems/peer.js';
 import type { Service } from '../base/lifecycle.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
 import type { PathExtension, Route } from '../control/apiserver/http/routes.js';
@@ -27,8 +28,8 @@ export interface Feature {
    * Runs for one term of the `controllers` role, with informers of its own. Its client's writes fail after the term.
    */
   readonly whileElected?: (term: ControllerEnvironment) => Service;
-  /** Lines for `skein status`. */
-  readonly warnings?: () => readonly string[];
+  /** What it adds to the list of problems. */
+  readonly warnings?: () => PeerWarnings;
   /** Fields of the answer to `skein status`. */
   readonly status?: () => object;
   /** Text for `/metrics`, made at each request. */

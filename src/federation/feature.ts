@@ -78,7 +78,7 @@ export function createFederation(deps: NodeDeps, settings: FederationSettings): 
       },
     },
     whileElected,
-    warnings: () => loaded?.warnings() ?? [],
+    warnings: () => ({ FederationDegraded: loaded?.warnings() ?? [] }),
     routes: linkRoutes({
       async list() {
         if (!isRunning || !records.hasSynced) throw unavailable();

@@ -23,7 +23,9 @@ export function createReboots(deps: RebootsDeps): Feature {
   return {
     routes: rebootRoutes(deps),
     controller: (shared) => rebootController(shared, deps),
-    warnings: () => rebootWarnings(readRound(replica), { nodes: replica.list('', 'nodes') as readonly Node[] }),
+    warnings: () => ({
+      RebootPending: rebootWarnings(readRound(replica), { nodes: replica.list('', 'nodes') as readonly Node[] }),
+    }),
   };
 }
 

@@ -4,6 +4,7 @@
  * The machine decides last. It runs the command only for the boot that the round names, only while its Node is
  * annotated with that boot, and only shortly after it has answered the caller.
  */
+import type { FaultReporter } from '../api/problems/node-faults.js';
 import { isWindowOpen, type RebootWindow } from '../api/reboot-window.js';
 import { REBOOT_BOOT, REBOOT_REQUIRED, WINDOW_OPEN } from '../api/reboots.js';
 import { NODES } from '../api/resource.js';
@@ -36,6 +37,7 @@ export interface MachineDeps {
   readonly client: Pick<Client, 'get' | 'patch'>;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: FaultReporter;
   readonly host: Host;
 }
 
@@ -65,6 +67,7 @@ export class Machine implements Service {
     const { clock, log, host } = this.deps;
     if (this.settings.window && host.refusal !== undefined)
       log.warn('the reboot window has no effect', { reason: host.refusal });
+    this.deps.faults?.set('RebootWindowIgnored', this.settings.window ? host.refusal : undefined);
     const check = () =>
       void this.report().catch((error: unknown) => {
         log.debug('the need for a reboot was not reported', { error: errorText(error) });

@@ -40,7 +40,7 @@ export function createKeyRotation(base: ComponentBase, deps: KeyRotationDeps): K
       const reason = closedFor(what);
       if (reason !== undefined) throw new ApiError(409, 'Conflict', reason);
     },
-    warnings: () => rotationWarnings(replica, keyring.ca.hash),
+    warnings: () => ({ RotationIncomplete: rotationWarnings(replica, keyring.ca.hash) }),
   };
 }
 

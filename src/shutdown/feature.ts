@@ -23,7 +23,9 @@ export function createShutdown(
 ): Feature & { readonly roles: PeerRoles } {
   const self = mesh.transport.self.id;
   return {
-    warnings: () => shutdownWarnings(replica.list(NODES.group, NODES.resource) as readonly Node[], clock.nowMs()),
+    warnings: () => ({
+      ShutdownUnsafe: shutdownWarnings(replica.list(NODES.group, NODES.resource) as readonly Node[], clock.nowMs()),
+    }),
     roles: {
       decline() {
         mesh.describe({ leaving: true });

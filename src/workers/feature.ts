@@ -126,10 +126,12 @@ export function createWorkers(
     pathMesh: switchboard.mesh,
     routes: workerRoutes(() => (loading ??= load()), demote),
     refusal,
-    warnings: () =>
-      directory.size > 0 && outdatedPeers() !== ''
-        ? [`the build on ${outdatedPeers()} does not restrict workers: upgrade it, or remove the workers`]
-        : [],
+    warnings: () => ({
+      WorkersUnrestricted:
+        directory.size > 0 && outdatedPeers() !== ''
+          ? [`the build on ${outdatedPeers()} does not restrict workers: upgrade it, or remove the workers`]
+          : [],
+    }),
     status: () => ({ workers: directory.list().map((worker) => statusOf(worker, nodes.get('', worker.name))) }),
   };
 }

@@ -10,3 +10,15 @@ export function minorOf(version: unknown): number | undefined {
   const [, minor] = (typeof version === 'string' && /^v1\.(\d{1,3})\./.exec(version)) || [];
   return minor === undefined ? undefined : Number(minor);
 }
+
+/** What an agent announces: `v1.36.4+skein.0.3.0`, with skein's own release in the build metadata. */
+export const withRelease = (gitVersion: string, release: string): string => `${gitVersion}.${release}`;
+
+/** Stands for the releases that do not announce their number. */
+export const UNNAMED_RELEASE = '0.2.0 or older';
+
+/** The `0.3.0` of `v1.36.4+skein.0.3.0`; undefined for an upstream kubelet. */
+export function releaseOf(version: string | undefined): string | undefined {
+  const found = /^v[\d.]{1,20}\+skein(?:\.([\w.-]{1,40}))?$/.exec(version ?? '');
+  return found ? (found[1] ?? UNNAMED_RELEASE) : undefined;
+}

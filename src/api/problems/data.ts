@@ -1,5 +1,11 @@
 /** Volumes without a current copy, and backups that fail or are overdue. Pure. */
-import { BACKUPSCHEDULES, type BackupSchedule } from '../backups/resources.js';
+import {
+  BACKUPRESTORES,
+  BACKUPSCHEDULES,
+  isFinished,
+  type BackupRestore,
+  type BackupSchedule,
+} from '../backups/resources.js';
 import { scheduleWarnings } from '../backups/summary.js';
 import { isReady } from '../readiness.js';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../resource.js';
@@ -42,7 +48,16 @@ export function copyProblems({ list }: World): Problem[] {
 
 export function backupProblems({ list, nowMs }: World): Problem[] {
   return list<BackupSchedule>(BACKUPSCHEDULES).flatMap((schedule) => {
-    if (schedule.spec.suspend) return [];
+    if (schedule.spec.suspend)
+      return problem({
+        rule: 'BackupSuspended',
+        about: subjectOf('BackupSchedule', schedule),
+        severity: 'warning',
+        summary: 'makes no backups',
+        cause: 'It is suspended.',
+        remedy: `Run \`skein backup schedule ${schedule.metadata.name} --resume\`.`,
+        isSilent: true,
+      });
     const { lastRun, lastGoodTime = 'never' } = schedule.status ?? {};
     const texts = scheduleWarnings(schedule, nowMs);
     if (lastRun?.result === 'Running') {
@@ -63,3 +78,18 @@ export function backupProblems({ list, nowMs }: World): Problem[] {
     });
   });
 }
+
+export const restoreProblems = ({ list }: World): Problem[] =>
+  list<BackupRestore>(BACKUPRESTORES)
+    .filter((restore) => !isFinished(restore))
+    .map((restore) =>
+      problem({
+        rule: 'RestoreUnfinished',
+        about: subjectOf('BackupRestore', restore),
+        severity: 'warning',
+        summary: 'is not finished',
+        cause: restore.status?.message ?? 'It is starting.',
+        remedy: 'Wait for it. If it makes no progress, check the target.',
+        isSilent: true,
+      }),
+    );

@@ -1,4 +1,5 @@
 /** The problems of nodes and witnesses, and the loss of the majority. Pure. */
+import { releaseOf, UNNAMED_RELEASE } from '../features/version.js';
 import { NODES } from '../resource.js';
 import type { Node } from '../types/core-v1.js';
 import { conditionTypeOf, NODE_FAULTS, type ConditionRule } from './node-faults.js';
@@ -65,6 +66,10 @@ function readiness({ metadata, status }: Node, world: World): Problem[] {
 function conditions(node: Node): Problem[] {
   const about = subjectOf('Node', node);
   const byType = new Map(node.status?.conditions?.map((one) => [one.type, one]));
+  // After a rollback, an agent that knows only one of the faults leaves the others as they were.
+  if (releaseOf(node.status?.nodeInfo?.kubeletVersion) === UNNAMED_RELEASE)
+    for (const fault of Object.keys(NODE_FAULTS))
+      if (fault !== 'NetworkPolicyUnenforced') byType.delete(conditionTypeOf(fault));
   return [...byType.values()].flatMap(({ type, status, reason, message, lastTransitionTime }) => {
     const known = CONDITIONS.get(type);
     if (status !== 'True' || !known) return [];

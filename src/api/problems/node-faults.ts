@@ -6,12 +6,62 @@ import type { Severity } from './problem.js';
 
 export type ConditionRule = readonly [severity: Severity, summary: string, remedy: string];
 
+const CHECK = 'Run `skein check` there, and read the log of its agent.';
+
 export const NODE_FAULTS = {
   DNSUnavailable: [
     'critical',
     'serves no cluster DNS',
     'Stop the program that has port 53 there, or bind it to one address (dnsmasq: `bind-interfaces`).',
   ],
+  DiskUnusable: [
+    'critical',
+    'has a disk that hangs or fails',
+    'Check the disk of the data directory, its free space and `dmesg`.',
+  ],
+  NetworkPolicyUnenforced: [
+    'critical',
+    'does not enforce NetworkPolicies',
+    'Install nftables there. Until then its pods are unprotected, also on `internal` Compose networks.',
+  ],
+  NetworkPolicyOutdated: ['critical', 'cannot update its NetworkPolicy rules', CHECK],
+  IngressUnavailable: [
+    'critical',
+    'cannot serve Ingresses and Gateways',
+    'Install or repair HAProxy there, or set `ingress: false`.',
+  ],
+  IngressPortInUse: [
+    'critical',
+    'cannot open a port for Ingresses and Gateways',
+    'Stop the program that has it (`ss -ltnp`), or change `ingressHttpPort`, `ingressHttpsPort` or the listener.',
+  ],
+  ServiceProxyFailing: ['critical', 'cannot update its rules for Services', CHECK],
+  PodNetworkFailing: ['critical', 'cannot update its pod network', CHECK],
+  AddressesNotAnnounced: [
+    'critical',
+    'cannot announce the addresses of load balancers',
+    'Install the missing program there.',
+  ],
+  FirewallBlocking: [
+    'warning',
+    'has a firewall that blocks the cluster',
+    'Allow that traffic; `skein check` there names the ports.',
+  ],
+  PodIPv6Unavailable: ['warning', 'gives its pods no IPv6 addresses', CHECK],
+  ServiceIPv6Unavailable: [
+    'warning',
+    'serves no Services over IPv6',
+    'Install ip6tables there, and enable IPv6 in its kernel.',
+  ],
+  PathsUnprobed: ['warning', 'cannot probe or encrypt the paths to other nodes', 'Use a kernel with policy routing.'],
+  ConntrackUnavailable: [
+    'warning',
+    'keeps sending UDP flows to removed pods',
+    'Install conntrack there, and restart the agent.',
+  ],
+  PressureUnchecked: ['warning', 'cannot evict pods when memory or disk space runs low', CHECK],
+  ImageCollectionFailing: ['warning', 'cannot delete unused images', 'Check its container runtime.'],
+  RebootWindowIgnored: ['warning', 'ignores its reboot window', 'Remove the cause, or the setting `rebootWindow`.'],
 } as const satisfies Record<string, ConditionRule>;
 
 export type NodeFault = keyof typeof NODE_FAULTS;

@@ -4,29 +4,30 @@
  */
 import { errorText } from '../../base/log.js';
 import { certificateRule } from './certificates.js';
-import { backupProblems, copyProblems } from './data.js';
+import { backupProblems, copyProblems, restoreProblems } from './data.js';
 import { eventProblems } from './events.js';
+import { isolationProblems, releaseProblems } from './fleet.js';
 import { machineProblems } from './machines.js';
 import { named, problem, worstFirst, type Problem, type World } from './problem.js';
 import { workloadProblems } from './workloads.js';
 
 export type Rule = (world: World) => readonly Problem[];
 
-/** @param local What only this peer knows. It yields to a problem with the same key that the objects show. */
+/** @param local What only this peer knows. */
 export function allRules(local: Rule = () => []): Rule {
   const rules: Record<string, Rule> = {
     machines: machineProblems,
+    releases: releaseProblems,
+    isolation: isolationProblems,
     backups: backupProblems,
+    restores: restoreProblems,
     events: eventProblems,
     copies: copyProblems,
     workloads: workloadProblems,
     certificates: certificateRule(),
+    peer: local,
   };
-  return (world) => {
-    const found = Object.entries(rules).flatMap(([name, rule]) => guarded(name, rule, world));
-    const known = new Set(found.map(({ key }) => key));
-    return worstFirst([...found, ...guarded('peer', local, world).filter(({ key }) => !known.has(key))]);
-  };
+  return (world) => worstFirst(Object.entries(rules).flatMap(([name, rule]) => guarded(name, rule, world)));
 }
 
 /** A rule that fails is a problem itself, and does not stop the others. */

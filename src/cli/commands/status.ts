@@ -1,5 +1,7 @@
 /** `skein status`: the cluster's state as the queried peer sees it. */
 import { Option, type Command } from 'commander';
+import { releaseOf } from '../../api/features/version.js';
+import type { ProblemList } from '../../api/problems/problem.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { shortDuration } from '../duration.js';
@@ -12,6 +14,7 @@ import { scheduleTable } from '../printers/backups.js';
 import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';
 import { networkTable } from '../printers/network.js';
+import { problemsText, readProblems } from '../problems.js';
 import { protectionTable } from '../protections.js';
 import { uncopiedTable, uncopiedVolumes, type UncopiedVolume } from '../volume-copies.js';
 
@@ -26,6 +29,8 @@ export interface ClusterStatus {
   readonly head?: string | number;
   readonly peers: readonly PeerStatus[];
   readonly warnings: readonly string[];
+  /** Added here from `GET /skein/v1/problems`. It covers the warnings, and is absent with an older release. */
+  readonly problems?: ProblemList | undefined;
   /** Peers of which a majority is needed to change what must never exist twice. */
   readonly registered?: readonly {
     readonly id: string;
@@ -84,7 +89,7 @@ type Flags = ConnectionFlags & { readonly output?: 'json' };
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)
     .description(
-      'Show peers, workers, role holders, the paths between nodes, the revision and warnings, as one peer sees them.',
+      'Show peers, workers, role holders, the paths between nodes, the revision and all problems, as one peer sees them.',
     )
     .addOption(new Option('-o, --output <format>', 'Output format').choices(['json']))
     .action(async (flags: Flags) => {
@@ -99,6 +104,7 @@ export function configure(command: Command, context: CliContext): void {
       const uncopied = await uncopiedVolumes(client).catch(optional);
       const status = {
         ...own,
+        problems: await readProblems(client),
         ...(network ? { network } : {}),
         ...(protections?.length ? { protections } : {}),
         ...(uncopied?.length ? { uncopiedVolumes: uncopied } : {}),
@@ -119,7 +125,8 @@ export function statusText(status: ClusterStatus, nowMs = 0): string {
   if (status.protections) blocks.push(protectionTable(status.protections));
   if (status.uncopiedVolumes) blocks.push(uncopiedTable(status.uncopiedVolumes));
   if (status.backups?.length) blocks.push(scheduleTable(status.backups, nowMs));
-  if (status.warnings.length > 0) blocks.push(status.warnings.map((text) => `Warning: ${text}\n`).join(''));
+  if (status.problems) blocks.push(problemsText(status.problems) || 'No problems found.\n');
+  else if (status.warnings.length > 0) blocks.push(status.warnings.map((text) => `Warning: ${text}\n`).join(''));
   return blocks.join('\n');
 }
 
@@ -169,7 +176,7 @@ function peerRows({ self, peers, view }: ClusterStatus, nameOf: NameOf): string[
             ? address
             : `${address}:${apiPort}`,
       view?.members.includes(id) ? 'yes' : 'no',
-      version ?? '<unknown>',
+      releaseOf(version) ?? version ?? '<unknown>',
       formats ? rangeText(formats) : '<unknown>',
       id,
     ]);
@@ -187,7 +194,7 @@ function workersText(workers: readonly WorkerStatus[]): string {
       name,
       ready ? 'yes' : 'no',
       address ?? '<unknown>',
-      version || '<unknown>',
+      releaseOf(version) ?? (version || '<unknown>'),
     ]);
   const hidden = workers.length - shown.length;
   const table = rows.length > 0 ? columns([['WORKER', 'READY', 'ADDRESS', 'VERSION'], ...rows]) : '';

@@ -1,5 +1,6 @@
 /** `skein up`: deploys a Compose project, or brings a deployed one up to date. */
 import { Option, type Command } from 'commander';
+import { printProblems } from '../problems.js';
 import { systemRandom } from '../../base/random.js';
 import { generalDifferences } from '../../compose/general-differences.js';
 import { located, type Warn } from '../../compose/problems.js';
@@ -162,12 +163,20 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   context.stdout.write(changesText(changes, existing));
   if (flags.dryRun) return;
   await recordHomes(client, machines, whole.homes);
-  await rollOut(client, { translation, changes, existing, timeoutMs }, machines.homes, flags, context);
-  await client.remove(changes.obsolete, timeoutMs);
-  await recordVersion(client, translation.services, context);
-  context.stdout.write(`Project ${project.name} is up in the namespace ${namespace}.\n`);
+  try {
+    await rollOut(client, { translation, changes, existing, timeoutMs }, machines.homes, flags, context);
+    await client.remove(changes.obsolete, timeoutMs);
+    await recordVersion(client, translation.services, context);
+    await printSummary(client, whole, context);
+  } finally {
+    await printProblems(http, namespace, context);
+  }
+}
+
+async function printSummary(client: ProjectClient, whole: Translation, { stdout }: CliContext): Promise<void> {
+  stdout.write(`Project ${client.project} is up in the namespace ${client.namespace}.\n`);
   for (const line of summaryOf(whole, await client.running(), await client.pods()))
-    context.stdout.write(`    ${printable(line)}\n`);
+    stdout.write(`    ${printable(line)}\n`);
 }
 
 async function checkDevices(client: ProjectClient, { services }: Translation): Promise<void> {

@@ -12,6 +12,7 @@
  *
  * One round at a time. Without an address to hold nothing runs.
  */
+import type { FaultReporter } from '../../api/problems/node-faults.js';
 import { parseAddress, specialRangeOf, type IpAddress } from '../../base/ip-address.js';
 import type { Iproute } from '../../host/network-languages.js';
 import type { Cancel, Clock } from '../../base/clock.js';
@@ -37,6 +38,7 @@ export interface AddressHolderDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: FaultReporter;
   readonly command: Command;
   /** A Warning on the node. */
   readonly nodeEvent: (reason: string, message: string) => void;
@@ -119,6 +121,7 @@ export class AddressHolder implements Service {
         this.renewing = undefined;
         this.cancel?.();
         const some = this.wanted.size + this.held.size > 0;
+        if (!some) this.deps.faults?.set('AddressesNotAnnounced', undefined);
         this.cancel = some ? this.deps.clock.timer(RENEW_MS, () => this.tick()) : undefined;
       });
   }
@@ -184,6 +187,7 @@ export class AddressHolder implements Service {
     this.held.set(ip, { device, renewedMs: now, announcedMs: now - ANNOUNCE_MS + SECOND_LOOK_MS });
     log.info('announcing a load balancer address', { ip, device });
     await announce(command, ip, device);
+    this.deps.faults?.set('AddressesNotAnnounced', undefined);
   }
 
   private async check(ip: IpAddress, held: Held): Promise<void> {
@@ -203,6 +207,7 @@ export class AddressHolder implements Service {
       }
     }
     await announce(this.deps.command, ip, held.device);
+    this.deps.faults?.set('AddressesNotAnnounced', undefined);
   }
 
   /** The interface that has the node's own address. */
@@ -233,11 +238,14 @@ export class AddressHolder implements Service {
     const text = errorText(error);
     this.deps.log.warn(what, { error: text });
     const program = /spawn (\S+) ENOENT/.exec(text)?.[1] ?? '';
-    if (!Object.hasOwn(PROGRAMS, program) || this.missing.has(program)) return;
+    if (!Object.hasOwn(PROGRAMS, program)) return;
+    const cause = `${program} is missing (Debian: apt install ${PROGRAMS[program]})`;
+    this.deps.faults?.set('AddressesNotAnnounced', cause);
+    if (this.missing.has(program)) return;
     this.missing.add(program);
     this.deps.nodeEvent(
       'AddressesNotAnnounced',
-      `addresses of load balancers cannot be announced by this node: ${program} is missing (Debian: apt install ${PROGRAMS[program]})`,
+      `addresses of load balancers cannot be announced by this node: ${cause}`,
     );
   }
 }

@@ -3,6 +3,7 @@
  * `lowPercent`, those not used for longest first. Only images that this node's kubelet brought ({@link ManagedImages});
  * and of an image that no registry has, one node keeps a copy, so that the cluster never loses it.
  */
+import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -14,6 +15,7 @@ export interface ImageCollectorDeps {
   readonly managed: Pick<ManagedImages, 'originOf' | 'forget'>;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: FaultReporter;
   /** The free and total bytes where images are stored; undefined when they cannot be determined. */
   readonly room: () => Promise<{ readonly available: number; readonly capacity: number } | undefined>;
   /** True when another node has this image and keeps it. */
@@ -86,9 +88,13 @@ export class ImageCollector implements Service {
   private async quietly(): Promise<void> {
     if (this.running) return;
     this.running = this.collect().then(
-      () => 0,
+      () => {
+        this.deps.faults?.set('ImageCollectionFailing', undefined);
+        return 0;
+      },
       (error: unknown) => {
         this.deps.log.warn('image garbage collection failed', { error: errorText(error) });
+        this.deps.faults?.set('ImageCollectionFailing', errorText(error));
         return 0;
       },
     );

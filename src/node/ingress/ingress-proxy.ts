@@ -3,6 +3,8 @@
  * and gets an Event, and a port that another program holds is skipped; everything else keeps being served. Without an
  * Ingress or a Gateway no process runs and the ports are free.
  */
+import { someOf } from '../../api/problems/text.js';
+import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Clock } from '../../base/clock.js';
 import type { Command } from '../../host/command.js';
 import type { Service as Running } from '../../base/lifecycle.js';
@@ -28,6 +30,7 @@ export interface IngressProxyDeps extends SharedWorkDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: FaultReporter;
   readonly metrics: Metrics;
   readonly command: Command;
   /** Records a Warning on an object. */
@@ -82,6 +85,7 @@ export class IngressProxy implements Running {
     this.work = new SharedWork(deps, 'ingress');
     this.controller = new Controller(deps, {
       name: 'ingress',
+      fault: 'IngressUnavailable',
       waitFor: [this.sources],
       reconcile: () => this.sync(),
     });
@@ -133,6 +137,7 @@ export class IngressProxy implements Running {
       if (this.active) await this.haproxy.stop();
       this.active = false;
       this.applier.reset();
+      this.deps.faults?.set('IngressPortInUse', undefined);
       this.report(admitted.problems);
       return admitted.problems.length > 0 ? { requeueAfterMs: work.nextPassInMs(RESYNC_MS) } : undefined;
     }
@@ -168,10 +173,18 @@ export class IngressProxy implements Running {
   private async usablePorts(wanted: readonly ListenPort[]): Promise<ListenPort[]> {
     const own = await this.haproxy.ports();
     const usable: ListenPort[] = [];
+    const taken: string[] = [];
     for (const one of wanted) {
       if (own.has(one.port) || (await this.deps.isFree(one.port))) usable.push(one);
-      else this.deps.log.warn('a port of Ingresses or Gateways is in use by another program', { port: one.port });
+      else {
+        taken.push(`${one.port}`);
+        this.deps.log.warn('a port of Ingresses or Gateways is in use by another program', { port: one.port });
+      }
     }
+    this.deps.faults?.set(
+      'IngressPortInUse',
+      taken.length > 0 ? `Another program listens on port ${someOf(taken, 5)}.` : undefined,
+    );
     return usable;
   }
 

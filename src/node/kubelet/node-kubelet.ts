@@ -1,5 +1,7 @@
 /** The kubelet of this machine put together: what registers its node, gets its images and runs its pods. */
 import { join } from 'node:path';
+import { withRelease } from '../../api/features/version.js';
+import { packageVersion } from '../../host/package-version.js';
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -89,7 +91,7 @@ export function createKubelet(deps: NodeKubeletDeps, settings: NodeKubeletSettin
     get addresses() {
       return addresses();
     },
-    kubeletVersion: VERSION.gitVersion,
+    kubeletVersion: withRelease(VERSION.gitVersion, packageVersion()),
     kubeletPort: settings.kubeletPort,
   });
   const kubelet = new Kubelet(

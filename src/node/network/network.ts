@@ -6,6 +6,7 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Command } from '../../host/command.js';
 import { formatIp, parseCidr, type Cidr } from '../../base/ipv4.js';
 import type { Cancel, Clock } from '../../base/clock.js';
@@ -67,6 +68,7 @@ export interface NetworkOptions {
 export interface NetworkDeps extends ProblemReporterDeps {
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: FaultReporter;
   readonly metrics: Metrics;
   readonly command: Command;
   /**
@@ -151,6 +153,7 @@ export class NodeNetwork implements Service, PathView {
     this.pool = new AddressPool(join(options.stateDir, 'addresses'));
     this.controller = new Controller(deps, {
       name: 'network',
+      fault: 'PodNetworkFailing',
       waitFor: [],
       reconcile: async () => {
         const verifyMs = options.verifyIntervalMs ?? 30_000;
@@ -338,13 +341,13 @@ export class NodeNetwork implements Service, PathView {
 
   /** Loaded on demand: a single machine needs none of it. */
   private async startPathManager(): Promise<PathManager | undefined> {
-    const { paths, clock, log, command } = this.deps;
+    const { paths, clock, log, command, faults } = this.deps;
     if (!paths) return undefined;
     const { nodeName, stateDir, wireguardPort: port = WIREGUARD_PORT } = this.options;
     const onStatusChange = () => this.pathListeners.forEach((listener) => listener());
     const manager = await import('./paths/manager.js');
     return manager.PathManager.start(
-      { ...paths, clock, log, command, wake: () => this.wake('path'), onStatusChange },
+      { ...paths, clock, log, command, ...(faults && { faults }), wake: () => this.wake('path'), onStatusChange },
       { nodeName, stateDir, port, settings: this.settings },
     );
   }

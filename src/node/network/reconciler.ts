@@ -1,4 +1,5 @@
 /** One pass over the kernel: observe, choose paths, plan, execute. Passes must not overlap. */
+import type { FaultReporter } from '../../api/problems/node-faults.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Command } from '../../host/command.js';
 import type { Iproute } from '../../host/network-languages.js';
@@ -13,6 +14,7 @@ import { planNetwork, uplinkOf, type NetworkPlan } from './plan.js';
 
 export interface ReconcilerDeps {
   readonly log: Logger;
+  readonly faults?: FaultReporter;
   readonly command: Command;
   readonly servedPorts?: () => Promise<Iterable<number>>;
 }
@@ -89,6 +91,7 @@ export class Reconciler {
         served: await this.deps.servedPorts?.(),
         wireguardPort: routing?.devices.wireguard === undefined ? undefined : this.ports.wireguard,
       });
+      this.deps.faults?.set('FirewallBlocking', advice);
       if (this.isNew('firewall', advice)) this.deps.log.warn(advice);
     }
     if (!changesRules(plan)) this.settled = observed;
@@ -129,6 +132,7 @@ export class Reconciler {
     } catch (error) {
       problem = errorText(error);
     }
+    this.deps.faults?.set('PodIPv6Unavailable', problem);
     if (this.isNew('ipv6', problem)) this.deps.log.warn('pods of this node get no IPv6 addresses', { reason: problem });
     return plan !== undefined && problem === undefined;
   }

@@ -7,14 +7,14 @@
  * node's other pods want it; a container started afterwards sends and receives nothing that they refuse. Rules stay
  * when the agent stops, and are taken over by the next.
  */
+import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Clock } from '../../base/clock.js';
 import { CommandError, type Command } from '../../host/command.js';
 import { deferred, type Deferred } from '../../base/deferred.js';
 import type { Service } from '../../base/lifecycle.js';
-import { errorText, type Logger } from '../../base/log.js';
+import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { sameJson } from '../../base/same-json.js';
-import { isNotFound } from '../../api/errors.js';
 import { keyOf } from '../../api/object.js';
 import { NAMESPACES, NETWORKPOLICIES, PODS } from '../../api/resource.js';
 import type { Namespace, Node, Pod } from '../../api/types/core-v1.js';
@@ -30,12 +30,12 @@ import { FaultyPolicies } from './faulty-policies.js';
 import { nodeAddressesOf } from './node-addresses.js';
 import { PacketFilter, PacketFilterUnusableError } from './packet-filter.js';
 import { PodDirectory } from './pod-directory.js';
-import { reportUnenforced } from './unenforced.js';
 
 export interface PolicyEnforcerDeps extends ProblemReporterDeps, SharedWorkDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: FaultReporter;
   readonly metrics: Metrics;
   readonly command: Command;
   /** All nodes; started and stopped by the caller. */
@@ -109,7 +109,7 @@ export class PolicyEnforcer implements Service {
   private readonly controller: Controller;
   private readonly waiting = new Set<Waiting>();
   /** What the Node reports, once that is known. */
-  private reported: { readonly problem: string | undefined } | undefined;
+  private reported: string | undefined;
   private verifiedMs = -Infinity;
   private begun = false;
   private watching = false;
@@ -127,6 +127,7 @@ export class PolicyEnforcer implements Service {
     this.pods = new Informer(deps, PODS);
     this.controller = new Controller(deps, {
       name: 'policy',
+      fault: 'NetworkPolicyOutdated',
       waitFor: [this.policies, deps.nodes],
       reconcile: () => this.reconcile(),
     });
@@ -233,10 +234,10 @@ export class PolicyEnforcer implements Service {
     };
     try {
       await this.applyWhatIsAccepted();
-      await this.tell(undefined);
+      this.tell(undefined);
     } catch (error) {
       if (!(error instanceof PacketFilterUnusableError)) throw error;
-      await this.tell(some ? `NetworkPolicies are not enforced on this node: ${error.message}` : undefined);
+      this.tell(some ? `NetworkPolicies are not enforced on this node: ${error.message}` : undefined);
       for (const { done } of waiting) done.resolve();
       return some ? { requeueAfterMs: UNUSABLE_RETRY_MS } : {};
     }
@@ -323,14 +324,9 @@ export class PolicyEnforcer implements Service {
     );
   }
 
-  private async tell(problem: string | undefined): Promise<void> {
-    if (this.reported && this.reported.problem === problem) return;
-    try {
-      await reportUnenforced(this.deps, this.options.nodeName, problem);
-      this.reported = { problem };
-    } catch (error) {
-      if (isNotFound(error)) return;
-      this.deps.log.warn('cannot update the Node condition for NetworkPolicy enforcement', { error: errorText(error) });
-    }
+  private tell(problem: string | undefined): void {
+    this.deps.faults?.set('NetworkPolicyUnenforced', problem);
+    if (problem !== undefined && problem !== this.reported) this.deps.nodeEvent('NetworkPolicyUnenforced', problem);
+    this.reported = problem;
   }
 }

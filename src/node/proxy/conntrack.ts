@@ -2,6 +2,7 @@
  * Forgets UDP flows that the kernel would go on sending to endpoints that are gone, or to nowhere: TCP ends by itself,
  * UDP has no end. Needs the `conntrack` program; without it such flows last until they time out, which is logged once.
  */
+import type { FaultReporter } from '../../api/problems/node-faults.js';
 import { runOrThrow, type Command } from '../../host/command.js';
 import type { IpAddress } from '../../base/ip-address.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -142,6 +143,7 @@ export class ConntrackCleaner {
     private readonly command: Command,
     private readonly log: Logger,
     private readonly family: 'ipv4' | 'ipv6' = 'ipv4',
+    private readonly faults?: FaultReporter,
   ) {}
 
   /** `before` is undefined when it is not known. */
@@ -157,6 +159,7 @@ export class ConntrackCleaner {
         // Code 1 with "0 flow entries" only means that there was nothing to delete.
       } catch (error) {
         this.available = false;
+        this.faults?.set('ConntrackUnavailable', errorText(error));
         this.log.warn('UDP flows to removed endpoints last until they time out: `conntrack` cannot be run', {
           error: errorText(error),
         });

@@ -3,6 +3,7 @@
  * The first sync, and any after a failure, writes everything and deletes chains of earlier runs; later ones only what
  * changed since.
  */
+import type { FaultReporter } from '../../api/problems/node-faults.js';
 import { CommandError, runOrThrow, type Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
@@ -19,6 +20,8 @@ export interface IptablesProxierDeps {
   readonly command: Command;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: FaultReporter;
+
   readonly metrics: Metrics;
   /**
    * The heartbeat by which the kernel knows that this node's agent responds; without it, the agent is assumed to
@@ -92,7 +95,7 @@ export class IptablesProxier implements Proxier {
     private readonly deps: IptablesProxierDeps,
     private options: RenderOptions,
   ) {
-    this.conntrack = new ConntrackCleaner(deps.command, deps.log, options.ipv6 ? 'ipv6' : 'ipv4');
+    this.conntrack = new ConntrackCleaner(deps.command, deps.log, options.ipv6 ? 'ipv6' : 'ipv4', deps.faults);
     this.program = options.ipv6 ? 'ip6tables' : 'iptables';
     this.rejections = new Rejections((input) =>
       deps.command.run(`${this.program}-restore`, RESTORE, { input, timeoutMs: RESTORE_TIMEOUT_MS }),

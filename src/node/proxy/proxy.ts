@@ -4,6 +4,7 @@
  * programs change rules too.
  */
 import { join } from 'node:path';
+import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Command } from '../../host/command.js';
 import type { Clock } from '../../base/clock.js';
 import { parseAddress, parseNetwork, type IpAddress } from '../../base/ip-address.js';
@@ -39,6 +40,7 @@ export interface ProxyDeps extends ProblemReporterDeps, SharedWorkDeps {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: FaultReporter;
   readonly metrics: Metrics;
   readonly command: Command;
   /** The cluster's IPv6, once it has one; without this it never does. */
@@ -220,6 +222,7 @@ class NodeProxy implements Proxy {
     this.tracker6 = new StateTracker(sources, options.nodeName, 'IPv6');
     this.controller = new Controller(deps, {
       name: 'proxy',
+      fault: 'ServiceProxyFailing',
       waitFor: [this.services, this.slices, this.pods, ...(deps.nodes ? [deps.nodes] : [])],
       reconcile: () => this.sync(),
     });
@@ -438,6 +441,7 @@ class NodeProxy implements Proxy {
       this.deps.log.warn('cannot write the IPv6 rules of Services', { reason: problem });
     }
     this.ipv6Problem = problem;
+    this.deps.faults?.set('ServiceIPv6Unavailable', problem);
     return state;
   }
 }

@@ -5,6 +5,7 @@
  *
  * One round at a time. What cannot be read counts as enough: nothing is ended on a guess.
  */
+import type { FaultReporter } from '../../../api/problems/node-faults.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -27,6 +28,7 @@ import { hasDiskLimit } from './usage.js';
 export interface EvictionDeps {
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: FaultReporter;
   readonly metrics?: Metrics;
   readonly readings: () => Promise<Readings>;
   /** Pods that run here, with what the runtime has of them. */
@@ -78,7 +80,11 @@ export class EvictionManager implements Service {
   start(): Promise<void> {
     const look = () => {
       this.running ??= this.check()
-        .catch((error: unknown) => this.deps.log.warn('failed to check node pressure', { error: errorText(error) }))
+        .then(() => this.deps.faults?.set('PressureUnchecked', undefined))
+        .catch((error: unknown) => {
+          this.deps.log.warn('failed to check node pressure', { error: errorText(error) });
+          this.deps.faults?.set('PressureUnchecked', errorText(error));
+        })
         .finally(() => (this.running = undefined));
     };
     this.cancel = this.deps.clock.interval(this.options.intervalMs ?? 10_000, look);

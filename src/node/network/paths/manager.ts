@@ -4,6 +4,7 @@
  * never overlap.
  */
 import { join } from 'node:path';
+import type { FaultReporter } from '../../../api/problems/node-faults.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { parseAddress, requireNetwork, type IpAddress, type IpNetwork } from '../../../base/ip-address.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -50,6 +51,7 @@ export interface PathSupport {
 export interface PathManagerDeps extends PathSupport {
   readonly clock: Clock;
   readonly log: Logger;
+  readonly faults?: FaultReporter;
   readonly command: Command;
   /** The kernel no longer matches the chosen paths. */
   readonly wake: () => void;

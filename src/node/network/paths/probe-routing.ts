@@ -1,4 +1,5 @@
 /** Carries out plan-probe-routes.ts. */
+import type { FaultReporter } from '../../../api/problems/node-faults.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { runOrThrow, type Command } from '../../../host/command.js';
@@ -13,22 +14,24 @@ export class ProbeRouting {
   private hasWarned = false;
 
   constructor(
-    private readonly deps: { readonly command: Command; readonly log: Logger },
+    private readonly deps: { readonly command: Command; readonly log: Logger; readonly faults?: FaultReporter },
     private readonly settings: NetworkSettings,
   ) {}
 
   async ensureRules(podCIDR: IpNetwork): Promise<void> {
-    const { command, log } = this.deps;
+    const { command, log, faults } = this.deps;
     try {
       const rules = JSON.parse(await runOrThrow(command, 'ip', ['-j', '-4', 'rule', 'show'])) as ObservedRule[];
       const lines = planProbeRules(podCIDR, rules);
       if (lines.length > 0) await runOrThrow(command, 'ip', ['-batch', '-'], { input: `${lines.join('\n')}\n` });
       this.isUsable = true;
+      faults?.set('PathsUnprobed', undefined);
     } catch (error) {
       // Once the routing has worked, a failure is transient and no reason to give up encryption.
       if (this.isUsable || !isRefusal(error)) throw error;
       if (!this.hasWarned) log.warn('paths to other nodes cannot be probed or encrypted', { reason: errorText(error) });
       this.hasWarned = true;
+      faults?.set('PathsUnprobed', errorText(error));
     }
   }
 

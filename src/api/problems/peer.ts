@@ -1,0 +1,69 @@
+/** What no rule can read from the objects, because only a peer's components know it. Pure. */
+import { CLUSTER, problem, type Diagnosis, type Problem } from './problem.js';
+
+const RULES = {
+  StoreFull: {
+    severity: 'critical',
+    summary: 'has a peer whose disk is full',
+    remedy: 'Free space in its data directory.',
+  },
+  PodsUnreachable: {
+    severity: 'critical',
+    summary: 'has pods that cannot reach each other',
+    remedy: 'Run `skein check --network`, and open the ports between these machines.',
+  },
+  PodRangeOverlap: {
+    summary: "has a pod range that overlaps a machine's network",
+    remedy: 'Move one of the two ranges.',
+  },
+  PeerUnconnected: { summary: 'has peers without a connection', remedy: 'Open the peer port (7443) between them.' },
+  PeerRefused: {
+    summary: 'has peers that refuse each other',
+    remedy: 'Upgrade the older one, or reset a machine that does not belong here.',
+  },
+  PeerUnresponsive: {
+    summary: 'has an agent that is stopped or frozen',
+    remedy: 'Restart that agent.',
+    isSilent: true,
+  },
+  NodeNameTaken: {
+    summary: 'has two machines with one name',
+    remedy: 'Remove one of them, or join it under another name.',
+  },
+  SafeMode: { summary: 'has a peer in safe mode', remedy: 'Restart it without `--safe-mode` after the repair.' },
+  WorkQuarantined: { summary: 'skips quarantined work', remedy: 'Change or delete the object.', isSilent: true },
+  FeatureIgnored: { summary: 'uses a feature that some peers lack', remedy: 'Run `skein upgrade`.' },
+  WorkersUnrestricted: { summary: 'does not restrict its workers', remedy: 'Run `skein upgrade`.' },
+  RotationIncomplete: { summary: 'has not replaced its keys everywhere', remedy: 'See `skein rotate --status`.' },
+  RebootPending: { summary: 'has machines to reboot', remedy: '`skein reboot` reboots them in turn.', isSilent: true },
+  ShutdownUnsafe: {
+    summary: 'has a machine without an orderly shutdown',
+    remedy: 'Read the log of its agent, and drain it before the next shutdown.',
+  },
+  FederationDegraded: {
+    summary: 'has a link or a protected namespace that does not work',
+    remedy: 'Run `skein status` in both clusters.',
+  },
+  AlertsUndelivered: {
+    summary: 'does not deliver all alerts',
+    remedy: 'Check the receivers with `skein alerts test`.',
+  },
+} as const satisfies Record<string, Pick<Diagnosis, 'summary' | 'remedy'> & Partial<Diagnosis>>;
+
+/**
+ * The causes that a component knows of, by rule. Together they are the `warnings` of `/skein/v1/status`, which older
+ * clients show. `repeated` is only for those clients, because other rules find the same.
+ */
+export type PeerWarnings = { readonly [Rule in keyof typeof RULES | 'repeated']?: readonly string[] };
+
+const MAX_PER_RULE = 20;
+
+export const warningTexts = (all: readonly PeerWarnings[]): string[] => all.flatMap((one) => Object.values(one).flat());
+
+export const peerProblems = (all: readonly PeerWarnings[]): Problem[] =>
+  (Object.keys(RULES) as (keyof typeof RULES)[]).flatMap((rule) =>
+    all
+      .flatMap((one) => one[rule] ?? [])
+      .slice(0, MAX_PER_RULE)
+      .map((cause) => problem({ severity: 'warning', ...RULES[rule], rule, about: CLUSTER, cause })),
+  );
