@@ -17,13 +17,20 @@ export const TIMEOUT_MS = 15_000;
 const BACKOFF = { baseMs: 5_000, maxMs: 5 * MINUTE_MS };
 /** A little under a minute, because the next check comes up to its interval later. */
 const HEARTBEAT_MS = 55_000;
-/** The messages of all namespaces together: a burst, and then one at this interval. */
-const BURST = 10;
-const REFILL_MS = MINUTE_MS;
 
 const MAX_FAILED_GROUPS = 200;
 
 const NAMESPACES = 'namespaces';
+
+/** The rate of the lanes that users can fill: a burst, and then one message at an interval. */
+type Rates = Readonly<Record<string, { readonly burst: number; readonly refillMs: number }>>;
+const RATES: Rates = { [NAMESPACES]: { burst: 10, refillMs: MINUTE_MS } };
+/** ntfy's free service takes 250 messages a day. These rates leave 76 of them for machines and backups. */
+const NTFY_RATES: Rates = {
+  [NAMESPACES]: { burst: 20, refillMs: 15 * MINUTE_MS },
+  events: { burst: 10, refillMs: 30 * MINUTE_MS },
+};
+
 const HEARTBEAT: Batch = { group: 'cluster', firing: [], resolved: [], hasNews: false };
 
 interface Wire {
@@ -73,8 +80,8 @@ interface Lane {
 export class Courier {
   private readonly lanes = new Map<string, Lane>();
   private readonly stopped = new AbortController();
-  /** The time at which the whole burst of the namespaces is available again. */
-  private refilledMs = -Infinity;
+  /** The time at which the whole burst of each lane is available again. */
+  private readonly refilledMs = new Map<string, number>();
 
   constructor(
     private readonly deps: Wire & { readonly log: Logger },
@@ -103,7 +110,7 @@ export class Courier {
       if (!batch || lane.isBusy) continue;
       // The back-off does not hold for a group that has not failed, because the receiver may refuse just one message.
       const isUntried = name === NAMESPACES && !lane.failed.includes(batch.group) && !lane.failure?.more.retryAfterMs;
-      if ((nowMs < lane.nextMs && !isUntried) || (name === NAMESPACES && !this.takeToken(nowMs))) continue;
+      if ((nowMs < lane.nextMs && !isUntried) || !this.takeToken(name, nowMs)) continue;
       void this.deliver(lane, batch, this.outbox.messageOf(batch));
     }
   }
@@ -112,9 +119,12 @@ export class Courier {
     this.stopped.abort();
   }
 
-  private takeToken(nowMs: number): boolean {
-    if (this.refilledMs - nowMs > (BURST - 1) * REFILL_MS) return false;
-    this.refilledMs = Math.max(this.refilledMs, nowMs) + REFILL_MS;
+  private takeToken(lane: string, nowMs: number): boolean {
+    const rate = (this.receiver.type === 'ntfy' ? NTFY_RATES : RATES)[lane];
+    if (!rate) return true;
+    const refilledMs = Math.max(this.refilledMs.get(lane) ?? nowMs, nowMs);
+    if (refilledMs - nowMs > (rate.burst - 1) * rate.refillMs) return false;
+    this.refilledMs.set(lane, refilledMs + rate.refillMs);
     return true;
   }
 

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { topicOf, type Receiver } from '../../api/alerts/receiver.js';
 import { rfc3339 } from '../../base/clock.js';
+import { groupBy } from '../../base/group-by.js';
 import type { Item, Message } from './message.js';
 
 /** The most bytes of text in one message. Discord allows 2,000 characters, ntfy 4,096 bytes, Slack 4,000 in a post. */
@@ -55,6 +56,18 @@ export function textOf(message: Message, maxBytes: number, escape = (line: strin
   return [...paragraphs, ...(isCut ? [escape(CUT)] : []), footer].join('\n\n');
 }
 
+/**
+ * Incident tools keep one incident for each `groupKey` until it is resolved. Notices never are, so a webhook gets them
+ * in a request of their own, with a new key.
+ */
+export function partsOf(message: Message, { type }: Receiver): Message[] {
+  if (type !== 'webhook') return [message];
+  return Array.from(groupBy(message.items, ({ isNotice }) => isNotice === true).values(), (items) => ({
+    ...message,
+    items,
+  }));
+}
+
 /** Version 4 of the JSON that Alertmanager sends to a webhook. */
 function alertmanager(message: Message, { name, cluster }: Receiver) {
   const { group, clusterId, nodeName } = message;
@@ -78,9 +91,10 @@ function alertmanager(message: Message, { name, cluster }: Receiver) {
       fingerprint: createHash('sha256').update(`${clusterId}/${key}`).digest('hex').slice(0, 16),
     };
   });
+  const own = message.items.every(({ isNotice }) => isNotice) ? `,notice="${alerts[0]?.fingerprint}"` : '';
   return {
     version: '4',
-    groupKey: `{}:{cluster_id="${clusterId}",group="${group}"}`,
+    groupKey: `{}:{cluster_id="${clusterId}",group="${group}"${own}}`,
     truncatedAlerts: 0,
     status: alerts.some(({ status }) => status === 'firing') ? 'firing' : 'resolved',
     receiver: name,
@@ -99,9 +113,14 @@ const defined = (pairs: Pairs): Pairs => Object.fromEntries(Object.entries(pairs
 const common = ([first = {}, ...others]: readonly Pairs[]): Pairs =>
   Object.fromEntries(Object.entries(first).filter(([key, value]) => others.every((other) => other[key] === value)));
 
-/** Servers that imitate Slack's webhooks find `@channel` in plain text, so a zero-width space follows each `@`. */
+/** Servers that imitate Slack find mentions and Markdown links in plain text. A zero-width space breaks both. */
 const forSlack = (line: string) =>
-  line.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('@', '@\u200b');
+  line
+    .replaceAll('&', '&amp;')
+    .replaceAll('<', '&lt;')
+    .replaceAll('>', '&gt;')
+    .replaceAll('@', '@\u200b')
+    .replaceAll('](', ']\u200b(');
 
 /** Discord's text is a code block, which only backticks can end. */
 const forDiscord = (line: string) => line.replaceAll('`', "'").replaceAll('@', '@\u200b');
@@ -119,8 +138,11 @@ export function requestOf(message: Message, receiver: Receiver): { readonly url:
     }
     case 'discord': {
       const content = `\`\`\`\n[${cluster}] ${textOf(message, MAX_BYTES.discord, forDiscord)}\n\`\`\``;
+      // Without `wait`, Discord reports success before it has stored the message.
+      const confirmed = new URL(url);
+      confirmed.searchParams.set('wait', 'true');
       // The flag is SUPPRESS_EMBEDS.
-      return { url, body: { content, allowed_mentions: { parse: [] }, flags: 4 } };
+      return { url: confirmed, body: { content, allowed_mentions: { parse: [] }, flags: 4 } };
     }
     case 'ntfy': {
       // JSON goes to the server's root, and keeps all text out of the headers.

@@ -5,6 +5,7 @@ import MailComposer from 'nodemailer/lib/mail-composer';
 import SMTPConnection from 'nodemailer/lib/smtp-connection';
 import { hostOf, isLoopback, loginOf, type Receiver } from '../../api/alerts/receiver.js';
 import { abortReason } from '../../base/clock.js';
+import { CONNECT_OPTIONS } from './connection.js';
 import { DeliveryError } from './failure.js';
 import { MAX_BYTES, subjectOf, textOf } from './formats.js';
 import type { Message } from './message.js';
@@ -31,9 +32,11 @@ export async function sendMail(receiver: Receiver, message: Message, signal: Abo
   const isPlain = receiver.isPlaintext || (isLoopback(url) && ca === undefined);
   const mail = await mailOf(message, receiver);
   // The socket is made here so that the deadline can end it at any stage.
-  const socket = connect({ host, port }).on('error', () => undefined);
+  const socket = connect({ host, port, ...CONNECT_OPTIONS }).on('error', () => undefined);
   const smtp = new SMTPConnection({
     connection: socket,
+    // On a host without a domain the default is `[127.0.0.1]`, which some relays refuse.
+    name: from.slice(from.lastIndexOf('@') + 1),
     host,
     port,
     secure,

@@ -6,7 +6,7 @@ import { EMPTY_LEDGER, mergeLedgers, type Alert, type Told } from '../../../src/
 import { alertsStatus } from '../../../src/alerts/requests.js';
 import { alertWarnings } from '../../../src/alerts/stored.js';
 import { RECEIVER_TYPE } from '../../../src/api/alerts/objects.js';
-import { CONFIGMAPS, SECRETS } from '../../../src/api/resource.js';
+import { CONFIGMAPS, EVENTS, SECRETS } from '../../../src/api/resource.js';
 import { CRASHING, HOUR_MS, MINUTE_MS, Stage } from './stage.js';
 
 describe('the delivery of alerts', function () {
@@ -73,6 +73,27 @@ describe('the delivery of alerts', function () {
     assert.ok((await stage.start().pass(5 * MINUTE_MS)).length <= 14);
     await stage.pass(20 * MINUTE_MS);
     assert.equal(new Set(stage.received.map(({ body }) => body.alerts[0]?.labels['namespace'])).size, 30);
+  });
+
+  it("leaves a share of ntfy's 250 messages a day for machines", async () => {
+    stage.node('c');
+    stage.delete(SECRETS, 'kube-system', 'skein-alerts-hook');
+    stage.receiver('phone', 'ntfy');
+    stage.start();
+    const subjects = [
+      ['shop', { kind: 'PersistentVolumeClaim', namespace: 'shop', name: 'data' }, 'VolumeFailedOver'],
+      ['default', { kind: 'Node', name: 'a' }, 'VolumeSetAside'],
+    ] as const;
+    for (let count = 1; count <= 8 * 12; count++) {
+      for (const [namespace, involvedObject, reason] of subjects)
+        stage.add(EVENTS, namespace, 'e', { type: 'Warning', involvedObject, reason, count, lastTimestamp: stage.now });
+      await stage.pass(5 * MINUTE_MS);
+    }
+    const sent = stage.received.length;
+    assert.ok(sent > 60 && sent < 250 / 3, `${sent} messages in a third of a day`);
+    stage.node('c', { ready: 'Unknown' });
+    await stage.pass(80_000);
+    assert.match(JSON.stringify(stage.received.slice(sent)), /Node c does not answer/);
   });
 
   it('sends while nothing can be recorded, once for each sender', async () => {

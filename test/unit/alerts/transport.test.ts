@@ -25,6 +25,7 @@ describe('the transport of alerts', function () {
       else if (path === '/busy') response.writeHead(429, { 'retry-after': '7' }).end('no /busy for you');
       else if (path === '/endless') response.write('and so on');
       else if (path === '/upgrade') response.writeHead(101, { connection: 'upgrade', upgrade: 'x' }).end();
+      else if (path === '/unknown') response.end('OK (not found)');
       else response.end();
     });
   });
@@ -38,12 +39,51 @@ describe('the transport of alerts', function () {
       server.requests.map(({ method, path, body }) => `${method} ${path} ${Object.keys(JSON.parse(body || '{}'))[0]}`),
       [
         'POST /in/slack?k=v text',
-        'POST /in/discord?k=v content',
+        'POST /in/discord?k=v&wait=true content',
         'POST /in/?k=v topic',
         'GET /in/heartbeat?k=v undefined',
       ],
     );
     assert.equal(server.requests[0]?.headers.authorization, `Basic ${btoa('me:p@ss')}`);
+  });
+
+  it('fails a heartbeat for a check that the monitor does not know', async () => {
+    assert.equal((await send('heartbeat', `${server.url}/unknown`))?.message, 'the monitor does not know this check');
+    assert.equal(await send('heartbeat', `${server.url}/endless`), undefined);
+  });
+
+  it('keeps notices from holding the incident of their group open', async () => {
+    const receiver = parseReceiver('r', { type: 'webhook', url: server.url });
+    for (const atMs of [0, 1]) {
+      const notice = testMessage({ nodeName: 'a', clusterId: 'test' }, atMs);
+      const ended = notice.items.map((item) => ({ ...item, isNotice: false, status: 'resolved' as const }));
+      await attempt({ clock, transport: networkTransport }, receiver, {
+        ...notice,
+        items: [...notice.items, ...ended],
+      });
+    }
+    const bodies = server.requests.map(({ body }) => JSON.parse(body) as { status: string; groupKey: string });
+    assert.deepEqual(
+      bodies.map(({ status }) => status),
+      ['firing', 'resolved', 'firing', 'resolved'],
+    );
+    assert.equal(new Set(bodies.map(({ groupKey }) => groupKey)).size, 3);
+    assert.equal(bodies[1]?.groupKey, '{}:{cluster_id="test",group="test"}');
+  });
+
+  it("greets a mail server with the sender's domain", async () => {
+    let greeting = '';
+    const relay = createServer((socket) => {
+      socket.on('error', () => undefined).write('220 relay\r\n');
+      socket.once('data', (line) => {
+        greeting = line.toString();
+        socket.destroy();
+      });
+    });
+    await once(relay.listen(0, '127.0.0.1'), 'listening');
+    await send('smtp', `smtp://127.0.0.1:${(relay.address() as AddressInfo).port}`);
+    relay.close();
+    assert.equal(greeting, 'EHLO example.org\r\n');
   });
 
   it('follows no redirect', async () => {

@@ -68,7 +68,7 @@ describe('fuzzed alerts', function () {
     fuzz(messages, (message) => {
       const slack = bodyOf<{ text: string; mrkdwn: boolean }>('slack', message);
       assertText(slack.text, message);
-      assert.doesNotMatch(slack.text, /[<>]|&(?!amp;|lt;|gt;)|@\w/);
+      assert.doesNotMatch(slack.text, /[<>]|&(?!amp;|lt;|gt;)|@\w|\]\(/);
       assert.ok(slack.text.length <= 4_000 && !slack.mrkdwn);
 
       const discord = bodyOf<{ content: string; allowed_mentions: object }>('discord', message);
