@@ -22,7 +22,7 @@ export function diskProbe(
 ): Service {
   return subscription('disk-probe', () => {
     let isStopped = false;
-    let cancel = clock.timer(PROBE_MS, () => void probe());
+    let cancel = clock.timer(0, () => void probe());
     async function probe(): Promise<void> {
       cancel = clock.timer(HANG_MS, () => report(`A write to ${directory} has taken more than ${HANG_MS / 1000} s.`));
       const failure = await write(join(directory, 'disk-probe')).then(() => undefined, errorText);

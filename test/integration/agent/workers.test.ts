@@ -1,6 +1,6 @@
 /** Two peers and a worker as processes, with make-believe containers. What needs real hosts is in test/e2e/workers.test.ts. */
 import assert from 'node:assert/strict';
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ApiError } from '../../../src/api/errors.js';
@@ -71,6 +71,8 @@ describe('a cluster with a worker', function () {
 
   it('admits it without a vote, and runs a pod on it', async () => {
     token = await one.skein(MAIN, 'token', 'create', '--worker');
+    // This makes the probe's write fail.
+    await mkdir(join(worker.dataDir, 'disk-probe'), { recursive: true, mode: 0o700 });
     await worker.start(MAIN, '--join', token);
     await until('the worker is ready', () => isReady(worker));
     for (const name of ['mine', 'theirs']) {
@@ -83,6 +85,13 @@ describe('a cluster with a worker', function () {
     );
     assert.equal((await one.status()).registered.length, 2);
     assert.match(await one.skein(MAIN, 'status'), /^WORKER +READY.*\nmachine-3 +yes /m);
+  });
+
+  it('shows its faults and its release in the status of every peer', async () => {
+    const fault = /^Critical: Node machine-3 has a disk that hangs or fails\n +Cause: EISDIR.*\n +Fix: /m;
+    await until('the fault is listed', async () => fault.test(await two.skein(MAIN, 'status')));
+    assert.match(await one.skein(MAIN, 'status'), /^machine-3 +yes +\S+ +\d+\.\d+\.\d+$/m);
+    await rm(join(worker.dataDir, 'disk-probe'), { recursive: true });
   });
 
   it('gives it no key and no other Secret, on any port', async () => {

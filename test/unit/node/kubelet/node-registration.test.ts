@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict';
+import { noMetrics } from '../../../../src/base/metrics.js';
+import { Controller } from '../../../../src/client/controller.js';
+import { NodeFaults } from '../../../../src/node/kubelet/node-faults.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { canonicalQuantity } from '../../../../src/api/quantity.js';
@@ -28,8 +31,9 @@ describe('the registration of a node', () => {
     pressure,
   };
   const runtime = new FakeRuntime({ clock, random: seededRandom(2) });
+  const faults: NodeFaults = new NodeFaults(() => registration.refresh());
   const registration = new NodeRegistration(
-    { client, clock, machine, runtime, log: silentLogger },
+    { client, clock, machine, runtime, faults, log: silentLogger },
     { nodeName: 'a', addresses: ['192.0.2.1'], kubeletVersion: 'v1', kubeletPort: 10_250, heartbeatMs: 60_000 },
   );
   const turn = async (ms: number) => {
@@ -52,6 +56,27 @@ describe('the registration of a node', () => {
     assert.equal(capacity['memory'], '1Gi');
     for (const amount of Object.values({ ...capacity, ...allocatable }))
       assert.equal(canonicalQuantity(amount), amount);
+  });
+
+  it("shows a controller's fault while it keeps failing, but not a single failure", async () => {
+    let failures = 1;
+    const reconcile = () => (failures-- > 0 ? Promise.reject(new Error('EADDRINUSE')) : Promise.resolve());
+    const controller = new Controller(
+      { clock, log: silentLogger, metrics: noMetrics, faults },
+      { name: 'dns', fault: 'DNSUnavailable', waitFor: [], reconcile },
+    );
+    const shownAfter = async (count: number) => {
+      failures = count;
+      controller.queue.add('dns');
+      await turn(5_000);
+      const found = client.all<Node>(NODES)[0]?.status?.conditions?.find(({ type }) => type.endsWith('DNSUnavailable'));
+      return found && `${found.status}: ${found.message}`;
+    };
+    await controller.start();
+    assert.equal(await shownAfter(1), undefined);
+    assert.equal(await shownAfter(Infinity), 'True: EADDRINUSE');
+    assert.equal(await shownAfter(0), 'False: it works again');
+    await controller.stop();
   });
 
   it('reports the capacity of swap, and removes it when there is none', async () => {

@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict';
+import { answerProblems } from '../../../../src/admin/problems-endpoint.js';
+import { peerProblems } from '../../../../src/api/problems/peer.js';
+import { allRules } from '../../../../src/api/problems/rules.js';
+import type { Target } from '../../../../src/control/apiserver/http/access.js';
+import { worldWith } from './world.js';
+
+const NOW = Date.parse('2026-01-31T12:00:00Z');
+const [OLD, NEW] = ['v1.36.4+skein', 'v1.36.4+skein.0.3.0'];
+
+const node = (name: string, kubeletVersion: string, ...faults: string[]) => ({
+  metadata: { name },
+  status: {
+    nodeInfo: { kubeletVersion },
+    conditions: ['Ready', ...faults.map((fault) => `skein.dev/${fault}`)].map((type) => ({ type, status: 'True' })),
+  },
+});
+const found = (objects: Parameters<typeof worldWith>[0]) => allRules()(worldWith(objects, NOW));
+
+const clash = (namespace: string) => ({
+  services: [
+    { metadata: { namespace, name: 'web', uid: namespace }, spec: { type: 'LoadBalancer', ports: [{ port: 80 }] } },
+  ],
+  events: [
+    {
+      metadata: { namespace },
+      type: 'Warning',
+      involvedObject: { namespace, uid: namespace },
+      reason: 'AddressNotAssigned',
+      message: 'taken',
+    },
+  ],
+});
+
+describe('the list of problems', () => {
+  it('names the releases of a half-finished upgrade, and ignores upstream kubelets', () => {
+    const nodes = [node('a', NEW), node('k', 'v1.34.0')];
+    assert.deepEqual(found({ nodes }), []);
+    assert.equal(found({ nodes: [...nodes, node('b', OLD)] })[0]?.cause, 'It runs 0.2.0 or older on b; 0.3.0 on a.');
+  });
+
+  it('leaves out the faults that a node cannot withdraw after a rollback', () => {
+    const rules = (version: string) =>
+      found({ nodes: [node('a', version, 'DNSUnavailable', 'NetworkPolicyUnenforced')] }).map(({ rule }) => rule);
+    assert.deepEqual(rules(NEW), ['NodeDNSUnavailable', 'NodeNetworkPolicyUnenforced']);
+    assert.deepEqual(rules(OLD), ['NodeNetworkPolicyUnenforced']);
+  });
+
+  it('advises --force only without a majority', () => {
+    const forces = (held: boolean) =>
+      allRules()({
+        ...worldWith({}, NOW),
+        missing: [{ name: 'b' }],
+        majority: { held, present: 1, registered: 2 },
+      }).map(({ remedy }) => remedy.includes('skein peer remove --force'));
+    assert.deepEqual([forces(true), forces(false)], [[false], [true, true]]);
+  });
+
+  it('advises another port for a port clash, and addresses only where there are pools', () => {
+    assert.equal(found(clash('shop'))[0]?.remedy, 'Publish another port, or remove what uses this one.');
+    const configmaps = [{ metadata: { name: 'skein-address-pools' } }];
+    assert.match(found({ ...clash('shop'), configmaps })[0]?.remedy ?? '', /^Add addresses to a pool/);
+  });
+
+  it('shows users only what they could read otherwise', () => {
+    const all = [
+      ...peerProblems([{ SafeMode: ['peer a'], repeated: ['for older clients'] }]),
+      ...found({ nodes: [node('a', NEW, 'DNSUnavailable')], ...clash('shop') }),
+      ...found(clash('bank')),
+    ];
+    const shown = (rights: readonly string[], query = '') => {
+      const isAllowed = (target: Target | string) =>
+        rights.includes(typeof target === 'string' ? target : `${target.path.resource}/${target.path.namespace}`);
+      const { items, omitted } = answerProblems(all, { url: new URL(`https://peer/${query}`), isAllowed });
+      assert.equal(omitted, 0);
+      return items.map(({ about, message = '' }) => `${about.kind} ${about.namespace} ${message}`.trim());
+    };
+    assert.deepEqual(shown([]), []);
+    assert.deepEqual(shown(['nodes/']), ['Node']);
+    assert.deepEqual(shown(['/skein/v1/status']), ['Cluster', 'Node']);
+    assert.deepEqual(shown(['services/shop', 'pods/bank']), ['Service shop']);
+    assert.deepEqual(shown(['services/shop', 'events/shop']), ['Service shop taken']);
+    assert.deepEqual(shown(['services/shop', 'services/bank'], '?namespace=bank'), ['Service bank']);
+  });
+});
