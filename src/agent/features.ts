@@ -3,7 +3,7 @@ import { memberWarnings } from '../admin/status.js';
 import { peerProblems, type PeerWarnings } from '../api/problems/peer.js';
 import { storeWarnings } from '../cluster/store-damage.js';
 import { nodeRangeWarnings } from '../joining/pod-range.js';
-import { problemLister } from '../cluster/problems.js';
+import { diskProblems, problemLister } from '../cluster/problems.js';
 import { createAlerts } from '../alerts/feature.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createBackups } from '../backups/feature.js';
@@ -61,9 +61,10 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const shutdown = createShutdown(base, { mesh, replica });
   const reboots = createReboots({ ...base, replica, calls: servers.calls });
   const warnings = (): PeerWarnings[] => [...coreWarnings(peer), ...all.warnings()];
-  const problems = problemLister(base.clock, replica, () =>
-    peerProblems([...warnings(), memberWarnings(replica, mesh)]),
-  );
+  const problems = problemLister(base.clock, replica, () => [
+    ...diskProblems(mesh.membership.members()),
+    ...peerProblems([...warnings(), memberWarnings(replica, mesh)]),
+  ]);
   const alerts = createAlerts({ ...base, replica, problems, fresh: () => reads.fresh(undefined), nodeName, clusterId });
   const all = combineFeatures([
     rotation,

@@ -1,5 +1,6 @@
 /** This peer's place in the mesh: transport, membership, and the exchange of addresses. */
 import { join } from 'node:path';
+import { diskProbe } from '../host/disk-probe.js';
 import { CAPABILITIES } from '../api/capabilities.js';
 import type { Service } from '../base/lifecycle.js';
 import { gossipedStateOf, unconnectedText, type Mesh } from '../cluster/mesh.js';
@@ -88,7 +89,8 @@ export function createMesh(
   });
   const ended = new AbortController();
   const end: Service = { name: 'mesh', start: () => Promise.resolve(), stop: () => Promise.resolve(ended.abort()) };
-  const services = [membership, peerMesh, exchange, transport, end];
+  const disk = diskProbe(base.clock, config.dataDir, (diskFault = '') => describe({ diskFault }));
+  const services = [membership, peerMesh, exchange, transport, disk, end];
   return {
     transport,
     membership,

@@ -3,7 +3,7 @@
  * end.
  */
 import { join } from 'node:path';
-import { diskProbe } from '../node/kubelet/disk-probe.js';
+import { diskProbe } from '../host/disk-probe.js';
 import { NodeFaults } from '../node/kubelet/node-faults.js';
 import { createNodeFeatures } from '../feature/node-feature.js';
 import { createNodeFederation } from '../federation/node-feature.js';
@@ -121,7 +121,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
       proxy,
       poolAddresses(deps, settings),
       ...(ingress ? [ingress] : []),
-      diskProbe(deps.clock, config.dataDir, (cause) => deps.faults.set('DiskUnusable', cause)),
+      ...workerDiskProbe(deps, settings),
       eviction.manager,
       eviction.collector,
       shutdown,
@@ -136,6 +136,10 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
     shutDown: () => shutdown.run(),
   };
 }
+
+/** A peer reports its disk through the mesh instead. */
+const workerDiskProbe = ({ clock, faults }: NodeDeps, { isWorker, config }: NodeSettings): Service[] =>
+  isWorker ? [diskProbe(clock, config.dataDir, (cause) => faults?.set('DiskUnusable', cause))] : [];
 
 /** Ends the pods of the runtime that this machine used before its `runtime` setting changed. */
 function formerRuntime(deps: NodeDeps, { config, nodeName }: NodeSettings): Service {

@@ -32,6 +32,8 @@ export interface PeerAttributes {
   readonly safeMode?: boolean;
   /** The peer's machine shuts down, so it takes no roles. */
   readonly leaving?: boolean;
+  /** Why its disk is unusable, or empty. This is no Node condition, because that disk may hold up all writes. */
+  readonly diskFault?: string;
   /** A neighbour sees it at an address that its machine does not have. */
   readonly behindNat?: boolean;
   /** Silent peers whose machines answer this one. */

@@ -1,9 +1,12 @@
 /** This peer's list of problems (ADR 68). It reads only local state, so it works without a sequencer. */
-import type { Problem, World } from '../api/problems/problem.js';
+import { NODE_FAULTS } from '../api/problems/node-faults.js';
+import { named, problem, type Problem, type World } from '../api/problems/problem.js';
 import { allRules, type Rule } from '../api/problems/rules.js';
 import type { Clock } from '../base/clock.js';
+import type { Member } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
 import type { Replica } from '../store/replication/replica.js';
+import { attributesOf } from './liveness.js';
 import { majorityState } from './majority-state.js';
 
 export type ProblemStore = ObjectReader & Pick<Replica, 'registry' | 'view'>;
@@ -37,4 +40,15 @@ export function worldOf(store: ProblemStore, nowMs: number): World {
     missing: peers.filter(({ name }) => name !== '' && !present.has(name)),
     majority: view && majorityState(registry, view.voters),
   };
+}
+
+/** The disks that peers and witnesses report with their heartbeats. */
+export function diskProblems(members: readonly Member[]): Problem[] {
+  const [severity, summary, remedy] = NODE_FAULTS.DiskUnusable;
+  return members.flatMap((member) => {
+    const { diskFault: cause, witness } = attributesOf(member);
+    if (typeof cause !== 'string' || cause === '' || member.liveness === 'dead') return [];
+    const about = named(witness ? 'Witness' : 'Node', member.name);
+    return problem({ rule: 'NodeDiskUnusable', about, severity, summary, cause, remedy });
+  });
 }

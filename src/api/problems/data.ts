@@ -8,13 +8,14 @@ import {
 } from '../backups/resources.js';
 import { scheduleWarnings } from '../backups/summary.js';
 import { isReady } from '../readiness.js';
-import { LEASES, NODES, PERSISTENTVOLUMES } from '../resource.js';
+import { CONFIGMAPS, LEASES, NODES, PERSISTENTVOLUMES } from '../resource.js';
+import { SALVAGE_NOTE } from '../salvage.js';
 import { writeLeaseName } from '../storage/claims.js';
 import { copyStateOf } from '../storage/current-copies.js';
 import type { Lease } from '../types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../types/core-v1.js';
 import { someOf } from './text.js';
-import { MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
+import { CLUSTER, MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
 
 /** The time that a new copy may take. */
 const COPY_MS = 5 * MINUTE_MS;
@@ -91,5 +92,19 @@ export const restoreProblems = ({ list }: World): Problem[] =>
         cause: restore.status?.message ?? 'It is starting.',
         remedy: 'Wait for it. If it makes no progress, check the target.',
         isSilent: true,
+      }),
+    );
+
+export const salvageProblems = ({ list }: World): Problem[] =>
+  list(CONFIGMAPS, SALVAGE_NOTE.namespace)
+    .filter(({ metadata }) => metadata.name === SALVAGE_NOTE.name)
+    .map(() =>
+      problem({
+        rule: 'SalvageUnconfirmed',
+        about: CLUSTER,
+        severity: 'critical',
+        summary: 'has suspended garbage collection',
+        cause: 'A damaged store was salvaged, so objects may be missing that nobody deleted.',
+        remedy: 'Restore what is missing, then run `skein store confirm`.',
       }),
     );

@@ -4,7 +4,7 @@
  */
 import { errorText } from '../../base/log.js';
 import { certificateRule } from './certificates.js';
-import { backupProblems, copyProblems, restoreProblems } from './data.js';
+import { backupProblems, copyProblems, restoreProblems, salvageProblems } from './data.js';
 import { eventProblems } from './events.js';
 import { isolationProblems, releaseProblems } from './fleet.js';
 import { machineProblems } from './machines.js';
@@ -21,6 +21,7 @@ export function allRules(local: Rule = () => []): Rule {
     isolation: isolationProblems,
     backups: backupProblems,
     restores: restoreProblems,
+    salvage: salvageProblems,
     events: eventProblems,
     copies: copyProblems,
     workloads: workloadProblems,

@@ -58,6 +58,8 @@ describe('a cluster with a worker', function () {
     folder = await mkdtemp(join(tmpdir(), 'skein-workers-'));
     agents = await localAgents(3, folder, 'machine');
     [one, two, worker] = agents as [LocalAgent, LocalAgent, LocalAgent];
+    // This makes the writes of their disk probes fail.
+    for (const { dataDir } of [two, worker]) await mkdir(join(dataDir, 'disk-probe'), { recursive: true, mode: 0o700 });
     await startTogether(MAIN, [one, two]);
     api = await one.open();
   });
@@ -71,8 +73,6 @@ describe('a cluster with a worker', function () {
 
   it('admits it without a vote, and runs a pod on it', async () => {
     token = await one.skein(MAIN, 'token', 'create', '--worker');
-    // This makes the probe's write fail.
-    await mkdir(join(worker.dataDir, 'disk-probe'), { recursive: true, mode: 0o700 });
     await worker.start(MAIN, '--join', token);
     await until('the worker is ready', () => isReady(worker));
     for (const name of ['mine', 'theirs']) {
@@ -87,11 +87,11 @@ describe('a cluster with a worker', function () {
     assert.match(await one.skein(MAIN, 'status'), /^WORKER +READY.*\nmachine-3 +yes /m);
   });
 
-  it('shows its faults and its release in the status of every peer', async () => {
-    const fault = /^Critical: Node machine-3 has a disk that hangs or fails\n +Cause: EISDIR.*\n +Fix: /m;
-    await until('the fault is listed', async () => fault.test(await two.skein(MAIN, 'status')));
+  it('shows its release in the status, and its faults beside those of a peer', async () => {
+    const fault = /^Critical: Node machine-[23] has a disk that hangs or fails\n +Cause: EISDIR.*\n +Fix: /gm;
+    await until('both are listed', async () => (await one.skein(MAIN, 'status')).match(fault)?.length === 2);
     assert.match(await one.skein(MAIN, 'status'), /^machine-3 +yes +\S+ +\d+\.\d+\.\d+$/m);
-    await rm(join(worker.dataDir, 'disk-probe'), { recursive: true });
+    for (const { dataDir } of [two, worker]) await rm(join(dataDir, 'disk-probe'), { recursive: true });
   });
 
   it('gives it no key and no other Secret, on any port', async () => {

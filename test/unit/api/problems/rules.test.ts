@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { salvageNote } from '../../../../src/api/salvage.js';
 import { answerProblems } from '../../../../src/admin/problems-endpoint.js';
 import { peerProblems } from '../../../../src/api/problems/peer.js';
 import { allRules } from '../../../../src/api/problems/rules.js';
@@ -44,6 +45,10 @@ describe('the list of problems', () => {
       found({ nodes: [node('a', version, 'DNSUnavailable', 'NetworkPolicyUnenforced')] }).map(({ rule }) => rule);
     assert.deepEqual(rules(NEW), ['NodeDNSUnavailable', 'NodeNetworkPolicyUnenforced']);
     assert.deepEqual(rules(OLD), ['NodeNetworkPolicyUnenforced']);
+  });
+
+  it('asks for a confirmation after a salvage', () => {
+    assert.match(found({ configmaps: [salvageNote('uid', '')] })[0]?.remedy ?? '', /skein store confirm/);
   });
 
   it('advises --force only without a majority', () => {

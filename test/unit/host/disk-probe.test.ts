@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { diskProbe } from '../../../../src/node/kubelet/disk-probe.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { diskProbe } from '../../../src/host/disk-probe.js';
+import { ManualClock } from '../../../src/testing/manual-clock.js';
 
 describe('the disk probe', () => {
   it('reports a write that hangs and its end, begins no second one, and stops without waiting', async () => {
