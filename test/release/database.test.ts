@@ -166,7 +166,7 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
     const { nodePort } = (await get(`${NAMESPACE}/services/db`)).spec.ports[0];
     for (let turn = 0; !signal.aborted; turn++) {
       const place = ['-h', cluster.agent((turn % HOSTS.length) + 1).address, '-p', String(nodePort), '-U', 'postgres'];
-      const options = { env: { PGCONNECT_TIMEOUT: '2' }, timeoutMs: 15_000 };
+      const options = { env: { PGCONNECT_TIMEOUT: '2', PGDATABASE: 'postgres' }, timeoutMs: 15_000 };
       const { code, stderr } = await run('pgbench', [...place, '-n', '-c', '2', '-T', '5'], options);
       listen(stderr);
       if (code !== 0) await sleep(500);
