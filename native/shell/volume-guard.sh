@@ -6,6 +6,7 @@
 #   fence NAME                      freezes the writers if the deadline has passed
 #   resume NAME PATTERN SUBVOLUME   makes the volume writable and thaws the writers, unless the deadline has passed
 #   seal NAME PATTERN               makes the volume's mounts read-only, and kills the writers
+#   instant NAME PATTERN '' SOURCE TARGET...   takes snapshots while the writers are frozen, and prints their handles
 #   end PATTERN                     kills the writers
 #
 # NAME is a path without one of these suffixes. Agents of earlier releases use the first three too.
@@ -237,6 +238,27 @@ thaw_listed() {
   rm -f "$name.thawing"
 }
 
+# The snapshots are taken in parallel, so that they share a commit. They are void if a writer has appeared meanwhile.
+instant() {
+  lock 5 || return 1
+  status=1 started=''
+  if pause; then
+    await_frozen
+    status=0
+    while [ $# -ge 2 ]; do
+      timeout -s KILL 20 btrfs subvolume snapshot -r "$1" "$2" >/dev/null 8>&- &
+      started="$started $!"
+      shift 2
+    done
+    for job in $started; do wait "$job" || status=1; done
+  fi
+  listed=$(cat "$name.paused" 2>/dev/null)
+  [ ! -e "$name.paused" ] || { mv "$name.paused" "$name.thawing" && thaw_listed; }
+  ! handles "$pattern" | cut -d' ' -f2 | grep '^/' | grep -qvxF -e "$listed" || status=1
+  echo "$listed"
+  return $status
+}
+
 # Runs a command for NAME in the background unless the last one still runs: no volume waits for another.
 begin() {
   case $running in *" $name="*) return ;; esac
@@ -289,6 +311,7 @@ case $1 in
   fence) fence ;;
   resume) resume 10 ;;
   seal) seal; end ;;
+  instant) shift 4; instant "$@" ;;
   end) pattern=$2; end ;;
   *) exit 2 ;;
 esac

@@ -36,6 +36,9 @@ function checkName(subject: string): void {
 /** The clock of the shell. Reading it never blocks. */
 const uptimeSeconds = (): number => Number.parseFloat(readFileSync('/proc/uptime', 'utf8'));
 
+/** No subject's name ends like this. */
+const INSTANT = '@instant';
+
 const directoryIn = (dataDir: string) => join(dataDir, 'volumes', 'guard');
 
 const unlessMissing = (error: NodeJS.ErrnoException): undefined => {
@@ -110,8 +113,26 @@ export class WriterGuard {
   }
 
   /** The subjects that have frozen writers. */
-  paused(): Promise<string[]> {
-    return subjectsWith(this.directory, '.paused');
+  async paused(): Promise<string[]> {
+    return (await subjectsWith(this.directory, '.paused')).filter((subject) => !subject.endsWith(INSTANT));
+  }
+
+  /**
+   * Takes read-only snapshots of subvolumes while all their writers are frozen, and thaws none that is fenced. Resolves
+   * with the paths of their cgroups.
+   */
+  async snapshotFrozen(parts: readonly { volume: string; source: string; path: string }[]): Promise<string> {
+    const writers = await Promise.all(parts.map(({ volume }) => this.deps.writersOf(volume)));
+    const pattern = writers.filter((one) => one !== undefined).join('\\|');
+    const paths = parts.flatMap(({ source, path }) => [source, path]);
+    await mkdir(this.directory, { recursive: true, mode: 0o700 });
+    // The watcher thaws them if the shell is killed.
+    this.start();
+    const name = this.file(parts[0]?.volume ?? '', INSTANT);
+    const args = guardArguments('instant', name, pattern, '', ...paths);
+    const { code, stdout, stderr } = await this.deps.command.run('/bin/sh', args);
+    if (code === 0) return stdout;
+    throw new Error(`no snapshots of one instant: ${stderr.trim() || 'a container started, or it took too long'}`);
   }
 
   /** Sets a deadline only if there is none, and leaves a fenced volume read-only. */

@@ -1,7 +1,7 @@
 /** Decides whether the majority, the volumes and the workloads can do without one machine for a while. Pure. */
 import { inMaintenance, maintenanceOf } from '../api/maintenance.js';
 import { isReady } from '../api/readiness.js';
-import { annotationOf, BEHIND, nodesOfVolume } from '../api/storage/claims.js';
+import { nodesOfVolume } from '../api/storage/claims.js';
 import { copyStateOf } from '../api/storage/current-copies.js';
 import type { Pod } from '../api/types/core-v1.js';
 import { takesVolumeCopies } from '../api/workers/nodes.js';
@@ -52,9 +52,7 @@ function volumesWithout(cluster: ClusterState, node: string) {
       // Only the holder of a Lease makes copies, so waiting is futile. A restore or a load fills a volume without one.
       downtime.push(`claim ${claim} may have data only on ${node}, and gets no copy until a pod mounts it`);
     } else if (state.writer !== node) {
-      // A new writer is behind until it has fetched the last snapshot.
-      const isFetching = annotationOf(volume, BEHIND)?.split(',').includes(state.writer) === true;
-      if (state.current.length === 0 && (!ready.has(state.writer) || isFetching))
+      if (state.current.length === 0 && (!ready.has(state.writer) || !state.isWriterSound))
         copies.push(`node ${state.writer} to be ready with the data of claim ${claim}`);
     } else if (state.current.some(isOpen)) {
       if (state.isHeld) heldClaims.add(claim);

@@ -1,5 +1,5 @@
 /**
- * A pool with one replicated volume, its snapshots and a trash, in memory. Each operation takes simulated time on the
+ * One replicated volume of a pool, its snapshots and a trash, in memory. Each operation takes simulated time on the
  * agent's clock, so an agent can die between any two. What the real pool syncs is durable at once.
  */
 import { Readable } from 'node:stream';
@@ -49,11 +49,15 @@ export class DiskImage {
   lineage: Lineage = [];
   trash: Content[] = [];
   receipts = new Map<string, Receipt>();
+  /** An old block has rotted. The volume and all snapshots share it, and no difference contains it. */
+  isRotten = false;
+  /** The pod's second volume. */
+  second: DiskImage | undefined;
 
   copy(): DiskImage {
     const { volume, snapshots, lineage, trash, receipts } = this;
     const parts = { volume, snapshots: new Map(snapshots), lineage, trash: [...trash], receipts: new Map(receipts) };
-    return Object.assign(new DiskImage(), parts);
+    return Object.assign(new DiskImage(), parts, { isRotten: this.isRotten, second: this.second?.copy() });
   }
 
   /** Whether the volume or a snapshot has these writes. */
@@ -76,11 +80,13 @@ export interface SimSnapshotDiskDeps {
 /** As many as the real pool keeps. */
 const KEPT = 2;
 
-export class SimSnapshotDisk implements ReplicaDisk, SnapshotStore {
+export class SimSnapshotDisk {
+  private staged: (SimStream & { readonly number: SnapshotNumber; readonly isRotten: boolean }) | undefined;
+
   constructor(private readonly deps: SimSnapshotDiskDeps) {}
 
-  snapshots(): Promise<SnapshotStore> {
-    return Promise.resolve(this);
+  async probe(writes: boolean): Promise<void> {
+    if (writes) await this.deps.pause();
   }
 
   list(): Promise<SnapshotNumber[]> {
@@ -89,10 +95,6 @@ export class SimSnapshotDisk implements ReplicaDisk, SnapshotStore {
 
   hasVolume(): Promise<boolean> {
     return Promise.resolve(this.deps.image.volume !== undefined);
-  }
-
-  isReadOnly(): Promise<boolean> {
-    return Promise.resolve(this.deps.isReadOnly());
   }
 
   lineageOf(): Promise<Lineage> {
@@ -123,12 +125,14 @@ export class SimSnapshotDisk implements ReplicaDisk, SnapshotStore {
     return this.change(() => this.drop(number, disposal !== undefined));
   }
 
-  take(_volume: string, number: SnapshotNumber): Promise<void> {
-    return this.change(({ volume, snapshots }) => {
-      if (!volume) throw new Error('there is no volume');
+  /** Throws, or returns what takes the snapshot. */
+  taking(number: SnapshotNumber): () => void {
+    const { volume, snapshots } = this.deps.image;
+    if (!volume) throw new Error('there is no volume');
+    return () => {
       if (!snapshots.has(numberText(number)))
         snapshots.set(numberText(number), { number, content: volume, isOwn: true });
-    });
+    };
   }
 
   hasChanged(_volume: string, since: SnapshotNumber): Promise<boolean> {
@@ -140,21 +144,37 @@ export class SimSnapshotDisk implements ReplicaDisk, SnapshotStore {
   async send(_volume: string, number: SnapshotNumber, base: SnapshotNumber | undefined): Promise<Readable> {
     await Promise.resolve();
     const parent = base && this.deps.image.snapshots.get(numberText(base));
+    if (!parent && this.deps.image.isRotten) throw new Error('input/output error');
     return streamOf({ content: this.need(number).content, base: parent?.content });
   }
 
   async receive(...[, number, stream, isWanted]: Parameters<SnapshotStore['receive']>): Promise<void> {
-    const { content, base } = readStream(stream);
     if (this.deps.image.snapshots.has(numberText(number))) return;
-    await this.change(({ snapshots }) => {
+    await this.stage(number, stream);
+    const commit = this.committing(number);
+    if (isWanted && !(await isWanted())) throw new Error('the snapshot is no longer needed');
+    await this.change(commit);
+  }
+
+  stage(number: SnapshotNumber, stream: Readable): Promise<void> {
+    const { content, base } = readStream(stream);
+    return this.change(({ snapshots, isRotten }) => {
       // btrfs finds the parent by its UUID, not by its name.
       if (base && ![...snapshots.values()].some((one) => one.content === base)) throw new Error('no such parent');
+      this.staged = { number, content, base, isRotten };
     });
-    if (isWanted && !(await isWanted())) throw new Error('the snapshot is no longer needed');
-    await this.change(({ snapshots }) => {
-      snapshots.set(numberText(number), { number, content, isOwn: false });
-      this.deps.onReceived(content);
-    });
+  }
+
+  /** Throws, or returns what lets the staged snapshot count. */
+  committing(number: SnapshotNumber): () => void {
+    const { staged } = this;
+    const { image, onReceived } = this.deps;
+    if (!staged || compareNumbers(staged.number, number) !== 0) throw new Error('it has not arrived');
+    return () => {
+      image.snapshots.set(numberText(number), { number, content: staged.content, isOwn: false });
+      image.isRotten = staged.base !== undefined && (staged.isRotten || image.isRotten);
+      onReceived(staged.content);
+    };
   }
 
   async prune(_volume: string, keep: readonly SnapshotNumber[] = []): Promise<void> {
@@ -178,11 +198,12 @@ export class SimSnapshotDisk implements ReplicaDisk, SnapshotStore {
 
   private dispose(content: Content, toTrash: boolean, what: string): void {
     const { image, onLost } = this.deps;
+    image.isRotten &&= image.volume !== undefined || image.snapshots.size > 0;
     if (toTrash) image.trash.push(content);
     else if (!image.has(content) && !image.trash.some((one) => includes(one, content))) onLost(content, what);
   }
 
-  private async change(apply: (image: DiskImage) => unknown): Promise<void> {
+  async change(apply: (image: DiskImage) => unknown): Promise<void> {
     await this.deps.pause();
     if (this.deps.isReadOnly()) throw new PoolError('ERR_POOL', 'read-only file system');
     apply(this.deps.image);

@@ -11,14 +11,17 @@ import { noMetrics } from '../base/metrics.js';
 import type { Random } from '../base/random.js';
 import type { Client } from '../client/client.js';
 import { Informer } from '../client/informer.js';
+import { PoolError } from '../node/volumes/pool/volume-pool.js';
 import { createReplication, type Replication } from '../node/volumes/replicated/replication.js';
 import { CopyTransport, transferHandlers } from '../node/volumes/replicated/transfer.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
 import type { MemoryClient } from './memory-client.js';
 import type { PeerClock, SimClock } from './sim-clock.js';
+import { SimIntegrity } from './sim-integrity.js';
 import { SimNodeCalls } from './sim-node-calls.js';
 import { memoryReceipts } from './sim-receipts.js';
-import { SimSnapshotDisk, sizeOfStream, written, type Content, type DiskImage } from './sim-snapshot-disk.js';
+import { simReplicaPool } from './sim-replica-pool.js';
+import { DiskImage, SimSnapshotDisk, sizeOfStream, written, type Content } from './sim-snapshot-disk.js';
 
 export const SIM_VOLUME = 'data';
 
@@ -27,6 +30,8 @@ export interface VolumeWorld {
   readonly clock: SimClock;
   readonly random: Random;
   readonly api: MemoryClient;
+  /** The pod's volumes in the order of mounting: {@link SIM_VOLUME}, and perhaps a second. */
+  readonly volumeNames: readonly string[];
   logOf(machine: VolumeMachine): Logger;
   hasMajority(machine: VolumeMachine): boolean;
   /** Whether its store has the newest state: it is in the majority, or there is none. */
@@ -46,7 +51,7 @@ export interface VolumeWorld {
 
 interface Agent extends Replication {
   readonly clock: PeerClock;
-  readonly disk: SimSnapshotDisk;
+  readonly integrity: SimIntegrity;
   readonly handlers: NodeHandlers;
 }
 
@@ -60,19 +65,24 @@ export class VolumeMachine {
   isOn = false;
   isCutOff = false;
   isReadOnly = false;
+  /** Writes to the pool do not end. */
+  isHung = false;
+  /** The pool cannot be mounted. */
+  isUnreadable = false;
+  /** The pool has no room for copies. */
+  isCrowded = false;
   /** What the machine last heard from the cluster. */
   wantsPod = false;
   peers: readonly string[] = [];
   /** Since when a container has the volume. */
   runsSinceMs: number | undefined;
-  /** The volume is read-only, and a container that has it is frozen. */
-  private isFrozen = false;
-  private hasDeadline = false;
+  /** These volumes are read-only, and a container that has one is frozen. */
+  private readonly sealed = new Set<string>();
+  private readonly deadlines = new Map<string, Cancel>();
   private isPodHere = false;
   private isStarting = false;
   private bootedMs = 0;
   private bootId = '';
-  private cancelGuard: Cancel = () => undefined;
 
   constructor(
     private readonly world: VolumeWorld,
@@ -87,7 +97,19 @@ export class VolumeMachine {
   }
 
   get canWrite(): boolean {
-    return this.runsSinceMs !== undefined && !this.isFrozen && !this.isReadOnly && this.image.volume !== undefined;
+    return this.runsSinceMs !== undefined && !this.isFrozen && !this.hasPoolFault && this.image.volume !== undefined;
+  }
+
+  get hasPoolFault(): boolean {
+    return this.isReadOnly || this.isHung || this.isUnreadable;
+  }
+
+  private get isFrozen(): boolean {
+    return this.sealed.size > 0;
+  }
+
+  imageOf(volume: string): DiskImage {
+    return volume === SIM_VOLUME ? this.image : (this.image.second ??= new DiskImage());
   }
 
   get isPaused(): boolean {
@@ -103,8 +125,8 @@ export class VolumeMachine {
   /** A power failure loses the receipts, which are not synced. */
   switchOff(isClean: boolean): void {
     this.killAgent();
-    this.cancelGuard();
-    this.isOn = this.isPodHere = this.wantsPod = this.isReadOnly = false;
+    for (const cancel of this.deadlines.values()) cancel();
+    this.isOn = this.isPodHere = this.wantsPod = this.isReadOnly = this.isHung = false;
     this.runsSinceMs = undefined;
     if (!isClean) this.image.receipts.clear();
   }
@@ -123,18 +145,14 @@ export class VolumeMachine {
     const base = { clock, random, log: world.logOf(this), metrics: noMetrics, client: this.connect(clock) };
     const nodes = new Informer<Node>(base, NODES);
     const volumes = new Informer<PersistentVolume>(base, PERSISTENTVOLUMES);
-    const pause = () => clock.sleep(this.delayMs());
-    const disk = new SimSnapshotDisk({
-      image,
-      pause,
-      isReadOnly: () => this.isReadOnly,
-      onReceived: (content) => world.onReceived(content),
-      onRestore: (content) => {
-        this.isFrozen = false;
-        return world.onRestore(this, content);
-      },
-      onLost: (content, how) => world.onLost(this, content, how),
-    });
+    const pause = async () => {
+      await clock.sleep(this.delayMs());
+      while (this.isHung) await clock.sleep(1_000);
+    };
+    const disk = this.openPool(pause);
+    const integrity = new SimIntegrity(clock, (volume) =>
+      this.imageOf(volume).isRotten ? ['volume', 'snapshot'] : [],
+    );
     const replication = createReplication(
       {
         ...base,
@@ -143,41 +161,71 @@ export class VolumeMachine {
         disk,
         transport: new CopyTransport(this.calls(clock)),
         guard: {
-          hold: (_, ms) => Promise.resolve(this.hold(ms)),
-          ensureDeadline: (_, ms) => Promise.resolve(this.hasDeadline || this.isFrozen ? undefined : this.hold(ms)),
-          pause: () => Promise.resolve(this.freeze()),
-          paused: () => Promise.resolve(this.isPaused ? [SIM_VOLUME] : []),
-          end: () => pause().then(() => this.kill()),
-          release: () => Promise.resolve(this.cancelGuard()),
+          hold: (volume, ms) => Promise.resolve(this.hold(volume, ms)),
+          ensureDeadline: (volume, ms) =>
+            Promise.resolve(this.deadlines.has(volume) || this.sealed.has(volume) ? undefined : this.hold(volume, ms)),
+          pause: (volume) => Promise.resolve(this.freeze(volume)),
+          paused: () => Promise.resolve(this.isPaused ? [...this.sealed] : []),
+          end: (volume) => pause().then(() => this.kill(volume)),
+          release: (volume) => Promise.resolve(this.deadlines.get(volume)?.()),
         },
         receipts: memoryReceipts(image.receipts),
         instance: { id: this.bootId, uptimeMs: () => world.clock.monotonicMs() - this.bootedMs },
         hasMajority: () => world.hasMajority(this),
         registeredPeers: () => this.peers,
         events: { event: (_object, _type, reason) => world.onEvent(this, reason), flush: () => Promise.resolve() },
-        used: () => Promise.resolve(new Set(this.isPodHere ? [SIM_VOLUME] : [])),
-        onLag: () => Promise.resolve(),
+        used: () => Promise.resolve(this.isPodHere ? [world.volumeNames] : []),
+        claims: { get: () => undefined },
+        integrity,
+        killWriters: (volume) => Promise.resolve(this.kill(volume)),
       },
       this.name,
     );
     const handlers = transferHandlers(
       {
-        list: () => disk.list(),
-        read: (volume, number) => disk.send(volume, number, undefined),
-        receive: (volume, number, content) =>
-          replication.replica.receive(volume, number, content, () => Promise.resolve(undefined)),
+        list: (volume) => disk.list(volume),
+        read: (volume, number) => disk.send(volume, number, undefined, new AbortController().signal),
+        receive: (volume, number, content, _, set) =>
+          this.isCrowded
+            ? Promise.reject(new PoolError('ERR_POOL_FULL', 'no room'))
+            : replication.replica.receive(volume, number, content, () => Promise.resolve(undefined), set),
         clone: () => Promise.reject(new Error('a simulated disk has no clones')),
       },
       clock,
     );
-    this.agent = { ...replication, clock, disk, handlers };
+    this.agent = { ...replication, clock, integrity, handlers };
     for (const service of [...replication.services, nodes, volumes]) void service.start();
+  }
+
+  private openPool(pause: () => Promise<void>) {
+    const { world } = this;
+    const isReadOnly = () => this.isReadOnly;
+    const open = (volume: string) =>
+      new SimSnapshotDisk({
+        image: this.imageOf(volume),
+        pause,
+        isReadOnly,
+        onReceived: (content) => volume === SIM_VOLUME && world.onReceived(content),
+        onRestore: (content) => {
+          this.sealed.delete(volume);
+          return volume === SIM_VOLUME ? world.onRestore(this, content) : content;
+        },
+        onLost: (content, how) => world.onLost(this, content, how),
+      });
+    const disks = new Map(world.volumeNames.map((volume) => [volume, open(volume)]));
+    const diskOf = (volume = SIM_VOLUME) => {
+      const disk = disks.get(volume);
+      if (!disk || this.isUnreadable) throw new PoolError('ERR_POOL', 'the pool cannot be mounted');
+      return disk;
+    };
+    return simReplicaPool({ diskOf, isReadOnly });
   }
 
   /** One second of the container and the kubelet. */
   tick(): void {
-    const { agent, image, world } = this;
-    if (this.canWrite) image.volume = written(image.volume, `${this.label}@${world.clock.monotonicMs()}`);
+    const { agent, world } = this;
+    for (const image of this.canWrite ? world.volumeNames.map((name) => this.imageOf(name)) : [])
+      image.volume = written(image.volume, `${this.label}@${world.clock.monotonicMs()}`);
     if (!agent || !this.isAwake || this.isStarting) return;
     this.isPodHere = this.wantsPod;
     if (!this.wantsPod) this.runsSinceMs = undefined;
@@ -186,35 +234,47 @@ export class VolumeMachine {
 
   private async startPod({ leases, clock }: Agent): Promise<void> {
     this.isStarting = true;
-    const isAcquired = await leases.acquire(SIM_VOLUME).then(
-      () => true,
-      () => false,
-    );
+    let isAcquired = true;
+    for (const volume of this.world.volumeNames)
+      isAcquired &&= await leases.acquire(volume).then(
+        () => true,
+        () => false,
+      );
     if (isAcquired) await clock.sleep(this.world.random.int(START_MS));
     this.isStarting = false;
     // A container that starts late finds a read-only volume, and ends.
-    if (!isAcquired || this.isFrozen || !this.image.volume) return;
+    if (
+      !isAcquired ||
+      this.isFrozen ||
+      !this.image.volume ||
+      this.world.volumeNames.some((name) => !this.imageOf(name).volume)
+    )
+      return;
     this.runsSinceMs = this.world.clock.monotonicMs();
     this.world.onStart(this, this.image.volume);
   }
 
-  private hold(ms: number): void {
-    this.cancelGuard();
+  private hold(volume: string, ms: number): void {
+    this.deadlines.get(volume)?.();
     const { isPaused } = this;
-    this.isFrozen = false;
-    if (isPaused) this.world.onThawed(this);
-    this.hasDeadline = ms !== Infinity;
-    if (ms !== Infinity) this.cancelGuard = this.world.clock.timer(ms + GUARD_MS, () => this.freeze());
+    this.sealed.delete(volume);
+    if (isPaused && !this.isFrozen) this.world.onThawed(this);
+    if (ms === Infinity) this.deadlines.delete(volume);
+    else
+      this.deadlines.set(
+        volume,
+        this.world.clock.timer(ms + GUARD_MS, () => this.freeze(volume)),
+      );
   }
 
-  private freeze(): void {
+  private freeze(volume: string): void {
     if (this.runsSinceMs !== undefined && !this.isFrozen) this.world.onFenced(this, 'frozen');
-    this.isFrozen = true;
+    this.sealed.add(volume);
   }
 
-  private kill(): void {
+  private kill(volume: string): void {
     if (this.runsSinceMs !== undefined) this.world.onFenced(this, 'killed');
-    this.isFrozen = true;
+    this.sealed.add(volume);
     this.runsSinceMs = undefined;
   }
 

@@ -16,6 +16,9 @@ const OUTCOMES = [
   'trash',
   'VolumeRolledBack',
   'VolumePoolFailed',
+  'torn',
+  'CopyDamaged',
+  'VolumePodsMoved',
   'VolumeDataMissing',
 ];
 

@@ -1,5 +1,5 @@
 /** One seeded history of faults around a replicated volume. Faults overlap: each has its own end, and the next does not wait for it. */
-import { LEASES, NODES } from '../../src/api/resource.js';
+import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { isUnfenced, LEASE_NAMESPACE, leaseNameOf } from '../../src/node/volumes/replicated/lease-plan.js';
 import { GIVE_UP } from '../../src/node/volumes/replicated/lost-volumes.js';
@@ -75,6 +75,44 @@ class History {
       const name = world.peers.find((one) => !world.isReady(one) && !world.deleted.has(one));
       if (name !== undefined && world.isQuorate) this.deleteNode(name);
     },
+    // The volume is bound, so it stays Terminating.
+    'delete volume': () => void this.world.api.delete(PERSISTENTVOLUMES, '', SIM_VOLUME),
+    // The next fault strikes while the Leases of the pod's volumes name different holders.
+    'torn move': (machine) => {
+      const { world } = this;
+      const any = (...kinds: string[]) => this.faults[kinds[world.random.int(kinds.length)] ?? ''];
+      any('partition', 'power cut', 'drain')?.(machine);
+      let spared = world.random.int(3);
+      world.onTorn = (author) => {
+        if (spared-- > 1) return;
+        world.onTorn = undefined;
+        world.note('torn', author.label);
+        this.changedMs = world.clock.monotonicMs();
+        any('crash', 'partition', 'power cut', 'freeze')?.(author);
+        if (author !== machine) machine.isCutOff = false;
+      };
+    },
+    'hung pool': (machine) => {
+      machine.isHung = true;
+      this.later(() => (machine.isHung = false), this.world.random.int(150_000));
+    },
+    'unreadable pool': (machine) => {
+      this.switchOff(machine, false);
+      machine.isUnreadable = true;
+      this.later(() => (machine.isUnreadable = false), this.world.random.int(150_000));
+    },
+    'crowded pool': () => {
+      const { machines, random } = this.world;
+      const machine = machines[random.int(machines.length)] as VolumeMachine;
+      machine.isCrowded = true;
+      this.later(() => (machine.isCrowded = false));
+    },
+    rot: (machine) => {
+      const { volumeNames, random } = this.world;
+      const image = machine.imageOf(volumeNames[random.int(volumeNames.length)] ?? '');
+      image.isRotten = image.snapshots.size > 0;
+      this.later(() => machine.agent?.integrity.scrub(volumeNames));
+    },
     'give up': () => this.giveUp(),
     // The machine is cut off before it hears of the new peer.
     join: (machine) => {
@@ -87,11 +125,19 @@ class History {
   async run(): Promise<void> {
     const { world } = this;
     const { random, clock } = world;
-    world.found([2, 3, 3, 3, 4][random.int(5)] ?? 3, random.int(4) === 0 ? 2 : 1);
+    // The order of the names and the order of mounting both matter.
+    const volumes = [
+      [SIM_VOLUME, 'wal'],
+      ['wal', SIM_VOLUME],
+      [SIM_VOLUME, 'base'],
+    ][random.int(8)];
+    const failover = random.int(12) === 0 ? 'manual' : 'automatic';
+    world.found([2, 3, 3, 3, 4][random.int(5)] ?? 3, random.int(4) === 0 ? 2 : 1, volumes, failover);
     // Each history favours a few kinds, so that rare combinations of them occur.
     const kinds = Object.keys(this.faults);
     const favoured = Array.from({ length: 4 }, () => kinds[random.int(kinds.length)] ?? '');
     if (world.peers.length === 2) favoured[0] = 'join';
+    if (volumes) favoured[1] = 'torn move';
     await clock.run(random.int(15_000));
     for (let step = 0; step < 7 && world.problems.length === 0; step++) {
       for (const one of world.machines)
@@ -112,7 +158,7 @@ class History {
 
   private async observe(machine: VolumeMachine, kind: string): Promise<void> {
     const { world } = this;
-    const isHealthy = (one: VolumeMachine) => one.isAwake && !one.isCutOff && !one.isReadOnly;
+    const isHealthy = (one: VolumeMachine) => one.isAwake && !one.isCutOff && !one.hasPoolFault && !one.isCrowded;
     const wasHealthy = world.machines.every((one) => one === machine || isHealthy(one));
     const ranMs = world.clock.monotonicMs() - (machine.runsSinceMs ?? Infinity);
     const couldMove =
@@ -122,8 +168,12 @@ class History {
     if (!isCalm || !world.isQuorate || !world.isScaledUp || world.machines.length > world.peers.length) return;
     const { writer, failover } = world;
     if (world.machines.some((one) => one.isPaused && isHealthy(one))) world.fail('a writer stays frozen');
-    if (kind === 'full disk' && couldMove && machine.wantsPod) world.fail('the pod stays on a read-only pool');
-    if (!writer || !failover || !isHealthy(writer) || world.machines.some(({ isReadOnly }) => isReadOnly)) return;
+    if (kind === 'full disk' && couldMove && !world.isManual && machine.wantsPod)
+      world.fail('the pod stays on a read-only pool');
+    if (!writer || !failover || !isHealthy(writer) || world.machines.some((one) => one.hasPoolFault || one.isCrowded))
+      return;
+    // Damaged data cannot be sent in full.
+    if (this.isRotten(writer)) return;
     const others = world.machines.filter((one) => one !== writer);
     const runsMs = world.clock.monotonicMs() - (writer.runsSinceMs ?? 0);
     if (wasHealthy && runsMs > 15_000 && others.some(isHealthy) && !others.some(({ image }) => image.has(failover)))
@@ -133,14 +183,17 @@ class History {
   /** All faults end. The pod must run and be copied again; an administrator helps only with what the documentation says. */
   private async recover(): Promise<void> {
     const { world } = this;
+    world.onTorn = undefined;
     for (const end of this.endings) end();
     const isWell = () => {
       const content = world.writer?.image.volume;
       const recent = content?.before?.before?.before ?? content;
-      return recent !== undefined && world.machines.some((one) => one !== world.writer && one.image.has(recent));
+      const sound = world.machines.filter((one) => recent && one.image.has(recent) && !this.isRotten(one));
+      return sound.length > 1 && sound.some((one) => one === world.writer);
     };
     const hadLoss = ['rollback', 'wipe', 'clone'].some((kind) => world.tally.has(kind));
     for (let round = 1; round <= 8; round++) {
+      if (world.tally.has('rot')) for (const { agent } of world.machines) agent?.integrity.scrub(world.volumeNames);
       for (let second = 0; second < 30; second++) {
         await world.clock.run(1_000);
         if (isWell()) return;
@@ -156,7 +209,23 @@ class History {
         (!image.volume && image.snapshots.size === 0),
     );
     if (isAllLost && hadLoss) world.note('all disks lost');
+    else if (this.isBeyondRepair()) world.note('no sound copy');
     else world.fail(`the volume did not recover; last Event: ${world.lastEvent}`);
+  }
+
+  private isRotten(machine: VolumeMachine): boolean {
+    return this.world.volumeNames.some((name) => machine.imageOf(name).isRotten);
+  }
+
+  /** The pod runs on damaged data, and no sound disk has a snapshot from which a difference could be sent. */
+  private isBeyondRepair(): boolean {
+    const { machines, volumeNames, writer } = this.world;
+    return volumeNames.some((name) => {
+      const own = writer?.imageOf(name);
+      const helps = ({ isRotten, snapshots }: DiskImage) =>
+        !isRotten && [...snapshots.keys()].some((one) => own?.snapshots.has(one));
+      return own?.isRotten && !machines.some((one) => helps(one.imageOf(name)));
+    });
   }
 
   private switchOff(machine: VolumeMachine, isClean: boolean): void {
@@ -175,10 +244,12 @@ class History {
   }
 
   private giveUp(): void {
-    const { api, lease, isQuorate } = this.world;
-    if (!lease || !isQuorate) return;
-    const metadata = { annotations: { [GIVE_UP]: lastHolderOf(lease) } };
-    void api.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(SIM_VOLUME), 'merge', { metadata });
+    const { api, volumeNames, isQuorate } = this.world;
+    for (const name of isQuorate ? volumeNames : []) {
+      const lease = this.world.leaseOf(name);
+      const metadata = { annotations: { [GIVE_UP]: lastHolderOf(lease) } };
+      if (lease) void api.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(name), 'merge', { metadata });
+    }
   }
 
   private later(undo: () => unknown, afterMs?: number): void {

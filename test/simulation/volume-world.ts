@@ -13,7 +13,12 @@ import { rfc3339 } from '../../src/base/clock.js';
 import { silentLogger, type Logger } from '../../src/base/log.js';
 import { seededRandom } from '../../src/base/random.js';
 import { OUTDATED_MS } from '../../src/node/volumes/replicated/copy-tracker.js';
-import { finalSnapshotOf, isIncomplete, VOLUME_RENEW_MS } from '../../src/node/volumes/replicated/lease-plan.js';
+import {
+  finalSnapshotOf,
+  isIncomplete,
+  leaseNameOf,
+  VOLUME_RENEW_MS,
+} from '../../src/node/volumes/replicated/lease-plan.js';
 import { MemoryClient } from '../../src/testing/memory-client.js';
 import { SimClock } from '../../src/testing/sim-clock.js';
 import { DiskImage, includes, written, type Content } from '../../src/testing/sim-snapshot-disk.js';
@@ -34,6 +39,10 @@ interface Promised {
   readonly onlyOn?: string;
 }
 
+/** The pod's last write. */
+const instantOf = (content: Content | undefined): string | undefined =>
+  content?.label.startsWith('failover') ? instantOf(content.before) : content?.label;
+
 export class World implements VolumeWorld {
   readonly clock = new SimClock();
   readonly random;
@@ -44,6 +53,12 @@ export class World implements VolumeWorld {
   readonly tally = new Map<string, number>();
   readonly deleted = new Set<string>();
   peers: readonly string[] = [];
+  volumeNames: readonly string[] = [];
+  /** Called after a write that leaves the pod's volumes with different holders. */
+  onTorn: ((author: VolumeMachine) => void) | undefined;
+  isManual = false;
+  /** The pod's affinity excludes this node. */
+  shunned: string | undefined;
   isScaledUp = true;
   /** The scheduler avoids this node if it can. */
   drained: string | undefined;
@@ -60,7 +75,7 @@ export class World implements VolumeWorld {
   private takenOverBy: string | undefined;
   private lastLease: Lease | undefined;
   private lastStarted: VolumeMachine | undefined;
-  private lastAuthor: VolumeMachine | undefined;
+  private readonly lastAuthors = new Map<string | undefined, VolumeMachine>();
   private hasBeenSteady = false;
   private steadySinceMs = 0;
   private quorateMs = 0;
@@ -74,17 +89,21 @@ export class World implements VolumeWorld {
     this.api = new MemoryClient(this);
   }
 
-  found(peers: number, copies: number): void {
-    this.api.seed<PersistentVolume>(PERSISTENTVOLUMES, {
-      metadata: { name: SIM_VOLUME, annotations: { [COPIES]: 'a' } },
-      spec: {
-        claimRef: { namespace: 'default', name: 'claim' },
-        csi: { driver: SKEIN_DRIVER, volumeHandle: SIM_VOLUME, volumeAttributes: { copies: String(copies) } },
-      },
-    });
+  found(peers: number, copies: number, volumeNames = [SIM_VOLUME], failover = 'automatic'): void {
+    this.volumeNames = volumeNames;
+    this.isManual = failover === 'manual';
+    for (const name of volumeNames) {
+      this.api.seed<PersistentVolume>(PERSISTENTVOLUMES, {
+        metadata: { name, annotations: { [COPIES]: 'a' }, finalizers: ['kubernetes.io/pv-protection'] },
+        spec: {
+          claimRef: { namespace: 'default', name },
+          csi: { driver: SKEIN_DRIVER, volumeHandle: name, volumeAttributes: { copies: String(copies), failover } },
+        },
+      });
+    }
     for (let count = 0; count < peers; count++) this.join();
     const [first] = this.machines;
-    if (first) first.image.volume = written(undefined, 'empty');
+    if (first) for (const name of volumeNames) first.imageOf(name).volume = written(undefined, 'empty');
     this.clock.interval(1_000, () => this.tick());
   }
 
@@ -103,11 +122,17 @@ export class World implements VolumeWorld {
   }
 
   get lease(): Lease | undefined {
-    return this.api.all<Lease>(LEASES)[0];
+    return this.leaseOf(SIM_VOLUME);
+  }
+
+  leaseOf(volume: string): Lease | undefined {
+    return this.api.all<Lease>(LEASES).find(({ metadata }) => metadata.name === leaseNameOf(volume));
   }
 
   get volume(): PersistentVolume {
-    return this.api.all<PersistentVolume>(PERSISTENTVOLUMES)[0] as PersistentVolume;
+    return this.api
+      .all<PersistentVolume>(PERSISTENTVOLUMES)
+      .find(({ metadata }) => metadata.name === SIM_VOLUME) as PersistentVolume;
   }
 
   get writer(): VolumeMachine | undefined {
@@ -234,7 +259,12 @@ export class World implements VolumeWorld {
 
   private schedule(): string | undefined {
     const [pod] = this.api.all<Pod>(PODS);
-    const usable = usableCopies(this.volume, (name) => this.isReady(name)).filter((name) => this.isReady(name));
+    const homes = this.api
+      .all<PersistentVolume>(PERSISTENTVOLUMES)
+      .map((one) => usableCopies(one, (name) => this.isReady(name)));
+    const usable = this.peers.filter(
+      (name) => name !== this.shunned && homes.every((one) => one.includes(name)) && this.isReady(name),
+    );
     const preferred = usable.filter((name) => name !== this.drained);
     if (pod) {
       const name = pod.spec?.nodeName ?? '';
@@ -247,9 +277,12 @@ export class World implements VolumeWorld {
     if (!this.isScaledUp || candidates.length === 0) return undefined;
     const nodeName = candidates[this.random.int(candidates.length)] ?? '';
     const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'db', controller: true }];
+    const matchFields = [{ key: 'metadata.name', operator: 'NotIn' as const, values: [this.shunned ?? 'none'] }];
+    const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchFields }] } };
+    const volumes = this.volumeNames.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
     this.api.seed<Pod>(PODS, {
       metadata: { namespace: 'default', name: 'db-0', ownerReferences },
-      spec: { nodeName, containers: [], volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'claim' } }] },
+      spec: { nodeName, containers: [], volumes, affinity: { nodeAffinity } },
     });
     this.trace(`pod on ${nodeName}`);
     return nodeName;
@@ -270,12 +303,15 @@ export class World implements VolumeWorld {
     const lease = object as Lease;
     if (this.isTraced) {
       const annotations = JSON.stringify(lease.metadata.annotations);
-      this.trace(`  ${machine.label} wrote ${lease.spec?.holderIdentity ?? ''} ${annotations}`);
+      this.trace(`  ${machine.label} wrote ${lease.metadata.name} ${lease.spec?.holderIdentity ?? ''} ${annotations}`);
     }
     if (lease.kind !== 'Lease') return;
+    this.lastAuthors.set(lease.metadata.name, machine);
+    if (this.onTorn && new Set(this.api.all<Lease>(LEASES).map(({ spec }) => spec?.holderIdentity)).size > 1)
+      this.clock.timer(0, () => this.onTorn?.(machine));
+    if (lease.metadata.name !== leaseNameOf(SIM_VOLUME)) return;
     const [before, holder] = [this.lastLease, lease.spec?.holderIdentity];
     this.lastLease = lease;
-    this.lastAuthor = machine;
     const { volume } = machine.image;
     if (!holder) {
       this.promises = this.promises.filter((one) => one.onlyOn !== machine.name || includes(volume, one.content));
@@ -318,6 +354,7 @@ export class World implements VolumeWorld {
     if (this.takenOverBy !== name) return content;
     this.takenOverBy = undefined;
     this.note('failover', name);
+    if (this.isManual && !this.isForced) this.fail('a class that waits for its machine failed over');
     this.failover = written(content, `failover to ${name}`);
     this.promise({ content: this.failover, why: 'was written after a failover', onlyOn: name });
     return this.failover;
@@ -328,6 +365,9 @@ export class World implements VolumeWorld {
     this.lastStarted = machine;
     this.note('start', `${label} with ${content.label}`);
     this.hasBeenSteady = false;
+    const instants = new Set(this.volumeNames.map((one) => instantOf(machine.imageOf(one).volume)));
+    if (instants.size > 1)
+      this.fail(`${label} started with volumes of different instants: ${[...instants].join(' and ')}`);
     this.checkWriters();
     for (const { content: due, why, onlyOn } of this.promises) {
       if (!includes(content, due) && !this.isForced && onlyOn !== name)
@@ -347,11 +387,12 @@ export class World implements VolumeWorld {
   }
 
   onFenced(machine: VolumeMachine, how: 'frozen' | 'killed'): void {
-    const { label, isReadOnly } = machine;
+    const { label, hasPoolFault } = machine;
     this.note(how, label);
-    if (how === 'killed' && this.lastAuthor === machine && !this.tally.has('full disk'))
+    const isOwner = this.volumeNames.every((one) => this.lastAuthors.get(leaseNameOf(one)) === machine);
+    if (how === 'killed' && isOwner && !this.tally.has('full disk') && !this.tally.has('hung pool'))
       this.fail(`${label} was killed although the Lease was still its own`);
-    if (this.peers.length === 2 && this.hasBeenSteady && !isReadOnly)
+    if (this.peers.length === 2 && this.hasBeenSteady && !hasPoolFault)
       this.fail(`${label} was fenced although no majority can exist without it`);
   }
 

@@ -85,12 +85,13 @@ export const NODE_METHODS = {
     parameters: { volume: name, as: matching(/^clone-[\w.-]{1,253}$/) },
     result: { stream: BYTES },
   },
-  /** Succeeds when the snapshot is complete and on disk. */
+  /** Succeeds when the snapshot is complete and on disk. Those of a `set` count only once its last has arrived. */
   'volumes.receive': {
     ...COPY,
     callers: { verb: 'update', resource: 'volumes', object: 'volume' },
     route: 'PUT /skein/v1/volumes/{volume}/{number}',
-    parameters: snapshot,
+    parameters: { ...snapshot, set: optional(matching(/^[\w.,@-]{1,10000}$/)) },
+    headers: { set: 'skein-snapshot-set' },
     body: 'data',
     result: { status: 204 },
   },

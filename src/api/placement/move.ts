@@ -2,7 +2,7 @@
 import { isUpstreamKubelet } from '../node-kinds.js';
 import { controllerOf } from '../object.js';
 import { isReady } from '../readiness.js';
-import { annotationOf, BEHIND, fitsNode, isSharedOverNfs, nodesOfVolume, SKEIN_DRIVER } from '../storage/claims.js';
+import { fitsNode, isSharedOverNfs, SKEIN_DRIVER, soundHomesOf } from '../storage/claims.js';
 import type { Node, PersistentVolume, Pod, PodTemplateSpec } from '../types/core-v1.js';
 import { mountsNfs } from '../workers/nodes.js';
 import { mayRunOn, selectable } from './node-rules.js';
@@ -42,7 +42,7 @@ function followsTo(volume: PersistentVolume, node: Node): boolean {
   }
   if (isUpstreamKubelet(labels)) return false;
   if (isSharedOverNfs(volume)) return mountsNfs(node);
-  return nodesOfVolume(volume).includes(name) && !annotationOf(volume, BEHIND)?.split(',').includes(name);
+  return soundHomesOf(volume).includes(name);
 }
 
 export function canMove(pod: Pod, { nodes, volumes, template }: Surroundings): Mobility {

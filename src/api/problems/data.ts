@@ -30,7 +30,9 @@ export function copyProblems({ list }: World): Problem[] {
     const state = copyStateOf(volume, lease, (node) => ready.has(node));
     if (!state?.isReplicated || state.current.length > 0 || volume.status?.phase !== 'Bound') return [];
     const { namespace = '', name = '' } = volume.spec?.claimRef ?? {};
-    const outdated = state.outdated.length > 0 ? ` Behind or not ready: ${someOf(state.outdated, 5)}.` : '';
+    const withFault = (node: string) => [node, state.reports.get(node)?.fault].filter(Boolean).join(': ');
+    const outdated =
+      state.outdated.length > 0 ? ` Behind or not ready: ${someOf(state.outdated.map(withFault), 5)}.` : '';
     // One absent node does not explain why a copy on another is behind.
     const dependsOn = state.outdated.map((node) => [node, state.writer]);
     return problem({

@@ -17,6 +17,7 @@ const PROTECTION = 'Run `skein status` in both clusters.';
 const NOTICES = new Map<string, readonly [rule: string, summary: string, remedy: string]>([
   [`${CLAIM}/VolumeFailedOver`, ['VolumeFailedOver', 'failed over', 'Check whether the last writes are missing.']],
   [`${CLAIM}/VolumePoolFailed`, ['VolumePoolFailed', 'is on a failed volume pool', 'Check the disk of that node.']],
+  [`${CLAIM}/CopyDamaged`, ['VolumeCopyDamaged', 'had a damaged copy', 'Check the disk of that node.']],
   [`${CLAIM}/VolumeDataMissing`, ['VolumeDataMissing', 'is missing its data', DESCRIBE]],
   [`${CLAIM}/VolumeDataOutdated`, ['VolumeDataOutdated', 'has outdated data', DESCRIBE]],
   [`${CLAIM}/VolumeRolledBack`, ['VolumeRolledBack', 'was replaced by a newer copy', 'Check its data.']],

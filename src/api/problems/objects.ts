@@ -4,7 +4,7 @@
  */
 import { ADDRESS, POOL } from '../load-balancer-annotations.js';
 import { keyOf, type KubeObject } from '../object.js';
-import { DAMAGED, NEARLY_FULL, NESTED_SUBVOLUMES, READ_ONLY } from '../storage/claims.js';
+import { DAMAGED, NEARLY_FULL, NESTED_SUBVOLUMES, POD_CANNOT_FOLLOW, READ_ONLY } from '../storage/claims.js';
 import type { Deployment } from '../types/apps-v1.js';
 import type { Job } from '../types/batch-v1.js';
 import type { Event, PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
@@ -248,5 +248,14 @@ function diagnoseBoundClaim({ conditions = [] }: NonNullable<PersistentVolumeCla
         severity: 'critical',
       };
   }
-  return undefined;
+  const stuck = conditions.find(({ reason }) => reason === POD_CANNOT_FOLLOW);
+  return (
+    stuck && {
+      summary: 'cannot fail over',
+      cause: stuck.message ?? POD_CANNOT_FOLLOW,
+      remedy: "Let a second node match the pod's node selector, affinity and tolerations.",
+      sinceMs: timeOf(stuck.lastTransitionTime),
+      severity: 'warning',
+    }
+  );
 }

@@ -7,6 +7,7 @@ import { parseQuantity, type Quantity } from '../quantity.js';
 import { compileNodeTerm } from '../selectors/node.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod, Volume } from '../types/core-v1.js';
 import type { StorageClass } from '../types/storage-v1.js';
+import { reportsOf } from './holder-reports.js';
 
 export const ANNOTATION = {
   bindCompleted: 'pv.kubernetes.io/bind-completed',
@@ -51,6 +52,12 @@ export const POOL_BYTES = 'volumes.skein.dev/pool-bytes';
 /** Holds a PersistentVolume of {@link SKEIN_DRIVER} until its machine has dealt with the data. */
 export const DATA_FINALIZER = 'volumes.skein.dev/data';
 
+/** A claim's condition: its pods could continue from a current copy. */
+export const COPIED = 'skein.dev/Copied';
+/** The reason of {@link COPIED} when there are current copies, but only where the pods may not run. */
+export const POD_CANNOT_FOLLOW = 'PodCannotFollow';
+/** A claim's condition: what its last failover left behind, and where. */
+export const FAILED_OVER = 'skein.dev/FailedOver';
 /** A claim's condition: little of its volume is left. */
 export const NEARLY_FULL = 'skein.dev/NearlyFull';
 /** A claim's condition: the volume's file system refuses writes, as happens after a disk error. */
@@ -165,11 +172,18 @@ export function nodesOfVolume(volume: DeepReadonly<PersistentVolume>): string[] 
   );
 }
 
-/** Nodes with an up-to-date copy; those that are behind only when no other is alive. */
-export function usableCopies(volume: PersistentVolume, isAlive: (node: string) => boolean): string[] {
-  const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
-  const current = nodesOfVolume(volume).filter((home) => !behind.includes(home));
-  return current.some(isAlive) ? current : nodesOfVolume(volume);
+/** The nodes that received the last copy, or made it, and report no fault. */
+export function soundHomesOf(volume: DeepReadonly<PersistentVolume>): string[] {
+  const [behind, reports] = [annotationOf(volume, BEHIND)?.split(',') ?? [], reportsOf(volume)];
+  return nodesOfVolume(volume).filter((home) => !behind.includes(home) && !reports.get(home)?.fault);
+}
+
+/** The best nodes of which one is alive: sound, or else up to date but damaged, or else behind, or else any. */
+export function usableCopies(volume: DeepReadonly<PersistentVolume>, isAlive: (node: string) => boolean): string[] {
+  const [behind, reports] = [annotationOf(volume, BEHIND)?.split(',') ?? [], reportsOf(volume)];
+  const having = nodesOfVolume(volume).filter((home) => (reports.get(home)?.fault ?? 'Damaged') === 'Damaged');
+  const ranks = [soundHomesOf(volume), having.filter((home) => !behind.includes(home)), having];
+  return ranks.find((homes) => homes.some(isAlive)) ?? nodesOfVolume(volume);
 }
 
 const storageOf = (amounts: Readonly<Record<string, string | number | undefined>> | undefined): Quantity =>

@@ -1,8 +1,13 @@
-/** Which machines have the current data of one of skein's volumes, according to the API. Pure. */
+/**
+ * Which machines have the current data of one of skein's volumes, according to the API. Status, alerts, reboots,
+ * removals, backups and repairs all ask this. Pure.
+ */
 import type { DeepReadonly } from '../object.js';
 import type { Lease } from '../types/coordination-v1.js';
 import type { PersistentVolume } from '../types/core-v1.js';
-import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from './claims.js';
+import { annotationOf, COPIES, nodesOfVolume, SKEIN_DRIVER, soundHomesOf } from './claims.js';
+import { reportsOf, type HolderReport } from './holder-reports.js';
+import { copiedAtOf } from './lease-notes.js';
 import { isBeingReclaimed } from './reclaim.js';
 
 /** On the write Lease of a volume that was released: the node that held it. */
@@ -22,10 +27,15 @@ export interface CopyState {
    * everything.
    */
   readonly isHeld: boolean;
-  /** The other ready nodes at which the last copy arrived. */
+  /** The other ready nodes at which the last copy arrived, and which report no fault. */
   readonly current: readonly string[];
-  /** The other nodes with a copy: they missed the last one, or are not ready. */
+  /** The other nodes with a copy: they missed the last one, report a fault, or are not ready. */
   readonly outdated: readonly string[];
+  /** False if the writer reports a fault, or has yet to fetch the last snapshot. */
+  readonly isWriterSound: boolean;
+  readonly reports: ReadonlyMap<string, HolderReport>;
+  /** By node, the instant that its copy has. Empty after a handover, and with a writer of an earlier release. */
+  readonly copiedAtMs: ReadonlyMap<string, number>;
 }
 
 /**
@@ -40,14 +50,17 @@ export function copyStateOf(
   if (volume.spec?.csi?.driver !== SKEIN_DRIVER || isBeingReclaimed(volume)) return undefined;
   const homes = nodesOfVolume(volume);
   const writer = lastHolderOf(lease) ?? homes[0] ?? '';
-  const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
+  const sound = soundHomesOf(volume);
   const others = homes.filter((home) => home !== writer);
-  const current = others.filter((home) => isReady(home) && !behind.includes(home));
+  const current = others.filter((home) => isReady(home) && sound.includes(home));
   return {
     writer,
     isReplicated: annotationOf(volume, COPIES) !== undefined,
     isHeld: Boolean(lease?.spec?.holderIdentity),
     current,
+    isWriterSound: sound.includes(writer) || !homes.includes(writer),
+    reports: reportsOf(volume),
+    copiedAtMs: copiedAtOf(lease),
     outdated: others.filter((home) => !current.includes(home)),
   };
 }

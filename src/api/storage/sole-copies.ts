@@ -1,7 +1,7 @@
 /** Which machine holds data that no other machine has. Pure. */
 import type { DeepReadonly } from '../object.js';
 import type { PersistentVolume } from '../types/core-v1.js';
-import { annotationOf, BEHIND, nodesOfVolume, SKEIN_DRIVER } from './claims.js';
+import { SKEIN_DRIVER, usableCopies } from './claims.js';
 import { isBeingReclaimed } from './reclaim.js';
 
 /**
@@ -9,7 +9,6 @@ import { isBeingReclaimed } from './reclaim.js';
  */
 export function soleHolderOf(volume: DeepReadonly<PersistentVolume>): string | undefined {
   if (volume.spec?.csi?.driver !== SKEIN_DRIVER || isBeingReclaimed(volume)) return undefined;
-  const behind = new Set(annotationOf(volume, BEHIND)?.split(','));
-  const current = nodesOfVolume(volume).filter((node) => !behind.has(node));
+  const current = usableCopies(volume, () => true);
   return current.length === 1 ? current[0] : undefined;
 }

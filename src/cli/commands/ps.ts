@@ -1,5 +1,7 @@
 /** `skein ps`: the containers of a Compose project. */
 import { Option, type Command } from 'commander';
+import { recentFailovers } from '../../api/storage/failovers.js';
+import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { objectName } from '../../compose/translate/names.js';
 import { containerRows, STATES, type ContainerRow } from '../compose/operations/containers.js';
 import { openProject } from '../compose/operations/deployed.js';
@@ -57,4 +59,7 @@ async function ps(services: readonly string[], flags: Flags, context: CliContext
     .filter((row) => services.length === 0 || services.some((name) => isOf(name)(row)))
     .filter(({ State }) => flags.status?.includes(State) ?? (flags.all || State !== 'exited'));
   context.stdout.write(textOf(rows, flags));
+  const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim') as PersistentVolumeClaim[];
+  for (const text of recentFailovers(claims, context.clock.nowMs()))
+    context.stderr.write(`Warning: ${printable(text)}\n`);
 }

@@ -44,14 +44,15 @@ const timeoutOf = ({ moveTimeout = MOVE_TIMEOUT }: LeavingFlags) => durationOf('
 const listed = (lines: readonly string[]) => lines.map((line) => `  ${printable(line)}\n`).join('');
 
 /** The Leases come first: a volume's copies are recorded before its Lease is released. */
-async function readCluster(client: Client): Promise<ClusterVolumes> {
+async function readCluster(client: Client, node: string): Promise<ClusterVolumes> {
   const leases = (await client.list<Lease>(LEASES, { namespace: 'kube-system' })).items;
   const volumes = (await client.list<PersistentVolume>(PERSISTENTVOLUMES)).items;
   const nodes = (await client.list<Node>(NODES)).items;
   const snapshots = await client.list<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
   });
-  return { leases, volumes, nodes, snapshots: snapshots?.items ?? [] };
+  const pods = (await client.list<Pod>(PODS, { fieldSelector: `spec.nodeName=${node}` })).items;
+  return { leases, volumes, nodes, pods, snapshots: snapshots?.items ?? [] };
 }
 
 function obstacleOf(cluster: ClusterVolumes, node: string, status: ClusterStatus, flags: LeavingFlags) {
@@ -71,8 +72,9 @@ export class Departure {
 
   /** Prints what will happen. Throws if data would be lost and the flags do not allow that. */
   announce(): void {
-    const { moving, losses } = this.plan;
+    const { moving, losses, warnings = [] } = this.plan;
     const { stderr } = this.context;
+    for (const warning of warnings) stderr.write(`Warning: ${printable(warning)}\n`);
     if (losses.length > 0) stderr.write(`This data would be lost:\n${listed(losses)}`);
     if (losses.length > 0 && this.flags.allowDataLoss !== true)
       throw new CliError('nothing was changed. Save or delete that data first, or add --allow-data-loss');
@@ -90,7 +92,7 @@ export class Departure {
     try {
       for (let round = 0; ; round++) {
         // The confirmation may have taken long, and a node may fail while this waits.
-        const cluster = await readCluster(client);
+        const cluster = await readCluster(client, leaving.node);
         const { moving, losses } = planDeparture(cluster, leaving);
         const unannounced = losses.filter((loss) => !this.plan.losses.includes(loss));
         if (unannounced.length > 0)
@@ -166,7 +168,7 @@ export async function departureOfThisMachine(
   try {
     const { client } = await connect({ dataDir }, context);
     const status = await client.connection.json<ClusterStatus>({ path: '/skein/v1/status', timeoutMs: ASK_TIMEOUT_MS });
-    known = { client, status, cluster: await readCluster(client) };
+    known = { client, status, cluster: await readCluster(client, node) };
   } catch (error) {
     return unasked(
       `${systemText(error)}\nStart the agent. For a worker, run "skein peer remove ${node}" on a peer first.`,
@@ -177,8 +179,8 @@ export async function departureOfThisMachine(
   if (status.registered?.some(({ id, name }) => name === node && id !== status.self.id))
     return unasked(`another machine is also named ${node}`);
   const leaving = { node, obstacle: obstacleOf(cluster, node, status, flags), isErased: true };
-  const { moving, losses } = planDeparture(cluster, leaving);
-  const plan = { moving, losses: [...losses, ...lossesOnDisk(stored, node, cluster)] };
+  const { losses, ...rest } = planDeparture(cluster, leaving);
+  const plan = { ...rest, losses: [...losses, ...lossesOnDisk(stored, node, cluster)] };
   return new Departure(plan, { client, leaving }, flags, context);
 }
 
@@ -197,13 +199,13 @@ export async function departureOfPeer(
   const holders = registered.filter(({ name }) => name === node).length;
   if (holders > 1 || (holders === 0 && !workers.some(({ name }) => name === node)))
     return new Departure(NOTHING, undefined, flags, context);
-  const cluster = await readCluster(client);
+  const cluster = await readCluster(client, node);
   const leaving = { node, obstacle: obstacleOf(cluster, node, status, flags), isErased: false };
-  const { moving, losses } = planDeparture(cluster, leaving);
+  const { losses, ...rest } = planDeparture(cluster, leaving);
   const machine = cluster.nodes.find(({ metadata }) => metadata.name === node);
   const hasTrash = isReady(machine) && !isUpstreamKubelet(machine?.metadata.labels);
   const trash = hasTrash ? await trashOf(client, node, context) : [];
-  return new Departure({ moving, losses: [...losses, ...trash] }, { client, leaving }, flags, context);
+  return new Departure({ ...rest, losses: [...losses, ...trash] }, { client, leaving }, flags, context);
 }
 
 /** A machine that does not answer is what this command is for, so that is only a warning. */

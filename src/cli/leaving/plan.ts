@@ -1,10 +1,19 @@
 /** What the removal of a node does to volume data: which volumes must move first, and what would be lost. Pure. */
+import { mayRunOn } from '../../api/placement/node-rules.js';
 import { isReady } from '../../api/readiness.js';
-import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
+import {
+  annotationOf,
+  claimNamesOf,
+  COPIES,
+  nodesOfVolume,
+  SKEIN_DRIVER,
+  writeLeaseName,
+} from '../../api/storage/claims.js';
 import { copyStateOf } from '../../api/storage/current-copies.js';
+import { writesSince } from '../../api/storage/lease-notes.js';
 import type { VolumeSnapshotContent } from '../../api/storage/snapshots.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume } from '../../api/types/core-v1.js';
+import type { Node, PersistentVolume, Pod } from '../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../api/workers/nodes.js';
 import type { StoredVolumes } from './stored-volumes.js';
 
@@ -14,6 +23,8 @@ export interface ClusterVolumes {
   /** The Leases in kube-system. */
   readonly leases: readonly Lease[];
   readonly snapshots: readonly VolumeSnapshotContent[];
+  /** The pods of the node that leaves. */
+  readonly pods?: readonly Pod[];
 }
 
 export interface Leaving {
@@ -29,6 +40,8 @@ export interface DeparturePlan {
   readonly moving: readonly PersistentVolume[];
   /** One sentence for each loss. */
   readonly losses: readonly string[];
+  /** What needs no consent, such as the writes that any failover leaves behind. */
+  readonly warnings?: readonly string[];
 }
 
 export function describeVolume({ metadata, spec }: PersistentVolume): string {
@@ -44,6 +57,7 @@ export function planDeparture(cluster: ClusterVolumes, { node, obstacle, isErase
   const leases = new Map(cluster.leases.map((lease) => [lease.metadata.name, lease]));
   const moving: PersistentVolume[] = [];
   const losses: string[] = [];
+  const warnings: string[] = [];
   for (const volume of cluster.volumes) {
     const state = copyStateOf(volume, leases.get(writeLeaseName(volume.metadata.name ?? '')), (one) => ready.has(one));
     if (!state || (state.writer !== node && !nodesOfVolume(volume).includes(node))) continue;
@@ -51,14 +65,19 @@ export function planDeparture(cluster: ClusterVolumes, { node, obstacle, isErase
     const hasCopy = state.current.length > 0;
     if (!state.isReplicated) lose('it is not replicated');
     else if (state.writer !== node) {
-      // A new writer is behind until it has fetched the last snapshot.
-      const isFetching = annotationOf(volume, BEHIND)?.split(',').includes(state.writer) === true;
-      if (hasCopy || (ready.has(state.writer) && !isFetching)) continue;
+      const fault = state.reports.get(state.writer)?.fault;
+      if (hasCopy || (ready.has(state.writer) && state.isWriterSound)) continue;
       if (!ready.has(state.writer)) lose(`node ${state.writer} wrote it last and is not ready`);
+      else if (fault) lose(`node ${state.writer} wrote it last and reports the fault ${fault}`);
       else if (obstacle === undefined) moving.push(volume);
       else lose(`node ${state.writer} has not fetched it yet, and ${obstacle}`);
-    } else if (hasCopy && (!state.isHeld || (!isRunning && !isErased))) continue;
-    else if (obstacle !== undefined)
+    } else if (hasCopy && !state.isHeld) continue;
+    else if (hasCopy && !isRunning && !isErased) {
+      for (const copy of state.current)
+        warnings.push(
+          `${describeVolume(volume)}: its copy on ${copy} lacks ${writesSince(node, state.copiedAtMs.get(copy))}. That is lost unless the disk of ${node} is kept`,
+        );
+    } else if (obstacle !== undefined)
       lose(`${hasCopy ? 'its copies lack the last writes' : 'it has no current copy'}, and ${obstacle}`);
     else if (hasRefuge || hasCopy || state.outdated.some((one) => ready.has(one))) moving.push(volume);
     else lose('it has no current copy, and no other node can take one');
@@ -70,7 +89,16 @@ export function planDeparture(cluster: ClusterVolumes, { node, obstacle, isErase
     const { namespace, name } = content.spec.volumeSnapshotRef;
     losses.push(`VolumeSnapshot ${namespace}/${name}: no other ready node has it`);
   }
-  return { moving, losses };
+  return { moving, losses, warnings: [...warnings, ...strandedPods(cluster.pods ?? [], moving, others)] };
+}
+
+/** Their data is safe, but they will be Pending. */
+function strandedPods(pods: readonly Pod[], moving: readonly PersistentVolume[], others: readonly Node[]): string[] {
+  const claims = new Set(moving.map(({ spec }) => `${spec?.claimRef?.namespace}/${spec?.claimRef?.name}`));
+  return pods
+    .filter((pod) => claimNamesOf(pod).some((claim) => claims.has(`${pod.metadata.namespace}/${claim}`)))
+    .filter((pod) => !others.filter(takesVolumeCopies).some(mayRunOn(pod)))
+    .map(({ metadata }) => `pod ${metadata.namespace}/${metadata.name} may run on no node that can take its volumes`);
 }
 
 export const describeTrash = (trash: StoredVolumes['trash']): string[] =>

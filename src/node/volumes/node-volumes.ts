@@ -40,6 +40,8 @@ import { lazyNfsSharing } from './nfs/lazy-sharing.js';
 
 export interface NodeVolumes {
   readonly claims: ClaimMounter;
+  /** Makes commands wait while their container is frozen for a snapshot. */
+  readonly freezes: Pick<ReplicatedVolumes['freezes'], 'exec'>;
   readonly use: VolumeUsage['of'];
   readonly importFiles: Importer['run'];
   /** For features that copy the data of volumes. */
@@ -155,6 +157,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       homesOf: (name) => replicated.homesOf(name),
       undelivered: () => replicated.replicator.undelivered(),
     },
+    freezes: replicated.freezes,
     servesNfs: nfs.isServing,
     use: (namespace, claim) => usage.of(namespace, claim),
     importFiles: lazyImporter(known, replicated),

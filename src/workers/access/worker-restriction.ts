@@ -20,6 +20,7 @@ import {
   requestOf,
   SKEIN_DRIVER,
 } from '../../api/storage/claims.js';
+import { HOLDERS, reportsOf } from '../../api/storage/holder-reports.js';
 import { semanticEqual } from '../../api/strategy/equality.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
@@ -163,11 +164,20 @@ function checkCapacity({ object, oldObject }: AdmissionAttributes, lookups: Admi
   return isAsked ? undefined : 'may not make a volume larger than its claim asks for';
 }
 
+function checkReports(volume: PersistentVolume, before: PersistentVolume, node: string): string | undefined {
+  const [next, old] = [reportsOf(volume), reportsOf(before)];
+  const other = [...next.keys(), ...homesOfVolume(before)].find(
+    (one) => one !== node && !semanticEqual(next.get(one), old.get(one)),
+  );
+  return other === undefined ? undefined : `may not report for node ${other}`;
+}
+
 const checkVolume: Check = (attributes, { name: node }, lookups) => {
   const { operation, object, oldObject } = attributes;
   if (operation === 'UPDATE')
     return (
-      onlyChanges(attributes, { annotations: [COPIES, BEHIND], spec: ['capacity'], finalizers: true }) ??
+      onlyChanges(attributes, { annotations: [COPIES, BEHIND, HOLDERS], spec: ['capacity'], finalizers: true }) ??
+      checkReports(object as PersistentVolume, oldObject as PersistentVolume, node) ??
       checkCapacity(attributes, lookups)
     );
   if (operation === 'DELETE') {
@@ -234,6 +244,12 @@ const checkLease: Check = (attributes, { name: node }, lookups) => {
   // Controllers find other Leases of this namespace by their labels.
   const [label] = changedKeys(object?.metadata.labels, oldObject?.metadata.labels);
   if (label !== undefined) return `may not change ${label}`;
+  // Others decide how the store treats the Lease. A release removes them all.
+  const notes = object?.metadata.annotations ?? {};
+  const note = changedKeys(notes, oldObject?.metadata.annotations).find(
+    (key) => Object.hasOwn(notes, key) && !key.startsWith(`${SKEIN_DRIVER}/`),
+  );
+  if (note !== undefined) return `may not change ${note}`;
   const holder = (object as Lease).spec?.holderIdentity;
   if (holder && holder !== node && holder !== (oldObject as Lease | undefined)?.spec?.holderIdentity)
     return 'may not give a volume to another node';

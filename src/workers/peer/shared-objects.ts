@@ -31,6 +31,7 @@ import { stringifyJson } from '../../base/json.js';
 import { sameJson } from '../../base/same-json.js';
 import type { ObjectReader } from '../../store/object-store.js';
 import type { ObservedResource } from '../../store/resource-observer.js';
+import { takesVolumeCopies } from '../../api/workers/nodes.js';
 
 type Resource = Pick<ObservedResource, 'group' | 'resource'>;
 /** Undefined: workers do not get it. */
@@ -55,6 +56,8 @@ function reduceNode(object: KubeObject): object {
   const { metadata, spec, status } = object as Node;
   const ready = readyCondition(object as Node);
   const leaving = isShuttingDown(object as Node) ? { message: ready?.message } : {};
+  // A worker sends copies to nodes where its pods may run.
+  const refuge = takesVolumeCopies(object) ? { spec, status } : {};
   const isRead = (key: string, value: string) => key.includes('skein.dev/') && value.length <= MAX_ANNOTATION_LENGTH;
   return {
     apiVersion: 'v1',
@@ -64,8 +67,16 @@ function reduceNode(object: KubeObject): object {
       creationTimestamp: metadata.creationTimestamp,
       annotations: filtered(metadata.annotations, isRead),
     },
-    spec: { podCIDR: spec?.podCIDR, podCIDRs: spec?.podCIDRs, unschedulable: spec?.unschedulable },
+    spec: {
+      podCIDR: spec?.podCIDR,
+      podCIDRs: spec?.podCIDRs,
+      unschedulable: spec?.unschedulable,
+      taints: refuge.spec?.taints,
+    },
     status: {
+      features: refuge.status?.features,
+      declaredFeatures: refuge.status?.declaredFeatures,
+      runtimeHandlers: refuge.status?.runtimeHandlers,
       addresses: status?.addresses,
       daemonEndpoints: status?.daemonEndpoints,
       nodeInfo: { kubeletVersion: status?.nodeInfo?.kubeletVersion },

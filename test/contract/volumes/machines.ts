@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -36,6 +36,7 @@ import { NodeClient } from '../../../src/client/node-calls/client.js';
 import { portOf, serveMethods } from '../../support/node-calls.js';
 import { waitsForFiles } from './file-work.js';
 import { intercepted } from './intercepted-client.js';
+import { SimIntegrity } from '../../../src/testing/sim-integrity.js';
 
 const MIB = 2 ** 20;
 const CHANGES_NOTHING = /--version|quota enable|subvolume show|rootid/;
@@ -164,6 +165,7 @@ async function createAgent(site: Site, node: string, root: string) {
       claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
       contents: h.informers.of(VOLUMESNAPSHOTCONTENTS),
       calls: site.calls,
+      integrity: new SimIntegrity(site.clock, () => []),
       instance: { id: `${node}-${site.boots.get(node) ?? 0}`, uptimeMs: () => 0 },
       registeredPeers: () => undefined,
       hasMajority: () => true,
@@ -245,6 +247,14 @@ export class Machine {
     await this.revive();
   }
 
+  /** Boots with the first MiB of its pool's file. */
+  async truncatePool(): Promise<void> {
+    await this.powerOff();
+    await unmountBelow(this.root);
+    await truncate(join(this.root, 'volumes/pool.img'), MIB);
+    await this.reboot();
+  }
+
   /** Switches the machine off, saves its disk or puts the saved one back, and boots it. */
   async reboot(image?: 'save' | 'restore'): Promise<void> {
     await this.agent.kill();
@@ -271,16 +281,16 @@ export class Machine {
   }
 
   /** Asks for the volume until it gets it, as the kubelet does. */
-  async startPod(): Promise<void> {
-    const directory = join(this.root, 'pods/pod/volumes/kubernetes.io~claim/data');
+  async startPod(volume = 'data'): Promise<void> {
+    const directory = join(this.root, 'pods/pod/volumes/kubernetes.io~claim', volume);
     await mkdir(directory, { recursive: true });
-    await recordUse(directory, 'data');
+    await recordUse(directory, volume);
     let asked: ReplicatedVolumes | undefined;
     let answer: Promise<void> | undefined;
     await this.site.until(`a pod on ${this.name} has the volume`, () => {
       if (answer || asked === this.volumes) return answer !== undefined;
       asked = this.volumes;
-      const acquired = asked.leases.acquire('data');
+      const acquired = asked.leases.acquire(volume);
       const settle = (error?: unknown) => {
         if (error instanceof VolumeBusyError) asked = undefined;
         else answer = acquired;
@@ -295,9 +305,9 @@ export class Machine {
     return rm(join(this.root, 'pods'), { recursive: true, force: true });
   }
 
-  async write(rows: string): Promise<void> {
-    if (!existsSync(join(this.mount, 'volumes/data'))) await this.agent.pool.create('data', 10 * MIB);
-    await writeFile(join(this.mount, 'volumes/data/rows'), rows);
+  async write(rows: string, volume = 'data'): Promise<void> {
+    if (!existsSync(join(this.mount, 'volumes', volume))) await this.agent.pool.create(volume, 10 * MIB);
+    await writeFile(join(this.mount, 'volumes', volume, 'rows'), rows);
   }
 
   read(volume = 'data'): Promise<string> {

@@ -5,8 +5,9 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { OUTDATED_COPY_HEADER } from '../../../src/api/backups/volume-sources.js';
-import { EVENTS, LEASES, NODES, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
+import { EVENTS, LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../src/api/resource.js';
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
+import { recentFailovers } from '../../../src/api/storage/failovers.js';
 import { nodesOfSnapshot } from '../../../src/node/volumes/snapshots/snapshotter.js';
 import {
   CONTENT_FINALIZER,
@@ -14,7 +15,7 @@ import {
   type VolumeSnapshotContent,
 } from '../../../src/api/storage/snapshots.js';
 import type { Lease } from '../../../src/api/types/coordination-v1.js';
-import type { Event } from '../../../src/api/types/core-v1.js';
+import type { Event, PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import {
   FINAL_SNAPSHOT,
   LAST_HOLDER,
@@ -83,6 +84,62 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await a.endPod();
     await b.startPod();
     assert.equal(await b.read(), 'after the deletion');
+  });
+
+  it('is given up to its copy by a machine whose pool file was truncated', async () => {
+    await inUse();
+    await site.pass(3_000);
+    await a.truncatePool();
+    await givenBack();
+    assert.equal(notes()[BEHIND], 'a');
+    await b.startPod();
+    assert.equal(await b.read(), 'rows');
+  });
+
+  it("fails over to one instant of its pod's volumes, although only one of the next had arrived", async () => {
+    const csi = { driver: SKEIN_DRIVER, volumeHandle: 'wal', volumeAttributes: { copies: '1' } };
+    site.client.seed(PERSISTENTVOLUMES, {
+      metadata: { name: 'wal', annotations: { [COPIES]: 'a' } },
+      spec: { ...refersTo('wal'), capacity: { storage: '10Mi' }, csi },
+    });
+    await a.write('rows', 'wal');
+    await inUse();
+    await a.startPod('wal');
+    await site.until('both are copied', async () => (await b.volumes.list('wal')).length > 0);
+    for (const volume of ['data', 'wal']) await a.write('later', volume);
+    let off: Promise<void> | undefined;
+    // The receiver has all of the first volume when it syncs the second.
+    site.killsAt = (step) => /^before sync .*wal@/.test(step) && Boolean((off = a.powerOff()));
+    await site.until('both lose power', () => off !== undefined);
+    for (const volume of ['wal', 'data']) await b.startPod(volume);
+    assert.deepEqual([await b.read(), await b.read('wal')], ['rows', 'rows']);
+  });
+
+  it('says on its claim where its pod cannot follow, and what is lost with its writer', async () => {
+    site.client.seed(PERSISTENTVOLUMECLAIMS, { metadata: { namespace: 'ns', name: 'claim' } });
+    const claims = () => site.client.all<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
+    const claimRef = { namespace: 'ns', uid: claims()[0]?.metadata.uid };
+    await site.client.patch(PERSISTENTVOLUMES, '', 'data', 'merge', { spec: { claimRef } });
+    const says = (wanted: string) =>
+      site.until(wanted, () => claims()[0]?.status?.conditions?.some(({ reason }) => reason === wanted));
+    await inUse();
+    await says('CopyFollows');
+    const labels = { disk: 'ssd' };
+    await site.client.patch(NODES, '', 'a', 'merge', { metadata: { labels } });
+    const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'claim' } }];
+    site.client.seed(PODS, {
+      metadata: { namespace: 'ns', name: 'pod' },
+      spec: { nodeName: 'a', nodeSelector: labels, containers: [], volumes },
+    });
+    await says('PodCannotFollow');
+    await site.pass(3_000);
+    await a.powerOff();
+    await site.client.updateStatus(NODES, { metadata: { name: 'a' }, status: {} });
+    await says('WriterNotReady');
+    await b.startPod();
+    await says('WritesLeftBehind');
+    assert.match(recentFailovers(claims(), site.clock.nowMs()).join(), /without what node a wrote after \d{4}-/);
+    assert.deepEqual(recentFailovers(claims(), site.clock.nowMs() + 8 * 86_400_000), []);
   });
 
   it('gives no snapshots, clones or archives of what a former holder has kept', async () => {

@@ -15,6 +15,8 @@ import { lossesOnDisk, planDeparture, type ClusterVolumes, type Leaving } from '
 import { readStoredVolumes } from '../../../src/cli/leaving/stored-volumes.js';
 import { ManualClock } from '../../../src/testing/manual-clock.js';
 import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { HOLDERS } from '../../../src/api/storage/holder-reports.js';
+import { COPIED_AT } from '../../../src/api/storage/lease-notes.js';
 
 const node = (name: string, isReady = true): Node => ({
   metadata: { name },
@@ -84,6 +86,37 @@ describe('a machine that leaves', () => {
       else assert.match(losses.join(), expected);
     });
   }
+
+  it('is the last sound holder if the writer reports damage', () => {
+    const volume = { metadata: { name: 'v', annotations: { [COPIES]: 'a,b', [HOLDERS]: 'b/Damaged/' } }, spec: SPEC };
+    assert.match(planDeparture(clusterOf(volume, lease('b')), LEAVING).losses.join(), /b wrote it last.*Damaged/);
+    assert.deepEqual(planDeparture(clusterOf(volume, lease('a', false)), LEAVING).moving, [volume]);
+  });
+
+  it('names the writes that only a dead writer has', () => {
+    const held = {
+      ...lease('a'),
+      metadata: { name: writeLeaseName('v'), annotations: { [COPIED_AT]: 'b=2026-01-01T00:00:00Z' } },
+    };
+    const { warnings } = planDeparture(clusterOf(replicated('a,b'), held, onlyB), {
+      node: 'a',
+      ...away,
+      isErased: false,
+    });
+    assert.match(String(warnings), /copy on b lacks what node a wrote after 2026-01-01T00:00:00Z/);
+  });
+
+  it('names a pod that cannot follow its volume', () => {
+    const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
+    const pod = (name: string, nodeSelector = {}) => ({
+      metadata: { namespace: 'ns', name },
+      spec: { containers: [], volumes, nodeSelector },
+    });
+    const cluster = { ...clusterOf(replicated('a,b'), lease('a')), pods: [pod('free'), pod('picky', { disk: 'ssd' })] };
+    assert.deepEqual(planDeparture(cluster, LEAVING).warnings, [
+      'pod ns/picky may run on no node that can take its volumes',
+    ]);
+  });
 
   it('names a VolumeSnapshot that only it has', () => {
     const content = (name: string, homes: string) =>

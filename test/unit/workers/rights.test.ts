@@ -307,6 +307,16 @@ describe('a worker', () => {
       await take(w1);
       const fence = { metadata: { labels: { [FENCED]: 'default' } } };
       await assert.rejects(cluster.as(w1).patch(LEASES, 'kube-system', `volume-${name}`, 'merge', fence), isForbidden);
+      const note = (annotations: object) =>
+        cluster.as(w1).patch(LEASES, 'kube-system', `volume-${name}`, 'merge', { metadata: { annotations } });
+      const report = ({ name: node }: WorkerName) =>
+        cluster.as(w1).patch(PERSISTENTVOLUMES, '', name, 'merge', {
+          metadata: { annotations: { 'volumes.skein.dev/holders': `${node}/Damaged/` } },
+        });
+      await report(w1);
+      await assert.rejects(report(w2), isForbidden);
+      await note({ 'volumes.skein.dev/least-snapshot': '1.1' });
+      await assert.rejects(note({ 'skein.dev/partition': 'replicate' }), isForbidden);
       const rights = (worker: WorkerName) => [
         may(worker, 'update', `leases.coordination.k8s.io kube-system/volume-${name}`),
         may(worker, 'patch', `persistentvolumes ${name}`),

@@ -185,6 +185,8 @@ function check({ spec }: PersistentVolumeClaim): void {
 interface Parameters {
   readonly copies: number;
   readonly syncSeconds: number;
+  /** Present if pods wait for a lost machine instead of continuing from a copy. */
+  readonly failover?: 'manual';
   /** A plain directory of the machine's disk, for what syncs all the time. */
   readonly isDirectory: boolean;
 }
@@ -194,10 +196,22 @@ const MAX_SYNC_SECONDS = 3_600;
 
 /** Parses a class's volume parameters. Throws {@link PoolError} for unknown or invalid ones. */
 export function readParameters({ parameters = {} }: StorageClass): Parameters {
-  const { copies = '0', syncSeconds = '5', directory = 'false', nfs = 'false', ...others } = parameters;
+  const {
+    copies = '0',
+    syncSeconds = '5',
+    directory = 'false',
+    nfs = 'false',
+    failover = 'automatic',
+    ...others
+  } = parameters;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)
-    throw new PoolError('ERR_POOL', `unknown parameter ${unknown}: there are copies, syncSeconds, directory and nfs`);
+    throw new PoolError(
+      'ERR_POOL',
+      `unknown parameter ${unknown}: there are copies, syncSeconds, failover, directory and nfs`,
+    );
+  if (failover !== 'automatic' && failover !== 'manual')
+    throw new PoolError('ERR_POOL', `the parameter failover must be automatic or manual, not ${failover}`);
   for (const [name, value] of Object.entries({ directory, nfs })) {
     if (value !== 'true' && value !== 'false')
       throw new PoolError('ERR_POOL', `the parameter ${name} must be true or false, not ${value}`);
@@ -220,6 +234,7 @@ export function readParameters({ parameters = {} }: StorageClass): Parameters {
     isDirectory,
     copies: read('copies', copies, 0, MAX_COPIES),
     syncSeconds: read('syncSeconds', syncSeconds, 1, MAX_SYNC_SECONDS),
+    ...(failover === 'manual' ? { failover } : {}),
   };
 }
 
@@ -227,13 +242,14 @@ export function volumeFor(
   claim: PersistentVolumeClaim,
   name: string,
   storageClass: StorageClass,
-  { copies, syncSeconds, isDirectory }: Parameters,
+  { copies, syncSeconds, failover, isDirectory }: Parameters,
   nodeName: string,
 ): PersistentVolume {
   const { metadata, spec } = claim;
   const { reclaimPolicy = 'Delete', mountOptions } = storageClass;
   const volumeAttributes = {
     ...(copies > 0 ? { copies: String(copies), syncSeconds: String(syncSeconds) } : {}),
+    ...(failover ? { failover } : {}),
     ...(isDirectory ? { [DIRECTORY]: 'true' } : {}),
     ...(willBeSharedOverNfs(claim, storageClass) ? { [NFS]: 'true' } : {}),
   };

@@ -12,6 +12,8 @@ export interface CopyPlan {
   readonly kept: readonly string[];
   /** Machines whose copies are to be recreated elsewhere. */
   readonly givenUp: readonly string[];
+  /** Machines that have only a part of the group. */
+  readonly partial: readonly string[];
   readonly copies: number;
 }
 
@@ -29,30 +31,37 @@ export interface Refusals {
  */
 export const REPLACE_MS = 60_000;
 
-export function planCopies(
-  {
-    homes,
-    self,
-    copies,
-    refusals,
-    isUrgent = false,
-    isAllowed = () => true,
-  }: {
-    readonly homes: readonly string[];
-    readonly self: string;
-    readonly copies: number;
-    readonly refusals: Refusals;
-    /** No copy could take over, as after a failover: a machine that is away is not waited for. */
-    readonly isUrgent?: boolean;
-    /** Whether a node may get a new copy. */
-    readonly isAllowed?: (node: Node) => boolean;
-  },
-  nodes: readonly Node[],
-  nowMs: number,
-): CopyPlan {
+export interface WantedCopies {
+  /** The machines that have all volumes of the group. */
+  readonly homes: readonly string[];
+  readonly partial?: readonly string[];
+  readonly self: string;
+  readonly copies: number;
+  readonly refusals: Refusals;
+  /** No copy could take over, as after a failover: a machine that is away is not waited for. */
+  readonly isUrgent?: boolean;
+  /** Whether a node may get a new copy. */
+  readonly isAllowed?: (node: Node) => boolean;
+  /** Whether the pods could run on a node. A copy elsewhere is still better than none. */
+  readonly suits?: (node: Node) => boolean;
+  /** Whether the last copy arrived at a node. */
+  readonly follows?: (node: string) => boolean;
+}
+
+export function planCopies(wanted: WantedCopies, nodes: readonly Node[], nowMs: number): CopyPlan {
+  const { homes, self, copies, refusals, isUrgent = false, isAllowed = () => true, follows = () => false } = wanted;
   const byName = new Map(nodes.map((node) => [node.metadata.name ?? '', node]));
+  const ask = <T>(question: (node: Node) => T, name: string) => {
+    const node = byName.get(name);
+    return node && question(node);
+  };
+  const suits = (name: string) => !wanted.suits || ask(wanted.suits, name) === true;
   // A worker that the volume's pod has left gets nothing that is written afterwards.
-  const others = homes.filter((home) => home !== self && byName.has(home) && takesVolumeCopies(byName.get(home)));
+  const mayKeep = (home: string) => home !== self && ask(takesVolumeCopies, home) === true;
+  const [listed, partial] = [homes.filter(mayKeep), wanted.partial?.filter(mayKeep) ?? []];
+  const fresh = listed.filter((home) => follows(home) && isReady(byName.get(home)));
+  const surplus = fresh.filter((home) => !suits(home)).slice(0, Math.max(0, fresh.length - copies));
+  const others = fresh.some(suits) ? listed.filter((home) => !surplus.includes(home)) : listed;
   const living = others.filter((home) => receivesCopies(byName.get(home)));
   const givenUp = others.filter(
     (home) =>
@@ -64,20 +73,22 @@ export function planCopies(
   const free = nodes
     .filter((node) => isReady(node) && !node.spec?.unschedulable && takesVolumeCopies(node) && isAllowed(node))
     .map(({ metadata: { name = '' } }) => name)
-    .filter((name) => name !== self && !homes.includes(name))
-    .sort((a, b) => refusals.all.indexOf(a) - refusals.all.indexOf(b) || (a < b ? -1 : 1));
-  const zoneOfName = (name: string) => {
-    const node = byName.get(name);
-    return node && zoneOf(node);
-  };
+    .filter((name) => name !== self && !homes.includes(name));
   const chosen: string[] = [];
-  while (chosen.length < copies - kept.length && free.length > 0) {
-    // A copy in another zone outlives the loss of a site. A machine that refused the last copy gains nothing by that.
-    const covered = new Set([self, ...kept, ...chosen].map(zoneOfName));
-    const at = free.findIndex((name) => !refusals.all.includes(name) && !covered.has(zoneOfName(name)));
-    chosen.push(...free.splice(Math.max(at, 0), 1));
-  }
-  return { targets: [...living, ...chosen], kept, givenUp, copies };
+  const choose = (among: readonly string[]) => {
+    // A copy in another zone outlives the loss of a site.
+    const covered = new Set([self, ...kept, ...chosen].map((name) => ask(zoneOf, name)));
+    const flaws = (name: string) =>
+      (suits(name) ? 0 : 4) + (covered.has(ask(zoneOf, name)) ? 2 : 0) + (partial.includes(name) ? 0 : 1);
+    const ranked = among
+      .filter((name) => !chosen.includes(name))
+      .sort((a, b) => refusals.all.indexOf(a) - refusals.all.indexOf(b) || flaws(a) - flaws(b) || (a < b ? -1 : 1));
+    chosen.push(...ranked.slice(0, 1));
+  };
+  while (chosen.length < Math.min(copies - kept.length, free.length)) choose(free);
+  // The copy that this one replaces is kept up to date until then.
+  if (copies > 0 && ![...kept, ...chosen].some(suits)) choose(free.filter(suits));
+  return { targets: [...living, ...chosen], kept, givenUp, partial, copies };
 }
 
 /**

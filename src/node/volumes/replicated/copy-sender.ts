@@ -9,10 +9,11 @@ import type { Node } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
 import type { CopyTracker } from './copy-tracker.js';
 import { isAwayFor } from './copy-plan.js';
+import type { Member, SnapshotSet } from './groups.js';
 import { TRANSFER_MS } from '../subvolumes/pace.js';
 import { commonNumber, compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { SnapshotStore } from './replica-disk.js';
-import { isNoRoom, type CopyTransport } from './transfer.js';
+import { isNoRoom, isRefused, type CopyTransport } from './transfer.js';
 import type { WriteLeases } from './write-leases.js';
 
 export interface CopySenderDeps {
@@ -24,16 +25,20 @@ export interface CopySenderDeps {
   readonly transport: CopyTransport;
 }
 
+interface Part extends Member {
+  readonly tracker: CopyTracker;
+}
+
 interface Shipment {
-  readonly volume: string;
-  readonly number: SnapshotNumber;
+  /** Snapshots of one instant. A machine has all of them, or none. */
+  readonly parts: readonly Part[];
   /** The snapshot was just taken, so anything that another machine has under its number is different data. */
   readonly isNew: boolean;
   /** This machine has only a copy itself, so another machine's snapshot with a higher number is newer. */
   readonly isCopy?: boolean;
   /** Whether a machine is ready for another snapshot: it does not wait for this one to arrive anywhere. */
   readonly isAnyWaiting: () => boolean;
-  readonly onArrived?: () => void;
+  readonly onArrived?: (target: string) => void;
 }
 
 interface Sending {
@@ -54,6 +59,8 @@ const GIVE_UP_MS = 15_000;
  * ones.
  */
 const OTHERS_MS = 2_000;
+/** Machines are asked this often even if nothing was written: those of earlier releases do not report a lost copy. */
+export const RECHECK_MS = 60_000;
 /** The retry delay for a machine that is out of space. */
 const NO_ROOM_MS = 30_000;
 
@@ -74,10 +81,11 @@ export class CopySender {
     }
   }
 
-  /** Returns the targets that can receive a snapshot of the volume now. */
-  free(volume: string, targets: readonly string[], tracker: CopyTracker): string[] {
-    const busy = this.of(volume).map(({ target }) => target);
-    return targets.filter((target) => !busy.includes(target) && !tracker.rests(target, this.deps.clock.monotonicMs()));
+  /** Returns the targets that can receive a snapshot of each of the volumes now. */
+  free(group: readonly Omit<Part, 'number'>[], targets: readonly string[]): string[] {
+    const busy = group.flatMap(({ volume }) => this.of(volume)).map(({ target }) => target);
+    const rests = (target: string) => group.some(({ tracker }) => tracker.rests(target, this.deps.clock.monotonicMs()));
+    return targets.filter((target) => !busy.includes(target) && !rests(target));
   }
 
   /** Snapshots of the volume that are being read. */
@@ -90,27 +98,30 @@ export class CopySender {
    * also a later one.
    */
   async send(
-    { volume, number, isNew, isCopy = false, isAnyWaiting, onArrived }: Shipment,
+    shipment: Shipment,
     targets: readonly string[],
-    tracker: CopyTracker,
   ): Promise<{ readonly reached: readonly string[]; readonly bytes: number }> {
     const { clock, log } = this.deps;
+    const { parts, isAnyWaiting, onArrived } = shipment;
     const sent = new Map<string, number>();
     const enough = deferred();
     const all = targets.map(async (target) => {
-      const sending = { volume, number, target, abort: new AbortController() };
-      this.sending.add(sending);
+      const abort = new AbortController();
+      const sendings = parts.map(({ volume, number }) => ({ volume, number, target, abort }));
+      for (const one of sendings) this.sending.add(one);
       try {
-        const send = (late: AbortSignal) => this.sendOne(sending, isNew, isCopy, late);
+        const send = (late: AbortSignal) =>
+          this.sendAll(sendings, shipment, AbortSignal.any([this.stopped, abort.signal, late]));
         sent.set(target, await withTimeout(this.deps.clock, TRANSFER_MS, send));
-        tracker.arrived(target, number, clock.monotonicMs());
-        onArrived?.();
+        for (const { tracker, number } of parts) tracker.arrived(target, number, clock.monotonicMs());
+        onArrived?.(target);
         if (sent.size < targets.length) clock.timer(OTHERS_MS, () => enough.resolve());
       } catch (error) {
-        tracker.failed(target, clock.monotonicMs(), isNoRoom(error) ? NO_ROOM_MS : 0);
+        const volume = parts.map((one) => one.volume).join();
+        for (const { tracker } of parts) tracker.failed(target, clock.monotonicMs(), isNoRoom(error) ? NO_ROOM_MS : 0);
         log.warn('failed to replicate a volume', { volume, to: target, error: errorText(error) });
       } finally {
-        this.sending.delete(sending);
+        for (const one of sendings) this.sending.delete(one);
       }
     });
     const cancel = clock.interval(OTHERS_MS, () => {
@@ -124,26 +135,44 @@ export class CopySender {
     return [...this.sending].filter((one) => one.volume === volume);
   }
 
-  private async sendOne(sending: Sending, isNew: boolean, isCopy: boolean, late: AbortSignal): Promise<number> {
-    const { transport, log, leases } = this.deps;
-    const { volume, number, target, abort } = sending;
-    const signal = AbortSignal.any([this.stopped, abort.signal, late]);
+  private async sendAll(sendings: readonly Sending[], shipment: Shipment, signal: AbortSignal): Promise<number> {
+    const needed: Sending[] = [];
+    for (const one of sendings) if (await this.prepare(one, shipment, signal)) needed.push(one);
+    let bytes = 0;
+    for (const one of needed) bytes = Math.max(bytes, await this.sendOne(one, needed, signal));
+    return bytes;
+  }
+
+  /** Finds the base of the difference. False if the machine needs nothing. */
+  private async prepare(sending: Sending, { isNew, isCopy }: Shipment, signal: AbortSignal): Promise<boolean> {
+    const { transport, leases } = this.deps;
+    const { volume, number, target } = sending;
     const snapshots = await this.deps.snapshots();
     const there = await transport.list(target, volume, signal);
     const newest = newestOf(there);
-    if (newest && compareNumbers(newest, number) === 0 && !isNew) return 0;
+    if (newest && compareNumbers(newest, number) === 0 && !isNew) return false;
     if (newest && compareNumbers(newest, number) >= 0) {
-      if (isCopy) return 0;
+      if (isCopy) return false;
       leases.surpass(volume, newest.term);
       throw new Error('it has a snapshot with this number or a higher one');
     }
     sending.base = commonNumber(await snapshots.list(volume), there);
+    return true;
+  }
+
+  private async sendOne(
+    { volume, number, target, base }: Sending,
+    set: SnapshotSet,
+    signal: AbortSignal,
+  ): Promise<number> {
+    const { transport, log } = this.deps;
+    const snapshots = await this.deps.snapshots();
     const send = async (from: SnapshotNumber | undefined) =>
-      transport.send(target, volume, number, await snapshots.send(volume, number, from, signal), signal);
+      transport.send(target, volume, number, await snapshots.send(volume, number, from, signal), signal, set);
     try {
-      return await send(sending.base);
+      return await send(base);
     } catch (error) {
-      if (!sending.base || signal.aborted || isNoRoom(error)) throw error;
+      if (!base || signal.aborted || isNoRoom(error) || isRefused(error)) throw error;
       log.info('incremental send failed, sending the whole volume', { volume, to: target, error: errorText(error) });
       return send(undefined);
     }

@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import type { LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import {
@@ -19,7 +20,7 @@ import {
 } from './lease-plan.js';
 import { isRefusal, type LeaseWriter } from './lease-writer.js';
 import { continued, withHead, type Lineage } from './lineage.js';
-import { newestOf, type SnapshotNumber } from './snapshot-number.js';
+import { compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 
 export type OnDisk = Pick<Local, 'hasVolume' | 'snapshots' | 'lineage' | 'isReadOnly' | 'isShared' | 'isDevice'>;
 
@@ -58,6 +59,9 @@ export class HeldLease {
   grant = 0;
   /** The value to write with the next renewal. */
   least: SnapshotNumber | undefined;
+  notes: LeaseNotes = {};
+  /** {@link least} is never written lower than this. */
+  private floor: SnapshotNumber | undefined;
   private lineage: Lineage;
   private wantedTerm = 0;
   /** The term whose lineage is on the disk. */
@@ -76,6 +80,7 @@ export class HeldLease {
   private isReported = false;
   /** The Lease may have been released; that is unknown until the next renewal. */
   private isReleasing = false;
+  private isAbandoning = false;
   private isOver = false;
   private lastFailure = 'no answer';
   private readonly writes = new KeyedMutex();
@@ -117,7 +122,7 @@ export class HeldLease {
 
   async isReadyForPod(): Promise<boolean> {
     if (this.isValid) await this.checkDisk();
-    const mayWrite = () => this.isUsable && !this.isReleasing;
+    const mayWrite = () => this.isUsable && !this.isReleasing && !this.isAbandoning;
     return mayWrite() && (await this.deps.local(this.volume)).hasVolume && mayWrite();
   }
 
@@ -172,6 +177,14 @@ export class HeldLease {
     return isRecorded() && !this.isOver;
   }
 
+  /** Resolves when no older snapshot can take over any more. */
+  async insist(number: SnapshotNumber): Promise<void> {
+    this.floor = number;
+    await this.inTurn(() => this.renew());
+    const least = leastOf(this.lease);
+    if (!least || compareNumbers(least, number) < 0) throw new Error('its Lease was changed meanwhile');
+  }
+
   release(final: SnapshotNumber | undefined, isComplete: boolean): Promise<void> {
     return this.inTurn(async () => {
       // A machine has other data under a number that is as high.
@@ -187,6 +200,17 @@ export class HeldLease {
       this.close();
       await this.deps.onReleased(this.volume);
     });
+  }
+
+  /** No pod gets the volume between the end of its writers and its release. */
+  async abandon(stopWriters: () => Promise<void>): Promise<void> {
+    this.isAbandoning = true;
+    try {
+      await stopWriters();
+      await this.release(leastOf(this.lease), false);
+    } finally {
+      this.isAbandoning = false;
+    }
   }
 
   /** Renews no more, because a new term is about to begin from that version of the Lease. */
@@ -266,7 +290,8 @@ export class HeldLease {
     const written = await writer.hold(volume, this.lease, {
       term,
       lineage: this.lineage,
-      least: this.least,
+      least: newestOf([this.least, this.floor].filter((one) => one !== undefined)),
+      notes: this.notes,
       isUnfenced,
     });
     if (this.isOver) return;

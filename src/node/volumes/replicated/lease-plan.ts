@@ -18,6 +18,7 @@
  */
 import type { OwnerReference } from '../../../api/object.js';
 import { LAST_HOLDER, lastHolderOf } from '../../../api/storage/current-copies.js';
+import { COPIED_AT, FOLLOWERS, GROUP, type LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { headOf, isOfOtherTerm, lineageText, parseLineage, positionOf, type Lineage } from './lineage.js';
 import { compareNumbers, newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
@@ -152,7 +153,9 @@ const AS_IT_IS = { type: 'take', from: undefined } as const;
 /** @param idleMs for how long the Lease is known not to have been renewed. */
 export function planAcquisition(lease: Lease | undefined, local: Local, idleMs: number): Claimed {
   const step = planFor(lease, local, idleMs);
-  return step.type === 'take' && local.isReadOnly ? wait('the volume pool of this machine is read-only') : step;
+  return step.type === 'take' && local.isReadOnly
+    ? wait('the volume pool of this machine is read-only or has failed')
+    : step;
 }
 
 function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claimed {
@@ -195,6 +198,12 @@ function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
   return isHeld && !local.isOtherInstance && !isOld ? { type: 'held' } : AS_IT_IS;
 }
 
+/** Whether the volume was released with all its data, and this machine has that. */
+export function isHandedOver(lease: Lease, { snapshots }: Local): boolean {
+  const final = lease.spec?.holderIdentity || isIncomplete(lease) ? undefined : finalSnapshotOf(lease);
+  return final !== undefined && isAtLeast(newestOf(snapshots), final);
+}
+
 /**
  * After a failover, all other data of the volume has diverged or is older: only a snapshot of the new term may take
  * over.
@@ -202,9 +211,7 @@ function planReturn(lease: Lease, local: Local, idleMs: number): Claimed {
 export function leastAfterTaking(lease: Lease | undefined, local: Local, term: number): SnapshotNumber | undefined {
   if (!lease || local.isShared) return undefined;
   if (lastHolderOf(lease) === local.node) return leastOf(lease);
-  const [final, newest] = [leastOf(lease), newestOf(local.snapshots)];
-  const isHandedOver = !lease.spec?.holderIdentity && !isIncomplete(lease) && final && isAtLeast(newest, final);
-  return isHandedOver ? newest : { term, count: 0 };
+  return isHandedOver(lease, local) ? newestOf(local.snapshots) : { term, count: 0 };
 }
 
 /** What a holder records in its Lease. */
@@ -216,13 +223,16 @@ export interface Tenure {
   readonly lineage: Lineage;
   readonly least: SnapshotNumber | undefined;
   readonly isUnfenced: boolean;
+  readonly notes?: LeaseNotes;
   readonly owner: OwnerReference | undefined;
 }
 
 export function heldLease(lease: Lease, tenure: Tenure): Lease {
-  const { node, instance, renewTime, term, lineage, least, owner } = tenure;
+  const { node, instance, renewTime, term, lineage, least, owner, notes = {} } = tenure;
   const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE];
-  const kept = Object.entries(lease.metadata.annotations ?? {}).filter(([name]) => !own.includes(name));
+  const kept = Object.entries({ ...lease.metadata.annotations, ...notes }).filter(
+    ([name, value]) => !own.includes(name) && (value !== '' || !(name in notes)),
+  );
   const annotations: Record<string, string> = { ...Object.fromEntries(kept), [INSTANCE]: `${instance} ${renewTime}` };
   if (lineage.length > 0) annotations[LINEAGE] = lineageText(lineage);
   if (least) annotations[LEAST_SNAPSHOT] = numberText(least);
@@ -246,7 +256,9 @@ export function heldLease(lease: Lease, tenure: Tenure): Lease {
 
 export function releasedLease(lease: Lease, final: SnapshotNumber | undefined, isComplete = true): Lease {
   const lineage = lineageOf(lease);
+  const notes = isComplete && final ? [GROUP] : [GROUP, FOLLOWERS, COPIED_AT];
   const annotations = {
+    ...Object.fromEntries(Object.entries(lease.metadata.annotations ?? {}).filter(([name]) => notes.includes(name))),
     [LAST_HOLDER]: lastHolderOf(lease) ?? '',
     ...(final ? { [FINAL_SNAPSHOT]: numberText(final) } : {}),
     ...(final && lineage.length > 0 ? { [LINEAGE]: lineageText(lineage) } : {}),

@@ -78,7 +78,7 @@ export class LeaseWriter {
   async hold(
     volume: string,
     lease: Lease | undefined,
-    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced'>,
+    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'notes'>,
   ): Promise<Lease | undefined> {
     const { client, clock, instance, ownerOf } = this.deps;
     const renewTime = rfc3339Micro(clock.nowMs());

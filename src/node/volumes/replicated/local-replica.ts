@@ -3,7 +3,7 @@
  * descend from goes to the trash first, so the volume and its snapshots on one disk always form a linear history.
  */
 import type { Readable } from 'node:stream';
-import type { Clock } from '../../../base/clock.js';
+import { withTimeout, type Clock } from '../../../base/clock.js';
 import { isNotFound } from '../../../api/errors.js';
 import { isReady } from '../../../api/readiness.js';
 import { LEASES } from '../../../api/resource.js';
@@ -15,7 +15,8 @@ import { workerIdOf } from '../../../api/workers/nodes.js';
 import type { Client } from '../../../client/client.js';
 import type { Informer, Lister } from '../../../client/informer.js';
 import type { Disposal } from '../trash/trash.js';
-import { finalSnapshotOf, LEASE_NAMESPACE, leaseNameOf, lineageOf, termOf } from './lease-plan.js';
+import { leaderOf, setText, type Member, type SnapshotSet } from './groups.js';
+import { finalSnapshotOf, lastHolderOf, LEASE_NAMESPACE, leaseNameOf, lineageOf, termOf } from './lease-plan.js';
 import { descendsFrom, positionOf, type Lineage } from './lineage.js';
 import type { ReplicaDisk } from './replica-disk.js';
 import { compareNumbers, newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
@@ -31,7 +32,7 @@ export interface LocalReplicaDeps {
   readonly nodes: Lister<Node>;
   readonly volumes: Lister<PersistentVolume>;
   readonly informer: Informer<Lease>;
-  readonly leases: () => Pick<WriteLeases, 'isMine' | 'unlessMine' | 'unlessHeld'>;
+  readonly leases: () => Pick<WriteLeases, 'leaseOf' | 'isMine' | 'unlessMine' | 'unlessHeld'>;
   readonly stopWriters: (volume: string) => Promise<void>;
 }
 
@@ -41,6 +42,9 @@ const ASK_MS = 10_000;
 const staleWriter = (note: string): Disposal => ({ cause: 'set-aside', reason: 'StaleWriter', note });
 
 export class LocalReplica {
+  /** By volume, the set that its sender named. A sender's right is checked for one volume at a time. */
+  private readonly stagedFor = new Map<string, string>();
+
   constructor(
     private readonly deps: LocalReplicaDeps,
     private readonly node: string,
@@ -52,8 +56,9 @@ export class LocalReplica {
     number: SnapshotNumber,
     content: Readable,
     limits: () => Promise<FromWorker | undefined>,
+    set?: SnapshotSet,
   ): Promise<void> {
-    const { informer, disk, volumes } = this.deps;
+    const { informer, disk } = this.deps;
     const leases = this.deps.leases();
     // Until the informer has synced, no volume seems to be this machine's.
     await informer.synced;
@@ -65,17 +70,78 @@ export class LocalReplica {
     if (before && termOf(lease) !== number.term) throw new Refused('there is a later snapshot here');
     const fromWorker = await limits();
     const snapshots = await disk.snapshots();
+    if (set) {
+      this.stagedFor.delete(volume);
+      await snapshots.stage({ volume, number }, content, fromWorker);
+      this.stagedFor.set(volume, setText(set));
+      if (volume === set.at(-1)?.volume) await this.commit(set);
+      return;
+    }
     const isWanted = async () => {
-      const present = volumes.get('', volume);
-      // Names without a Lease are those of users' snapshots. What has arrived of a deleted volume would stay for ever.
-      if (present ? isBeingReclaimed(present) : lease !== undefined) return false;
-      if (!present && !(await disk.hasVolume(volume))) return true;
+      if (!this.isExpected(volume, lease)) return false;
+      if (!this.deps.volumes.get('', volume) && !(await disk.hasVolume(volume))) return true;
       const current = await this.leaseWith(volume, number);
       // The sender may have stood still in the middle, for so long that this node took over.
       return leases.unlessMine(volume, () => this.makeWay(volume, number, current));
     };
     await snapshots.receive(volume, number, content, isWanted, fromWorker);
     await snapshots.prune(volume);
+  }
+
+  /** No volume of the set is acquired meanwhile, so a failover finds all of its snapshots or none. */
+  private async commit(set: SnapshotSet): Promise<void> {
+    const { disk, volumes } = this.deps;
+    const [leases, snapshots] = [this.deps.leases(), await disk.snapshots()];
+    if (set.some(({ volume }) => this.stagedFor.get(volume) !== setText(set)))
+      throw new Refused('the rest of its set has not arrived');
+    const known: (Member & { readonly lease: Lease | undefined })[] = [];
+    for (const { volume, number } of set) {
+      this.stagedFor.delete(volume);
+      if (volumes.get('', volume) || (await disk.hasVolume(volume)))
+        known.push({ volume, number, lease: await this.leaseWith(volume, number) });
+    }
+    const lockFrom = async (at: number): Promise<void> => {
+      const next = set[at]?.volume;
+      if (next === undefined) {
+        for (const { volume, number, lease } of known) await this.makeWay(volume, number, lease);
+        return snapshots.commit(set);
+      }
+      if (!this.isExpected(next, leases.leaseOf(next)) || !(await leases.unlessMine(next, () => lockFrom(at + 1))))
+        throw new Refused(`node ${this.node} no longer takes copies of ${next}`);
+    };
+    await lockFrom(0);
+    for (const { volume } of set) await snapshots.prune(volume);
+  }
+
+  private isExpected(volume: string, lease: Lease | undefined): boolean {
+    const { leaseOf } = this.deps.leases();
+    const [present, leader] = [this.deps.volumes.get('', volume), leaderOf(volume, leaseOf)];
+    // The group has failed over to the instant that is here.
+    if (leader !== undefined && lastHolderOf(leaseOf(leader)) === this.node) return false;
+    // Names without a Lease are those of users' snapshots. What has arrived of a deleted volume would stay for ever.
+    return present ? !isBeingReclaimed(present) : lease === undefined;
+  }
+
+  /**
+   * Moves a damaged copy to the trash, so that the next is no difference from it. It stays unless the writer says now
+   * that it has something as new.
+   */
+  async setAsideDamaged(volume: string, writer: string): Promise<boolean> {
+    const { clock, disk, stopWriters, transport } = this.deps;
+    const own = newestOf(await disk.list(volume));
+    const theirs = newestOf(await withTimeout(clock, ASK_MS, (signal) => transport.list(writer, volume, signal)));
+    if (!own || !theirs || compareNumbers(theirs, own) < 0) return false;
+    const note = `Some of its data cannot be read. Node ${writer} sends a new copy.`;
+    return this.deps.leases().unlessMine(volume, async () => {
+      const numbers = await disk.list(volume);
+      const newest = newestOf(numbers);
+      if (!newest) return;
+      if (await disk.hasVolume(volume)) await stopWriters(volume);
+      await this.removeVolume(volume, newest, note);
+      // The newest goes last: an older one must never pass for the copy.
+      for (const one of numbers) if (compareNumbers(one, newest) < 0) await disk.removeSnapshot(volume, one, undefined);
+      await disk.removeSnapshot(volume, newest, { cause: 'set-aside', reason: 'DamagedCopy', note });
+    });
   }
 
   /**

@@ -5,7 +5,7 @@
  * |---|---|---|
  * | an earlier boot of it | the data | it takes the Lease back |
  * | it | older data | it fetches the newest copy; if that is too old as well, an Event asks the user |
- * | it | nothing | its pool was wiped, or its disk is not mounted. Nobody here can tell which, so an Event asks the user |
+ * | it | nothing | its pool was wiped or cannot be read, or its disk is not mounted. Nobody here can tell which, so an Event asks the user |
  * | another node | a volume that no copy will replace | the volume goes to the trash |
  *
  * With {@link GIVE_UP} on the Lease, nobody waits for the lost data any more, and any copy may take the volume.
@@ -34,6 +34,7 @@ import {
   volumeOfLease,
 } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
+import type { PoolHealth } from './pool-health.js';
 import type { WriteLeases } from './write-leases.js';
 
 export interface LostVolumesDeps extends ControllerDeps {
@@ -44,6 +45,7 @@ export interface LostVolumesDeps extends ControllerDeps {
   readonly nodes: Pick<Informer<never>, 'synced'>;
   readonly leases: Pick<WriteLeases, 'holding' | 'resume'>;
   readonly replica: Pick<LocalReplica, 'catchUp' | 'retire'>;
+  readonly health: Pick<PoolHealth, 'failure'>;
   readonly local: (volume: string) => Promise<OnDisk>;
 }
 
@@ -95,8 +97,12 @@ async function reconcile(deps: LostVolumesDeps, node: string, name: string): Pro
   // After a reboot, only its holder can release the Lease of a driver's volume.
   if (volume.spec?.csi?.driver !== SKEIN_DRIVER) return isNamed ? resume() : undefined;
   if (isBeingReclaimed(volume)) return;
-  const local = await deps.local(name);
   const isAwaited = isNamed && Boolean(lease.spec?.holderIdentity || finalSnapshotOf(lease));
+  if (deps.health.failure === 'cannot be read') {
+    if (isAwaited) await handleMissing(deps, node, volume, lease);
+    return { requeueAfterMs: RETRY_MS };
+  }
+  const local = await deps.local(name);
   if (isAwaited && isMissing(local)) return handleMissing(deps, node, volume, lease);
   if (isAwaited && isRolledBack(lease, local)) return handleRolledBack(deps, node, volume, lease);
   if (isGivenUp(lease, node)) {

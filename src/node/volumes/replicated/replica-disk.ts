@@ -1,9 +1,10 @@
 /**
  * A machine's disk as replication sees it. The real one is a btrfs pool with its trash, and the simulator has its own.
  */
-import { mkdir, open, readFile, rm } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { renameForGood } from '../../../base/directories.js';
+import type { Command } from '../../../host/command.js';
 import { refusesWrites } from '../../../host/mounts.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
@@ -13,7 +14,10 @@ import { lineageText, parseLineage, withHead, type Lineage } from './lineage.js'
 import type { SnapshotNumber } from './snapshot-number.js';
 import type { Snapshots } from './snapshots.js';
 
-export type SnapshotStore = Pick<Snapshots, 'list' | 'take' | 'hasChanged' | 'send' | 'receive' | 'prune'>;
+export type SnapshotStore = Pick<
+  Snapshots,
+  'list' | 'take' | 'takeTogether' | 'hasChanged' | 'send' | 'receive' | 'stage' | 'commit' | 'prune'
+>;
 
 export interface ReplicaDisk {
   snapshots(): Promise<SnapshotStore>;
@@ -22,6 +26,8 @@ export interface ReplicaDisk {
   hasVolume(volume: string): Promise<boolean>;
   /** Whether the whole pool refuses writes. */
   isReadOnly(): Promise<boolean>;
+  /** Throws if the pool cannot be read. With `writes`, it waits until a write has succeeded or failed. */
+  probe(writes: boolean): Promise<void>;
   lineageOf(volume: string): Promise<Lineage>;
   /** Atomic and durable. */
   saveLineage(volume: string, lineage: Lineage): Promise<void>;
@@ -34,10 +40,14 @@ export interface ReplicaDisk {
 }
 
 export interface PoolReplicaDiskDeps {
+  readonly command: Command;
   readonly pool: MachinePool;
   readonly trash: Pick<Trash, 'put' | 'putSnapshot' | 'eraseScratch'>;
   readonly snapshots: () => Promise<Snapshots>;
 }
+
+/** A write that hangs cannot be killed, so another would only queue behind it. */
+const PROBE_MS = 24 * 3_600_000;
 
 export class PoolReplicaDisk implements ReplicaDisk {
   constructor(private readonly deps: PoolReplicaDiskDeps) {}
@@ -56,6 +66,19 @@ export class PoolReplicaDisk implements ReplicaDisk {
 
   isReadOnly(): Promise<boolean> {
     return refusesWrites(join(this.deps.pool.mount, 'volumes'));
+  }
+
+  async probe(writes: boolean): Promise<void> {
+    const { command, pool } = this.deps;
+    if (!(await pool.hasBtrfs())) return;
+    // Only the outcome counts. An agent that is short of descriptors or processes says nothing about a mounted pool.
+    await pool.btrfs().catch(() => undefined);
+    await readdir(join(pool.mount, 'volumes')).catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT' || error.code === 'EIO') throw error;
+    });
+    // Another process writes, because a thread that hangs would keep this agent from exiting.
+    const args = ['if=/dev/zero', `of=${join(pool.mount, 'probe')}`, 'bs=1', 'count=1', 'conv=notrunc,fsync'];
+    if (writes) await command.run('dd', args, { timeoutMs: PROBE_MS }).catch(() => undefined);
   }
 
   async lineageOf(volume: string): Promise<Lineage> {

@@ -3,13 +3,13 @@
  * file.
  */
 import type { Readable } from 'node:stream';
-import { rfc3339, type Clock } from '../../../base/clock.js';
-import type { Command } from '../../../host/command.js';
+import type { Clock } from '../../../base/clock.js';
+import { CommandError, type Command } from '../../../host/command.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
 import type { Random } from '../../../base/random.js';
-import { PERSISTENTVOLUMECLAIMS, STORAGECLASSES } from '../../../api/resource.js';
+import { STORAGECLASSES } from '../../../api/resource.js';
 import { allowsNode, classOfVolume, nodesOfVolume } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
@@ -23,17 +23,17 @@ import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import type { Disposal } from '../trash/trash.js';
 import { WriterGuard } from '../../../host/writer-guard.js';
-import { durationText, shownSeconds } from './lag.js';
+import { Freezes } from './freezes.js';
+import type { SnapshotSet } from './groups.js';
 import { isRolledBack, LEASE_NAMESPACE, leaseNameOf, newestKnownOf, termOf, volumeOfLease } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
 import { receiptFiles } from './receipts.js';
 import { PoolReplicaDisk, type PoolReplicaDiskDeps } from './replica-disk.js';
 import { createReplication, isDriversVolume, type Replication, type ReplicationDeps } from './replication.js';
-import { settingsOf } from './replicator.js';
 import { newestOf, type SnapshotNumber } from './snapshot-number.js';
 import { Snapshots } from './snapshots.js';
 import { CopyTransport, ONLY, Refused, type Receiver } from './transfer.js';
-import { volumesInUse } from './volume-users.js';
+import { volumeUses } from './volume-users.js';
 import { sizeOfCopy, type CopySizeDeps } from './worker-copies.js';
 import type { WriteLeases } from './write-leases.js';
 import { poolWriters } from '../../../host/writers.js';
@@ -49,6 +49,7 @@ export interface ReplicatedVolumesDeps {
   readonly pool: MachinePool;
   readonly random: Random;
   readonly trash: PoolReplicaDiskDeps['trash'];
+  readonly integrity: ReplicationDeps['integrity'];
   readonly instance: ReplicationDeps['instance'];
   readonly registeredPeers: ReplicationDeps['registeredPeers'];
   readonly hasMajority: ReplicationDeps['hasMajority'];
@@ -62,7 +63,6 @@ export interface ReplicatedVolumesDeps {
   readonly sharedWriters: (volume: string) => Promise<string | undefined>;
 }
 
-export const COPIED = 'skein.dev/Copied';
 /** Begins the names of snapshots that are there only while a volume is copied. */
 const CLONE = 'clone-';
 const NEVER = new AbortController().signal;
@@ -77,6 +77,7 @@ export interface VolumeSource {
 export class ReplicatedVolumes implements Receiver {
   /** The services, in start order. */
   readonly services: readonly Service[];
+  readonly freezes: Freezes;
   readonly leases: WriteLeases;
   readonly replicator: Replication['replicator'];
   private readonly informer: Informer<Lease>;
@@ -101,6 +102,7 @@ export class ReplicatedVolumes implements Receiver {
       return path?.startsWith(pool.mount) ? path : undefined;
     };
     this.guard = new WriterGuard({ ...deps, monotonicMs: () => clock.monotonicMs(), writersOf, subvolumeOf }, dataDir);
+    this.freezes = new Freezes(clock);
     this.disk = new PoolReplicaDisk({ ...deps, snapshots: () => this.snapshots() });
     this.transport = new CopyTransport(deps.calls);
     const classes = new Informer<StorageClass>(deps, STORAGECLASSES);
@@ -115,8 +117,12 @@ export class ReplicatedVolumes implements Receiver {
           const storageClass = classes.get('', classOfVolume(volume));
           return storageClass ? allowsNode(storageClass, metadata.labels) : classes.hasSynced;
         },
-        used: () => volumesInUse(dataDir),
-        onLag: (volume, behindMs) => this.tell(volume, behindMs),
+        used: () => volumeUses(dataDir),
+        // Those that wait for the disk cannot exit, but never return to their program.
+        killWriters: async (volume) =>
+          this.guard.kill(volume, await poolWriters(pool.mount, volume)).catch((error: unknown) => {
+            if (!(error instanceof CommandError) || error.result.code !== 1) throw error;
+          }),
       },
       node,
     );
@@ -135,8 +141,8 @@ export class ReplicatedVolumes implements Receiver {
   }
 
   /** The volumes that have frozen writers here. */
-  paused(): Promise<string[]> {
-    return this.guard.paused();
+  async paused(): Promise<string[]> {
+    return [...this.freezes.noticeable(), ...(await this.guard.paused())];
   }
 
   /** See {@link WriterGuard.kill}. */
@@ -171,9 +177,19 @@ export class ReplicatedVolumes implements Receiver {
     return this.disk.list(volume);
   }
 
-  receive(volume: string, number: SnapshotNumber, content: Readable, isTrusted = true): Promise<void> {
-    return this.replica.receive(volume, number, content, async () =>
-      isTrusted ? undefined : { clock: this.deps.clock, bytes: await sizeOfCopy(this.deps, volume) },
+  receive(
+    volume: string,
+    number: SnapshotNumber,
+    content: Readable,
+    isTrusted = true,
+    set?: SnapshotSet,
+  ): Promise<void> {
+    return this.replica.receive(
+      volume,
+      number,
+      content,
+      async () => (isTrusted ? undefined : { clock: this.deps.clock, bytes: await sizeOfCopy(this.deps, volume) }),
+      set,
     );
   }
 
@@ -364,49 +380,15 @@ export class ReplicatedVolumes implements Receiver {
 
   private async open(): Promise<Snapshots> {
     const { root } = await this.deps.pool.btrfs();
-    const snapshots = new Snapshots(this.deps.command, root);
+    const snapshots = new Snapshots(this.deps.command, root, (parts) =>
+      this.freezes.freeze(
+        parts.map(({ volume }) => volume),
+        () => this.guard.snapshotFrozen(parts),
+      ),
+    );
     await snapshots.prepare();
     // Removes what an interrupted run left behind.
     await snapshots.forgetAll(CLONE);
     return snapshots;
-  }
-
-  /**
-   * Reports on the claim whether there is a copy, and its lag. The claim is updated when that changes, not with each
-   * copy.
-   */
-  private async tell(volume: PersistentVolume, behindMs: number | undefined): Promise<void> {
-    const { syncMs, copies } = settingsOf(volume);
-    if (copies === 0) return;
-    const { namespace = '', name = '', uid } = volume.spec?.claimRef ?? {};
-    const claim = this.deps.claims.get(namespace, name);
-    if (!claim || claim.metadata.uid !== uid) return;
-    const follows = behindMs !== undefined && behindMs < 4 * syncMs + 5_000;
-    const others = (claim.status?.conditions ?? []).filter(({ type }) => type !== COPIED);
-    const before = claim.status?.conditions?.find(({ type }) => type === COPIED);
-    const nodes = nodesOfVolume(this.deps.volumes.get('', volume.metadata.name ?? '') ?? volume).filter(
-      (one) => one !== this.node,
-    );
-    const shown = /at most (\d+) s behind/.exec(before?.message ?? '')?.[1];
-    const behind = durationText(shownSeconds(behindMs ?? 0, shown === undefined ? undefined : Number(shown)));
-    const message = follows
-      ? `written on node ${this.node}, copied to ${nodes.join(', ')}, at most ${behind} behind`
-      : `written on node ${this.node}, no other machine has an up-to-date copy`;
-    const status = follows ? 'True' : 'False';
-    if (before?.status === status && before.message === message) return;
-    const condition = {
-      type: COPIED,
-      status,
-      reason: follows ? 'CopyFollows' : 'NoCopyFollows',
-      message,
-      lastTransitionTime: (before?.status === status && before.lastTransitionTime) || rfc3339(this.deps.clock.nowMs()),
-    };
-    await this.deps.client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
-      ...claim,
-      status: { ...claim.status, conditions: [...others, condition] },
-    });
-    if (status === (before?.status ?? 'True')) return;
-    const object = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim };
-    this.deps.events.event(object, follows ? 'Normal' : 'Warning', condition.reason, message);
   }
 }

@@ -4,13 +4,15 @@
  */
 import type { Service } from '../../../base/lifecycle.js';
 import type { MachineInstance } from '../../../host/machine-instance.js';
-import { LEASES } from '../../../api/resource.js';
+import { LEASES, PODS } from '../../../api/resource.js';
 import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Node, PersistentVolume, Pod } from '../../../api/types/core-v1.js';
 import type { Random } from '../../../base/random.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { Informer } from '../../../client/informer.js';
+import { ClaimConditions, type ClaimConditionsDeps } from './claim-conditions.js';
+import { settingsOf } from './copy-homes.js';
 import { warnClaim } from './claim-events.js';
 import type { WriterGuard } from '../../../host/writer-guard.js';
 import { mayBeCutShort } from './departures.js';
@@ -18,13 +20,19 @@ import type { OnDisk } from './held-lease.js';
 import { LEASE_NAMESPACE } from './lease-plan.js';
 import { LocalReplica } from './local-replica.js';
 import { lostVolumes } from './lost-volumes.js';
-import { PoolFailover } from './pool-failover.js';
+import { PoolHealth } from './pool-health.js';
 import type { ReceiptStore } from './receipts.js';
+import { Redundancy, type RedundancyDeps } from './redundancy.js';
 import type { ReplicaDisk } from './replica-disk.js';
 import { Replicator, type ReplicatorDeps } from './replicator.js';
+import { VolumePods } from './volume-pods.js';
 import { WriteLeases } from './write-leases.js';
 
-export interface ReplicationDeps extends Omit<ReplicatorDeps, 'leases' | 'snapshots' | 'isHere'> {
+export interface ReplicationDeps
+  extends
+    Omit<ReplicatorDeps, 'leases' | 'snapshots' | 'isHere' | 'onLag'>,
+    Pick<RedundancyDeps, 'integrity' | 'killWriters'>,
+    Pick<ClaimConditionsDeps, 'claims'> {
   readonly random: Random;
   readonly events: EventRecorder;
   readonly nodes: Informer<Node>;
@@ -55,6 +63,10 @@ export const isDriversVolume = (volume: PersistentVolume | undefined): boolean =
 export function createReplication(deps: ReplicationDeps, node: string): Replication {
   const { disk, guard, nodes, volumes, registeredPeers } = deps;
   const informer = new Informer<Lease>(deps, LEASES, { namespace: LEASE_NAMESPACE });
+  const pods = new Informer<Pod>(deps, PODS, { fieldSelector: `spec.nodeName=${node}` });
+  const users = new VolumePods({ ...deps, pods });
+  const conditions = new ClaimConditions({ ...deps, users }, node);
+  const health = new PoolHealth(disk);
   const stopWriters = (volume: string) => guard.end(volume);
   const replica = new LocalReplica({ ...deps, informer, leases: () => leases, stopWriters }, node);
 
@@ -69,7 +81,12 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
     // Snapshots first: an old volume leaves before a newer snapshot arrives, so the two are never seen together.
     const snapshots = await disk.list(name);
     const [hasVolume, lineage] = [await disk.hasVolume(name), await disk.lineageOf(name)];
-    return { hasVolume, snapshots, lineage, isReadOnly: await disk.isReadOnly() };
+    return {
+      hasVolume,
+      snapshots,
+      lineage,
+      isReadOnly: health.failure === 'does not answer' || (await disk.isReadOnly()),
+    };
   }
 
   const leases: WriteLeases = new WriteLeases(
@@ -87,7 +104,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
       },
       mayBeCutShort: (name) => {
         const volume = volumes.get('', name);
-        return volume !== undefined && mayBeCutShort(deps, node, volume);
+        return volume !== undefined && (settingsOf(volume).isManual || mayBeCutShort(deps, node, volume));
       },
       isGone,
       // A worker does not know the registered peers.
@@ -106,10 +123,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
         const text = `Node ${node} stopped the containers that use volume ${volume}, because ${why}.`;
         warnClaim(deps.events, volumes.get('', volume), 'VolumeFenced', text);
       },
-      onFailedOver: (volume, from) => {
-        const text = `Node ${node} continues from its copy. What node ${from} wrote after that copy is missing.`;
-        warnClaim(deps.events, volumes.get('', volume), 'VolumeFailedOver', text);
-      },
+      onFailedOver: (volume, _, text) => warnClaim(deps.events, volumes.get('', volume), 'VolumeFailedOver', text),
       onRenewed: (volume, forMs) => guard.hold(volume, forMs),
       ensureDeadline: (volume, forMs) => guard.ensureDeadline(volume, forMs),
       onReleased: (volume) => guard.release(volume),
@@ -117,10 +131,18 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
     node,
   );
   const replicator = new Replicator(
-    { ...deps, leases, snapshots: () => disk.snapshots(), isHere: (volume) => disk.hasVolume(volume) },
+    {
+      ...deps,
+      leases,
+      snapshots: () => disk.snapshots(),
+      isHere: (volume) => disk.hasVolume(volume),
+      isStalled: () => health.isStalled,
+      suitsPods: (volume, other) => users.suit(volume, other),
+      onLag: (volume, behindMs) => conditions.tellLag(volume, behindMs),
+    },
     node,
   );
-  const lost = lostVolumes({ ...deps, informer, leases, replica, local }, node);
-  const failover = new PoolFailover({ ...deps, informer, leases }, node);
-  return { services: [leases, replicator, lost, failover, informer], informer, leases, replica, replicator };
+  const lost = lostVolumes({ ...deps, informer, leases, replica, local, health }, node);
+  const redundancy = new Redundancy({ ...deps, informer, leases, replica, health, users, conditions }, node);
+  return { services: [leases, replicator, lost, redundancy, pods, informer], informer, leases, replica, replicator };
 }

@@ -1,45 +1,36 @@
 /**
- * Keeps the copies of the volumes that this node writes to: every `syncSeconds` a snapshot, sent as its difference from
- * the newest one that the other machine has; where nothing was written since, that one is as good as new. A machine
- * that is gone for {@link REPLACE_MS} has its copy recreated elsewhere. When no pod here uses a volume any more, a last
- * snapshot is sent and the volume given back, so that the pod finds everything wherever it goes. Machines that were
- * away or slower get it afterwards.
+ * Keeps the copies of the volumes that this node writes to: forms their groups, starts a round of copies for each every
+ * `syncSeconds` and when its pods have gone, and tells the Leases and the claims how far the copies have come.
  */
 import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
-import { isShuttingDown } from '../../../api/maintenance.js';
-import { PERSISTENTVOLUMES } from '../../../api/resource.js';
-import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { isSharedOverNfs, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { COPIED_AT, copiedAtOf, copiedAtText, FOLLOWERS } from '../../../api/storage/lease-notes.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
-import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
-import { takesVolumeCopies } from '../../../api/workers/nodes.js';
-import type { Client } from '../../../client/client.js';
-import type { Lister } from '../../../client/informer.js';
-import { CopyTracker } from './copy-tracker.js';
-import { copiesAfter, lastCopiesAfter, planCopies, type CopyPlan } from './copy-plan.js';
+import type { PersistentVolume } from '../../../api/types/core-v1.js';
+import { CopyHomes, settingsOf, type CopyHomesDeps } from './copy-homes.js';
+import { CopyRounds, type CopyRoundsDeps, type Progress, type Round } from './copy-rounds.js';
 import { CopySender, type CopySenderDeps } from './copy-sender.js';
+import { CopyTracker } from './copy-tracker.js';
 import { mayBeCutShort, type DepartureDeps } from './departures.js';
-import { mostBehindMs, type LastCopy } from './lag.js';
-import { compareNumbers, newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
-import type { SnapshotStore } from './replica-disk.js';
+import { FinalCopies, type FinalCopiesDeps } from './final-copies.js';
+import { joined, leaderOf, siblingsOf } from './groups.js';
+import { mostBehindMs } from './lag.js';
+import { isIncomplete, lastHolderOf, termOf } from './lease-plan.js';
 import type { WriteLeases } from './write-leases.js';
 
-export interface ReplicatorDeps extends CopySenderDeps, Pick<DepartureDeps, 'registeredPeers'> {
-  readonly client: Client;
+type PartsDeps = CopySenderDeps & CopyHomesDeps & CopyRoundsDeps & FinalCopiesDeps & DepartureDeps;
+type Uses = readonly (readonly string[])[];
+
+export interface ReplicatorDeps extends PartsDeps {
   readonly metrics: Metrics;
-  readonly volumes: Lister<PersistentVolume>;
-  readonly leases: Pick<
-    WriteLeases,
-    'holding' | 'returned' | 'release' | 'grants' | 'demand' | 'least' | 'isRenewed' | 'record' | 'surpass'
-  >;
-  /** Whether the volume's StorageClass lets a node have a copy; any node unless given. */
-  readonly allowsCopy?: (volume: PersistentVolume, node: Node) => boolean;
-  /** Whether the volume itself is on this machine, not only snapshots of it. */
-  readonly isHere: (volume: string) => Promise<boolean>;
-  /** Volumes that pods on this machine use. */
-  readonly used: () => Promise<ReadonlySet<string>>;
+  readonly leases: PartsDeps['leases'] & Pick<WriteLeases, 'grants' | 'demand'>;
+  /** For each pod and each NFS export of this machine, the volumes that it uses. */
+  readonly used: () => Promise<Uses>;
+  /** Whether the pool completes no writes now, so that the copies fall no further behind. */
+  readonly isStalled?: () => boolean;
   /** Told again and again how far behind the copies may be, in milliseconds; undefined while there is none. */
   readonly onLag: (volume: PersistentVolume, behindMs: number | undefined) => Promise<void>;
 }
@@ -47,64 +38,28 @@ export interface ReplicatorDeps extends CopySenderDeps, Pick<DepartureDeps, 'reg
 /** `no-machine`: none can take a copy now. `refused`: those that could have accepted none for a long time. */
 export type CopyState = 'copied' | 'pending' | 'no-machine' | 'refused';
 
-interface Progress {
-  readonly tracker: CopyTracker;
+interface Held extends Progress {
   busy: boolean;
   telling: boolean;
   /** Labels of its lag among the metrics. */
   shownAs?: Labels;
   readonly sinceMs: number;
-  nextMs: number;
-  /** Not even a final copy is tried before then. */
-  pausedUntilMs: number;
-  /** The newest that some other machine has. */
-  copied: LastCopy | undefined;
-  /**
-   * Set while nothing is written: the snapshot that the copies have, where they are, and when their presence was last
-   * checked.
-   */
-  quiet: { readonly number: SnapshotNumber; readonly targets: readonly string[]; readonly sinceMs: number } | undefined;
-}
-
-/** Where the last snapshot of a volume is that was given back. */
-interface Delivery {
-  readonly number: SnapshotNumber;
-  readonly tracker: CopyTracker;
-  /** The number of machines that have the volume, according to the PersistentVolume. */
-  noted: number;
-  /** When the machines that have the snapshot were last asked whether they still do. */
-  askedMs: number;
-  busy: boolean;
-  nextMs: number;
 }
 
 /** A first copy that takes longer is missed. */
 const FIRST_COPY_MS = 10_000;
-
-/** The difference between two snapshots has fewer bytes when there is none. */
-const QUIET_BYTES = 256;
-/**
- * A copy is sent that often, in milliseconds, whether anything was written or not: the other machine may have lost the
- * last one.
- */
-const QUIET_MS = 60_000;
-
 const TICK_MS = 500;
-/** The retry delay after a copy that reached no machine. */
-const RETRY_MS = 1_000;
-/** The retry delay after a final copy that did not arrive, regardless of `syncSeconds`: a pod may be waiting for it. */
-const REDELIVER_MS = 5_000;
 
 export class Replicator implements Service {
   readonly name = 'volumes/replicator';
-  private readonly progress = new Map<string, Progress>();
-  private readonly deliveries = new Map<string, Delivery>();
-  /** The final snapshots that had reached none of their volume's other machines when it was released. */
-  private readonly unsent = new Map<string, SnapshotNumber>();
+  private readonly held = new Map<string, Held>();
   private readonly abort = new AbortController();
   private cancel: Cancel | undefined;
   private ticking = false;
   private readonly sender: CopySender;
+  private readonly homes: CopyHomes;
+  private readonly finals: FinalCopies;
+  private readonly rounds: CopyRounds;
   private readonly lag;
 
   constructor(
@@ -112,6 +67,9 @@ export class Replicator implements Service {
     private readonly node: string,
   ) {
     this.sender = new CopySender(deps, this.abort.signal);
+    this.homes = new CopyHomes(deps, node);
+    this.finals = new FinalCopies(deps, this.homes, this.sender);
+    this.rounds = new CopyRounds({ ...deps, homes: this.homes, sender: this.sender, finals: this.finals }, node);
     const labels = ['namespace', 'persistentvolumeclaim'];
     this.lag = deps.metrics.gauge(
       'skein_volume_copy_lag_seconds',
@@ -136,26 +94,22 @@ export class Replicator implements Service {
    * what the volume had at this call.
    */
   copyNow(name: string): () => CopyState {
-    const [state, sinceMs] = [this.progress.get(name), this.deps.clock.monotonicMs()];
+    const [state, sinceMs] = [this.held.get(name), this.deps.clock.monotonicMs()];
     if (state) state.nextMs = Math.min(state.nextMs, sinceMs);
     return () => this.copyState(name, sinceMs);
   }
 
   /** The volumes that this node has released, and whose final copy no other machine has received. */
   undelivered(): string[] {
-    const returned = this.deps.leases.returned();
-    return [...this.unsent].flatMap(([name, number]) => {
-      const final = returned.get(name);
-      return final && compareNumbers(final, number) === 0 ? [name] : [];
-    });
+    return this.finals.undelivered();
   }
 
   private copyState(name: string, sinceMs: number): CopyState {
-    const [state, volume] = [this.progress.get(name), this.deps.volumes.get('', name)];
-    if (!state || !volume) return 'pending';
+    const state = this.held.get(name);
+    if (!state) return 'pending';
     // A pod fails over only to a machine that the PersistentVolume lists.
-    if (state.copied && state.copied.takenMs >= sinceMs && nodesOfVolume(volume).length > 1) return 'copied';
-    const { targets } = this.plan(volume, state.tracker);
+    if (state.copied && state.copied.takenMs >= sinceMs && nodesOfVolume(state.object).length > 1) return 'copied';
+    const { targets } = this.homes.plan(this.membersOf(state.group));
     const { lasting } = state.tracker.refusals(this.deps.clock.monotonicMs());
     if (!targets.every((target) => lasting.includes(target))) return 'pending';
     return lasting.length > 0 ? 'refused' : 'no-machine';
@@ -164,37 +118,16 @@ export class Replicator implements Service {
   private async tick(): Promise<void> {
     if (this.ticking) return;
     this.ticking = true;
-    const { clock } = this.deps;
     this.sender.giveUpWhoIsAway();
     try {
-      this.deliverAll();
-      const holding = this.deps.leases.holding();
-      for (const [name, { shownAs }] of this.progress) {
-        if (holding.has(name)) continue;
-        this.progress.delete(name);
-        if (shownAs) this.lag.remove(shownAs);
-      }
+      this.finals.deliverAll();
+      this.refresh();
       // Before nodes are known, every machine with a copy would seem to have left the cluster.
-      if (holding.size === 0 || !this.deps.nodes.get('', this.node)) return;
+      if (this.held.size === 0 || !this.deps.nodes.get('', this.node)) return;
       const { grants } = this.deps.leases;
-      const used = await this.deps.used();
-      const now = clock.monotonicMs();
-      for (const [name, term] of holding) {
-        const volume = this.deps.volumes.get('', name);
-        // Data of a driver's is the driver's affair.
-        if (volume?.spec?.csi?.driver !== SKEIN_DRIVER) continue;
-        const state = this.stateOf(name, now);
-        this.show(volume, state, now);
-        void this.tell(volume, state, now);
-        const least = mayBeCutShort(this.deps, this.node, volume)
-          ? { term: term + 1, count: 0 }
-          : state.tracker.least(term, settingsOf(volume).syncMs, now);
-        if (least) this.deps.leases.demand(name, least);
-        const leaving = used.has(name) ? undefined : { grants };
-        if (state.busy || now < state.pausedUntilMs || (!leaving && now < state.nextMs)) continue;
-        state.busy = true;
-        void this.sync(volume, term, state, leaving).finally(() => (state.busy = false));
-      }
+      const uses = await this.deps.used();
+      for (const state of this.held.values()) this.report(state);
+      this.startRounds(uses, grants);
     } catch (error) {
       this.deps.log.warn('failed to reconcile volume replication', { error: errorText(error) });
     } finally {
@@ -202,244 +135,123 @@ export class Replicator implements Service {
     }
   }
 
-  /**
-   * One of these machines must have the final copy. Those that are slower, unavailable or without a copy so far get it
-   * later, unless this machine shuts down.
-   */
-  private awaited({ targets, kept }: CopyPlan, tracker: CopyTracker): string[] {
-    if (!isShuttingDown(this.deps.nodes.get('', this.node))) return targets.filter((target) => kept.includes(target));
-    const { lasting } = tracker.refusals(this.deps.clock.monotonicMs());
-    return targets.filter((target) => !lasting.includes(target));
-  }
-
-  private deliverAll(): void {
-    const returned = this.deps.leases.returned();
-    for (const name of this.unsent.keys()) if (!this.deps.volumes.get('', name)) this.unsent.delete(name);
-    for (const name of this.deliveries.keys()) if (!returned.has(name)) this.deliveries.delete(name);
-    const now = this.deps.clock.monotonicMs();
-    for (const [name, number] of returned) {
-      const volume = this.deps.volumes.get('', name);
-      if (volume?.spec?.csi?.driver !== SKEIN_DRIVER || isBeingReclaimed(volume)) continue;
-      let delivery = this.deliveries.get(name);
-      if (!delivery || compareNumbers(delivery.number, number) !== 0) {
-        delivery = { number, tracker: new CopyTracker(now), noted: 0, askedMs: now, busy: false, nextMs: now };
-        this.deliveries.set(name, delivery);
+  private refresh(): void {
+    const { clock, leases, volumes } = this.deps;
+    const [holding, now] = [leases.holding(), clock.monotonicMs()];
+    for (const [name, { shownAs }] of this.held) {
+      if (holding.has(name) && volumes.get('', name)) continue;
+      this.held.delete(name);
+      if (shownAs) this.lag.remove(shownAs);
+    }
+    for (const [volume, term] of holding) {
+      const [object, known] = [volumes.get('', volume), this.held.get(volume)];
+      // Data of a driver's is the driver's affair.
+      if (object?.spec?.csi?.driver !== SKEIN_DRIVER) continue;
+      if (known) Object.assign(known, { object, term });
+      else {
+        const group = [volume, ...siblingsOf(volume, leases.leaseOf)];
+        const times = { sinceMs: now, nextMs: now, pausedUntilMs: now };
+        const copies = { tracker: new CopyTracker(now), instants: new Map(), copied: undefined, quiet: undefined };
+        this.held.set(volume, { volume, object, term, group, busy: false, telling: false, ...times, ...copies });
       }
-      if (delivery.busy || now < delivery.nextMs) continue;
-      delivery.busy = true;
-      const current = delivery;
-      void this.deliver(volume, current).finally(() => (current.busy = false));
     }
   }
 
-  /**
-   * The pod may be placed wherever there is a copy, including on machines that were absent when the volume was
-   * released.
-   */
-  private async deliver(volume: PersistentVolume, delivery: Delivery): Promise<void> {
-    const { clock, log } = this.deps;
-    const { name = '' } = volume.metadata;
-    const { number, tracker } = delivery;
+  /** A group outlives its pod until a round has copied that pod's last writes. */
+  private startRounds(uses: Uses, grants: number): void {
+    const now = this.deps.clock.monotonicMs();
+    const [used, byPods] = [new Set(uses.flat()), this.groupable(uses)];
+    const groupOf = joined(byPods);
+    const lasting = joined([...byPods, ...this.groupable([...this.held.values()].map(({ group }) => group))]);
+    for (const group of new Set([...this.held.keys()].map(lasting))) {
+      const members = this.membersOf(group);
+      for (const one of members) this.rounds.setGroup(one, group);
+      const leaving = members.filter(({ volume }) => !used.has(volume));
+      if (members.some(({ busy, pausedUntilMs }) => busy || now < pausedUntilMs)) continue;
+      if ((leaving.length === 0 && members.every(({ nextMs }) => now < nextMs)) || !this.isWhole(group)) continue;
+      for (const one of members) {
+        one.busy = true;
+        this.deps.leases.note(one.volume, { [FOLLOWERS]: '' });
+      }
+      const hasGrown = () => this.hasGrown(members.map(({ volume }) => volume));
+      const beforeRelease = (volume: string) => this.membersOf([volume]).forEach((one) => void this.tell(one));
+      void this.run({ members, leaving, grants, groupOf, hasGrown, beforeRelease }).finally(() => {
+        for (const one of members) one.busy = false;
+      });
+    }
+  }
+
+  private async run(round: Round): Promise<void> {
+    const { leases, log } = this.deps;
     try {
-      const plan = this.plan(volume, tracker);
-      const having = () => plan.targets.filter((target) => tracker.follows(target));
-      const waiting = () => this.free(volume, tracker).filter((target) => !tracker.follows(target));
-      const asksAll = clock.monotonicMs() - delivery.askedMs >= QUIET_MS;
-      if (asksAll) delivery.askedMs = clock.monotonicMs();
-      const missing = asksAll ? this.free(volume, tracker) : waiting();
-      const isCopy = missing.length > 0 && !(await this.deps.isHere(name));
-      const shipment = { volume: name, number, isNew: false, isCopy, isAnyWaiting: () => waiting().length > 0 };
-      const { reached } = await this.sender.send(shipment, missing, tracker);
-      if (having().length > 0) this.unsent.delete(name);
-      if (reached.length < missing.length) delivery.nextMs = clock.monotonicMs() + REDELIVER_MS;
-      const isNews = missing.length > 0 || having().length !== delivery.noted;
-      if (!isNews || !this.deps.leases.returned().has(name)) return;
-      const { length } = having();
-      await this.noteHomes(volume, lastCopiesAfter(plan, having()), having());
-      delivery.noted = length;
+      const reclaimed = round.leaving.find(({ object }) => isBeingReclaimed(object));
+      await (reclaimed ? leases.release(reclaimed.volume, undefined, round.grants) : this.rounds.run(round));
     } catch (error) {
-      delivery.nextMs = clock.monotonicMs() + REDELIVER_MS;
-      log.warn('failed to send the final copy of a volume', { volume: name, error: errorText(error) });
+      const volume = round.members.map((one) => one.volume).join();
+      log.warn('failed to replicate a volume', { volume, error: errorText(error) });
     }
   }
 
-  private stateOf(name: string, now: number): Progress {
-    let state = this.progress.get(name);
-    if (!state) {
-      state = {
-        tracker: new CopyTracker(now),
-        busy: false,
-        telling: false,
-        sinceMs: now,
-        nextMs: now,
-        pausedUntilMs: now,
-        copied: undefined,
-        quiet: undefined,
-      };
-      this.progress.set(name, state);
-    }
-    return state;
+  private membersOf(group: readonly string[]): Held[] {
+    return group.flatMap((name) => this.held.get(name) ?? []);
   }
 
-  private show({ spec }: PersistentVolume, state: Progress, now: number): void {
-    if (!state.copied) return;
-    const { namespace = '', name = '' } = spec?.claimRef ?? {};
+  /** The writers of a volume that is shared over NFS are on other machines, so it has no instant in common with any. */
+  private groupable(sets: Uses): Uses {
+    return sets
+      .map((names) => names.flatMap((name) => this.deps.volumes.get('', name) ?? []))
+      .map((volumes) => volumes.filter((one) => !isSharedOverNfs(one) && !isBeingReclaimed(one)))
+      .filter((volumes) => volumes.length > 1 && this.homes.canShare(volumes))
+      .map((volumes) => volumes.map(({ metadata }) => metadata.name ?? ''));
+  }
+
+  /** False in the middle of a failover, and while this node has still to take a member back, as after a reboot. */
+  private isWhole(group: readonly string[]): boolean {
+    const { leaseOf } = this.deps.leases;
+    const isSettled = (name: string) => {
+      const [lease, state] = [leaseOf(name), this.held.get(name)];
+      if (leaderOf(name, leaseOf) !== undefined) return false;
+      // The cache must have seen the write that began the term, which may name followers.
+      if (state) return termOf(lease) >= state.term;
+      return !lease || lastHolderOf(lease) !== this.node || !(lease.spec?.holderIdentity || isIncomplete(lease));
+    };
+    return group.length === 1 || group.every(isSettled);
+  }
+
+  private async hasGrown(names: readonly string[]): Promise<boolean> {
+    const groupOf = joined([names, ...this.groupable(await this.deps.used())]);
+    return names.flatMap(groupOf).some((name) => !names.includes(name) && this.deps.leases.holding().has(name));
+  }
+
+  private report(state: Held): void {
+    const { clock, isStalled, leases } = this.deps;
+    const { volume, object, term, tracker, copied } = state;
+    const [now, { syncMs, isManual }] = [clock.monotonicMs(), settingsOf(object)];
+    const least = tracker.least(term, syncMs, now);
+    if (isManual || mayBeCutShort(this.deps, this.node, object)) leases.demand(volume, { term: term + 1, count: 0 });
+    else if (least && !isStalled?.()) leases.demand(volume, least);
+    void this.tell(state);
+    if (!copied) return;
+    const instants = new Map(copiedAtOf(leases.leaseOf(volume)));
+    for (const [node, takenMs] of state.instants) instants.set(node, clock.nowMs() - (now - takenMs));
+    const others = nodesOfVolume(object).filter((home) => home !== this.node);
+    leases.note(volume, { [COPIED_AT]: copiedAtText([...instants].filter(([node]) => others.includes(node))) });
+    const { namespace = '', name = '' } = object.spec?.claimRef ?? {};
     state.shownAs ??= { namespace, persistentvolumeclaim: name };
-    this.lag.set((now - state.copied.takenMs) / 1000, state.shownAs);
+    this.lag.set((now - copied.takenMs) / 1000, state.shownAs);
   }
 
-  private async tell(volume: PersistentVolume, state: Progress, now: number): Promise<void> {
-    const { copied, sinceMs } = state;
+  private async tell(state: Held): Promise<void> {
+    const { object, copied, sinceMs } = state;
+    const now = this.deps.clock.monotonicMs();
     if (state.telling || (!copied && now - sinceMs < FIRST_COPY_MS)) return;
     state.telling = true;
     try {
-      await this.deps.onLag(volume, copied && mostBehindMs(copied, settingsOf(volume).syncMs, now));
+      await this.deps.onLag(object, copied && mostBehindMs(copied, settingsOf(object).syncMs, now));
     } catch (error) {
       this.deps.log.debug('failed to update the replication lag of a claim', { error: errorText(error) });
     } finally {
       state.telling = false;
     }
   }
-
-  private async sync(
-    volume: PersistentVolume,
-    term: number,
-    state: Progress,
-    leaving: { readonly grants: number } | undefined,
-  ): Promise<void> {
-    const { clock, log } = this.deps;
-    const { name = '' } = volume.metadata;
-    const { copies, syncMs } = settingsOf(volume);
-    const { tracker } = state;
-    const began = clock.monotonicMs();
-    state.nextMs = began + syncMs;
-    try {
-      if (isBeingReclaimed(volume) && leaving) return await this.deps.leases.release(name, undefined, leaving.grants);
-      const plan = this.plan(volume, tracker);
-      const awaited = this.awaited(plan, tracker);
-      const targets = this.sender.free(name, leaving ? awaited : plan.targets, tracker);
-      if (targets.length === 0 && (!leaving || awaited.length > 0)) {
-        // The first machine that is back gets its copy at once.
-        if (copies > 0) state.nextMs = began;
-        return await this.dropWorkers(volume);
-      }
-      // Without a majority nothing could be sent or released, so no snapshot is taken in vain.
-      if (!this.deps.leases.isRenewed(name)) return;
-      const snapshots = await this.deps.snapshots();
-      const { quiet } = state;
-      if (!leaving && quiet && (await this.isUpToDate(snapshots, name, plan.targets, quiet, began))) {
-        for (const target of quiet.targets) tracker.arrived(target, quiet.number, began);
-        return this.noteCopy(state, began);
-      }
-      const present = await snapshots.list(name);
-      const newest = newestOf(present);
-      if (!(await this.deps.isHere(name))) {
-        // The Lease is out of a backup, or the pod went before the volume was made from the copy. Without a copy, see
-        // `lost-volumes.ts`.
-        if (leaving && newest) await this.deps.leases.release(name, newest, leaving.grants);
-        return;
-      }
-      if (newest && newest.term > term) return this.deps.leases.surpass(name, newest.term);
-      const number = { term, count: newest?.term === term ? newest.count + 1 : 1 };
-      await snapshots.take(name, number);
-      const isAnyWaiting = () => !leaving && this.free(volume, tracker).length > 0;
-      const onArrived = () => this.noteCopy(state, began);
-      const shipment = { volume: name, number, isNew: true, isAnyWaiting, onArrived };
-      // A machine that has lost the Lease sends nothing, and a disk that is rolled back later is known by the snapshot
-      // that it lacks.
-      const isRecorded = await this.deps.leases.record(name, number);
-      if (!isRecorded) state.pausedUntilMs = clock.monotonicMs() + RETRY_MS;
-      const { reached, bytes } = await this.sender.send(shipment, isRecorded ? targets : [], tracker);
-      const following = plan.targets.filter((target) => tracker.follows(target));
-      const others = (leaving ? lastCopiesAfter : copiesAfter)(plan, following);
-      // If the snapshot that a machine has were pruned here, that machine would need a full copy again.
-      const bases = [
-        ...others.map((other) => tracker.newestAt(other) ?? oldestOf(present)),
-        ...plan.targets.filter((target) => !others.includes(target)).map((target) => tracker.newestAt(target)),
-      ];
-      await snapshots.prune(name, [...bases.filter((base) => base !== undefined), ...this.sender.inUse(name)]);
-      const isQuiet = reached.length === plan.targets.length && bytes < QUIET_BYTES;
-      state.quiet = isQuiet ? { number, targets: reached, sinceMs: began } : undefined;
-      if (reached.length === 0) state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
-      // Where the copies are is for the next holder to say.
-      if (!isRecorded || !this.deps.leases.holding().has(name)) return;
-      await this.noteHomes(volume, others, leaving || reached.length > 0 ? reached : following);
-      if (!leaving || (reached.length === 0 && awaited.length > 0)) return;
-      if (reached.length === 0 && others.length > 0) this.unsent.set(name, number);
-      await this.deps.leases.release(name, number, leaving.grants);
-    } catch (error) {
-      log.warn('failed to replicate a volume', { volume: name, error: errorText(error) });
-    }
-  }
-
-  /**
-   * A worker may fetch the volume for as long as it is listed, so it is removed even if no other machine can take its
-   * place.
-   */
-  private async dropWorkers(volume: PersistentVolume): Promise<void> {
-    const others = nodesOfVolume(volume).filter((home) => home !== this.node);
-    const kept = others.filter((home) => takesVolumeCopies(this.deps.nodes.get('', home)));
-    if (kept.length === others.length || !(await this.deps.isHere(volume.metadata.name ?? ''))) return;
-    const behind = annotationOf(volume, BEHIND)?.split(',') ?? [];
-    await this.noteHomes(
-      volume,
-      kept,
-      kept.filter((home) => !behind.includes(home)),
-    );
-  }
-
-  private noteCopy(state: Progress, takenMs: number): void {
-    if (state.copied && state.copied.takenMs >= takenMs) return;
-    state.copied = { takenMs, tookMs: this.deps.clock.monotonicMs() - takenMs };
-  }
-
-  private free(volume: PersistentVolume, tracker: CopyTracker): string[] {
-    return this.sender.free(volume.metadata.name ?? '', this.plan(volume, tracker).targets, tracker);
-  }
-
-  private async isUpToDate(
-    snapshots: SnapshotStore,
-    name: string,
-    targets: readonly string[],
-    quiet: NonNullable<Progress['quiet']>,
-    now: number,
-  ): Promise<boolean> {
-    if (now - quiet.sinceMs >= QUIET_MS || !targets.every((one) => quiet.targets.includes(one))) return false;
-    return !(await snapshots.hasChanged(name, quiet.number));
-  }
-
-  private plan(volume: PersistentVolume, tracker: CopyTracker): CopyPlan {
-    const { clock, nodes } = this.deps;
-    const { copies } = settingsOf(volume);
-    const refusals = tracker.refusals(clock.monotonicMs());
-    const isAllowed = (node: Node) => this.deps.allowsCopy?.(volume, node) ?? true;
-    const isUrgent = this.deps.leases.least(volume.metadata.name ?? '')?.count === 0;
-    return planCopies(
-      { homes: nodesOfVolume(volume), self: this.node, copies, refusals, isUrgent, isAllowed },
-      nodes.list(),
-      clock.nowMs(),
-    );
-  }
-
-  private async noteHomes(
-    volume: PersistentVolume,
-    others: readonly string[],
-    reached: readonly string[],
-  ): Promise<void> {
-    const homes = [this.node, ...others].sort().join();
-    const behind = others
-      .filter((other) => !reached.includes(other))
-      .sort()
-      .join();
-    if (homes === nodesOfVolume(volume).sort().join() && behind === (annotationOf(volume, BEHIND) ?? '')) return;
-    const metadata = { annotations: { [COPIES]: homes, [BEHIND]: behind || null } };
-    await this.deps.client.patch<PersistentVolume>(PERSISTENTVOLUMES, '', volume.metadata.name ?? '', 'merge', {
-      metadata,
-    });
-  }
-}
-
-export function settingsOf({ spec }: PersistentVolume): { readonly copies: number; readonly syncMs: number } {
-  const { copies, syncSeconds } = spec?.csi?.volumeAttributes ?? {};
-  return { copies: Number(copies ?? 0), syncMs: Number(syncSeconds ?? 5) * 1000 };
 }

@@ -1,7 +1,8 @@
 /**
  * The snapshots of replicated volumes on one machine's btrfs: those made here, in `snapshots/`, and those that others
  * sent, in `copies/`. A sent one has the ending `.done` once it is complete; whatever has not is the remains of a
- * transfer that was broken off.
+ * transfer that was broken off, or waits for the rest of its set. One that is taken here for a set has the ending
+ * `.new` until then.
  */
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -12,15 +13,21 @@ import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 import type { Sender, Untrusted } from '../subvolumes/receiver.js';
 import { Subvolumes } from '../subvolumes/subvolumes.js';
+import { memberText, type Member, type SnapshotSet } from './groups.js';
 import { OutgoingClones } from './outgoing-clones.js';
-import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
+import { Renames } from './renames.js';
+import { compareNumbers, newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 const DONE = '.done';
+const NEW = '.new';
 /** Snapshots of a volume that stay: the last one sent, and the one before in case that did not arrive. */
 const KEPT = 2;
 
 /** What it takes to receive a copy from a worker, which is not trusted. */
 export type FromWorker = Omit<Untrusted, 'signal'>;
+
+/** Takes the snapshots while the writers of all the volumes are frozen. */
+export type TakeFrozen = (snapshots: readonly { volume: string; source: string; path: string }[]) => Promise<void>;
 
 interface Found {
   readonly number: SnapshotNumber;
@@ -34,6 +41,9 @@ export class Snapshots {
   private readonly receiving = new Set<string>();
   /** By volume, the newest copy that a worker sends. */
   private readonly fromWorkers = new Map<string, AbortController>();
+  /** By volume, the snapshot that waits for the rest of its set. */
+  private readonly staged = new Map<string, SnapshotNumber>();
+  private readonly renames: Renames;
   private readonly turns = new KeyedMutex();
   private readonly subvolumes: Subvolumes;
 
@@ -41,7 +51,9 @@ export class Snapshots {
   constructor(
     command: Command,
     private readonly root: string,
+    private readonly takeFrozen: TakeFrozen = () => Promise.reject(new Error('writers cannot be frozen here')),
   ) {
+    this.renames = new Renames(root);
     this.own = join(root, 'snapshots');
     this.received = join(root, 'copies');
     this.subvolumes = new Subvolumes(command, root);
@@ -51,6 +63,8 @@ export class Snapshots {
   /** Also removes what was in transit when the agent exited. */
   async prepare(): Promise<void> {
     for (const directory of [this.own, this.received]) await mkdir(directory, { recursive: true, mode: 0o700 });
+    await this.renames.finish();
+    for (const name of await readdir(this.own)) if (name.endsWith(NEW)) await this.delete(join(this.own, name));
     for (const name of await readdir(this.received)) {
       if (!name.endsWith(DONE)) await this.delete(join(this.received, name));
     }
@@ -77,6 +91,47 @@ export class Snapshots {
     const path = join(this.own, `${as}@${numberText(number)}`);
     if (await exists(path)) return;
     await this.subvolumes.take(join(this.root, 'volumes', volume), path);
+  }
+
+  /**
+   * Takes snapshots of several volumes at one instant, all or none. btrfs cannot do that, so the writers are frozen
+   * meanwhile, unless they write to only one of the volumes.
+   */
+  async takeTogether(set: SnapshotSet): Promise<void> {
+    const parts = [];
+    for (const member of set) {
+      const { volume } = member;
+      const newest = newestOf(await this.list(volume));
+      // This also writes back what is dirty, which shortens the freeze.
+      const isBusy = !newest || (await this.hasChanged(volume, newest));
+      parts.push({
+        volume,
+        isBusy,
+        source: join(this.root, 'volumes', volume),
+        path: join(this.own, memberText(member) + NEW),
+      });
+    }
+    const paths = parts.map(({ path }) => path);
+    const clear = async () => {
+      for (const path of paths) if (await exists(path)) await this.delete(path);
+    };
+    await clear();
+    const inOrder = parts.toSorted((a, b) => Number(a.isBusy) - Number(b.isBusy));
+    try {
+      if (inOrder.at(-2)?.isBusy || !(await this.takeInTurn(inOrder)))
+        await clear().then(() => this.takeFrozen(inOrder));
+    } catch (error) {
+      await clear();
+      throw error;
+    }
+    await this.renames.all(paths.map((path) => [path, path.slice(0, -NEW.length)]));
+  }
+
+  /** True if all have the instant of the last, because nothing was written to the others until then. */
+  private async takeInTurn(parts: Parameters<TakeFrozen>[0]): Promise<boolean> {
+    for (const { source, path } of parts) await this.subvolumes.take(source, path);
+    for (const { source, path } of parts.slice(0, -1)) if (await this.subvolumes.differs(source, path)) return false;
+    return true;
   }
 
   /** Gives a snapshot a second name and number. */
@@ -129,15 +184,55 @@ export class Snapshots {
     isWanted: () => boolean | Promise<boolean> = () => true,
     fromWorker?: FromWorker,
   ): Promise<void> {
+    await this.takeIn({ volume, number }, content, fromWorker, async (path) => {
+      if (!(await isWanted())) throw new Error(`${basename(path)} is no longer needed`);
+      await renameForGood(path, `${path}${DONE}`);
+    });
+  }
+
+  /** Receives a snapshot that does not count until {@link commit}. It replaces the one that was staged before. */
+  async stage({ volume, number }: Member, content: Readable, fromWorker?: FromWorker): Promise<void> {
+    checkVolumeName(volume);
+    await this.renames.finish();
+    this.staged.delete(volume);
+    await this.sweep(volume);
+    await this.takeIn({ volume, number }, content, fromWorker, () => void this.staged.set(volume, number));
+  }
+
+  /** Lets staged snapshots count, all or none. */
+  async commit(set: SnapshotSet): Promise<void> {
+    const names = set.map(memberText);
+    const isStaged = ({ volume }: Member, at: number) => this.stagedName(volume) === names[at];
+    if (!set.every(isStaged) || names.some((name) => this.receiving.has(name)))
+      throw new Error(`not all of ${names.join()} have arrived`);
+    for (const name of names) this.receiving.add(name);
+    try {
+      await this.renames.all(names.map((name) => [join(this.received, name), join(this.received, name + DONE)]));
+    } finally {
+      for (const name of names) this.receiving.delete(name);
+    }
+  }
+
+  private stagedName(volume: string): string | undefined {
+    const number = this.staged.get(volume);
+    return number && memberText({ volume, number });
+  }
+
+  private async takeIn(
+    { volume, number }: Member,
+    content: Readable,
+    fromWorker: FromWorker | undefined,
+    onArrived: (path: string) => void | Promise<void>,
+  ): Promise<void> {
     checkVolumeName(volume);
     const path = join(this.received, `${volume}@${numberText(number)}`);
-    if (!fromWorker) return this.keep(path, content, isWanted, { trust: 'peer' });
+    if (!fromWorker) return this.keep(path, content, onArrived, { trust: 'peer' });
     const abort = new AbortController();
     this.fromWorkers.get(volume)?.abort(new Error(`another copy of ${volume} is arriving`));
     this.fromWorkers.set(volume, abort);
     const sender: Sender = { ...fromWorker, trust: 'worker', volume, signal: abort.signal };
     try {
-      await this.turns.take(volume, () => this.keep(path, content, isWanted, sender));
+      await this.turns.take(volume, () => this.keep(path, content, onArrived, sender));
     } finally {
       if (this.fromWorkers.get(volume) === abort) this.fromWorkers.delete(volume);
     }
@@ -146,7 +241,7 @@ export class Snapshots {
   private async keep(
     path: string,
     content: Readable,
-    isWanted: () => boolean | Promise<boolean>,
+    onArrived: (path: string) => void | Promise<void>,
     sender: Sender,
   ): Promise<void> {
     if (await exists(`${path}${DONE}`)) {
@@ -159,8 +254,7 @@ export class Snapshots {
     try {
       if (await exists(path)) await this.delete(path);
       await this.subvolumes.receive(path, content, sender);
-      if (!(await isWanted())) throw new Error(`${name} is no longer needed`);
-      await renameForGood(path, `${path}${DONE}`);
+      await onArrived(path);
     } catch (error) {
       if (await exists(path)) await this.delete(path);
       throw error;
@@ -172,6 +266,8 @@ export class Snapshots {
   /** Removes all but the newest of a volume, and remains of transfers. `keep`: also those that others still need. */
   async prune(volume: string, keep: readonly SnapshotNumber[] = []): Promise<void> {
     const found = (await this.find(volume)).sort((a, b) => compareNumbers(b.number, a.number));
+    const staged = this.staged.get(volume);
+    if (staged && found.some(({ number }) => compareNumbers(number, staged) >= 0)) this.staged.delete(volume);
     for (const { number, path } of found.slice(KEPT)) {
       if (!keep.some((one) => compareNumbers(one, number) === 0)) await this.delete(path);
     }
@@ -187,6 +283,7 @@ export class Snapshots {
   /** Removes all of a volume. */
   async forget(volume: string): Promise<void> {
     for (const { path } of await this.find(volume)) await this.delete(path);
+    this.staged.delete(volume);
     await this.sweep(volume);
   }
 
@@ -194,12 +291,13 @@ export class Snapshots {
   private async sweep(volume: string): Promise<void> {
     for (const name of await readdir(this.received)) {
       if (!name.startsWith(`${volume}@`) || name.endsWith(DONE) || this.receiving.has(name)) continue;
-      await this.delete(join(this.received, name));
+      if (name !== this.stagedName(volume)) await this.delete(join(this.received, name));
     }
   }
 
   private async find(volume: string): Promise<Found[]> {
     checkVolumeName(volume);
+    await this.renames.finish();
     const found: Found[] = [];
     for (const [directory, ending] of [
       [this.own, ''],

@@ -4,6 +4,7 @@ import type { Caller } from '../../../api/node-calls/method.js';
 import type { Clock } from '../../../base/clock.js';
 import type { NodeCalls, NodeHandlers } from '../../../client/node-calls/calls.js';
 import { paced } from '../subvolumes/pace.js';
+import { memberText, parseSet, setText, type SnapshotSet } from './groups.js';
 import { numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 /** Each runs a `btrfs send`. A node provisions four volumes at a time. */
@@ -12,7 +13,13 @@ export const MAX_FETCHES_PER_WORKER = 8;
 export interface Receiver {
   list(volume: string): Promise<readonly SnapshotNumber[]>;
   /** Throws {@link Refused} when nothing may come. */
-  receive(volume: string, number: SnapshotNumber, content: Readable, isTrusted: boolean): Promise<void>;
+  receive(
+    volume: string,
+    number: SnapshotNumber,
+    content: Readable,
+    isTrusted: boolean,
+    set?: SnapshotSet,
+  ): Promise<void>;
   /** Throws when there is none here. */
   read(volume: string, number: SnapshotNumber): Promise<Readable>;
   /** Throws {@link Refused} when this machine does not have the volume itself. */
@@ -26,6 +33,8 @@ export class Refused extends Error {
   readonly code = 'ERR_VOLUME_REFUSED';
 }
 
+export const isRefused = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ERR_VOLUME_REFUSED';
+
 /** Whether another machine has no room for a snapshot. */
 export const isNoRoom = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ERR_POOL_FULL';
 
@@ -37,6 +46,13 @@ function numberIn(text: string): SnapshotNumber {
   const number = parseNumber(text);
   if (!number) throw new Error(`invalid snapshot number ${JSON.stringify(text)}`);
   return number;
+}
+
+function setIn(text: string | undefined, member: string): SnapshotSet | undefined {
+  if (text === undefined) return undefined;
+  const set = parseSet(text);
+  if (!set?.map(memberText).includes(member)) throw new Error(`invalid set of snapshots for ${member}`);
+  return set;
 }
 
 export function transferHandlers(receiver: Receiver, clock: Clock): NodeHandlers {
@@ -63,8 +79,14 @@ export function transferHandlers(receiver: Receiver, clock: Clock): NodeHandlers
     'volumes.list': async ({ volume }) => (await receiver.list(volume)).map(numberText),
     'volumes.read': ({ volume, number }, { caller }) => serve(() => receiver.read(volume, numberIn(number)), caller),
     'volumes.clone': ({ volume, as }, { caller }) => serve(() => receiver.clone(volume, as), caller),
-    'volumes.receive': ({ volume, number }, { caller, data }) =>
-      receiver.receive(volume, numberIn(number), data, untrustedName(caller) === undefined),
+    'volumes.receive': ({ volume, number, set }, { caller, data }) =>
+      receiver.receive(
+        volume,
+        numberIn(number),
+        data,
+        untrustedName(caller) === undefined,
+        setIn(set, `${volume}@${number}`),
+      ),
   };
 }
 
@@ -84,10 +106,12 @@ export class CopyTransport {
     number: SnapshotNumber,
     data: Readable,
     signal?: AbortSignal,
+    set: SnapshotSet = [],
   ): Promise<number> {
     let sent = 0;
     const onSent = (bytes: number) => void (sent += bytes);
-    await this.calls.call(node, 'volumes.receive', { volume, number: numberText(number) }, { data, onSent, signal });
+    const parameters = { volume, number: numberText(number), ...(set.length > 1 ? { set: setText(set) } : {}) };
+    await this.calls.call(node, 'volumes.receive', parameters, { data, onSent, signal });
     return sent;
   }
 

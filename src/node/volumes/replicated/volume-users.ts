@@ -41,6 +41,14 @@ export const exportedVolumes = (dataDir: string): Promise<string[]> => entries(e
 export const volumesInUse = async (dataDir: string): Promise<ReadonlySet<string>> =>
   new Set([...(await volumeUsers(dataDir)).keys(), ...(await exportedVolumes(dataDir))]);
 
+/** The volumes of each pod of this machine, and each exported volume by itself. */
+export async function volumeUses(dataDir: string): Promise<string[][]> {
+  const byPod = new Map<string, string[]>();
+  for (const [volume, uids] of await volumeUsers(dataDir))
+    for (const uid of new Set(uids)) byPod.set(uid, [...(byPod.get(uid) ?? []), volume]);
+  return [...byPod.values(), ...(await exportedVolumes(dataDir)).map((volume) => [volume])];
+}
+
 const entries = (path: string) =>
   readdir(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return [];

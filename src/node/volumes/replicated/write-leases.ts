@@ -2,16 +2,26 @@
  * Manages this node's right to write to replicated volumes: acquires, renews and releases their Leases according to
  * {@link planAcquisition}, and stops writers in time.
  */
-import type { Cancel } from '../../../base/clock.js';
+import { rfc3339, type Cancel } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix, type Random } from '../../../base/random.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import {
+  COPIED_AT,
+  copiedAtOf,
+  FOLLOWERS,
+  groupOf,
+  LEFT_BEHIND,
+  writesSince,
+} from '../../../api/storage/lease-notes.js';
+import type { LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Informer } from '../../../client/informer.js';
 import { VolumeBusyError } from '../payloads.js';
 import { VolumeError } from '../volume-error.js';
+import { leaderOf, planTogether, type Survey } from './groups.js';
 import { HeldLease, type HeldLeaseDeps } from './held-lease.js';
 import {
   finalSnapshotOf,
@@ -20,7 +30,11 @@ import {
   LEASE_NAMESPACE,
   leaseNameOf,
   leastAfterTaking,
+  leastOf,
   planAcquisition,
+  releasedLease,
+  renewedAtOf,
+  VOLUME_TAKEOVER_MS,
   termOf,
   volumeOfLease,
   type Claimed,
@@ -49,8 +63,11 @@ export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps {
   /** Makes the volume from a snapshot. */
   readonly restore: (volume: string, from: SnapshotNumber) => Promise<void>;
   /** This node took the volume without the final copy of the node that had it. */
-  readonly onFailedOver?: (volume: string, from: string) => void;
+  readonly onFailedOver?: (volume: string, from: string, leftBehind: string) => void;
 }
+
+/** `first` is a volume of the same group that is to be taken before. */
+type Step = Claimed & { readonly first?: string };
 
 /** A pod waits here for a volume that is about to be free, rather than to come back later each time. */
 const WAIT_MS = 8_000;
@@ -61,6 +78,13 @@ const OUTAGE_MS = 3_000;
 /** The poll interval: there is no notification when a copy has arrived. */
 const LOOK_MS = 1_000;
 const TERM_ID_LENGTH = 8;
+
+function leftBehind(lease: Lease, node: string): string {
+  const last = lastHolderOf(lease) ?? '';
+  const writes = writesSince(last, copiedAtOf(lease).get(node));
+  const seen = `Node ${last} last renewed its Lease at ${rfc3339(renewedAtOf(lease) || 0)}`;
+  return `Node ${node} continues from its copy, without ${writes}. ${seen}, and moves those writes to its volume trash when it is back.`;
+}
 
 export class WriteLeases implements Service {
   readonly name = 'volumes/leases';
@@ -193,6 +217,7 @@ export class WriteLeases implements Service {
       );
       if (!step) return;
       if (step.type !== 'wait') continue;
+      if (step.first !== undefined) await this.pursue(step.first);
       const left = untilMs - clock.monotonicMs();
       if (left <= 0) throw new VolumeBusyError(`Multi-Attach error for volume "${volume}" ${step.why}`);
       await this.event(Math.min(left, (step.forMs ?? LOOK_MS) + 10));
@@ -222,8 +247,44 @@ export class WriteLeases implements Service {
     return true;
   }
 
-  /** Takes one step towards acquiring the right to write, and returns that step. */
-  private async approach(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Claimed> {
+  /** Takes and makes a volume that no pod has asked for, if it is free. With `lease`, only from that version. */
+  pursue(volume: string, lease?: Lease): Promise<void> {
+    return this.turns.take(volume, async () => {
+      if (!this.held.has(volume))
+        return void (await this.approach(volume, lease ?? (await this.writer.read(volume)), false));
+      const { hasVolume, snapshots } = await this.deps.local(volume);
+      const newest = newestOf(snapshots);
+      if (!hasVolume && newest && this.holding().has(volume)) await this.deps.restore(volume, newest);
+    });
+  }
+
+  /** Gives up a volume whose group has failed over without it. What no snapshot has goes to the trash. */
+  yieldToLeader(volume: string): Promise<void> {
+    return this.turns.take(volume, async () => {
+      const { hasVolume, snapshots } = await this.deps.local(volume);
+      const [newest, held] = [newestOf(snapshots), this.held.get(volume)];
+      if (!newest || !(hasVolume || held)) return;
+      const lease = await this.writer.read(volume);
+      const group = [{ volume, lease }, ...(await this.surveyGroup(lease))];
+      if (
+        lastHolderOf(lease) !== this.node ||
+        !leaderOf(volume, (name) => group.find((one) => one.volume === name)?.lease)
+      )
+        return;
+      await this.deps.stopWriters(volume);
+      await held?.release(newest, false);
+      await this.deps.discard(volume, newest);
+    });
+  }
+
+  private async surveyGroup(lease: Lease | undefined): Promise<Survey[]> {
+    if (groupOf(lease).length > 0) await this.deps.leases.synced;
+    // A worker may read only the Leases that its cache has.
+    const known = groupOf(lease).filter((other) => this.leaseOf(other));
+    return Promise.all(known.map(async (other) => this.survey(other, await this.writer.read(other), false)));
+  }
+
+  private async survey(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Survey> {
     const { clock, instance, isGone, isRemoved } = this.deps;
     const author = await this.writer.authorOf(volume, lease);
     const last = lastHolderOf(lease) ?? this.node;
@@ -238,13 +299,21 @@ export class WriteLeases implements Service {
     };
     const seenMs = lease ? this.see(volume, lease) : clock.monotonicMs();
     const idleMs = Math.max(clock.monotonicMs() - seenMs, author === 'earlier-boot' ? instance.uptimeMs() : 0);
-    const step = planAcquisition(lease, local, idleMs);
+    return { volume, lease, local, idleMs };
+  }
+
+  /** Takes one step towards acquiring the right to write, and returns that step. */
+  private async approach(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Step> {
+    const own = await this.survey(volume, lease, hasAskedCopies);
+    const { step, first, followers } = planTogether(own, await this.surveyGroup(lease));
+    if (first !== undefined) return { ...step, first };
     if (step.type === 'held' && lease) await (await this.adopt(volume, lease))?.confirm();
     if (step.type !== 'take') return step;
     // What was written here before others had the volume must be gone first: an agent that is killed between the two
     // would go on with it.
     if (step.from) await this.deps.discard(volume, step.from);
-    if ((await this.take(volume, lease, local)) && step.from) await this.deps.restore(volume, step.from);
+    if ((await this.take(volume, lease, own.local, 0, followers)) && step.from)
+      await this.deps.restore(volume, step.from);
     return step;
   }
 
@@ -252,7 +321,13 @@ export class WriteLeases implements Service {
    * Begins a new term, later than `after` and than that of any snapshot here. Returns false if another writer was
    * first.
    */
-  private async take(volume: string, lease: Lease | undefined, local: Local, after = 0): Promise<boolean> {
+  private async take(
+    volume: string,
+    lease: Lease | undefined,
+    local: Local,
+    after = 0,
+    followers: readonly string[] = [],
+  ): Promise<boolean> {
     const newest = newestOf(local.snapshots);
     const term = Math.max(termOf(lease), newest?.term ?? 0, after) + 1;
     const lineage = local.isShared ? [] : continued(local.lineage ?? [], newest, term, this.termId());
@@ -265,10 +340,12 @@ export class WriteLeases implements Service {
     const askedMs = this.deps.clock.monotonicMs();
     // This write may be the last one that finds a majority.
     const demanded = !local.isShared && this.deps.mayBeCutShort?.(volume) ? { term: term + 1, count: 0 } : least;
-    const written = await this.writer.hold(volume, lease, { term, lineage, least: demanded, isUnfenced: false });
+    const isReturn = (lastHolderOf(lease) ?? this.node) === this.node;
+    const left = lease && !isReturn && least?.term === term ? leftBehind(lease, this.node) : '';
+    const notes = { [FOLLOWERS]: followers.join(), ...(isReturn ? {} : { [COPIED_AT]: '', [LEFT_BEHIND]: left }) };
+    const written = await this.writer.hold(volume, lease, { term, lineage, least: demanded, isUnfenced: false, notes });
     if (written) await this.track(volume, written).taken(askedMs, local.isShared === true);
-    const last = lastHolderOf(lease) ?? this.node;
-    if (written && last !== this.node && least?.term === term) this.deps.onFailedOver?.(volume, last);
+    if (written && left) this.deps.onFailedOver?.(volume, lastHolderOf(lease) ?? '', left);
     return written !== undefined;
   }
 
@@ -317,6 +394,22 @@ export class WriteLeases implements Service {
     const held = this.held.get(volume);
     if (held) held.least = least;
   }
+
+  /** Resolves when no older snapshot can take over any more in this term. */
+  async insist(volume: string, least: SnapshotNumber): Promise<void> {
+    const held = this.held.get(volume);
+    if (!held) throw new VolumeError(`the write lease of volume ${volume} was lost`);
+    await held.insist(least);
+  }
+
+  /** Changes annotations of the Lease with its next renewal. */
+  note(volume: string, notes: LeaseNotes): void {
+    const held = this.held.get(volume);
+    if (held) held.notes = { ...held.notes, ...notes };
+  }
+
+  /** Reads the cache. */
+  readonly leaseOf = (volume: string): Lease | undefined => this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(volume));
 
   /** The oldest snapshot from which another machine may go on. If its count is 0, no copy is known to be that new. */
   least(volume: string): SnapshotNumber | undefined {
@@ -408,14 +501,17 @@ export class WriteLeases implements Service {
     });
   }
 
-  /** Stops the writers and lets a copy that is as new as `least` take over, although it lacks the last writes. */
-  abandon(volume: string, least: SnapshotNumber): Promise<void> {
-    return this.turns.take(volume, async () => {
-      const held = this.held.get(volume);
-      if (!held) return;
-      await this.deps.stopWriters(volume);
-      await held.release(least, false);
-    });
+  /** Stops the writers and lets a current copy take over, although it lacks the last writes. Says whether it did. */
+  async abandon(volume: string, stopWriters = this.deps.stopWriters): Promise<boolean> {
+    // It takes no turn, because whoever has the turn may be waiting for the disk.
+    const [held, lease] = [this.held.get(volume), this.leaseOf(volume)];
+    const least = lease?.spec?.holderIdentity === this.node ? leastOf(lease) : undefined;
+    if (!lease || !least?.count || held?.least?.count === 0) return false;
+    // The Lease of an earlier boot may as well be that of a clone.
+    if (!held && this.deps.clock.monotonicMs() - this.see(volume, lease) < VOLUME_TAKEOVER_MS) return false;
+    if (!held) return stopWriters(volume).then(() => this.writer.release(volume, releasedLease(lease, least, false)));
+    await held.abandon(() => stopWriters(volume));
+    return !this.held.has(volume);
   }
 
   /** When this version of the Lease was first seen here. */

@@ -27,6 +27,14 @@ describe('where copies of a volume go', () => {
     assert.deepEqual(plan(['a'], [node('a')]).targets, []);
   });
 
+  it('is a machine where the pod may run, or else one that has a part of the group, or else any', () => {
+    const wanted = { homes: ['a'], self: 'a', copies: 1, refusals: { all: [], lasting: [] } };
+    const targets = (more: object) => planCopies({ ...wanted, ...more }, THREE, NOW).targets;
+    assert.deepEqual(targets({ partial: ['b'], suits: ({ metadata }: Node) => metadata.name === 'c' }), ['c']);
+    assert.deepEqual(targets({ partial: ['c'] }), ['c']);
+    assert.deepEqual(targets({ suits: () => false }), ['b']);
+  });
+
   it('is another zone where there is one, unless its machine refuses copies', () => {
     const inZone = (name: string, zone: string): Node => ({
       ...node(name),

@@ -1,0 +1,42 @@
+/** What the holder of a volume's write Lease tells others in its annotations, with each renewal. Pure. */
+import { rfc3339 } from '../../base/clock.js';
+import type { DeepReadonly } from '../object.js';
+import type { Lease } from '../types/coordination-v1.js';
+
+/** The other volumes of the volume's group. */
+export const GROUP = 'volumes.skein.dev/group';
+/** The holder took this volume in a failover, and these others of its group must follow it. */
+export const FOLLOWERS = 'volumes.skein.dev/followers';
+/** `NODE=TIME` for each copy: it has all that was written before then. */
+export const COPIED_AT = 'volumes.skein.dev/copied-at';
+/** A sentence on what the failover that began this tenure left behind. */
+export const LEFT_BEHIND = 'volumes.skein.dev/left-behind';
+
+/** An empty value removes a note. */
+export type LeaseNotes = Partial<
+  Record<typeof GROUP | typeof FOLLOWERS | typeof COPIED_AT | typeof LEFT_BEHIND, string>
+>;
+
+export const MAX_GROUP = 32;
+
+type Noted = DeepReadonly<Lease> | undefined;
+
+const listOf = (lease: Noted, note: string): string[] =>
+  lease?.metadata.annotations?.[note]?.split(',', MAX_GROUP).filter((one) => one !== '') ?? [];
+
+export const groupOf = (lease: Noted): string[] => listOf(lease, GROUP);
+export const followersOf = (lease: Noted): string[] => listOf(lease, FOLLOWERS);
+
+/** By node, in milliseconds by the writer's clock. */
+export function copiedAtOf(lease: Noted): ReadonlyMap<string, number> {
+  const entries = listOf(lease, COPIED_AT).map((entry) => entry.split('=', 2));
+  const times = entries.map(([node = '', time = '']) => [node, Date.parse(time)] as const);
+  return new Map(times.filter(([, ms]) => !Number.isNaN(ms)));
+}
+
+export const copiedAtText = (times: Iterable<readonly [string, number]>): string =>
+  [...times].map(([node, ms]) => `${node}=${rfc3339(ms)}`).join();
+
+/** Names the writes that a copy of that instant lacks. */
+export const writesSince = (writer: string, copiedAtMs: number | undefined): string =>
+  `what node ${writer} wrote after ${copiedAtMs === undefined ? 'the last copy' : rfc3339(copiedAtMs)}`;

@@ -1,0 +1,107 @@
+/** Says on a claim what a failover would lose, and what the last one left behind. It writes only what has changed. */
+import { rfc3339, type Clock } from '../../../base/clock.js';
+import { isReady } from '../../../api/readiness.js';
+import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
+import { COPIED, FAILED_OVER, nodesOfVolume, POD_CANNOT_FOLLOW } from '../../../api/storage/claims.js';
+import type { CopyState } from '../../../api/storage/current-copies.js';
+import { reportsOf } from '../../../api/storage/holder-reports.js';
+import { LEFT_BEHIND, writesSince } from '../../../api/storage/lease-notes.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import type { Client } from '../../../client/client.js';
+import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { Lister } from '../../../client/informer.js';
+import { settingsOf } from './copy-homes.js';
+import { durationText, shownSeconds } from './lag.js';
+import { renewedAtOf } from './lease-plan.js';
+import type { VolumePods } from './volume-pods.js';
+
+export interface ClaimConditionsDeps {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly events: EventRecorder;
+  readonly nodes: Lister<Node>;
+  readonly volumes: Lister<PersistentVolume>;
+  readonly claims: Pick<Lister<PersistentVolumeClaim>, 'get'>;
+  readonly users: Pick<VolumePods, 'suit' | 'arePinnedTo'>;
+}
+
+interface Statement {
+  readonly status: 'True' | 'False';
+  readonly reason: string;
+  readonly message: string;
+}
+
+/** A writer that has renewed its Lease since then speaks for itself, whether its node is ready or not. */
+const SILENT_MS = 8_000;
+
+export class ClaimConditions {
+  constructor(
+    private readonly deps: ClaimConditionsDeps,
+    private readonly node: string,
+  ) {}
+
+  /** For the writer. */
+  async tellLag(known: PersistentVolume, behindMs: number | undefined): Promise<void> {
+    const { nodes, users, volumes } = this.deps;
+    const volume = volumes.get('', known.metadata.name ?? '') ?? known;
+    const { syncMs, copies } = settingsOf(volume);
+    const reports = reportsOf(volume);
+    const others = nodesOfVolume(volume).filter((home) => home !== this.node);
+    const sound = others.filter((home) => !reports.get(home)?.fault);
+    const follows = behindMs !== undefined && behindMs < 4 * syncMs + 5_000;
+    // The first copy is about to be listed.
+    if (copies === 0 || (follows && others.length === 0)) return;
+    if (!follows || sound.length === 0) {
+      const message = `written on node ${this.node}, no other machine has an up-to-date copy`;
+      return this.set(volume, COPIED, { status: 'False', reason: 'NoCopyFollows', message });
+    }
+    const before = this.claimOf(volume)?.status?.conditions?.find(({ type }) => type === COPIED);
+    const shown = /at most (\d+) s behind/.exec(before?.message ?? '')?.[1];
+    const behind = durationText(shownSeconds(behindMs, shown === undefined ? undefined : Number(shown)));
+    const canFollow = sound.flatMap((home) => nodes.get('', home) ?? []).some((home) => users.suit(volume, home));
+    const message = `written on node ${this.node}, copied to ${sound.join(', ')}, at most ${behind} behind${canFollow ? '' : ', but its pod may not run there'}`;
+    const self = nodes.get('', this.node);
+    // Whoever names the node expects no failover, only a copy.
+    if (canFollow || (self && users.arePinnedTo(volume, self)))
+      return this.set(volume, COPIED, { status: 'True', reason: 'CopyFollows', message });
+    return this.set(volume, COPIED, { status: 'False', reason: POD_CANNOT_FOLLOW, message });
+  }
+
+  /** For every holder. The first ready copy speaks for a writer that cannot take back what it said. */
+  async tellLosses(volume: PersistentVolume, lease: Lease, { writer, isHeld, copiedAtMs }: CopyState): Promise<void> {
+    const { clock, nodes } = this.deps;
+    const left = lease.metadata.annotations?.[LEFT_BEHIND];
+    if (writer === this.node && left)
+      return this.set(volume, FAILED_OVER, { status: 'True', reason: 'WritesLeftBehind', message: left });
+    const ready = nodesOfVolume(volume).filter((home) => isReady(nodes.get('', home)));
+    if (!isHeld || ready.includes(writer) || ready[0] !== this.node || clock.nowMs() - renewedAtOf(lease) < SILENT_MS)
+      return;
+    const message = `node ${writer} is not ready, and the copy on ${this.node} lacks ${writesSince(writer, copiedAtMs.get(this.node))}`;
+    await this.set(volume, COPIED, { status: 'False', reason: 'WriterNotReady', message });
+  }
+
+  private claimOf({ spec }: PersistentVolume): PersistentVolumeClaim | undefined {
+    const { namespace = '', name = '', uid } = spec?.claimRef ?? {};
+    const claim = this.deps.claims.get(namespace, name);
+    return claim?.metadata.uid === uid ? claim : undefined;
+  }
+
+  private async set(volume: PersistentVolume, type: string, { status, reason, message }: Statement): Promise<void> {
+    const { client, clock, events } = this.deps;
+    const claim = this.claimOf(volume);
+    const conditions = claim?.status?.conditions ?? [];
+    const before = conditions.find((one) => one.type === type);
+    if (!claim || (before?.status === status && before.message === message)) return;
+    const isSame = type === COPIED && before?.status === status;
+    const lastTransitionTime = (isSame && before.lastTransitionTime) || rfc3339(clock.nowMs());
+    const others = conditions.filter((one) => one !== before);
+    await client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+      ...claim,
+      status: { ...claim.status, conditions: [...others, { type, status, reason, message, lastTransitionTime }] },
+    });
+    if (status === (before?.status ?? 'True')) return;
+    const object = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim };
+    events.event(object, status === 'True' ? 'Normal' : 'Warning', reason, message);
+  }
+}

@@ -1,0 +1,217 @@
+/**
+ * One round of copies for a group that this node holds: snapshots of one instant, recorded in the Leases, sent, and
+ * noted on the PersistentVolumes. Where nothing was written since the last round, that one is as good as new. The
+ * members that no pod uses any more are released afterwards.
+ */
+import type { Clock } from '../../../base/clock.js';
+import { isShuttingDown } from '../../../api/maintenance.js';
+import { GROUP } from '../../../api/storage/lease-notes.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Lister } from '../../../client/informer.js';
+import { lacksCopy, settingsOf, type CopyHomes, type Original } from './copy-homes.js';
+import { copiesAfter, lastCopiesAfter, type CopyPlan } from './copy-plan.js';
+import { RECHECK_MS, type CopySender } from './copy-sender.js';
+import type { FinalCopies } from './final-copies.js';
+import type { Member } from './groups.js';
+import type { LastCopy } from './lag.js';
+import type { SnapshotStore } from './replica-disk.js';
+import { newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
+import type { WriteLeases } from './write-leases.js';
+
+export interface CopyRoundsDeps {
+  readonly clock: Clock;
+  readonly nodes: Lister<Node>;
+  readonly leases: Pick<
+    WriteLeases,
+    'holding' | 'release' | 'isRenewed' | 'record' | 'surpass' | 'insist' | 'note' | 'pursue'
+  >;
+  readonly snapshots: () => Promise<SnapshotStore>;
+  readonly isHere: (volume: string) => Promise<boolean>;
+}
+
+/** A volume while this node holds it. Times are monotonic. */
+export interface Progress extends Original {
+  object: PersistentVolume;
+  term: number;
+  /** The volumes that a copy must have of the same instant, itself included. */
+  group: readonly string[];
+  nextMs: number;
+  /** Not even a final copy is tried before then. */
+  pausedUntilMs: number;
+  /** The newest that some other machine has. */
+  copied: LastCopy | undefined;
+  /** By node, the instant that its copy has. */
+  readonly instants: Map<string, number>;
+  /** Set while nothing is written: the snapshot that the copies have, where they are, and since when. */
+  quiet: { readonly number: SnapshotNumber; readonly targets: readonly string[]; readonly sinceMs: number } | undefined;
+}
+
+export interface Round {
+  readonly members: readonly Progress[];
+  /** Those that no pod uses, and what `WriteLeases.grants` was before that was found. */
+  readonly leaving: readonly Progress[];
+  readonly grants: number;
+  /** The group of a volume by the pods that use it now. */
+  readonly groupOf: (volume: string) => readonly string[];
+  /** Whether a pod has got a further volume beside the members meanwhile. */
+  readonly hasGrown: () => Promise<boolean>;
+  readonly beforeRelease: (volume: string) => void;
+}
+
+interface Taken extends Member, Original {
+  readonly state: Progress;
+  /** The snapshots that were here before. */
+  readonly present: readonly SnapshotNumber[];
+}
+
+/** The difference between two snapshots has fewer bytes when there is none. */
+const QUIET_BYTES = 256;
+/** The retry delay after a copy that reached no machine. */
+const RETRY_MS = 1_000;
+
+export class CopyRounds {
+  constructor(
+    private readonly deps: CopyRoundsDeps & { homes: CopyHomes; sender: CopySender; finals: FinalCopies },
+    private readonly node: string,
+  ) {}
+
+  setGroup(state: Progress, group: readonly string[]): void {
+    state.group = group;
+    this.deps.leases.note(state.volume, { [GROUP]: group.filter((one) => one !== state.volume).join() });
+  }
+
+  async run(round: Round): Promise<void> {
+    const { clock, homes, isHere, leases, sender } = this.deps;
+    const { members, leaving } = round;
+    const began = clock.monotonicMs();
+    for (const one of members) one.nextMs = began + settingsOf(one.object).syncMs;
+    const plan = homes.plan(members);
+    const [isLast, awaited] = [leaving.length > 0, this.awaited(plan, members)];
+    const targets = sender.free(members, leaving.length === members.length ? awaited : plan.targets);
+    if (targets.length === 0 && (!isLast || awaited.length > 0)) {
+      for (const one of members) {
+        // The first machine that is back gets its copy at once.
+        if (plan.copies > 0) one.nextMs = began;
+        await homes.dropWorkers(one, isHere);
+      }
+      return;
+    }
+    // Without a majority nothing could be sent or released, so no snapshot is taken in vain.
+    if (!members.every(({ volume }) => leases.isRenewed(volume))) return;
+    const isSplitting = members.some(({ volume, group }) => group.length > round.groupOf(volume).length);
+    if (!isLast && !isSplitting && (await this.renewQuiet(members, plan, began))) return;
+    const parts = await this.take(round);
+    if (!parts) return;
+    // A machine that has lost a Lease sends nothing, and a disk that is rolled back later is known by the snapshot that
+    // it lacks.
+    const recorded = await Promise.all(parts.map(({ volume, number }) => leases.record(volume, number)));
+    const maySend = !recorded.includes(false) && !(await round.hasGrown());
+    if (!maySend) for (const one of members) one.pausedUntilMs = clock.monotonicMs() + RETRY_MS;
+    const isAnyWaiting = () => !isLast && sender.free(members, homes.plan(members).targets).length > 0;
+    const onArrived = (target: string) => members.forEach((one) => this.noteCopy(one, target, began));
+    const { reached, bytes } = await sender.send(
+      { parts, isNew: true, isAnyWaiting, onArrived },
+      maySend ? targets : [],
+    );
+    const isQuiet = reached.length === plan.targets.length && bytes < QUIET_BYTES;
+    const isHolder = () => maySend && members.every(({ volume }) => leases.holding().has(volume));
+    for (const part of parts) {
+      const { state, number, tracker } = part;
+      const following = plan.targets.filter((target) => tracker.follows(target));
+      const others = (isLast ? lastCopiesAfter : copiesAfter)(homes.planOf(part, plan), following);
+      await this.prune(part, others, plan.targets);
+      state.quiet = isQuiet ? { number, targets: reached, sinceMs: began } : undefined;
+      if (reached.length === 0) state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
+      // Where the copies are is for the next holder to say.
+      if (isHolder()) await homes.note(state.object, others, isLast || reached.length > 0 ? reached : following);
+      if (leaving.includes(state) && reached.length === 0 && others.length > 0) this.deps.finals.owe(part);
+    }
+    if (!isHolder() || (reached.length === 0 && (!isLast || awaited.length > 0))) return;
+    if (isLast || isSplitting) await this.part(round, parts);
+  }
+
+  /** The members go on separately from here, so none of them may continue from an earlier instant. */
+  private async part({ leaving, grants, groupOf, beforeRelease }: Round, parts: readonly Taken[]): Promise<void> {
+    const { leases } = this.deps;
+    if (parts.length > 1) await Promise.all(parts.map(({ volume, number }) => leases.insist(volume, number)));
+    for (const { state, volume, number } of parts) {
+      if (leaving.includes(state)) {
+        beforeRelease(volume);
+        await leases.release(volume, number, grants);
+      } else this.setGroup(state, groupOf(volume));
+    }
+  }
+
+  /**
+   * One of these machines must have the final copy. Those that are slower, unavailable or without a copy so far get it
+   * later, unless this machine shuts down.
+   */
+  private awaited({ targets, kept }: CopyPlan, members: readonly Progress[]): string[] {
+    if (!isShuttingDown(this.deps.nodes.get('', this.node))) return targets.filter((target) => kept.includes(target));
+    const lasting = members.flatMap(({ tracker }) => tracker.refusals(this.deps.clock.monotonicMs()).lasting);
+    return targets.filter((target) => !lasting.includes(target));
+  }
+
+  /** Counts the copies as new if nothing was written since. Returns whether it did. */
+  private async renewQuiet(members: readonly Progress[], { targets }: CopyPlan, now: number): Promise<boolean> {
+    const snapshots = await this.deps.snapshots();
+    for (const one of members) {
+      const { quiet } = one;
+      if (!quiet || now - quiet.sinceMs >= RECHECK_MS) return false;
+      if (targets.some((target) => !quiet.targets.includes(target) || lacksCopy(one, target))) return false;
+      if (await snapshots.hasChanged(one.volume, quiet.number)) return false;
+    }
+    for (const one of members) {
+      if (!one.quiet) continue;
+      for (const target of one.quiet.targets) {
+        one.tracker.arrived(target, one.quiet.number, now);
+        this.noteCopy(one, target, now);
+      }
+    }
+    return true;
+  }
+
+  /** Undefined if a member cannot have a snapshot now. */
+  private async take({ members, leaving, grants }: Round): Promise<Taken[] | undefined> {
+    const { isHere, leases } = this.deps;
+    const snapshots = await this.deps.snapshots();
+    const parts: Taken[] = [];
+    for (const state of members) {
+      const { volume, object, tracker, term } = state;
+      const present = await snapshots.list(volume);
+      const newest = newestOf(present);
+      if (!(await isHere(volume))) {
+        // The Lease is out of a backup, or the pod went before the volume was made from the copy. Without a copy, see
+        // `lost-volumes.ts`.
+        if (!newest) continue;
+        // In a group it needs a snapshot of this term: the former writer may have a later one of the old.
+        if (state.group.length > 1) await leases.pursue(volume);
+        else if (leaving.includes(state)) await leases.release(volume, newest, grants);
+      } else if (newest && newest.term > term) leases.surpass(volume, newest.term);
+      else {
+        const number = { term, count: newest?.term === term ? newest.count + 1 : 1 };
+        parts.push({ volume, object, tracker, state, present, number });
+      }
+    }
+    const [first] = parts;
+    if (!first || parts.length < members.length) return undefined;
+    await (parts.length > 1 ? snapshots.takeTogether(parts) : snapshots.take(first.volume, first.number));
+    return parts;
+  }
+
+  /** If the snapshot that a machine has were pruned here, that machine would need a full copy again. */
+  private async prune({ volume, tracker, present }: Taken, others: readonly string[], targets: readonly string[]) {
+    const bases = [
+      ...others.map((other) => tracker.newestAt(other) ?? oldestOf(present)),
+      ...targets.filter((target) => !others.includes(target)).map((target) => tracker.newestAt(target)),
+    ];
+    const kept = [...bases.filter((base) => base !== undefined), ...this.deps.sender.inUse(volume)];
+    await (await this.deps.snapshots()).prune(volume, kept);
+  }
+
+  private noteCopy(state: Progress, target: string, takenMs: number): void {
+    state.instants.set(target, takenMs);
+    if (state.copied && state.copied.takenMs >= takenMs) return;
+    state.copied = { takenMs, tookMs: this.deps.clock.monotonicMs() - takenMs };
+  }
+}

@@ -1,0 +1,47 @@
+/** Finds out whether this machine's pool has failed, by writing to it. At most one write is under way. */
+import type { ReplicaDisk } from './replica-disk.js';
+
+export type PoolFailure = 'is read-only' | 'cannot be read' | 'does not answer';
+
+/** A remount that succeeds within this time loses nothing. */
+const REFUSING_MS = 20_000;
+/** A busy disk must not pass for a hung one, because a failover loses writes. */
+const HUNG_MS = 60_000;
+const STALLED_MS = 10_000;
+export const CHECK_MS = 5_000;
+
+/** It counts checks instead of reading a clock, so a pause of the agent is not blamed on the pool. */
+export class PoolHealth {
+  private waitedMs: number | undefined;
+  private refusal: { readonly failure: PoolFailure; readonly forMs: number } | undefined;
+
+  constructor(private readonly disk: Pick<ReplicaDisk, 'isReadOnly' | 'probe'>) {}
+
+  /** Whether the pool completes no writes, which may pass. */
+  get isStalled(): boolean {
+    return this.refusal?.failure === 'is read-only' || (this.waitedMs ?? 0) >= STALLED_MS;
+  }
+
+  get failure(): PoolFailure | undefined {
+    if ((this.waitedMs ?? 0) >= HUNG_MS) return 'does not answer';
+    return this.refusal && this.refusal.forMs >= REFUSING_MS ? this.refusal.failure : undefined;
+  }
+
+  /**
+   * Must be called every {@link CHECK_MS}. Never rejects.
+   * @param writes false lets the disk sleep, where no volume is in use.
+   */
+  async check(writes: boolean): Promise<void> {
+    if (this.waitedMs !== undefined) return void (this.waitedMs += CHECK_MS);
+    this.waitedMs = 0;
+    let failure: PoolFailure | undefined;
+    try {
+      if (await this.disk.isReadOnly()) failure = 'is read-only';
+      else await this.disk.probe(writes);
+    } catch {
+      failure = 'cannot be read';
+    }
+    this.refusal = failure && { failure, forMs: this.refusal ? this.refusal.forMs + CHECK_MS : 0 };
+    this.waitedMs = undefined;
+  }
+}

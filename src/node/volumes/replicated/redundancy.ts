@@ -1,0 +1,213 @@
+/**
+ * The redundancy controller, which runs on every holder of a replicated volume. It reports what this machine has on the
+ * PersistentVolume, and does this machine's part of {@link planRepair}. A fault is reported before it is repaired, so
+ * nobody counts on a copy that is being replaced.
+ */
+import { rfc3339, type Cancel, type Clock } from '../../../base/clock.js';
+import type { Service } from '../../../base/lifecycle.js';
+import { errorText, type Logger } from '../../../base/log.js';
+import { isReady } from '../../../api/readiness.js';
+import { PERSISTENTVOLUMES } from '../../../api/resource.js';
+import { BEHIND, nodesOfVolume } from '../../../api/storage/claims.js';
+import { copyStateOf, type CopyState } from '../../../api/storage/current-copies.js';
+import { HOLDERS, reportsText, type HolderFault } from '../../../api/storage/holder-reports.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Client } from '../../../client/client.js';
+import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { Lister } from '../../../client/informer.js';
+import type { PoolIntegrity } from '../pool/integrity.js';
+import type { ClaimConditions } from './claim-conditions.js';
+import { warnClaim } from './claim-events.js';
+import { leaderOf } from './groups.js';
+import { lastHolderOf, volumeOfLease } from './lease-plan.js';
+import type { LocalReplica } from './local-replica.js';
+import { CHECK_MS, type PoolHealth } from './pool-health.js';
+import { planRepair, type Repair } from './repair-plan.js';
+import type { ReplicaDisk } from './replica-disk.js';
+import { newestOf, type SnapshotNumber } from './snapshot-number.js';
+import type { VolumePods } from './volume-pods.js';
+import type { WriteLeases } from './write-leases.js';
+
+export interface RedundancyDeps {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly events: EventRecorder;
+  readonly nodes: Lister<Node>;
+  readonly volumes: Lister<PersistentVolume>;
+  readonly informer: Lister<Lease>;
+  readonly disk: Pick<ReplicaDisk, 'list' | 'hasVolume'>;
+  readonly integrity: Pick<PoolIntegrity, 'of' | 'verify'>;
+  readonly health: PoolHealth;
+  readonly users: VolumePods;
+  readonly conditions: Pick<ClaimConditions, 'tellLosses'>;
+  readonly leases: Pick<WriteLeases, 'leaseOf' | 'abandon' | 'pursue' | 'yieldToLeader'>;
+  readonly replica: Pick<LocalReplica, 'setAsideDamaged'>;
+  /** Sends SIGKILL to the writers of a volume. It does not touch the pool, nor wait for them to exit. */
+  readonly killWriters: (volume: string) => Promise<void>;
+}
+
+interface Holding {
+  readonly name: string;
+  readonly volume: PersistentVolume;
+  readonly lease: Lease;
+  readonly state: CopyState;
+}
+
+export class Redundancy implements Service {
+  readonly name = 'volumes/redundancy';
+  private cancel: Cancel | undefined;
+  private readonly running = new Set<string>();
+  private readonly due = new Map<string, { readonly type: Repair['type']; readonly sinceMs: number }>();
+  /** Volumes whose next copy is to be verified: it may have been under way as a difference from the damaged one. */
+  private readonly replaced = new Set<string>();
+
+  constructor(
+    private readonly deps: RedundancyDeps,
+    private readonly node: string,
+  ) {}
+
+  start(): Promise<void> {
+    this.cancel = this.deps.clock.interval(CHECK_MS, () => this.look());
+    return Promise.resolve();
+  }
+
+  stop(): Promise<void> {
+    this.cancel?.();
+    return Promise.resolve();
+  }
+
+  private look(): void {
+    const { conditions, health, users } = this.deps;
+    const holdings = this.holdings();
+    const names = new Set(holdings.map(({ name }) => name));
+    for (const known of [this.due, this.replaced])
+      for (const name of known.keys()) if (!names.has(name)) known.delete(name);
+    const isInUse = ({ lease, volume }: Holding) =>
+      lease.spec?.holderIdentity === this.node || users.of(volume).length > 0;
+    if (holdings.length > 0 || health.failure) void health.check(holdings.some(isInUse));
+    for (const one of holdings) {
+      // Work that began before the pool failed may never end.
+      this.begin(health.failure ? 'leave' : 'repair', one.name, () => this.reconcile(one));
+      this.begin('follow', one.name, () => this.followLeader(one));
+      this.begin('tell', one.name, () => conditions.tellLosses(one.volume, one.lease, one.state));
+    }
+  }
+
+  private holdings(): Holding[] {
+    const { informer, nodes, volumes } = this.deps;
+    if (!nodes.get('', this.node)) return [];
+    return informer.list().flatMap((lease) => {
+      const name = volumeOfLease(lease.metadata.name ?? '') ?? '';
+      const volume = volumes.get('', name);
+      if (!volume || !nodesOfVolume(volume).includes(this.node)) return [];
+      const state = copyStateOf(volume, lease, (node) => isReady(nodes.get('', node)));
+      return state?.isReplicated ? { name, volume, lease, state } : [];
+    });
+  }
+
+  /** Does nothing while the last such work is under way. */
+  private begin(step: string, volume: string, work: () => Promise<void>): void {
+    const key = `${step} ${volume}`;
+    if (this.running.has(key)) return;
+    this.running.add(key);
+    work()
+      .catch((error: unknown) =>
+        this.deps.log.warn('failed to look after a copy', { volume, step, error: errorText(error) }),
+      )
+      .finally(() => this.running.delete(key));
+  }
+
+  /** Completes the failover of a group, whether a pod still wants it or not. */
+  private async followLeader({ name, state }: Holding): Promise<void> {
+    const { leases } = this.deps;
+    const leader = leaderOf(name, leases.leaseOf);
+    if (leader === undefined) return;
+    if (lastHolderOf(leases.leaseOf(leader)) === this.node) await leases.pursue(name);
+    else if (state.writer === this.node) await leases.yieldToLeader(name);
+  }
+
+  private async reconcile(holding: Holding): Promise<void> {
+    const { clock, disk, health, nodes, users } = this.deps;
+    const { name, volume } = holding;
+    const hasFailed = health.failure !== undefined;
+    const newest = hasFailed ? undefined : newestOf(await disk.list(name));
+    const state = await this.report(holding, hasFailed ? 'PoolFailed' : await this.faultOf(holding, newest));
+    const pods = { hasPods: users.of(volume).length > 0, canPodsMove: () => users.canMove(volume) };
+    const repair = planRepair({ ...holding, state, node: this.node, nodes: nodes.list(), newest, ...pods });
+    if (!repair) return void this.due.delete(name);
+    const [before, nowMs] = [this.due.get(name), clock.monotonicMs()];
+    const sinceMs = before?.type === repair.type ? before.sinceMs : nowMs;
+    this.due.set(name, { type: repair.type, sinceMs });
+    if (nowMs - sinceMs >= repair.afterMs) await this.execute(repair, { ...holding, state });
+  }
+
+  private async faultOf(
+    { name, state }: Holding,
+    newest: SnapshotNumber | undefined,
+  ): Promise<HolderFault | undefined> {
+    const { disk, integrity } = this.deps;
+    const isOriginal = state.writer === this.node && (await disk.hasVolume(name));
+    if (!isOriginal && !newest) return 'Missing';
+    if (this.replaced.delete(name)) await integrity.verify(name);
+    return integrity.of(name).damaged.includes(isOriginal ? 'volume' : 'snapshot') ? 'Damaged' : undefined;
+  }
+
+  /** Resolves with the state that includes the report. */
+  private async report({ name, volume, state }: Holding, fault: HolderFault | undefined): Promise<CopyState> {
+    const { client, events, integrity, log } = this.deps;
+    const { verifiedAtMs } = integrity.of(name);
+    const verified = verifiedAtMs === undefined || fault === 'Missing' ? undefined : rfc3339(verifiedAtMs);
+    const before = state.reports.get(this.node);
+    if (before?.fault === fault && before?.verified === verified) return state;
+    const reports = new Map([...state.reports].filter(([node]) => nodesOfVolume(volume).includes(node)));
+    reports.set(this.node, { fault, verified });
+    const { resourceVersion } = volume.metadata;
+    const metadata = { resourceVersion, annotations: { [HOLDERS]: reportsText(reports) || null } };
+    await client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata }).catch((error: unknown) => {
+      // A peer of an earlier release refuses a worker's report, which must not keep a volume on a failed pool.
+      if (fault !== 'PoolFailed') throw error;
+      log.debug('failed to report a failed pool', { volume: name, error: errorText(error) });
+    });
+    if (fault === 'Damaged' && before?.fault !== fault && state.writer !== this.node)
+      warnClaim(events, volume, 'CopyDamaged', `The copy on node ${this.node} has unreadable data. Check its disk.`);
+    return { ...state, reports };
+  }
+
+  private async execute({ type }: Repair, holding: Holding): Promise<void> {
+    const { events, health, integrity, leases, replica, users } = this.deps;
+    const { name, volume, lease, state } = holding;
+    switch (type) {
+      case 'abandon':
+        return this.abandon(holding);
+      case 'adopt':
+        return leases.pursue(name, lease);
+      case 'evict':
+        if (users.of(volume).some(({ metadata }) => !metadata.deletionTimestamp)) {
+          const fault = state.reports.get(this.node)?.fault ?? 'Behind';
+          const text = `The pods leave node ${this.node} for a better copy of the volume. Its state on ${this.node} is ${fault}.`;
+          warnClaim(events, volume, 'VolumePodsMoved', text);
+        }
+        return users.evict(volume, health.failure === 'does not answer');
+      case 'set-aside':
+        // What is known may be about a copy that has been replaced since.
+        if (!(await integrity.verify(name)).damaged.includes('snapshot')) return;
+        if (await replica.setAsideDamaged(name, state.writer)) this.replaced.add(name);
+    }
+  }
+
+  /** No final copy can be made here. If the pool recovers before another node takes over, nothing is lost. */
+  private async abandon({ name, volume, state }: Holding): Promise<void> {
+    const { client, events, health, killWriters, leases, users } = this.deps;
+    const { failure } = health;
+    if (!failure) return;
+    // Schedulers of earlier releases do not read the reports.
+    const metadata = { annotations: { [BEHIND]: [this.node, ...state.outdated].sort().join() } };
+    await client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata });
+    if (!(await leases.abandon(name, failure === 'is read-only' ? undefined : killWriters))) return;
+    const text = `The volume pool of node ${this.node} ${failure}, so the volume moves to its copy on ${state.current.join(' or ')}. Writes that the copy lacks go to the trash of node ${this.node}.`;
+    warnClaim(events, volume, 'VolumePoolFailed', text);
+    await users.evict(volume, failure === 'does not answer');
+  }
+}

@@ -1,0 +1,81 @@
+/** The pods of this node that use a volume: where else they could run, and sending them there. */
+import { isConflict, isNotFound } from '../../../api/errors.js';
+import { controllerOf } from '../../../api/object.js';
+import { canMove } from '../../../api/placement/move.js';
+import { mayRunOn } from '../../../api/placement/node-rules.js';
+import { PODS } from '../../../api/resource.js';
+import { claimNamesOf, isSharedOverNfs } from '../../../api/storage/claims.js';
+import type { Node, PersistentVolume, Pod } from '../../../api/types/core-v1.js';
+import type { Client } from '../../../client/client.js';
+import type { Lister } from '../../../client/informer.js';
+
+export interface VolumePodsDeps {
+  readonly client: Client;
+  readonly nodes: Lister<Node>;
+  readonly volumes: Lister<PersistentVolume>;
+  /** The pods of this node. */
+  readonly pods: Lister<Pod>;
+}
+
+const uses = (pod: Pod, { spec, status }: PersistentVolume) =>
+  status?.phase !== 'Released' &&
+  spec?.claimRef?.namespace === pod.metadata.namespace &&
+  claimNamesOf(pod).includes(spec?.claimRef?.name ?? '');
+
+/** A cordon and the taints of a node's conditions pass, so no copy moves because of them. */
+function atItsBest(node: Node): Node {
+  const taints = node.spec?.taints?.filter(({ key }) => !key.startsWith('node.kubernetes.io/')) ?? [];
+  return { ...node, spec: { taints } };
+}
+
+export class VolumePods {
+  private readonly rules = new WeakMap<Pod, (node: Node) => boolean>();
+
+  constructor(private readonly deps: VolumePodsDeps) {}
+
+  /** The pods of a volume that is shared over NFS do not care where it is, so it has none. */
+  of(volume: PersistentVolume): Pod[] {
+    if (isSharedOverNfs(volume)) return [];
+    return this.deps.pods
+      .list(volume.spec?.claimRef?.namespace)
+      .filter((pod) => uses(pod, volume) && pod.status?.phase !== 'Succeeded' && pod.status?.phase !== 'Failed');
+  }
+
+  /** Whether all of them could run on the node. */
+  suit(volume: PersistentVolume, node: Node): boolean {
+    return this.of(volume).every((pod) => {
+      const rule = this.rules.get(pod) ?? mayRunOn(pod);
+      this.rules.set(pod, rule);
+      return rule(atItsBest(node));
+    });
+  }
+
+  /** Whether they ask for this node by name: they would refuse its twin. */
+  arePinnedTo(volume: PersistentVolume, node: Node): boolean {
+    const labels = { ...node.metadata.labels, 'kubernetes.io/hostname': '' };
+    return !this.suit(volume, { ...node, metadata: { name: '', labels } });
+  }
+
+  /** Whether there are some, and each would continue on another node with all its volumes. */
+  canMove(volume: PersistentVolume): boolean {
+    const { nodes, volumes } = this.deps;
+    const pods = this.of(volume);
+    const volumesOf = (pod: Pod) => volumes.list().filter((one) => uses(pod, one));
+    return pods.length > 0 && pods.every((pod) => canMove(pod, { nodes: nodes.list(), volumes: volumesOf(pod) }).ok);
+  }
+
+  /**
+   * Deletes those that a controller recreates.
+   * @param isForced their processes were killed, but cannot exit.
+   */
+  async evict(volume: PersistentVolume, isForced: boolean): Promise<void> {
+    for (const pod of this.of(volume)) {
+      const { namespace = '', name = '', uid = '', deletionTimestamp } = pod.metadata;
+      if (!controllerOf(pod) || (deletionTimestamp && !isForced)) continue;
+      const options = { preconditions: { uid }, ...(isForced ? { gracePeriodSeconds: 0 } : {}) };
+      await this.deps.client.delete(PODS, namespace, name, options).catch((error: unknown) => {
+        if (!isNotFound(error) && !isConflict(error)) throw error;
+      });
+    }
+  }
+}

@@ -1,0 +1,161 @@
+/** Faults of disks that last. The random histories end every fault, so they cannot show that nobody waits for that. */
+import assert from 'node:assert/strict';
+import { PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
+import { nodesOfVolume } from '../../src/api/storage/claims.js';
+import { copyStateOf } from '../../src/api/storage/current-copies.js';
+import { followersOf, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
+import type { PersistentVolume, Pod } from '../../src/api/types/core-v1.js';
+import { ADOPT_MS } from '../../src/node/volumes/replicated/repair-plan.js';
+import { includes } from '../../src/testing/sim-snapshot-disk.js';
+import type { VolumeMachine } from '../../src/testing/sim-volume-machine.js';
+import { World } from './volume-world.js';
+
+describe('the two volumes of a pod', function () {
+  this.timeout(60_000);
+  let world: World;
+  let a: VolumeMachine, b: VolumeMachine, c: VolumeMachine;
+
+  async function found(peers = 3, failover?: string): Promise<void> {
+    world = new World(1);
+    world.found(peers, 1, ['wal', 'data'], failover);
+    [a, b, c] = world.machines as [VolumeMachine, VolumeMachine, VolumeMachine];
+    await world.clock.run(20_000);
+    assert.deepEqual([world.writer?.name, homes()], ['a', ['a,b', 'a,b']]);
+  }
+  const homes = () => world.api.all<PersistentVolume>(PERSISTENTVOLUMES).map((one) => nodesOfVolume(one).join());
+  const until = (what: string, isSo: () => boolean, limitMs = 100_000) => world.clock.run(isSo, { limitMs, what });
+  const runsOn = (one: VolumeMachine) => until(`the pod runs on ${one.name}`, () => world.writer === one);
+  function boot(machine: VolumeMachine): void {
+    machine.boot();
+    machine.startAgent();
+  }
+
+  afterEach(() => assert.deepEqual(world.problems, []));
+
+  it('fail over together although their writer returns after the first was taken', async () => {
+    await found();
+    a.isCutOff = true;
+    await until('the first is taken', () => followersOf(world.lease).length > 0);
+    b.killAgent();
+    a.isCutOff = false;
+    await world.clock.run(30_000);
+    b.startAgent();
+    await until('the pod runs', () => world.writer !== undefined);
+    assert.notDeepEqual(a.imageOf('wal').trash, []);
+  });
+
+  it('say after which instant writes were left behind', async () => {
+    await found();
+    const copiedAtMs = copyStateOf(world.volume, world.lease, () => true)?.copiedAtMs.get('b') ?? 0;
+    assert.ok((a.agent?.clock.nowMs() ?? 0) - copiedAtMs < 12_000);
+    a.switchOff(false);
+    await runsOn(b);
+    const time = /without what node a wrote after (\S+)\. /.exec(
+      world.lease?.metadata.annotations?.[LEFT_BEHIND] ?? '',
+    );
+    assert.equal(Date.parse(time?.[1] ?? ''), copiedAtMs);
+  });
+
+  it('move their copies to a node where the pod may run', async () => {
+    await found();
+    world.shunned = 'b';
+    world.deletePod();
+    await until('the copies have moved', () => homes().every((one) => one === 'a,c'));
+    a.switchOff(false);
+    await runsOn(c);
+  });
+
+  for (const peers of [2, 3]) {
+    it(`leave a pool that hangs, with ${peers} peers`, async () => {
+      await found(peers);
+      world.note('hung pool');
+      a.isHung = true;
+      await runsOn(b);
+    });
+
+    it(`leave a pool that cannot be mounted after a power cut, with ${peers} peers`, async () => {
+      await found(peers);
+      a.switchOff(false);
+      a.isUnreadable = true;
+      boot(a);
+      await runsOn(b);
+    });
+  }
+
+  it('stay on a pool that hangs for less than a minute', async () => {
+    await found();
+    a.isHung = true;
+    await world.clock.run(50_000);
+    a.isHung = false;
+    await world.clock.run(30_000);
+    assert.deepEqual([world.writer?.name, world.tally.get('start')], ['a', 1]);
+  });
+
+  it('get their pod back from a copy that has no room for the last writes', async () => {
+    await found();
+    a.switchOff(true);
+    boot(a);
+    b.isCrowded = c.isCrowded = true;
+    world.drained = 'a';
+    await until('the pod waits at the copy', () => world.api.all<Pod>(PODS)[0]?.spec?.nodeName === 'b');
+    await until('the pod runs', () => world.writer !== undefined);
+  });
+
+  for (const where of ['writer', 'copy']) {
+    it(`are repaired without a loss after rot at the ${where}`, async () => {
+      await found();
+      const machine = where === 'writer' ? a : b;
+      machine.image.isRotten = true;
+      machine.agent?.integrity.scrub(['data']);
+      await until('the damaged data is in the trash', () => machine.image.trash.length > 0);
+      await until('it has a sound copy', () => world.currentCopies.includes(machine.name));
+      assert.deepEqual([machine.image.isRotten, world.tally.get('failover')], [false, undefined]);
+    });
+  }
+
+  it('get their pod back if a damaged writer cannot send its last writes', async () => {
+    await found();
+    a.image.isRotten = true;
+    a.agent?.integrity.scrub(['data']);
+    await until('the pod is evicted', () => world.tally.has('VolumePodsMoved'));
+    b.isCrowded = c.isCrowded = true;
+    await until('it has stopped', () => !world.writer);
+    await runsOn(a);
+  });
+
+  it('stay as they are if all holders are damaged', async () => {
+    await found();
+    b.image.isRotten = a.image.isRotten = true;
+    for (const one of [a, b]) one.agent?.integrity.scrub(['data']);
+    await world.clock.run(60_000);
+    assert.deepEqual([world.writer?.name, a.image.trash, b.image.trash], ['a', [], []]);
+  });
+
+  it('wait for a pool that hangs if their class says so', async () => {
+    await found(3, 'manual');
+    a.isHung = true;
+    await world.clock.run(120_000);
+    a.isHung = false;
+    assert.deepEqual([world.writer?.name, world.tally.get('start')], ['a', 1]);
+  });
+
+  it('are copied anew from their copy when their last writer stays away', async () => {
+    await found();
+    world.isScaledUp = false;
+    await world.clock.run(10_000);
+    a.switchOff(false);
+    await until('a third machine has them', () => homes().every((one) => one === 'b,c'), ADOPT_MS + 60_000);
+    assert.ok(a.image.volume && c.image.has(a.image.volume));
+  });
+
+  it('wait for their machine if their class says so', async () => {
+    await found(3, 'manual');
+    a.switchOff(false);
+    const last = a.image.volume;
+    await world.clock.run(90_000);
+    assert.equal(world.tally.get('start'), 1);
+    boot(a);
+    await until('the pod runs', () => world.writer !== undefined);
+    assert.ok(last && includes(world.writer?.image.volume, last));
+  });
+});
