@@ -41,13 +41,18 @@ export interface TaintEvictionOptions extends Patience {
   readonly defaultTolerationSeconds?: number;
   /** None by default. */
   readonly delaysOf?: (node: string) => Delays;
-  /** Limits how long a pod is kept although its replacement is ready, in milliseconds. */
+  /** Limits how long a pod is kept that is fenced or has a ready replacement, in milliseconds. */
   readonly maxDelayMs?: number;
 }
 
 /** The interval for checking whether a pod of a lost node still has a reason to stay, in milliseconds. */
 const RECHECK_MS = 5_000;
 const REPLACEMENT_CHECK_MS = 1_000;
+/**
+ * No other node may take a fenced volume until its machine has been down for a little longer than this. An earlier
+ * eviction would gain nothing, and would end a writer that continues if its machine returns.
+ */
+const FENCED_MS = 8_000;
 /** The node lifecycle controller removes the taint of a node that is back within this time. */
 const STALE_TAINT_MS = 5_000;
 
@@ -194,12 +199,13 @@ class TaintEvictor {
   private doubtMs(pod: Pod, node: Node): number {
     const life = this.lifeOf(node);
     if (life.state === 'alive' || isPoweredOff(node)) return 0;
-    const { defaultTolerationSeconds: seconds = 5, delaysOf } = this.options;
+    const { defaultTolerationSeconds: seconds = 5, delaysOf, maxDelayMs = Infinity } = this.options;
     const { ownFaultMs, minorityMs, flappingMs } = delaysOf?.(node.metadata.name ?? '') ?? NO_DELAYS;
     // A machine that answers again still has its taint for a moment.
     const waits = [patienceLeftMs(life.state, life.forMs, this.options), ownFaultMs];
     if (!hasDefaultToleration(pod, seconds)) return Math.max(...waits);
-    waits.push(minorityMs, this.lost.isFenced(pod, node) ? 0 : flappingMs);
+    const fencedMs = Math.min(FENCED_MS, maxDelayMs) - life.forMs;
+    waits.push(minorityMs, this.lost.isFenced(pod, node) ? fencedMs : flappingMs);
     // A taint's time is rounded down to a second. That is good enough to start a pod, but not to stop one.
     const earlyMs = seconds * 1000 - life.forMs;
     if (earlyMs > 0 && earlyMs <= 1000 && !this.lost.awaitsReplacement(pod)) waits.push(earlyMs);

@@ -502,10 +502,12 @@ describe('node lifecycle', () => {
     }
 
     for (const [what, volume] of Object.entries({ replicated: { csi: own }, CSI: disk })) {
-      it(`is removed at once if a ${what} volume fences it, also from a flapping node`, async () => {
+      it(`is removed just before its ${what} volume can move, also from a flapping node`, async () => {
         await addMember(volume);
         delays = { ...NO_DELAYS, flappingMs: 60_000 };
-        await expectAfterLoss([], 5_500);
+        await expectAfterLoss(['db-0'], 7_900);
+        await h.clock.advance(200);
+        assert.deepEqual(pods(), []);
       });
     }
 
