@@ -32,6 +32,7 @@ describe('hiccups of whole agents', function () {
     const what = `${hiccup} (${peer.id}) for ${ms} ms: ${JSON.stringify(harm)}`;
     const isSatOut = hiccup.startsWith('pause') ? ms <= 110_000 : hiccup === 'all apart' && ms <= 55_000;
     if (ms <= 5_000 || isSatOut) assert.deepEqual(harm.stopped, [], what);
+    if (ms <= 5_000) assert.equal(harm.conflicts, 0, what);
     if (isSatOut) assert.deepEqual(harm.started, [], what);
     return harm;
   }
