@@ -67,7 +67,9 @@ export async function runDataHistory(
   const peers = PEERS[shapes.int(PEERS.length)] ?? 3;
   // In a quarter of the clusters of three, the third is a witness. It can neither serve workers nor rotate keys here.
   const witnesses = peers === 3 && !extras.workers && shapes.int(4) === 0 ? 1 : 0;
-  const world = await World.boot(seed, peers, onLog, { ...extras, witnesses });
+  // Every fourth history has the default hold.
+  const settings = seed % 4 === 0 ? {} : { minorityHoldSeconds: 0 };
+  const world = await World.boot(seed, peers, onLog, { ...extras, witnesses, settings });
   const rotations = extras.rotation ? new Rotations(world) : undefined;
   const isWorker = (machine: string) => world.cluster.workers.some(({ id }) => id === machine);
   const { cluster, invariants } = world;

@@ -15,7 +15,6 @@ const INSPECT_MS = 250;
 const PATIENCE_MS = 2_000;
 /** Gateway API's definitions are most of a new cluster's state, and no data history needs them. */
 const SETTINGS = {
-  minorityHoldSeconds: 0,
   ingress: false,
   loadBalancer: false,
   // These histories are about what follows from a minority's evictions, so they do not wait a minute for each.
@@ -24,7 +23,7 @@ const SETTINGS = {
 
 export type DiskImage = ReadonlyMap<string, Uint8Array>;
 
-export type Extras = Pick<WholeClusterOptions, 'workers' | 'rotation' | 'roleChanges' | 'witnesses'>;
+export type Extras = Pick<WholeClusterOptions, 'workers' | 'rotation' | 'roleChanges' | 'witnesses' | 'settings'>;
 
 /** By the number of peers and witnesses. Founding a cluster costs more than a whole history, so histories boot from these disks. */
 const founded = new Map<string, Promise<DiskImage[]>>();
@@ -68,12 +67,13 @@ export class World {
     onLog?: WholeClusterOptions['onLog'],
     extras: Extras = {},
   ): Promise<World> {
-    const { witnesses = 0 } = extras;
+    // Many faults are shorter than a minority's hold, and are meant to end in a merge.
+    const { witnesses = 0, settings = { minorityHoldSeconds: 0 } } = extras;
     const shape = `${peers} ${witnesses}`;
     if (!founded.has(shape)) founded.set(shape, found(peers, witnesses));
     const disks = (await founded.get(shape)) ?? [];
     const world = new World(
-      new WholeCluster({ seed, peers, settings: SETTINGS, ...extras, ...(onLog ? { onLog } : {}) }),
+      new WholeCluster({ seed, peers, ...extras, settings: { ...SETTINGS, ...settings }, ...(onLog ? { onLog } : {}) }),
       extras,
     );
     const { sim } = world.cluster;
