@@ -73,6 +73,24 @@ describe('the claims of one pod', function () {
       await cluster.kubectlMust(at, ['exec', 'db-0', '--', 'true']);
   });
 
+  it('have one instant in every copy', async () => {
+    const host = await copied();
+    const seen = new Map<string, number>();
+    // Two listings agree only if no snapshots began to count in between.
+    const newest = `cd ${poolOf(host)}/volumes; for v in pvc-*; do wc -l "$(ls -dv ../snapshots/$v@*[0-9] | tail -1)/n"; done`;
+    const sample = async () => {
+      const text = await sh(host, newest);
+      const [one = 0, other = 0] = text.split('\n').map((line) => Number.parseInt(line, 10));
+      if (text === (await sh(host, newest))) seen.set(text, Math.abs(one - other));
+      return seen.size >= 14;
+    };
+    await eventually('many copies', 180_000, sample, { pollMs: 1_000 });
+    assert.deepEqual(
+      [...seen].filter(([, apart]) => apart > 1),
+      [],
+    );
+  });
+
   it('continue from one instant when their machine is cut off, and say what is missing', async () => {
     const host = await copied();
     await cluster.lab.cut(host);

@@ -13,10 +13,11 @@ import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 import type { Sender, Untrusted } from '../subvolumes/receiver.js';
 import { Subvolumes } from '../subvolumes/subvolumes.js';
+import { writeBack } from '../write-back.js';
 import { memberText, type Member, type SnapshotSet } from './groups.js';
 import { OutgoingClones } from './outgoing-clones.js';
 import { Renames } from './renames.js';
-import { compareNumbers, newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
+import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 const DONE = '.done';
 const NEW = '.new';
@@ -49,7 +50,7 @@ export class Snapshots {
 
   /** @param root of the btrfs that also holds the volumes, in `volumes/`. */
   constructor(
-    command: Command,
+    private readonly command: Command,
     private readonly root: string,
     private readonly takeFrozen: TakeFrozen = () => Promise.reject(new Error('writers cannot be frozen here')),
   ) {
@@ -95,43 +96,29 @@ export class Snapshots {
 
   /**
    * Takes snapshots of several volumes at one instant, all or none. btrfs cannot do that, so the writers are frozen
-   * meanwhile, unless they write to only one of the volumes.
+   * meanwhile.
    */
   async takeTogether(set: SnapshotSet): Promise<void> {
-    const parts = [];
-    for (const member of set) {
-      const { volume } = member;
-      const newest = newestOf(await this.list(volume));
-      // This also writes back what is dirty, which shortens the freeze.
-      const isBusy = !newest || (await this.hasChanged(volume, newest));
-      parts.push({
-        volume,
-        isBusy,
-        source: join(this.root, 'volumes', volume),
-        path: join(this.own, memberText(member) + NEW),
-      });
-    }
+    for (const { volume } of set) checkVolumeName(volume);
+    const parts = set.map((one) => ({
+      volume: one.volume,
+      source: join(this.root, 'volumes', one.volume),
+      path: join(this.own, memberText(one) + NEW),
+    }));
     const paths = parts.map(({ path }) => path);
     const clear = async () => {
       for (const path of paths) if (await exists(path)) await this.delete(path);
     };
     await clear();
-    const inOrder = parts.toSorted((a, b) => Number(a.isBusy) - Number(b.isBusy));
+    // This shortens the freeze.
+    await writeBack(this.command, this.root);
     try {
-      if (inOrder.at(-2)?.isBusy || !(await this.takeInTurn(inOrder)))
-        await clear().then(() => this.takeFrozen(inOrder));
+      await this.takeFrozen(parts);
     } catch (error) {
       await clear();
       throw error;
     }
     await this.renames.all(paths.map((path) => [path, path.slice(0, -NEW.length)]));
-  }
-
-  /** True if all have the instant of the last, because nothing was written to the others until then. */
-  private async takeInTurn(parts: Parameters<TakeFrozen>[0]): Promise<boolean> {
-    for (const { source, path } of parts) await this.subvolumes.take(source, path);
-    for (const { source, path } of parts.slice(0, -1)) if (await this.subvolumes.differs(source, path)) return false;
-    return true;
   }
 
   /** Gives a snapshot a second name and number. */
