@@ -35,7 +35,7 @@ import { createNodeNetworking } from './node-networking.js';
 import { createRuntime } from './runtime.js';
 import { createKubeletServer } from './kubelet-server.js';
 import { createPodManagement } from './pod-management.js';
-import { overriding } from '../node/runtime/overriding.js';
+import { withExecGate } from '../node/runtime/overriding.js';
 
 /** The features that run on every node. They are listed here, so that no kind of node can be wired without them. */
 const nodeFeatures = ({ config }: NodeSettings) => [createNodeFederation, createNodeReboots(config)];
@@ -66,9 +66,8 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
     { ...deps, nodes, calls: servers.calls, registeredPeers, hasMajority },
     { ...config, nodeName },
   );
-  const thawed = overriding(engine, { exec: (id, how) => volumes.freezes.exec(id, () => engine.exec(id, how)) });
   // The features are inside the wait for policies, so that a permit to start is checked last.
-  const inputs = { ...deps, runtime: thawed, claims: volumes.claims };
+  const inputs = { ...deps, runtime: withExecGate(engine, volumes.freezes), claims: volumes.claims };
   const features = createNodeFeatures(nodeFeatures(settings), inputs, { nodeName, dataDir: config.dataDir });
   const runtime = policies ? guarded(features.runtime, policies) : features.runtime;
   const { images, kubelet, registration, eviction, devices } = createPodManagement(

@@ -1,6 +1,6 @@
 /**
- * This peer's reasons to doubt that a machine which it does not hear is lost (ADR 66). Every peer keeps count by its own
- * monotonic clock, so that the one that takes over the controllers knows what came before.
+ * This peer's reasons to doubt that a machine which it does not hear is lost (ADR 66). Every peer keeps count by its
+ * own monotonic clock, so that the one that takes over the controllers knows what came before.
  */
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';

@@ -8,3 +8,9 @@ export const overriding = (runtime: Runtime, own: Partial<Runtime>): Runtime =>
       return typeof value === 'function' ? value.bind(target) : value;
     },
   });
+
+/** A runtime whose commands start when `gate` lets them. */
+export const withExecGate = (
+  runtime: Runtime,
+  gate: { exec<T>(container: string, run: () => Promise<T>): Promise<T> },
+): Runtime => overriding(runtime, { exec: (id, options) => gate.exec(id, () => runtime.exec(id, options)) });

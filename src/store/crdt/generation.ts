@@ -1,4 +1,6 @@
-/** Keeps the meaning of `metadata.generation` in a merge: controllers skip an object whose generation they have seen. */
+/**
+ * Keeps the meaning of `metadata.generation` in a merge: controllers skip an object whose generation they have seen.
+ */
 import type { KubeObject } from '../../api/object.js';
 import { deepEqual, desiredOf, type ObjectRecord } from '../record.js';
 import type { Stamp } from '../stamp.js';

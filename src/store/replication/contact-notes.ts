@@ -1,7 +1,7 @@
 /**
  * Notes until when this peer was in sync with each other one; see `watermark.ts`. A note covers only writes that are
- * some seconds older than itself. It is saved whenever it comes to cover more, because in a quiet cluster no later write
- * would take it to the disk. After that a quiet peer writes nothing.
+ * some seconds older than itself. It is saved whenever it comes to cover more, because in a quiet cluster no later
+ * write would take it to the disk. After that a quiet peer writes nothing.
  */
 import { stampMs } from '../stamp.js';
 import type { ReplicaContext } from './context.js';

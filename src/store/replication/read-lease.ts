@@ -1,8 +1,8 @@
 /**
- * Keeps a sequencer that was replaced, and does not know it yet, from answering out of its stale state. Before an answer
- * that writes nothing, a quorum confirms that it still follows this term. Each of those peers then promises no other
- * sequencer for {@link READ_LEASE_MS}, so a busy sequencer does not wait for a round trip (Ongaro, "Consensus: Bridging
- * Theory and Practice", 6.4). An idle one sends nothing.
+ * Keeps a sequencer that was replaced, and does not know it yet, from answering out of its stale state. Before an
+ * answer that writes nothing, a quorum confirms that it still follows this term. Each of those peers then promises no
+ * other sequencer for {@link READ_LEASE_MS}, so a busy sequencer does not wait for a round trip (Ongaro, "Consensus:
+ * Bridging Theory and Practice", 6.4). An idle one sends nothing.
  *
  * This relies on a monotonic clock that keeps running while the process is paused.
  */

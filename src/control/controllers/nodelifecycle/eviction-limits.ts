@@ -27,7 +27,9 @@ export function patienceLeftMs(state: NodeLife['state'], forMs: number, { goneMs
   return (state === 'gone' ? (goneMs ?? 1_500) : (silentMs ?? 120_000)) - forMs;
 }
 
-/** How much longer a node keeps pods whose toleration has run out, in milliseconds, for each reason to doubt its loss. */
+/**
+ * How much longer a node keeps pods whose toleration has run out, in milliseconds, for each reason to doubt its loss.
+ */
 export interface Delays {
   /** This peer's own link is down or was lately, or its majority has just returned. It holds for every pod. */
   readonly ownFaultMs: number;
