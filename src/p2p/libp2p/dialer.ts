@@ -27,6 +27,7 @@ interface Target {
   state: 'waiting' | 'dialing' | 'connected';
   /** Connected through a relay: a direct connection is still tried, but less often. */
   relayed: boolean;
+  wasConnected?: true;
   cancel: Cancel;
 }
 
@@ -36,6 +37,8 @@ const MAX_ADDRESSES = 16;
 const AT_ONCE = 2;
 /** The longest wait between direct dials of a peer that is connected through a relay, in milliseconds. */
 const RELAYED_MAX_MS = 15_000;
+/** Most cuts are short: so many tries after a direct connection broke wait at most a quarter of the longest time. */
+const EAGER_TRIES = 40;
 
 /** Returns the next addresses in rotation, beginning with the most recently reported. */
 function tried({ addresses, failures }: Pick<Target, 'addresses' | 'failures'>): readonly string[] {
@@ -100,6 +103,7 @@ export class Dialer {
     if (!target) return;
     target.cancel();
     target.state = 'connected';
+    target.wasConnected = true;
     target.failures = 0;
   }
 
@@ -172,7 +176,8 @@ export class Dialer {
     target.cancel();
     if (this.stopped) return;
     const { baseMs } = this.options;
-    const maxMs = target.relayed ? RELAYED_MAX_MS : this.options.maxMs;
+    const isEager = target.wasConnected && target.failures <= EAGER_TRIES;
+    const maxMs = target.relayed ? RELAYED_MAX_MS : this.options.maxMs / (isEager ? 4 : 1);
     const polite = target.id !== undefined && target.id < this.selfId ? this.options.politenessMs : 0;
     const retry = backoffMs(target.failures, { baseMs, maxMs, jitter: 0.5 }, this.deps.random);
     target.cancel = this.deps.clock.timer(polite + (target.failures === 0 ? 0 : retry), () => this.attempt(target));

@@ -274,7 +274,7 @@ export class HeldLease {
     }
   }
 
-  private async renew(): Promise<void> {
+  private async renew(mayRepeat = true): Promise<void> {
     const { clock, writer, local, termId, isInEveryMajority } = this.deps;
     const { volume } = this;
     if (this.isOver) return;
@@ -301,8 +301,10 @@ export class HeldLease {
       return this.renewed(askedMs);
     }
     const lease = await writer.read(volume);
-    if (lease && (await writer.authorOf(volume, lease)) === 'self') this.lease = lease;
-    else await this.lose(lease);
+    if (!lease || (await writer.authorOf(volume, lease)) !== 'self') return this.lose(lease);
+    this.lease = lease;
+    // The version changes in a partition, and frozen writers should not wait for the next check.
+    if (this.isPaused && mayRepeat) await this.renew(false);
   }
 
   /** Must run before any write that removes the "unfenced" mark: from then on, other nodes may time out the Lease. */
