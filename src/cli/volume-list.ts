@@ -46,8 +46,9 @@ async function fullnessAt(nodes: readonly string[], { connection }: HttpClient, 
 function rowOf(volume: VolumeSummary & { readonly usedBytes: number | undefined }, nowMs: number): string[] {
   const { namespace, name, state, usedBytes, sizeBytes, node = '-', backup = '-' } = volume;
   const used = usedBytes === undefined ? '-' : bytesText(usedBytes);
-  const saved = typeof backup === 'string' ? backup : `${shortDuration(nowMs - Date.parse(backup.time))} ago`;
-  return [namespace, name, state, used, bytesText(sizeBytes), node, copiesText(volume), saved];
+  const ageOf = (timeMs: number) => shortDuration(nowMs - timeMs);
+  const saved = typeof backup === 'string' ? backup : `${ageOf(Date.parse(backup.time))} ago`;
+  return [namespace, name, state, used, bytesText(sizeBytes), node, copiesText(volume, ageOf), saved];
 }
 
 async function list(flags: ListingFlags, context: CliContext): Promise<void> {

@@ -36,6 +36,8 @@ export interface VolumeSources {
 export interface Copy {
   readonly node: string;
   readonly isCurrent: boolean;
+  /** The copy has all that was written before then. Unknown after a handover, and with an older writer. */
+  readonly copiedAtMs: number | undefined;
 }
 
 export interface VolumeSummary {
@@ -73,9 +75,9 @@ function stateOf({ metadata, status }: PersistentVolumeClaim, copies: CopyState 
   return { state: 'Bound', tone: 'good' };
 }
 
-const copiesIn = ({ current, outdated }: CopyState): Copy[] => [
-  ...current.map((node) => ({ node, isCurrent: true })),
-  ...outdated.map((node) => ({ node, isCurrent: false })),
+const copiesIn = ({ current, outdated, copiedAtMs }: CopyState): Copy[] => [
+  ...current.map((node) => ({ node, isCurrent: true, copiedAtMs: copiedAtMs.get(node) })),
+  ...outdated.map((node) => ({ node, isCurrent: false, copiedAtMs: copiedAtMs.get(node) })),
 ];
 
 /** A complete backup has every claim that was bound when it began. */
@@ -153,7 +155,11 @@ export function volumeSummaries(sources: VolumeSources, only = ''): VolumeSummar
     .sort((a, b) => compareText(a.namespace, b.namespace) || compareText(a.name, b.name));
 }
 
-export function copiesText({ copies }: VolumeSummary): string {
+export function copiesText({ copies }: VolumeSummary, ageOf: (timeMs: number) => string): string {
   if (!copies) return '-';
-  return copies.map(({ node, isCurrent }) => `${node} (${isCurrent ? 'current' : 'outdated'})`).join(', ') || 'none';
+  const texts = copies.map(({ node, isCurrent, copiedAtMs }) => {
+    if (copiedAtMs === undefined) return `${node} (${isCurrent ? 'current' : 'outdated'})`;
+    return `${node} (${isCurrent ? '' : 'outdated, '}${ageOf(copiedAtMs)} old)`;
+  });
+  return texts.join(', ') || 'none';
 }

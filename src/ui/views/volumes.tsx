@@ -9,6 +9,7 @@ import { useApp, useObjects } from '../app.js';
 import { CLAIMS, LEASES, NODES, PODS, VOLUMES } from '../kinds.js';
 import { matches } from '../model/filter.js';
 import { pathOf } from '../model/kinds.js';
+import { durationText } from '../model/time.js';
 import type { Collection } from '../net/collection.js';
 import { Backups } from '../parts/backups.js';
 import { Detail, Missing } from '../parts/detail.js';
@@ -55,6 +56,11 @@ const usage = ({ usedBytes, sizeBytes }: Row) =>
     </>
   );
 
+function Copies({ of }: { readonly of: Row }): JSX.Element {
+  const { nowMs } = useApp();
+  return <>{copiesText(of, (timeMs) => durationText(nowMs.value - timeMs))}</>;
+}
+
 const lastBackup = ({ backup }: Row) => (typeof backup === 'object' ? <Ago at={backup.time} /> : (backup ?? '-'));
 const volumeHref = ({ volume = '' }: Row) => objectHref('', 'v1', VOLUMES.resource, '', volume);
 
@@ -74,7 +80,7 @@ const COLUMNS: readonly Column<Row>[] = [
     by: ({ usedBytes = 0, sizeBytes }) => usedBytes / sizeBytes,
   },
   { title: 'Node', width: 'minmax(4rem, 0.8fr)', cell: ({ node = '-' }) => node, by: ({ node = '' }) => node },
-  { title: 'Copies', width: 'minmax(8rem, 2fr)', small: 'hide', cell: copiesText },
+  { title: 'Copies', width: 'minmax(8rem, 2fr)', small: 'hide', cell: (row) => <Copies of={row} /> },
   { title: 'Backup', width: '6rem', small: 'hide', cell: lastBackup },
   {
     title: 'Namespace',
@@ -155,7 +161,7 @@ export function VolumePage({ namespace, name }: { readonly namespace: string; re
         of={[
           ['Used', usage(row)],
           ['Node', row.node && <a href={hrefTo('nodes', row.node)}>{row.node}</a>],
-          ['Copies', row.copies && copiesText(row)],
+          ['Copies', row.copies && <Copies of={row} />],
           ['Last backup', row.backup && lastBackup(row)],
           ['Used by', pods.length > 0 ? <span class="addresses">{pods}</span> : 'no pod'],
           ['Class', row.storageClass],

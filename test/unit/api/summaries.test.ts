@@ -1,6 +1,7 @@
 /** What `skein ls`, `skein volume list` and the dashboard make of the cluster's objects. */
 import assert from 'node:assert/strict';
 import { ANNOTATION, BEHIND, COPIES, NEARLY_FULL, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
+import { COPIED_AT } from '../../../src/api/storage/lease-notes.js';
 import { addressFinder, isLink } from '../../../src/api/summaries/addresses.js';
 import { applicationsOf } from '../../../src/api/summaries/applications.js';
 import { usedBytesOf } from '../../../src/api/summaries/volume-use.js';
@@ -117,7 +118,7 @@ describe('the summary of a volume', () => {
   const summary = (changes: Partial<VolumeSources> = {}) => volumeSummaries({ ...sources, ...changes })[0]!;
   const place = (changes: Partial<VolumeSources>) => {
     const found = summary(changes);
-    return [found.state, found.node, copiesText(found)];
+    return [found.state, found.node, copiesText(found, (ms) => `${(Date.parse(FRIDAY) - ms) / 3_600_000}h`)];
   };
 
   it('names the writer and the copies', () => {
@@ -128,6 +129,13 @@ describe('the summary of a volume', () => {
       summary({ claims: [claim({}, { conditions: [{ type: NEARLY_FULL, status: 'True' }] })] }).state,
       'Nearly full',
     );
+  });
+
+  it('tells the age of each copy', () => {
+    const metadata = { name: 'volume-pv', annotations: { [COPIED_AT]: `h1=${TUESDAY}` } };
+    const leases = [{ metadata, spec: { holderIdentity: 'h2' } }];
+    assert.equal(place({ leases })[2], 'h1 (72h old)');
+    assert.equal(place({ leases, volumes: [volume({ [BEHIND]: 'h1' })] })[2], 'h1 (outdated, 72h old)');
   });
 
   it('counts only a backup that has its data', () => {
