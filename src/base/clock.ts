@@ -160,19 +160,7 @@ export function abortReason(signal: AbortSignal): Error {
   return signal.reason instanceof Error ? signal.reason : new Error('aborted', { cause: signal.reason });
 }
 
-/** A cache of the last result: a write carries the same second several times, and so do the writes around it. */
-let lastSecond = NaN;
-let lastText = '';
-
-/** RFC 3339 with whole seconds, the form of `metav1.Time`. */
-export function rfc3339(ms: number): string {
-  const second = Math.floor(ms / 1000);
-  if (second !== lastSecond) {
-    lastText = new Date(ms).toISOString().replace(/\.\d{3}Z$/, 'Z');
-    lastSecond = second;
-  }
-  return lastText;
-}
+export { rfc3339 } from './rfc3339.js';
 
 /** RFC 3339 with microseconds, the form of `metav1.MicroTime`. */
 export function rfc3339Micro(ms: number): string {

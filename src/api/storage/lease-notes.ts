@@ -1,5 +1,5 @@
 /** What the holder of a volume's write Lease tells others in its annotations, with each renewal. Pure. */
-import { rfc3339 } from '../../base/clock.js';
+import { rfc3339 } from '../../base/rfc3339.js';
 import type { DeepReadonly } from '../object.js';
 import type { Lease } from '../types/coordination-v1.js';
 
