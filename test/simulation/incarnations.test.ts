@@ -157,6 +157,19 @@ describe('a merge of objects whose identity matters', function () {
     assert.deepEqual([shownClaim()?.spec?.volumeName, atob(dataOf('secrets', 'db'))], ['few', 'few']);
   });
 
+  it('lets no unrelated claim decide the password of an older volume', async () => {
+    await write(0, creation(CLAIMS, claim('data', 'old')));
+    await split();
+    await write(MINORITY, creation('secrets', { metadata: { name: 'db' }, stringData: { of: 'few' } }));
+    await write(MINORITY, creation(CLAIMS, claim('unrelated', 'few')));
+    await write(MAJORITY, creation('secrets', { metadata: { name: 'db' }, stringData: { of: 'many' } }));
+    const containers = [{ name: 'c', image: 'i', envFrom: [{ secretRef: { name: 'db' } }] }];
+    const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
+    await write(MAJORITY, creation('pods', { metadata: { name: 'db' }, spec: { containers, volumes } }));
+    await heal();
+    assert.equal(atob(dataOf('secrets', 'db')), 'many');
+  });
+
   it('never shows an object before its namespace or its owner', async () => {
     await split();
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];

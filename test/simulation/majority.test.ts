@@ -13,7 +13,7 @@ import { CONVERGENCE_MS, disturb, mend } from './history.js';
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 const only = process.env['SEED'];
-const count = Number(process.env['HISTORIES'] ?? 60);
+const count = Number(process.env['HISTORIES'] ?? 70);
 const first = Number(process.env['FIRST'] ?? 1);
 
 async function runHistory(seed: number, onLog?: SimClusterOptions['onLog']) {
@@ -28,8 +28,8 @@ async function runHistory(seed: number, onLog?: SimClusterOptions['onLog']) {
     ...(loss ? { link: { lossChance: 0.003, breakChance: 0.0005 } } : {}),
     settings: {
       ...(random.int(3) === 0 ? { logFrames: 8, logBytes: 4096, syncChunkBytes: 2048 } : {}),
-      // The faults are shorter than the default hold, which would keep every minority from leading.
-      holdMs: seed % 4 === 0 ? 100 : 0,
+      // The faults are shorter than the default hold, which keeps every minority from leading, so few have it.
+      ...(seed % 7 === 0 ? {} : { holdMs: seed % 4 === 0 ? 100 : 0 }),
     },
   });
   const faults: string[] = [];

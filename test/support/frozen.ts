@@ -24,7 +24,7 @@ export function isFrozen(pid: number | undefined): boolean {
   const [v1, v2] = [/:freezer:(.*)/.exec(groups)?.[1], /^0::(.*)/m.exec(groups)?.[1]];
   return (
     read(`/proc/${pid}/status`).includes('State:\tT') ||
-    read(`/sys/fs/cgroup/freezer${v1}/freezer.state`).startsWith('FR') ||
-    ['', '/unified'].some((root) => read(`/sys/fs/cgroup${root}${v2}/cgroup.freeze`) === '1\n')
+    read(`/sys/fs/cgroup/freezer${v1}/freezer.state`).startsWith('FROZEN') ||
+    ['', '/unified'].some((root) => read(`/sys/fs/cgroup${root}${v2}/cgroup.events`).includes('frozen 1'))
   );
 }

@@ -7,7 +7,7 @@ import type { StoredObject } from '../../api/backups/contents.js';
 import { DELETED_NAMESPACES_PATH, sourceOf, UNDELETED } from '../../api/backups/deleted-namespace.js';
 import type { ClaimSource, DeletedNamespace } from '../../api/backups/deleted-namespace.js';
 import {
-  isMadeAgain,
+  isMadeAgain, isPrerequisite,
   laterMetadata,
   placed,
   planObjects,
@@ -94,9 +94,8 @@ async function observe(client: HttpClient, namespace: string, context: CliContex
   // Volumes are read first: their data is in the trash before they disappear.
   const volumes = (await client.list<PersistentVolume>(PERSISTENTVOLUMES)).items;
   const trash = await listAll(client, { namespace }, context);
-  const restored = new Set(
-    (await client.list(PERSISTENTVOLUMECLAIMS, { namespace })).items.map(({ metadata }) => metadata.name),
-  );
+  const claims = (await client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { namespace })).items;
+  const restored = new Set(claims.filter(({ spec }) => spec?.volumeName).map(({ metadata }) => metadata.name));
   const sources = new Map<string | undefined, ClaimSource<Found>>();
   const objects = planObjects(stored, { namespace }, (claim) => {
     if (controllerOf(claim)?.kind === 'Pod') return undefined;
@@ -158,11 +157,13 @@ async function execute(client: HttpClient, { home, objects, sources }: Plan, con
     const source = sources.get(uid);
     try {
       const made = await ensure(client, resource, object);
+      // A controller makes a blank one first.
+      if (resource.kind === 'ServiceAccount' && object.metadata.name === 'default') await client.patch(resource, namespace, 'default', 'merge', object);
       if (source) await giveData(client, made as PersistentVolumeClaim, source, context);
       uids.set(uid, made.metadata.uid ?? '');
     } catch (error) {
-      // Without its claim, a StatefulSet would start on an empty one.
-      if (source || !(error instanceof ApiError) || error.code >= 500) throw error;
+      // Workloads must not start without their data, passwords or policies.
+      if (isPrerequisite(resource) || !(error instanceof ApiError) || error.code >= 500) throw error;
       context.stderr.write(
         `Warning: ${printable(`${resource.kind} ${object.metadata.name} was refused: ${systemText(error)}`)}\n`,
       );

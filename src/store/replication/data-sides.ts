@@ -39,6 +39,8 @@ function bindingOf(record: ObjectRecord | undefined): string | undefined {
 
 export class DataSides {
   private readonly namespaces = new Map<string, Map<string, OneSide | 'both'>>();
+  /** The keys of Secrets that a pod uses together with a claim, new or old. */
+  private readonly besideClaims = new Set<string>();
   private readonly offered: ReadonlyMap<string, readonly ObjectRecord[]>;
 
   constructor(private readonly deps: Deps) {
@@ -51,7 +53,7 @@ export class DataSides {
     const sides = this.namespaces.get(namespace) ?? this.survey(namespace);
     this.namespaces.set(namespace, sides);
     // Operators read Secrets through the API, and no pod names those.
-    const side = sides.get(key) ?? (resource === 'secrets' ? sides.get(WHOLE_NAMESPACE) : undefined);
+    const side = sides.get(resource === 'secrets' && !this.besideClaims.has(key) ? WHOLE_NAMESPACE : key);
     return side === 'both' ? undefined : side;
   }
 
@@ -68,6 +70,7 @@ export class DataSides {
     if (claims.size === 0) return sides;
     const tiePod = (pod: KubeObject, workload?: string) => {
       const used = podReferences(pod);
+      if (used.claims.size > 0) for (const name of used.secrets) this.besideClaims.add(`/secrets/${namespace}/${name}`);
       for (const side of new Set([...used.claims].flatMap((name) => claims.get(name) ?? []))) {
         for (const name of used.secrets) tie(`/secrets/${namespace}/${name}`, side);
         for (const name of used.configMaps) tie(`/configmaps/${namespace}/${name}`, side);

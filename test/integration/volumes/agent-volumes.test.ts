@@ -188,6 +188,8 @@ async function portFlags(): Promise<string[]> {
       { apiVersion: 'v1', kind: 'ConfigMap', name: 'owner', uid: (await get('cm/owner')).metadata.uid },
     ];
     await create('Secret', 'password', { stringData: { is: 'secret' } }, { ownerReferences });
+    await eventually('the account', 30_000, () => get('sa/default'));
+    await create('ServiceAccount', 'default', { automountServiceAccountToken: false });
     await create('ConfigMap', 'earlier', {});
     await ok('delete', 'cm/earlier', '-n', namespace);
     await create('Secret', 'huge', { stringData: { is: 'x'.repeat(200_000) } });
@@ -210,6 +212,7 @@ async function portFlags(): Promise<string[]> {
       [atob(data.is), metadata.ownerReferences[0].uid],
       ['secret', (await get('cm/owner')).metadata.uid],
     );
+    assert.equal((await get('sa/default')).automountServiceAccountToken, false);
     assert.equal((await get('ns/shop')).metadata.labels.team, 'a');
     assert.match(await refused('get', 'cm/earlier', '-n', namespace), /not found/);
 

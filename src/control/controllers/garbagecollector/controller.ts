@@ -10,7 +10,7 @@
  *
  * An absent owner is not always a deleted one. A merge restores the Pods and Nodes that a minority could not reach, so
  * their dependents wait for a majority. And of an owner that was created on both sides a merge keeps one uid, so
- * dependents with volume data pass to the surviving owner.
+ * dependents with volume data, and Secrets, which may hold its password, pass to the surviving owner.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Service } from '../../../base/lifecycle.js';
@@ -24,6 +24,7 @@ import {
   NAMESPACES,
   NODES,
   PODS,
+  SECRETS,
   type ResourceRef,
 } from '../../../api/resource.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
@@ -296,7 +297,8 @@ class GarbageCollector {
       if (!hadMajority) throw new NoMajorityError(what);
       await requireMajority(this.deps.majority, what);
     } else if (!found) this.rememberAbsent(owner.uid);
-    const isSucceeded = found && !isRecreatedPod(ownerResource, found, object) && this.graph.reaches(node, holdsData);
+    const isPrecious = () => isSame(resource, SECRETS) || this.graph.reaches(node, holdsData);
+    const isSucceeded = found && !isRecreatedPod(ownerResource, found, object) && isPrecious();
     return isSucceeded ? { successor: found.metadata.uid ?? '' } : 'dangling';
   }
 
