@@ -60,7 +60,8 @@ const FIRST = [
   'services',
 ];
 /** A pod without its Service does no harm. */
-export const isPrerequisite = ({ resource }: ResourceRef): boolean => FIRST.includes(resource) && resource !== 'services';
+export const isPrerequisite = ({ resource }: ResourceRef): boolean =>
+  FIRST.includes(resource) && resource !== 'services';
 const rankOf = ({ resource }: ResourceRef) =>
   FIRST.includes(resource) ? FIRST.indexOf(resource) : FIRST.length + Number(resource === 'resourcequotas');
 

@@ -7,7 +7,8 @@ import type { StoredObject } from '../../api/backups/contents.js';
 import { DELETED_NAMESPACES_PATH, sourceOf, UNDELETED } from '../../api/backups/deleted-namespace.js';
 import type { ClaimSource, DeletedNamespace } from '../../api/backups/deleted-namespace.js';
 import {
-  isMadeAgain, isPrerequisite,
+  isMadeAgain,
+  isPrerequisite,
   laterMetadata,
   placed,
   planObjects,
@@ -158,7 +159,8 @@ async function execute(client: HttpClient, { home, objects, sources }: Plan, con
     try {
       const made = await ensure(client, resource, object);
       // A controller makes a blank one first.
-      if (resource.kind === 'ServiceAccount' && object.metadata.name === 'default') await client.patch(resource, namespace, 'default', 'merge', object);
+      if (resource.kind === 'ServiceAccount' && object.metadata.name === 'default')
+        await client.patch(resource, namespace, 'default', 'merge', object);
       if (source) await giveData(client, made as PersistentVolumeClaim, source, context);
       uids.set(uid, made.metadata.uid ?? '');
     } catch (error) {
