@@ -1,5 +1,5 @@
 /**
- * Writes docs/api-reference.md from the kind registry and the route table. A test compares the file with what this produces.
+ * Writes docs/reference/api-reference.md from the kind registry and the route table. A test compares the file with what this produces.
  *
  *   npx tsx scripts/generate-api-doc.ts
  */
@@ -26,7 +26,7 @@ import { rebalancingRoutes } from '../src/rebalancing/feature.js';
 import { rotationRoutes } from '../src/rotation/feature.js';
 import { workerRoutes } from '../src/workers/peer/routes.js';
 
-export const API_DOC_PATH = fileURLToPath(new URL('../docs/api-reference.md', import.meta.url));
+export const API_DOC_PATH = fileURLToPath(new URL('../docs/reference/api-reference.md', import.meta.url));
 
 const ROOT = '/skein/v1/';
 
@@ -34,11 +34,11 @@ const ROOT = '/skein/v1/';
 const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization?: string]>> = {
   'POST join': ['admits a peer', 'join token in the body'],
   'POST witness': ['admits a witness', 'join token in the body'],
-  'GET login': ['the [OIDC](oidc.md) settings for `skein login` and the dashboard'],
+  'GET login': ['the [OIDC](../security/oidc.md) settings for `skein login` and the dashboard'],
   'POST login/token': ["exchanges a code or refresh token at the identity provider, for the dashboard's sign-in"],
   'GET ca': ['the CA certificate'],
   'GET /ui': ['redirects to the dashboard'],
-  'GET /ui/*': ["the [dashboard](dashboard.md), and at `/ui/peers` the peers' addresses"],
+  'GET /ui/*': ["the [dashboard](../operate/dashboard.md), and at `/ui/peers` the peers' addresses"],
   'GET deleted-namespaces/*': ['the names of the objects that were deleted with a namespace'],
   'GET history/*': [
     "an object's last changes, as far as that peer remembers; `?at=` its state at a revision or time; `?from=&to=` a diff",
@@ -68,17 +68,17 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'POST role': ['prepares that peer to come back as a worker'],
   'GET upgrade': ["that peer's build, and the state of its upgrade"],
   'POST upgrade': ['upgrades that peer'],
-  'GET reboots': ['the state of [reboots](reboots.md)'],
+  'GET reboots': ['the state of [reboots](../operate/reboots.md)'],
   'POST reboots': ['starts a round of reboots'],
   'DELETE reboots': ['cancels the round, and dismisses failed reboots'],
-  'GET rebalancing': ['whether [rebalancing](rebalancing.md) is on, and the Deployments that are spread unevenly'],
-  'GET rotation': ['the state of a [key rotation](rotate-keys.md)'],
+  'GET rebalancing': ['whether [rebalancing](../operate/rebalancing.md) is on, and the Deployments that are spread unevenly'],
+  'GET rotation': ['the state of a [key rotation](../security/rotate-keys.md)'],
   'POST rotation': ['starts or directs a key rotation'],
-  'GET alerts': ['the receivers of [alerts](alerts.md), without their URLs, and the alerts that are firing'],
+  'GET alerts': ['the receivers of [alerts](../operate/alerts.md), without their URLs, and the alerts that are firing'],
   'POST alerts/test': ['sends a test message to all receivers, or to the one that `receiver` names'],
   'GET chaos': ['what `skein chaos` may do to that peer'],
   'POST chaos': ['kills, pauses or isolates that peer; 403 unless it runs with `--chaos`'],
-  'GET links': ['lists [links](links.md)'],
+  'GET links': ['lists [links](../clusters/links.md)'],
   'POST links': ['adds a link with a token of the other cluster'],
   'PATCH links/*': ['changes the namespaces that a link offers and accepts'],
   'DELETE links/*': ['removes a link'],
@@ -86,22 +86,22 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'POST backup': ["streams the store at one revision, without the cluster's keys"],
   'POST backup/keys': ["the same with the cluster's keys"],
   'POST images': ['imports an image archive'],
-  'GET /v2/*': ['pulls from the [registry](registry.md)', "`get` or `list` on the namespace's `images`"],
+  'GET /v2/*': ['pulls from the [registry](../apps/registry.md)', "`get` or `list` on the namespace's `images`"],
   'POST /v2/*': ['pushes to the registry', "`create` on the namespace's `images`"],
   'DELETE /v2/*': ['deletes a tag or an image', "`delete` on the namespace's `images`"],
   'GET registry/*': ["lists a namespace's images", "`list` on the namespace's `images`"],
-  'POST worker/join': ['admits a [worker](workers.md)', 'join token in the body'],
+  'POST worker/join': ['admits a [worker](../install/workers.md)', 'join token in the body'],
   'POST worker/certificates': ["renews a worker's certificates", 'path, which workers have'],
-  'POST worker/feed': ["a worker's [feed](architecture/workers.md#the-feed)", 'path, which workers have'],
+  'POST worker/feed': ["a worker's [feed](../internals/workers.md#the-feed)", 'path, which workers have'],
 };
 
 /** The definitions that skein installs, by when it does. */
 const DEFINITIONS: readonly (readonly [installed: string, definitions: readonly unknown[]])[] = [
   ['always', SNAPSHOT_DEFINITIONS],
-  ['unless you [install your own](gateway-api.md#install-your-own-definitions)', gatewayDefinitions()],
-  ['with the first [backup schedule](off-site-backups.md)', BACKUP_DEFINITIONS],
+  ['unless you [install your own](../network/gateway-api.md#install-your-own-definitions)', gatewayDefinitions()],
+  ['with the first [backup schedule](../storage/off-site-backups.md)', BACKUP_DEFINITIONS],
   [
-    'with the first [link](links.md)',
+    'with the first [link](../clusters/links.md)',
     [PROTECTION_DEFINITION, ...[...SERVICE_DEFINITIONS, ...INVENTORY_DEFINITIONS].map(manifestOf)],
   ],
 ];
@@ -192,7 +192,7 @@ These are on the API port, below \`${ROOT}\` unless they begin with a slash. *Pa
 ${routeTable()}
 
 After \`history/\` and \`conflicts/\` comes an API path: \`${ROOT}history/apis/apps/v1/namespaces/default/deployments/web\`.
-A linked cluster upgrades a request for \`${ROOT}link\` to [its own protocol](architecture/federation.md#a-link), which authenticates both ends.
+A linked cluster upgrades a request for \`${ROOT}link\` to [its own protocol](../internals/federation.md#a-link), which authenticates both ends.
 `;
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) writeFileSync(API_DOC_PATH, apiDocument());

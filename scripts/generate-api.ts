@@ -1,6 +1,6 @@
 /**
  * Writes src/api/data/*.json.gz and src/api/types from the Go sources of a Kubernetes release, as Debian packages them
- * (golang-k8s-api-dev and golang-k8s-apimachinery-dev). Downloads nothing. See docs/architecture/api-tables.md.
+ * (golang-k8s-api-dev and golang-k8s-apimachinery-dev). Downloads nothing. See docs/internals/api-tables.md.
  *
  *     npx tsx scripts/generate-api.ts [DIRECTORY]      default: /usr/share/gocode/src
  */

@@ -1,5 +1,5 @@
 /**
- * Writes docs/cli.md from the help texts of the command line. A test compares the file with what this produces.
+ * Writes docs/reference/cli.md from the help texts of the command line. A test compares the file with what this produces.
  *
  *   npx tsx scripts/generate-cli-doc.ts
  */
@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { agentConfigSchema, environmentName } from '../src/agent/config.js';
 import { systemClock } from '../src/base/clock.js';
 
-export const CLI_DOC_PATH = fileURLToPath(new URL('../docs/cli.md', import.meta.url));
+export const CLI_DOC_PATH = fileURLToPath(new URL('../docs/reference/cli.md', import.meta.url));
 
 const HEAD = `# Command-line reference
 

@@ -1,5 +1,5 @@
 /**
- * Writes docs/configuration.md from the agent's configuration schema. A test holds the file to what this makes.
+ * Writes docs/reference/configuration.md from the agent's configuration schema. A test holds the file to what this makes.
  *
  *   npx tsx scripts/generate-config-doc.ts
  */
@@ -9,7 +9,7 @@ import { z } from 'zod';
 import { settingGroups } from '../src/agent/config-groups.js';
 import { agentConfigSchema } from '../src/agent/config.js';
 
-export const CONFIG_DOC_PATH = fileURLToPath(new URL('../docs/configuration.md', import.meta.url));
+export const CONFIG_DOC_PATH = fileURLToPath(new URL('../docs/reference/configuration.md', import.meta.url));
 
 /** What of a property's JSON schema is shown. */
 interface Property {

@@ -41,7 +41,7 @@ export const kubernetes: Bench = {
     const programs = process.env['KUBERNETES_BIN'] ?? '';
     const isInstalled = existsSync(join(programs, 'kube-apiserver'));
     if (!isInstalled)
-      context.log('!! KUBERNETES_BIN has no kube-apiserver: measuring skein alone (see docs/benchmarks.md)');
+      context.log('!! KUBERNETES_BIN has no kube-apiserver: measuring skein alone (see docs/concepts/benchmarks.md)');
     const theirs = isInstalled ? await measure('kubernetes', programs, context) : () => [];
     const ours = await measure('skein', isInstalled ? programs : '/usr/bin', context);
     return FIGURES.map(([name, what, unit]) => ({

@@ -1,4 +1,4 @@
-/** Results as a JSON line (one per run) and as tables, from which docs/benchmarks.md has its figures. */
+/** Results as a JSON line (one per run) and as tables, from which docs/concepts/benchmarks.md has its figures. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { cpus, loadavg, totalmem } from 'node:os';

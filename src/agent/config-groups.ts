@@ -1,4 +1,4 @@
-/** The order and headings of the settings in `skein agent --help` and docs/configuration.md. */
+/** The order and headings of the settings in `skein agent --help` and docs/reference/configuration.md. */
 import { agentConfigSchema } from './config.js';
 
 type Key = keyof typeof agentConfigSchema.shape;

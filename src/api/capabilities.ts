@@ -2,7 +2,7 @@
  * What an agent can do that agents of an earlier release cannot. Pure.
  *
  * An agent announces a capability with an attribute in the mesh. Code asks this list, and never compares versions. The
- * code for agents without a capability is deleted when no release from which `docs/upgrade.md` supports an upgrade
+ * code for agents without a capability is deleted when no release from which `docs/operate/upgrade.md` supports an upgrade
  * lacks it. The attribute is announced for one more release, because the release before still looks for it.
  */
 

@@ -1,7 +1,7 @@
 /**
  * What one namespace may cost a component that all namespaces share. The component estimates each object's cost before
  * it does the work, and leaves out the objects that do not fit. Pure. The budgets are listed in
- * docs/limits/namespaces.md.
+ * docs/reference/limits/namespaces.md.
  */
 import { compareText } from '../base/text-order.js';
 import { keyOf, type KubeObject } from './object.js';

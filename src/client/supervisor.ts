@@ -1,6 +1,6 @@
 /**
  * How a component says which object it is working on. If that work spins or allocates without bound, the agent knows
- * which object to quarantine, and the component skips it from then on (docs/quarantine.md).
+ * which object to quarantine, and the component skips it from then on (docs/operate/quarantine.md).
  *
  * `Controller` and `Informer` do this for their users. Anything else that works on one object at a time asks
  * {@link Supervisor.isQuarantined} and wraps the work in {@link Supervisor.run} or {@link Supervisor.runSync}.

@@ -1,6 +1,6 @@
 /**
  * One number for all that replicas say to each other and keep on disk: raised by a release that changes the form or the
- * meaning of a message, a log entry or a record (docs/adr/0020). A build knows a range of them:
+ * meaning of a message, a log entry or a record (docs/internals/adr/0020). A build knows a range of them:
  *
  * | what                          | is written in                                                   |
  * |-------------------------------|-----------------------------------------------------------------|

@@ -1,4 +1,4 @@
-/** Every command of docs/compose-operations.md, typed into a shell in a project's directory, on two real hosts. */
+/** Every command of docs/apps/compose-operations.md, typed into a shell in a project's directory, on two real hosts. */
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -220,7 +220,7 @@ describe('the operation of a Compose project on two hosts', function () {
   });
 
   it('has run every command of the manual', () => {
-    const shown = readFileSync(join(ROOT, 'docs/compose-operations.md'), 'utf8').match(/(?<=^\$ ).*/gm) ?? [];
+    const shown = readFileSync(join(ROOT, 'docs/apps/compose-operations.md'), 'utf8').match(/(?<=^\$ ).*/gm) ?? [];
     assert.deepEqual([shown.length > 0, shown.filter((line) => !typed.has(line))], [true, []]);
   });
 });

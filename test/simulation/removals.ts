@@ -1,6 +1,6 @@
 /**
  * Peers that are removed from the cluster while anything happens to anybody: the faults of it, and what must hold
- * (docs/adr/0021). A removed machine comes back as another peer, with an empty disk.
+ * (docs/internals/adr/0021). A removed machine comes back as another peer, with an empty disk.
  */
 import { REVOKED_PEERS, revokedPeerKey } from '../../src/store/replication/revoked-peer.js';
 import { quorum } from '../../src/store/replication/view.js';

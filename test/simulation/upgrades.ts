@@ -1,6 +1,6 @@
 /**
  * A cluster that is taken from this build to one that knows a newer format, peer by peer, and back where that is still possible:
- * the faults of it, and what must hold (docs/adr/0020).
+ * the faults of it, and what must hold (docs/internals/adr/0020).
  */
 import type { VersionRange } from '../../src/base/version-range.js';
 import { FORMATS } from '../../src/store/formats.js';

@@ -34,7 +34,7 @@ export const FIGURES = {
     // The grace period of its Lease, and a second for the controllers.
     limitMs: 51_000,
     checkedIn: 'test/release/worker-timing.test.ts',
-    readme: { event: 'a [worker](docs/workers.md) dies', words: '50 s' },
+    readme: { event: 'a [worker](docs/install/workers.md) dies', words: '50 s' },
   },
   database: {
     what: 'the longest time in which a database commits no row when its machine dies',

@@ -1,5 +1,5 @@
 # PostgreSQL that loses no acknowledged commit: three Patroni members on three machines, with synchronous replication.
-# It needs the Secret "pg" and an image with Debian's packages postgresql-15 and patroni: see docs/postgresql.md.
+# It needs the Secret "pg" and an image with Debian's packages postgresql-15 and patroni: see docs/storage/postgresql.md.
 apiVersion: v1
 kind: ServiceAccount
 metadata: { name: pg }

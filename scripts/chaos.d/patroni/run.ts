@@ -1,4 +1,4 @@
-/** `scripts/chaos --patroni`: the example of docs/postgresql.md on three hosts under faults. No acknowledged commit may be lost. */
+/** `scripts/chaos --patroni`: the example of docs/storage/postgresql.md on three hosts under faults. No acknowledged commit may be lost. */
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

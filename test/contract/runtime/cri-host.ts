@@ -1,4 +1,4 @@
-/** A private containerd with its CRI plugin, configured as docs/runtimes.md says, and agents' runtimes for it. */
+/** A private containerd with its CRI plugin, configured as docs/install/runtimes.md says, and agents' runtimes for it. */
 import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';

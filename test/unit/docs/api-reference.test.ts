@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { API_DOC_PATH, apiDocument } from '../../../scripts/generate-api-doc.js';
 
-describe('docs/api-reference.md', () => {
+describe('docs/reference/api-reference.md', () => {
   it('lists the kinds and routes that are served', () => {
     const document = apiDocument();
     assert.match(document, /^\| `apps\/v1` \| .*Deployment/m);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { CLI_DOC_PATH, cliDocument } from '../../../scripts/generate-cli-doc.js';
 
-describe('docs/cli.md', () => {
+describe('docs/reference/cli.md', () => {
   it('matches the help texts', async function () {
     this.timeout(60_000);
     const document = await cliDocument();

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { agentConfigSchema } from '../../../src/agent/config.js';
 import { CONFIG_DOC_PATH, configurationDocument } from '../../../scripts/generate-config-doc.js';
 
-describe('docs/configuration.md', () => {
+describe('docs/reference/configuration.md', () => {
   const document = configurationDocument();
 
   it('is what scripts/generate-config-doc.ts makes of the schema', () => {

@@ -65,8 +65,8 @@ const ROWS: readonly (readonly [row: string, ...says: string[]])[] = [
   ['Dead peers remembered', count(DEFAULT_TIMING.maxDead)],
 ];
 
-describe('docs/limits', () => {
-  const lines = ['api', 'store', 'peers', 'control-plane'].flatMap((page) => read(`limits/${page}.md`).split('\n'));
+describe('docs/reference/limits', () => {
+  const lines = ['api', 'store', 'peers', 'control-plane'].flatMap((page) => read(`reference/limits/${page}.md`).split('\n'));
   for (const [row, ...says] of ROWS) {
     it(`tells the truth: ${row}`, () => {
       const line = lines.find((one) => one.startsWith(`| ${row}`));
@@ -78,10 +78,10 @@ describe('docs/limits', () => {
   }
 });
 
-describe('docs/architecture', () => {
+describe('docs/internals', () => {
   it('gives the times that the code has', () => {
     const text = ['failure-detection', 'elections', 'merging']
-      .map((page) => read(`architecture/${page}.md`))
+      .map((page) => read(`internals/${page}.md`))
       .join('')
       .replaceAll(/\s+/g, ' ');
     for (const sentence of [

@@ -47,7 +47,7 @@ function brokenLink(document: string, target: string): string | undefined {
 
 describe('the documents', () => {
   it('include those that every reader looks for', () => {
-    for (const name of ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'docs/ARCHITECTURE.md', 'docs/api.md']) {
+    for (const name of ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'docs/ARCHITECTURE.md', 'docs/reference/api.md']) {
       assert.ok(DOCUMENTS.includes(name), `${name} is missing`);
     }
   });
@@ -80,7 +80,9 @@ describe('the documents', () => {
   }
 
   it('are all in the index of the manual', () => {
-    const pages = readdirSync(join(ROOT, 'docs')).filter((name) => name.endsWith('.md') && name !== 'README.md');
+    const pages = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' }).filter(
+      (name) => name.endsWith('.md') && !/^(README|internals|reference\/limits\/)/.test(name),
+    );
     const listed = linksIn(textOf('docs/README.md'));
     assert.deepEqual(
       pages.filter((name) => !listed.includes(name)),
@@ -88,9 +90,9 @@ describe('the documents', () => {
     );
   });
 
-  it('the README links to every decision, through docs/adr', () => {
-    const decisions = readdirSync(join(ROOT, 'docs/adr')).filter((name) => /^\d{4}-/.test(name));
-    const index = textOf('docs/adr/README.md');
+  it('the README links to every decision, through docs/internals/adr', () => {
+    const decisions = readdirSync(join(ROOT, 'docs/internals/adr')).filter((name) => /^\d{4}-/.test(name));
+    const index = textOf('docs/internals/adr/README.md');
     assert.deepEqual(
       decisions.filter((name) => !index.includes(`(${name})`)),
       [],

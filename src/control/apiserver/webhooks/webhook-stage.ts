@@ -2,7 +2,7 @@
  * The stage in front of `ObjectStore.write` where admission webhooks are asked. Writes run synchronously on the
  * sequencer, so the peer that got the request asks before it submits: it rehearses the write on its own state, lets
  * webhooks change and judge the outcome, and submits that outcome under the condition that what it was based on is
- * unchanged. When it has changed, it starts over. See docs/adr for what this guarantees.
+ * unchanged. When it has changed, it starts over. See docs/internals/adr for what this guarantees.
  */
 import type { Clock } from '../../../base/clock.js';
 import { sameJson } from '../../../base/same-json.js';
