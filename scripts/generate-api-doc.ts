@@ -71,7 +71,9 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'GET reboots': ['the state of [reboots](../operate/reboots.md)'],
   'POST reboots': ['starts a round of reboots'],
   'DELETE reboots': ['cancels the round, and dismisses failed reboots'],
-  'GET rebalancing': ['whether [rebalancing](../operate/rebalancing.md) is on, and the Deployments that are spread unevenly'],
+  'GET rebalancing': [
+    'whether [rebalancing](../operate/rebalancing.md) is on, and the Deployments that are spread unevenly',
+  ],
   'GET rotation': ['the state of a [key rotation](../security/rotate-keys.md)'],
   'POST rotation': ['starts or directs a key rotation'],
   'GET alerts': ['the receivers of [alerts](../operate/alerts.md), without their URLs, and the alerts that are firing'],
@@ -161,13 +163,15 @@ function builtInTable(): string {
 }
 
 function definitionTable(): string {
-  const rows = DEFINITIONS.flatMap(([installed, definitions]) =>
-    (definitions as readonly CustomResourceDefinition[]).map(({ spec }) => {
+  const rows = DEFINITIONS.flatMap(([installed, definitions]) => {
+    const groups = new Map<string, string[]>();
+    for (const { spec } of definitions as readonly CustomResourceDefinition[]) {
       const versions = spec.versions.filter(({ served }) => served).map(({ name }) => name);
-      return [spec.names.kind, `\`${spec.group}\``, versions.join(', '), installed];
-    }),
-  );
-  return table(['kind', 'group', 'versions', 'installed'], rows);
+      groups.set(spec.group, [...(groups.get(spec.group) ?? []), `${spec.names.kind} (${versions.join(', ')})`]);
+    }
+    return [...groups].map(([group, kinds]) => [`\`${group}\``, kinds.join(', '), installed]);
+  });
+  return table(['group', 'kinds', 'installed'], rows);
 }
 
 export const apiDocument = (): string => `# Kinds and routes

@@ -45,6 +45,7 @@ setting can be given in three ways. The later one wins:
 The agent validates all settings before it changes anything, and names an unknown key or invalid value.
 \`skein agent --config FILE --dry-run\` only validates.
 
+- In a flag or an environment variable, the items of a list are separated by commas.
 - \`name\` is used only at a machine's first start.
 - \`clusterCidr\` and \`serviceCidr\` are used only when a cluster is created; a machine that joins takes them from the cluster.
 - Give all machines the same \`ack\` and \`tolerationSeconds\`: the sequencer's values apply.
@@ -55,7 +56,7 @@ The agent validates all settings before it changes anything, and names an unknow
 function valueText({ type, enum: values, anyOf, minimum, exclusiveMinimum, maximum }: Property): string {
   if (values) return values.map((value) => `\`${value}\``).join(', ');
   if (anyOf?.some((option) => option.type === 'boolean')) return '`true`, `false`';
-  if (type === 'array') return 'list; as text separated by commas';
+  if (type === 'array') return 'list';
   if (type !== 'integer' && type !== 'number') return type === 'string' || type === undefined ? 'text' : type;
   const least = minimum ?? (exclusiveMinimum === undefined ? undefined : exclusiveMinimum + 1);
   const bounded = maximum !== undefined && maximum < Number.MAX_SAFE_INTEGER;
@@ -65,7 +66,7 @@ function valueText({ type, enum: values, anyOf, minimum, exclusiveMinimum, maxim
 function defaultText(key: string, { default: value }: Property): string {
   const shown = MACHINE_DEFAULTS[key];
   if (shown !== undefined) return shown;
-  if (Array.isArray(value) && value.length === 0) return '–';
+  if (value === '' || (Array.isArray(value) && value.length === 0)) return '–';
   return value === undefined ? '–' : `\`${value as string | number | boolean}\``;
 }
 
