@@ -112,7 +112,7 @@ describe('the comparison with Docker Compose', () => {
   });
 
   it('lists the same differences as the manual, and no more than before', async () => {
-    const manual = await readFile(join(ROOT, 'docs/apps/compose.md'), 'utf8');
+    const manual = await readFile(join(ROOT, 'docs/reference/compose.md'), 'utf8');
     const table = /^\| what \| skein \| Docker Compose \|\n.*\n((?:\|.*\n)+)/m.exec(manual)?.[1] ?? '';
     assert.deepEqual(
       [...table.matchAll(/^\| ([^|]+) \|/gm)].map(([, title]) => title),
