@@ -68,11 +68,11 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
   'POST role': ['prepares that peer to come back as a worker'],
   'GET upgrade': ["that peer's build, and the state of its upgrade"],
   'POST upgrade': ['upgrades that peer'],
-  'GET reboots': ['the state of [reboots](../operate/reboots.md)'],
+  'GET reboots': ['the state of [reboots](../operate/maintenance.md)'],
   'POST reboots': ['starts a round of reboots'],
   'DELETE reboots': ['cancels the round, and dismisses failed reboots'],
   'GET rebalancing': [
-    'whether [rebalancing](../operate/rebalancing.md) is on, and the Deployments that are spread unevenly',
+    'whether [rebalancing](../operate/maintenance.md) is on, and the Deployments that are spread unevenly',
   ],
   'GET rotation': ['the state of a [key rotation](../security/rotate-keys.md)'],
   'POST rotation': ['starts or directs a key rotation'],
@@ -101,7 +101,7 @@ const ROUTE_TEXTS: Readonly<Record<string, readonly [does: string, authorization
 const DEFINITIONS: readonly (readonly [installed: string, definitions: readonly unknown[]])[] = [
   ['always', SNAPSHOT_DEFINITIONS],
   ['unless you [install your own](../network/gateway-api.md#install-your-own-definitions)', gatewayDefinitions()],
-  ['with the first [backup schedule](../storage/off-site-backups.md)', BACKUP_DEFINITIONS],
+  ['with the first [backup schedule](../storage/backup.md)', BACKUP_DEFINITIONS],
   [
     'with the first [link](../clusters/links.md)',
     [PROTECTION_DEFINITION, ...[...SERVICE_DEFINITIONS, ...INVENTORY_DEFINITIONS].map(manifestOf)],

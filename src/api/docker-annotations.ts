@@ -1,6 +1,6 @@
 /**
  * Annotations that ask for behaviour which Docker has and Kubernetes lacks. `skein up` writes them; see
- * docs/apps/compose.md.
+ * docs/reference/compose.md.
  */
 import type { SecurityContext } from './types/core-v1.js';
 import type { ObjectMeta } from './types/meta-v1.js';

@@ -1,6 +1,6 @@
 /**
  * How pods differ from Docker's containers whatever the keys of a service say. `up` prints this when it deploys a
- * project that is not running, and docs/apps/compose.md lists each difference.
+ * project that is not running, and docs/reference/compose.md lists each difference.
  */
 import type { PodTemplateSpec, Volume } from '../api/types/core-v1.js';
 import type { Translation } from './translate/translate.js';

@@ -1,5 +1,5 @@
 /**
- * The known differences between Docker Compose and skein. Each is a row of the table in docs/apps/compose.md, and excuses a
+ * The known differences between Docker Compose and skein. Each is a row of the table in docs/reference/compose.md, and excuses a
  * fact only if `skein up` has printed its warning for that project. Remove a row when it is fixed; do not add one.
  */
 import type { Facts } from './scenario.js';

@@ -1,4 +1,4 @@
-/** What the Compose files of real projects have shown; scripts/compose-census.ts counts them. */
+/** What the Compose files of real projects have shown. */
 import assert from 'node:assert/strict';
 import { translated } from './project.js';
 

@@ -11,7 +11,7 @@ interface Difference {
   readonly docker: unknown;
 }
 
-/** As listed in docs/apps/compose.md. */
+/** As listed in docs/reference/compose.md. */
 export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   'takes the last of two mounts whose targets differ in a trailing slash': {
     sample: {
