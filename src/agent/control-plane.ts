@@ -31,10 +31,9 @@ import {
   createApiEndpoints,
   createMachineWatch,
   createNodeLiveness,
-  hearsMajority,
   nodesWithoutKubelet,
 } from '../cluster/liveness.js';
-import { EvictionDelays } from '../cluster/eviction-delays.js';
+import { EvictionDelays, hearsMajority } from '../cluster/eviction-delays.js';
 import { MajorityConditions } from '../cluster/majority-conditions.js';
 import { MajorityWatch } from '../cluster/majority-watch.js';
 import { serviceEndpointOf } from '../cluster/network/path-summary.js';

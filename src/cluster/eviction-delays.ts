@@ -6,6 +6,8 @@ import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import { NO_DELAYS, type Delays } from '../control/controllers/nodelifecycle/eviction-limits.js';
 import type { MachineWatch } from '../p2p/machine-watch.js';
+import type { MembershipView } from '../p2p/membership-view.js';
+import { holdsMajority, type PeerRegistry } from '../store/replication/peer-registry.js';
 
 const SAMPLE_MS = 500;
 /** The machines of a healed partition return one by one. This is longer than the longest pause between two probes. */
@@ -13,6 +15,12 @@ const REJOIN_MS = 12_000;
 const FLAP_WINDOW_MS = 5 * 60_000;
 /** The delay after as many returns within the window. Two may be a reboot and an update. */
 const FLAP_DELAYS_MS = [0, 0, 0, 15_000, 30_000, 60_000];
+
+/** Whether the peers that are not dead are a majority of the registered ones. */
+export function hearsMajority(membership: MembershipView, registry: PeerRegistry | undefined): boolean {
+  const heard = membership.members().flatMap(({ id, liveness }) => (liveness === 'dead' ? [] : [id]));
+  return holdsMajority(registry, heard);
+}
 
 interface Deps {
   readonly clock: Clock;

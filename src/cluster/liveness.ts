@@ -10,7 +10,6 @@ import { podNetworkAddress } from '../node/network/paths/status.js';
 import { MachineWatch, type TcpProbe, type Silenced } from '../p2p/machine-watch.js';
 import type { Member, MembershipView } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
-import { holdsMajority, type PeerRegistry } from '../store/replication/peer-registry.js';
 import type { PathSummary } from './network/path-summary.js';
 import { internalIps } from '../api/cloud-nodes.js';
 import { internalIp } from '../node/network/peers.js';
@@ -191,12 +190,6 @@ export function createNodeLiveness(membership: MembershipView, watch: MachineWat
       };
     },
   };
-}
-
-/** Whether the peers that are not dead are a majority of the registered ones. */
-export function hearsMajority(membership: MembershipView, registry: PeerRegistry | undefined): boolean {
-  const heard = membership.members().flatMap(({ id, liveness }) => (liveness === 'dead' ? [] : [id]));
-  return holdsMajority(registry, heard);
 }
 
 /** How often a kubelet of Kubernetes renews its Lease, in milliseconds. Peers hear of each other more often. */
