@@ -2,8 +2,8 @@
  * What an agent can do that agents of an earlier release cannot. Pure.
  *
  * An agent announces a capability with an attribute in the mesh. Code asks this list, and never compares versions. The
- * code for agents without a capability is deleted when no release from which `docs/operate/upgrade.md` supports an upgrade
- * lacks it. The attribute is announced for one more release, because the release before still looks for it.
+ * code for agents without a capability is deleted when no release from which `docs/operate/upgrade.md` supports an
+ * upgrade lacks it. The attribute is announced for one more release, because the release before still looks for it.
  */
 
 /** The attribute of each capability, with what happens while a peer lacks it. All four came with 400d1ee9. */

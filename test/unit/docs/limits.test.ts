@@ -66,7 +66,9 @@ const ROWS: readonly (readonly [row: string, ...says: string[]])[] = [
 ];
 
 describe('docs/reference/limits', () => {
-  const lines = ['api', 'store', 'peers', 'control-plane'].flatMap((page) => read(`reference/limits/${page}.md`).split('\n'));
+  const lines = ['api', 'store', 'peers', 'control-plane'].flatMap((page) =>
+    read(`reference/limits/${page}.md`).split('\n'),
+  );
   for (const [row, ...says] of ROWS) {
     it(`tells the truth: ${row}`, () => {
       const line = lines.find((one) => one.startsWith(`| ${row}`));

@@ -47,7 +47,13 @@ function brokenLink(document: string, target: string): string | undefined {
 
 describe('the documents', () => {
   it('include those that every reader looks for', () => {
-    for (const name of ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', 'docs/ARCHITECTURE.md', 'docs/reference/api.md']) {
+    for (const name of [
+      'README.md',
+      'CHANGELOG.md',
+      'CONTRIBUTING.md',
+      'docs/ARCHITECTURE.md',
+      'docs/reference/api.md',
+    ]) {
       assert.ok(DOCUMENTS.includes(name), `${name} is missing`);
     }
   });

@@ -98,7 +98,11 @@ export class PoolScrubDisk implements ScrubDisk {
     await erase();
     // A writable snapshot drops the received UUID, so `btrfs receive` never takes it for the parent of a copy.
     const { code } = await this.command.run('btrfs', ['subvolume', 'snapshot', path, twin]);
-    return this.pool.extents.isDamaged(code === 0 ? twin : path, signal).finally(erase);
+    try {
+      return await this.pool.extents.isDamaged(code === 0 ? twin : path, signal);
+    } finally {
+      await erase();
+    }
   }
 
   /** The complete snapshots, as `replicated/snapshots.ts` names them, oldest first. */
