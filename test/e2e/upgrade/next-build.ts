@@ -20,7 +20,7 @@ const CHANGES: Readonly<Record<string, readonly (readonly [from: string, to: str
     ['pack([format, message])', 'pack(format === 2 ? [format, "next", message] : [format, message])'],
     ['= decoded[1]', '= decoded[0] === 2 ? decoded[2] : decoded[1]'],
   ],
-  'agent/peer.js': [['version: VERSION.gitVersion', 'version: VERSION.gitVersion, build: "next"']],
+  'agent/peer.js': [['version: withRelease(', 'build: "next", version: withRelease(']],
 };
 
 /** Makes it in a folder of its own, which the caller removes. */
