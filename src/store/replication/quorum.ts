@@ -6,10 +6,14 @@
 import type { PeerRegistry, RegisteredPeer } from './peer-registry.js';
 
 const rankOf = ({ witness, name, id }: RegisteredPeer) => `${witness ? 1 : 0} ${name} ${id}`;
+const tieBreakerOf = (peers: readonly RegisteredPeer[]) => peers.reduce((a, b) => (rankOf(a) < rankOf(b) ? a : b)).id;
 
 /** Without a registry there is no peer to wait for. */
 export function isQuorum(registry: PeerRegistry | undefined, group: readonly string[]): boolean {
-  return reachedByQuorum(registry, (peer) => Number(group.includes(peer))) > 0;
+  const peers = registry?.peers ?? [];
+  let lead = 0;
+  for (const { id } of peers) lead += group.includes(id) ? 1 : -1;
+  return lead > 0 || peers.length === 0 || (lead === 0 && group.includes(tieBreakerOf(peers)));
 }
 
 /** The highest value, such as a revision, that every peer of some quorum has reached. */
@@ -19,6 +23,5 @@ export function reachedByQuorum(registry: PeerRegistry | undefined, valueOf: (pe
   const byMajority = values[Math.floor(peers.length / 2)] ?? Infinity;
   const byHalf = values[Math.ceil(peers.length / 2) - 1] ?? Infinity;
   if (byHalf === byMajority) return byMajority;
-  const tieBreaker = peers.reduce((a, b) => (rankOf(a) < rankOf(b) ? a : b));
-  return Math.max(byMajority, Math.min(byHalf, valueOf(tieBreaker.id)));
+  return Math.max(byMajority, Math.min(byHalf, valueOf(tieBreakerOf(peers))));
 }
