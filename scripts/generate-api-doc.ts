@@ -6,25 +6,25 @@
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { createAdminApi } from '../src/admin/routes.js';
-import { alertRoutes } from '../src/alerts/feature.js';
+import { alertRoutes } from '../src/features/alerts/feature.js';
 import { BACKUP_DEFINITIONS } from '../src/api/backups/definitions.js';
 import { apiVersionOf } from '../src/api/resource.js';
 import { KindRegistry } from '../src/api/schema/registry.js';
 import type { CustomResourceDefinition } from '../src/api/types/apiextensions-v1.js';
-import { backupRoutes } from '../src/backups/peer/store-backup.js';
+import { backupRoutes } from '../src/features/backups/peer/store-backup.js';
 import type { Route } from '../src/control/apiserver/http/routes.js';
 import { gatewayDefinitions } from '../src/control/controllers/gateway/definitions/definitions.js';
 import { SNAPSHOT_DEFINITIONS } from '../src/control/controllers/volumesnapshot/definitions.js';
-import { manifestOf } from '../src/federation/definitions.js';
-import { DEFINITIONS as INVENTORY_DEFINITIONS } from '../src/federation/links/inventory.js';
-import { PROTECTION_DEFINITION } from '../src/federation/protection/definition.js';
-import { linkRoutes } from '../src/federation/routes.js';
-import { DEFINITIONS as SERVICE_DEFINITIONS } from '../src/federation/services/resources.js';
-import { registryRoutes } from '../src/registry/server/routes.js';
-import { rebootRoutes } from '../src/reboots/feature.js';
-import { rebalancingRoutes } from '../src/rebalancing/feature.js';
-import { rotationRoutes } from '../src/rotation/feature.js';
-import { workerRoutes } from '../src/workers/peer/routes.js';
+import { manifestOf } from '../src/features/federation/definitions.js';
+import { DEFINITIONS as INVENTORY_DEFINITIONS } from '../src/features/federation/links/inventory.js';
+import { PROTECTION_DEFINITION } from '../src/features/federation/protection/definition.js';
+import { linkRoutes } from '../src/features/federation/routes.js';
+import { DEFINITIONS as SERVICE_DEFINITIONS } from '../src/features/federation/services/resources.js';
+import { registryRoutes } from '../src/features/registry/server/routes.js';
+import { rebootRoutes } from '../src/features/reboots/feature.js';
+import { rebalancingRoutes } from '../src/features/rebalancing/feature.js';
+import { rotationRoutes } from '../src/features/rotation/feature.js';
+import { workerRoutes } from '../src/features/workers/peer/routes.js';
 
 export const API_DOC_PATH = fileURLToPath(new URL('../docs/reference/api-reference.md', import.meta.url));
 

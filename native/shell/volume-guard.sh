@@ -1,5 +1,5 @@
 #!/bin/sh
-# Fences the writers of a volume; see src/host/writer-guard.ts. PATTERN matches the volume's lines in mountinfo(5).
+# Fences the writers of a volume; see src/platform/host/writer-guard.ts. PATTERN matches the volume's lines in mountinfo(5).
 # "cgroup PATTERN" stands for the processes whose cgroup matches instead.
 #
 #   watch DIRECTORY                 fences each NAME whose deadline has passed, and resumes it when it has a new one

@@ -37,13 +37,11 @@ export function agentProblems(files) {
   return problems;
 }
 
-/** Checks the import table itself. A feature is a folder whose row names `feature`. */
+/** Checks the import table itself: nothing imports the agent, and no layer imports a feature. */
 export function tableProblems(table) {
-  const wiring = ['agent', 'testing'];
-  const features = Object.keys(table).filter((room) => !wiring.includes(room) && table[room].includes('feature'));
   return Object.entries(table).flatMap(([room, allowed]) => {
-    if (wiring.includes(room)) return [];
-    const above = features.includes(room) ? wiring : [...wiring, ...features];
+    if (room === 'agent') return [];
+    const above = room.startsWith('features/') ? ['agent'] : ['agent', 'features'];
     return allowed
       .filter((target) => above.includes(target.split('/')[0]))
       .map((target) => `scripts/check/imports.json: ${room} must not be allowed to import ${target}`);

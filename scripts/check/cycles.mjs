@@ -1,10 +1,12 @@
-// Refuses import cycles in src/, including those of type imports, which the linter's rule ignores. Part of npm run check.
+// Refuses import cycles in the source, the simulator and the chaos runs, including those of type imports, which the linter's rule ignores. Part of npm run check.
 import { readdirSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
 
-const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
-  .filter((file) => /\.tsx?$/.test(file))
-  .map((file) => `src/${file}`);
+const files = ['src', 'test/simulator', 'test/chaos'].flatMap((root) =>
+  readdirSync(root, { recursive: true, encoding: 'utf8' })
+    .filter((file) => /\.tsx?$/.test(file))
+    .map((file) => `${root}/${file}`),
+);
 const byModule = new Map(files.map((file) => [file.replace(/\.tsx?$/, '.js'), file]));
 const importsOf = (file) =>
   [...readFileSync(file, 'utf8').matchAll(/from '(\.[^']+)'/g)].flatMap(

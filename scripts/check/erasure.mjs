@@ -23,7 +23,7 @@ const ALLOWED = {
   'src/node/volumes/replicated/snapshots.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],
   'src/node/volumes/replicated/outgoing-clones.ts': [1, 'temporary snapshots'],
   'src/node/volumes/subvolumes/subvolumes.ts': [1, '`erase` itself'],
-  'src/federation/volumes/copy-store.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],
+  'src/features/federation/volumes/copy-store.ts': [1, 'incomplete transfers, and snapshots that newer ones continue'],
   'src/installation/data-directory.ts': [1, 'the whole data directory, which an administrator has confirmed'],
 };
 
@@ -34,7 +34,7 @@ function callsIn(file) {
 
 export function checkErasure(files) {
   return files.flatMap((file) => {
-    if (file.startsWith(TRASH) || file.startsWith('src/testing/')) return [];
+    if (file.startsWith(TRASH)) return [];
     const [found, [allowed] = [0]] = [callsIn(file), ALLOWED[file]];
     if (found <= allowed) return [];
     return [

@@ -15,20 +15,21 @@ function report(title, problems) {
   failed ||= problems.length > 0;
 }
 
-const listed = spawnSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', 'src'], {
+const listed = spawnSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', 'src', 'test/simulator'], {
   encoding: 'utf8',
 });
-const sources = listed.stdout.split('\n').filter((file) => /\.tsx?$/.test(file) && existsSync(file));
+const files = listed.stdout.split('\n').filter((file) => /\.tsx?$/.test(file) && existsSync(file));
+const sources = files.filter((file) => file.startsWith('src/'));
 const rules = JSON.parse(readFileSync('scripts/check/imports.json', 'utf8'));
 // The longest rule first, so that `security/ca` is found before `security`.
 const rooms = Object.keys(rules).sort((a, b) => b.length - a.length);
 /** What features do for commands that work on this machine. */
 const FEATURE_COMMANDS = [
-  'shutdown/signals.js',
-  'backups/restore-from-target.js',
-  'federation/third-site.js',
-  'workers/machine/leave.js',
-  'workers/role.js',
+  'features/shutdown/signals.js',
+  'features/backups/restore-from-target.js',
+  'features/federation/third-site.js',
+  'features/workers/machine/leave.js',
+  'features/workers/role.js',
 ];
 const roomOf = (path) => rooms.find((room) => path === room || path.startsWith(`${room}/`));
 
@@ -40,7 +41,9 @@ function importProblems(file) {
   const problems = [];
   for (const [, target] of readFileSync(file, 'utf8').matchAll(/(?:from|import)\s*\(?\s*'(\.[^']+)'/g)) {
     const to = posix.join(posix.dirname(path), target);
-    const allowed = ['base', room, ...rules[room]];
+    // A room inside this one, such as a feature inside `features`, is not part of it.
+    if (roomOf(to) === room) continue;
+    const allowed = ['base', ...rules[room]];
     // The CLI starts the agent, and looks at data directories; only these commands do.
     if (
       /^cli\/commands\/(agent|backup|restore|store|check|link-witness|install|uninstall|reset|upgrade)\.ts$/.test(path)
@@ -69,11 +72,11 @@ function seamProblems(file) {
 report('imports', [...tableProblems(rules), ...sources.flatMap(importProblems)]);
 const wiring = sources.filter((file) => file.startsWith('src/agent/'));
 report('src/agent only wires', agentProblems(new Map(wiring.map((file) => [file, readFileSync(file, 'utf8')]))));
-report('clock and randomness only through base/', sources.flatMap(seamProblems));
+report('clock and randomness only through base/', files.flatMap(seamProblems));
 report('only the trash erases volume data', checkErasure(sources));
 report(
   'comments',
-  sources.flatMap((file) => commentProblems(file, readFileSync(file, 'utf8'))),
+  files.flatMap((file) => commentProblems(file, readFileSync(file, 'utf8'))),
 );
 report('regular expressions are linear', checkRegexes(sources));
 process.exit(failed ? 1 : 0);

@@ -1,5 +1,5 @@
 /*
- * The lease of an exclusive namespace (src/federation/lease, and decide.ts and endings.ts in src/federation/protection).
+ * The lease of an exclusive namespace (src/features/federation/lease, and decide.ts and endings.ts in src/features/federation/protection).
  * Property: the home and the standby never run its pods at the same time.
  *
  * The home renews at two registers, the third site's and the standby's, and runs while either has accepted a renewal

@@ -17,7 +17,7 @@ const source = join(root, 'src');
 const target = join(root, 'bundle');
 
 const sources = readdirSync(source, { recursive: true, encoding: 'utf8' })
-  .filter((file) => file.endsWith('.ts') && !/^(testing|ui)\//.test(file))
+  .filter((file) => file.endsWith('.ts') && !file.startsWith('ui/'))
   .map((file) => join(source, file));
 
 /** The program, and what it starts as workers. */

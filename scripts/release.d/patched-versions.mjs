@@ -9,7 +9,7 @@ const PACKAGES = {
   '@libp2p/utils': '7.4.1',
   '@libp2p/yamux': '8.0.3',
 };
-/** src/host/frugal-memory.ts sets V8 flags for a witness; they change between major versions. */
+/** src/platform/host/frugal-memory.ts sets V8 flags for a witness; they change between major versions. */
 const NODE_MAJOR = '24';
 
 export function checkPatchedVersions(root) {

@@ -3,7 +3,7 @@
  * it, that of those objects; `namespace=`, `since=` and `fieldSelector=metadata.name=` narrow it down. Whoever may get
  * (or list) the objects may ask for theirs; all of it, which may show Secrets, takes the right to the path itself.
  */
-import { CONFLICTS_PATH } from '../api/conflicts.js';
+import { CONFLICTS_PATH } from '../api/skein/conflicts.js';
 import { badRequest, notFoundPath } from '../api/errors.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import { rfc3339 } from '../base/clock.js';

@@ -10,7 +10,7 @@ import type { Client } from '../client/client.js';
 import type { ComponentBase } from '../client/component.js';
 import type { KubernetesRelease } from '../cluster/kubernetes-release.js';
 import type { PeerRemoval } from '../cluster/peer-removal.js';
-import { Joins, type JoinsDeps, type JoinsSettings } from '../joining/joins.js';
+import { Joins, type JoinsDeps, type JoinsSettings } from '../cluster/joining/joins.js';
 import { meshKeysOf } from '../p2p/libp2p/identity.js';
 import type { PeerId } from '../p2p/transport.js';
 import { handleJoin } from '../security/ca/join-server.js';

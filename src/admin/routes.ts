@@ -1,10 +1,10 @@
 /** The table of skein's own routes on the API port. Each declares its authorization, body limit and deadline. */
 import type { Readable } from 'node:stream';
 import { PROBLEMS_PATH, type Problem } from '../api/problems/problem.js';
-import { CONFLICTS_PATH } from '../api/conflicts.js';
+import { CONFLICTS_PATH } from '../api/skein/conflicts.js';
 import { rfc3339 } from '../base/clock.js';
 import { badRequest, notFoundPath } from '../api/errors.js';
-import type { NetworkReport } from '../api/network-report.js';
+import type { NetworkReport } from '../api/skein/network-report.js';
 import type { Target } from '../control/apiserver/http/access.js';
 import { adminRoute, ADMIN_ROOT, json, WHO_AM_I } from '../control/apiserver/http/admin-routes.js';
 import { connectionOf } from '../control/apiserver/http/exchange.js';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { badRequest, conflict, tooLarge } from '../api/errors.js';
-import { systemCommand, type Command } from '../host/command.js';
+import { systemCommand, type Command } from '../platform/host/command.js';
 import { HOME } from '../installation/layout.js';
 import { stageArchive, switchTo, upgradeState, type UpgradeState } from '../installation/upgrade.js';
 import { NodeCallError, type NodeCalls, type NodeHandlers } from '../client/node-calls/calls.js';

@@ -15,8 +15,8 @@ import { ServiceGroup, type Service, subscription } from '../base/lifecycle.js';
 import { errorText } from '../base/log.js';
 import { systemRandom } from '../base/random.js';
 import type { MeshView } from '../cluster/mesh.js';
-import { PrometheusMetrics } from '../observability/metrics.js';
-import { OtlpTracer } from '../observability/tracing.js';
+import { PrometheusMetrics } from '../platform/observability/metrics.js';
+import { OtlpTracer } from '../platform/observability/tracing.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
 import { MachineResolver } from '../node/dns/resolv-conf.js';
 import { ADDRESSES_AND_ROUTES, KernelEvents } from '../node/network/kernel-events.js';
@@ -27,21 +27,21 @@ import type { WatchdogHandle } from '../cluster/quarantine/containment.js';
 import { createControlPlane } from './control-plane.js';
 import { PeerAllowlistEnforcer, registeredNames, unlessRemoved, removedText } from '../cluster/peer-allowlist.js';
 import { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
-import { enrol, type Enrolment } from '../joining/enrolment.js';
-import { MachineAddress } from '../host/machine-address.js';
-import { listenHostOf, machineNames } from '../joining/machine-names.js';
+import { enrol, type Enrolment } from '../cluster/joining/enrolment.js';
+import { MachineAddress } from '../platform/host/machine-address.js';
+import { listenHostOf, machineNames } from '../cluster/joining/machine-names.js';
 import { createFeatures, type PeerFeatures } from './features.js';
 import { createNode, vacateNode } from './node.js';
 import { NodeNameClaim } from '../cluster/node-name-claim.js';
 import { PeerSearch } from '../cluster/peer-search.js';
 import { secondInstanceGuard } from '../cluster/second-instance.js';
-import { raisePriority } from '../host/priority.js';
+import { raisePriority } from '../platform/host/priority.js';
 import { preflight } from '../installation/preflight.js';
 import { createPeer, type Peer } from './peer.js';
 import { aborted, surviveUncaughtErrors, logOf, plainStartError, type AgentBase } from './process.js';
 import { StoreConditions } from '../cluster/store-damage.js';
 import type { NodeSettings } from './node-settings.js';
-import { isMachineShutdown, type RunOptions } from '../host/run-options.js';
+import { isMachineShutdown, type RunOptions } from '../platform/host/run-options.js';
 
 /**
  * Runs an agent until the signal aborts, then stops it cleanly; containers keep running unless the machine shuts down.

@@ -25,7 +25,7 @@ import type { Sites } from '../cluster/network/sites.js';
 import type { AgentBase } from './process.js';
 import type { Store } from './store.js';
 import { tracedStore } from '../cluster/write-tracing.js';
-import { isUpstreamKubelet } from '../api/node-kinds.js';
+import { isUpstreamKubelet } from '../api/skein/node-kinds.js';
 import type { UserInfo } from '../security/authn/user.js';
 
 /** Sockets to one kubelet at most; each open log or exec takes one. */

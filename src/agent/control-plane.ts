@@ -17,7 +17,7 @@ import {
 } from '../control/controllers/nodeipam/pod-cidr-allocator.js';
 import { deletable, customResources, builtInVersions } from '../control/controllers/served-kinds.js';
 import { createScheduler } from '../control/scheduler/scheduler.js';
-import type { Features } from '../feature/feature.js';
+import type { Features } from '../features/feature.js';
 import type { ClusterCa } from '../security/ca/authority.js';
 import type { NodeIdentity } from '../security/ca/identity-store.js';
 import type { Keyring } from '../security/identity/keyring.js';
@@ -41,7 +41,7 @@ import { RoleLeases } from '../cluster/role-leases.js';
 import { RoleRunner, type RoleFactory } from '../cluster/roles.js';
 import type { Store } from './store.js';
 import { VERSION } from '../control/apiserver/http/path-handler.js';
-import { nativeScript } from '../host/native.js';
+import { nativeScript } from '../platform/host/native.js';
 import { dnsNetwork } from '../dns-providers/network.js';
 import { dnsIp, kubernetesIp } from '../api/service-addresses.js';
 

@@ -1,6 +1,6 @@
 /** The HTTP proxy for Ingresses of this machine, put together. */
 import { join } from 'node:path';
-import type { Command } from '../host/command.js';
+import type { Command } from '../platform/host/command.js';
 import type { Lister } from '../client/informer.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import type { Node } from '../api/types/core-v1.js';

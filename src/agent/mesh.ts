@@ -1,15 +1,15 @@
 /** This peer's place in the mesh: transport, membership, and the exchange of addresses. */
 import { join } from 'node:path';
-import { diskProbe } from '../host/disk-probe.js';
+import { diskProbe } from '../platform/host/disk-probe.js';
 import { CAPABILITIES } from '../api/capabilities.js';
 import type { Service } from '../base/lifecycle.js';
 import { gossipedStateOf, unconnectedText, type Mesh } from '../cluster/mesh.js';
-import { meshAdmission, type MeshEnrolment } from '../joining/mesh-admission.js';
+import { meshAdmission, type MeshEnrolment } from '../cluster/joining/mesh-admission.js';
 import { probeTcp } from '../p2p/libp2p/tcp-probe.js';
 import { Libp2pTransport } from '../p2p/libp2p/transport.js';
 import type { TcpProbe } from '../p2p/machine-watch.js';
 import { Membership } from '../p2p/membership.js';
-import { heapPauseMs } from '../host/heap-pauses.js';
+import { heapPauseMs } from '../platform/host/heap-pauses.js';
 import { MeshDirectory } from '../p2p/mesh-directory.js';
 import { PeerExchange, type GossipedState } from '../p2p/peer-exchange.js';
 import type { PeerId } from '../p2p/transport.js';
@@ -20,7 +20,7 @@ import type { AgentConfig } from './config.js';
 import type { PeerAllowlist } from '../cluster/peer-allowlist.js';
 import { Isolation } from '../cluster/isolation.js';
 import type { PeerAttributes } from '../cluster/liveness.js';
-import type { MachineAddress } from '../host/machine-address.js';
+import type { MachineAddress } from '../platform/host/machine-address.js';
 import { createPodAnswers } from '../cluster/remote-readiness.js';
 
 export function createMesh(

@@ -1,6 +1,6 @@
 /** Wires the pod network, DNS and the Service proxy of this node. */
 import { join } from 'node:path';
-import { launchedCommand } from '../host/launcher.js';
+import { launchedCommand } from '../platform/host/launcher.js';
 import { type Service } from '../base/lifecycle.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createEventRecorder } from '../client/event-recorder.js';

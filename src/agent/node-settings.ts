@@ -5,11 +5,11 @@ import type { Certificates } from '../security/identity/certificates.js';
 import type { ClusterIpv6Setting } from '../cluster/cluster-ipv6.js';
 import type { AgentConfig } from './config.js';
 import { type KubeletAccess } from '../security/authz/kubelet-access.js';
-import type { MachineAddress } from '../host/machine-address.js';
+import type { MachineAddress } from '../platform/host/machine-address.js';
 import type { Sites } from '../cluster/network/sites.js';
 import type { ClusterImages } from '../node/images/cluster-images.js';
 import type { NodeHandlers } from '../client/node-calls/calls.js';
-import type { PeerRoles } from '../shutdown/node-feature.js';
+import type { PeerRoles } from '../features/shutdown/node-feature.js';
 
 export interface NodeSettings {
   readonly config: AgentConfig;

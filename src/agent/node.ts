@@ -3,13 +3,13 @@
  * end.
  */
 import { join } from 'node:path';
-import { diskProbe } from '../host/disk-probe.js';
+import { diskProbe } from '../platform/host/disk-probe.js';
 import { NodeFaults } from '../node/kubelet/node-faults.js';
-import { createNodeFeatures } from '../feature/node-feature.js';
-import { createNodeFederation } from '../federation/node-feature.js';
-import { createNodeShutdown } from '../shutdown/node-feature.js';
-import { createNodeReboots } from '../reboots/node-feature.js';
-import { launchedCommand } from '../host/launcher.js';
+import { createNodeFeatures } from '../features/node-feature.js';
+import { createNodeFederation } from '../features/federation/node-feature.js';
+import { createNodeShutdown } from '../features/shutdown/node-feature.js';
+import { createNodeReboots } from '../features/reboots/node-feature.js';
+import { launchedCommand } from '../platform/host/launcher.js';
 import { ServiceGroup, type Service, subscription } from '../base/lifecycle.js';
 import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
@@ -21,7 +21,7 @@ import { guarded } from '../node/policy/guarded-runtime.js';
 import type { Runtime } from '../node/runtime/runtime.js';
 import { runsPods } from './config-values.js';
 import { type NodeDeps } from '../node/kubelet/node-kubelet.js';
-import { readMachineFacts } from '../host/machine-facts.js';
+import { readMachineFacts } from '../platform/host/machine-facts.js';
 import { leaveFormerRuntime } from '../node/runtime/previous-runtime.js';
 import { endPods } from '../node/runtime/leftover-pods.js';
 import type { LocalNode } from '../cluster/node-name-claim.js';

@@ -1,7 +1,7 @@
 /** Wires what runs pods on this node: the kubelet, its images, node registration and node-pressure eviction. */
 import { join } from 'node:path';
 import { nodeReference, createEventRecorder } from '../client/event-recorder.js';
-import { launchedCommand } from '../host/launcher.js';
+import { launchedCommand } from '../platform/host/launcher.js';
 import type { Node, Pod } from '../api/types/core-v1.js';
 import type { Informer } from '../client/informer.js';
 import { NodeDevices } from '../node/devices/node-devices.js';
@@ -9,7 +9,7 @@ import { parseOffer } from '../node/devices/offers.js';
 import { CDI_DIRECTORIES } from '../node/devices/settings.js';
 import { HttpPeerImages, peerLabel } from '../node/images/peer-images.js';
 import { EndpointDrain } from '../node/kubelet/endpoint-drain.js';
-import type { MachineFacts } from '../host/machine-facts.js';
+import type { MachineFacts } from '../platform/host/machine-facts.js';
 import { nodeOptionsOf } from '../node/kubelet/node-options.js';
 import { hasAppArmor } from '../node/kubelet/node-security.js';
 import type { Runtime } from '../node/runtime/runtime.js';

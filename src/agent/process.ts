@@ -4,8 +4,8 @@
 import { systemClock } from '../base/clock.js';
 import { errorText, type Logger } from '../base/log.js';
 import type { ComponentBase } from '../client/component.js';
-import { createLogger } from '../observability/log.js';
-import type { PrometheusMetrics } from '../observability/metrics.js';
+import { createLogger } from '../platform/observability/log.js';
+import type { PrometheusMetrics } from '../platform/observability/metrics.js';
 import type { AgentConfig } from './config.js';
 
 export interface AgentBase extends ComponentBase {

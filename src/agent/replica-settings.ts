@@ -1,5 +1,5 @@
 /** The replica's settings as the configuration has them. */
-import { usableMemoryBytes } from '../host/machine-facts.js';
+import { usableMemoryBytes } from '../platform/host/machine-facts.js';
 import { HISTORY_LIMITS } from '../store/object-history.js';
 import { DEFAULT_REPLICA_OPTIONS } from '../store/replication/context.js';
 import type { ReplicaSettings } from '../store/replication/replica.js';

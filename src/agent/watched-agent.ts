@@ -1,6 +1,6 @@
 /** Runs a full peer's agent in a thread, under the watchdog. */
 import { runWatched } from '../cluster/quarantine/watchdog.js';
-import type { RunOptions } from '../host/run-options.js';
+import type { RunOptions } from '../platform/host/run-options.js';
 import type { AgentConfig } from './config.js';
 import { logOf } from './process.js';
 

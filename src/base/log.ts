@@ -1,4 +1,4 @@
-/** Structured logging as components see it; sinks live in `observability/`. */
+/** Structured logging as components see it; sinks live in `platform/observability/`. */
 export type LogFields = Readonly<Record<string, unknown>>;
 
 export interface Logger {

@@ -1,4 +1,4 @@
-/** Metrics as components see them; the Prometheus registry lives in `observability/`. */
+/** Metrics as components see them; the Prometheus registry lives in `platform/observability/`. */
 export type Labels = Readonly<Record<string, string>>;
 
 export interface Counter {

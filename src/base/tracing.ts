@@ -1,6 +1,7 @@
 /**
  * The spans with which components report where a request spends its time. Code awaited within a span finds it
- * implicitly; ids, sampling and export are in `observability/`. When nothing is traced, the cost is one empty lookup.
+ * implicitly; ids, sampling and export are in `platform/observability/`. When nothing is traced, the cost is one empty
+ * lookup.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 

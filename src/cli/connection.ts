@@ -124,7 +124,7 @@ export async function connect(
   overrides: Partial<HttpClientOptions> = {},
 ): Promise<Connected> {
   const { namespace, server, ...credentials } = credentialsFor(flags, context);
-  const { packageVersion } = await import('../host/package-version.js');
+  const { packageVersion } = await import('../platform/host/package-version.js');
   const options = {
     ...credentials,
     server,

@@ -12,7 +12,7 @@ import {
   SIGNATURE_PREFIX,
 } from '../api/bootstrap-token.js';
 import { isAlreadyExists, isForbidden, isNotFound } from '../api/errors.js';
-import { API_HOST_NAME, KUBELET_NODES } from '../api/node-kinds.js';
+import { API_HOST_NAME, KUBELET_NODES } from '../api/skein/node-kinds.js';
 import { CONFIGMAPS, SECRETS } from '../api/resource.js';
 import type { ConfigMap, Secret } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';

@@ -8,7 +8,7 @@ if (major < 20 || (major === 20 && minor < 19)) {
 // This runs before anything else allocates memory. The agent does the same if its configuration file makes it a
 // witness.
 if (process.argv.includes('--witness')) {
-  const { restartFrugal, saveMemory } = await import('../host/frugal-memory.js');
+  const { restartFrugal, saveMemory } = await import('../platform/host/frugal-memory.js');
   restartFrugal();
   saveMemory();
 }

@@ -3,8 +3,14 @@
  * reboots takes another machine down.
  */
 import { isForbidden, isNotFound } from '../api/errors.js';
-import { formatMaintenance, inMaintenance, MAINTENANCE, maintenanceOf, type Maintenance } from '../api/maintenance.js';
-import { REBOOTS_PATH, type RebootStatus } from '../api/reboots.js';
+import {
+  formatMaintenance,
+  inMaintenance,
+  MAINTENANCE,
+  maintenanceOf,
+  type Maintenance,
+} from '../api/skein/maintenance.js';
+import { REBOOTS_PATH, type RebootStatus } from '../api/skein/reboots.js';
 import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';

@@ -1,6 +1,6 @@
 /** `skein check --network`: has every node test its paths to all others. */
 import { isNotFound } from '../api/errors.js';
-import { NETWORK_PATH, pairsOf, type NetworkReport } from '../api/network-report.js';
+import { NETWORK_PATH, pairsOf, type NetworkReport } from '../api/skein/network-report.js';
 import type { Finding } from '../installation/checks.js';
 import { connect, type ConnectionFlags } from './connection.js';
 import type { CliContext } from './context.js';

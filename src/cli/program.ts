@@ -7,7 +7,7 @@ import { candidates } from './completion.js';
 import type { CliContext } from './context.js';
 import { describeFailure, SilentExit, UsageError } from './failure.js';
 import { runKubectl } from './kubectl.js';
-import { packageVersion } from '../host/package-version.js';
+import { packageVersion } from '../platform/host/package-version.js';
 
 /** Adds arguments, options and the action to a command that has its name and summary already. */
 export type Configure = (command: Command, context: CliContext) => void;

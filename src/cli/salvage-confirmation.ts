@@ -2,7 +2,7 @@
 import { isNotFound } from '../api/errors.js';
 import type { KubeObject } from '../api/object.js';
 import { apiVersionOf, CONFIGMAPS } from '../api/resource.js';
-import { absentParents, SALVAGE_NOTE } from '../api/salvage.js';
+import { absentParents, SALVAGE_NOTE } from '../api/skein/salvage.js';
 import type { HttpClient } from '../client/http-client.js';
 import { connect, type ConnectionFlags } from './connection.js';
 import type { CliContext } from './context.js';

@@ -2,7 +2,7 @@
 import { Option, type Command } from 'commander';
 import { UNDELETED } from '../api/backups/deleted-namespace.js';
 import { ApiError, isForbidden, isNotFound } from '../api/errors.js';
-import { isUpstreamKubelet } from '../api/node-kinds.js';
+import { isUpstreamKubelet } from '../api/skein/node-kinds.js';
 import { Quantity } from '../api/quantity.js';
 import { isReady } from '../api/readiness.js';
 import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS } from '../api/resource.js';

@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../base/clock.js';
 import { paced, type Steps } from '../base/steps.js';
-import { Ledger, namespaceOf, OVER_BUDGET, overBudgetText, type Budget } from '../api/namespace-budget.js';
+import { Ledger, namespaceOf, OVER_BUDGET, overBudgetText, type Budget } from '../api/skein/namespace-budget.js';
 import { keyOf, type KubeObject } from '../api/object.js';
 import { QUARANTINE_RECHECK_MS, unsupervised, type Subject, type Supervisor, type WorkItem } from './supervisor.js';
 

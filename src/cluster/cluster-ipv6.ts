@@ -14,7 +14,7 @@ import {
   IPV6_NAME,
   IPV6_NAMESPACE,
   type ClusterIpv6,
-} from '../api/cluster-ipv6.js';
+} from '../api/skein/cluster-ipv6.js';
 import { isAlreadyExists, isNotFound } from '../api/errors.js';
 import { CONFIGMAPS } from '../api/resource.js';
 import type { ConfigMap } from '../api/types/core-v1.js';

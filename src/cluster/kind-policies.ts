@@ -1,6 +1,6 @@
 /** How each kind is kept and merged (`KindPolicies`), from its schema and the table in the design. */
 import { OLDEST_MINOR } from '../api/features/gates.js';
-import { KUBELET_LABEL } from '../api/node-kinds.js';
+import { KUBELET_LABEL } from '../api/skein/node-kinds.js';
 import { controllerOf, type KubeObject } from '../api/object.js';
 import { readyCondition } from '../api/readiness.js';
 import { builtInCompiler } from '../api/schema/built-in.js';

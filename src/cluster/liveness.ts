@@ -13,7 +13,7 @@ import type { ObjectReader } from '../store/object-store.js';
 import type { PathSummary } from './network/path-summary.js';
 import { internalIps } from '../api/cloud-nodes.js';
 import { internalIp } from '../node/network/peers.js';
-import { KUBELET_LABEL } from '../api/node-kinds.js';
+import { KUBELET_LABEL } from '../api/skein/node-kinds.js';
 
 /** What a peer spreads about itself with its heartbeats. */
 export interface PeerAttributes {

@@ -1,7 +1,7 @@
 /** Stops this agent and its pods when a registered peer reports that another running machine has its identity. */
 import type { Cancel, Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
-import { isSecondInstance, markSecondInstance, SecondInstanceError } from '../host/second-instance.js';
+import { isSecondInstance, markSecondInstance, SecondInstanceError } from '../platform/host/second-instance.js';
 import { SECOND_INSTANCE } from '../p2p/libp2p/instances.js';
 import type { Refusal } from '../p2p/libp2p/refusals.js';
 import type { Replica } from '../store/replication/replica.js';

@@ -7,7 +7,7 @@
  */
 import { domainToASCII } from 'node:url';
 import type { Clock } from '../base/clock.js';
-import { httpsFetch } from '../net/https-fetch.js';
+import { httpsFetch } from '../platform/net/https-fetch.js';
 import { parseAddress } from '../base/ip-address.js';
 import { isRecord } from '../base/is-record.js';
 import type { CloudflareAccess, DnsProvider } from './settings.js';

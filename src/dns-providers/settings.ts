@@ -1,5 +1,5 @@
 /** DNS providers are Secrets of the type `skein.dev/dns-provider` in `kube-system`, one for each zone. Pure. */
-import { isHttpsUrl } from '../net/https-fetch.js';
+import { isHttpsUrl } from '../platform/net/https-fetch.js';
 import { isPort, parseAddress, quoted, type IpAddress } from '../base/ip-address.js';
 import { errorText } from '../base/log.js';
 import type { Secret } from '../api/types/core-v1.js';

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { CommandError, type Command } from '../host/command.js';
+import { CommandError, type Command } from '../platform/host/command.js';
 
 export type Action =
   | { readonly do: 'write'; readonly path: string; readonly text: string; readonly mode: number }

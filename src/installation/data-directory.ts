@@ -1,8 +1,8 @@
 /** The removal of an agent's data directory. */
 import { lstat, readdir, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runOrThrow, type Command } from '../host/command.js';
-import { mountPoints } from '../host/mounts.js';
+import { runOrThrow, type Command } from '../platform/host/command.js';
+import { mountPoints } from '../platform/host/mounts.js';
 import { restoreQuotas } from '../node/volumes/pool/btrfs-quotas.js';
 import { OUTGOING } from '../node/volumes/replicated/outgoing-clones.js';
 

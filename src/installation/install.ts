@@ -3,7 +3,7 @@
  * build or other settings, and one that was broken off is finished by the next.
  */
 import { join } from 'node:path';
-import type { Command } from '../host/command.js';
+import type { Command } from '../platform/host/command.js';
 import { applyAction, STEP_TIMEOUT_MS, type Action } from './actions.js';
 import {
   ORIGINAL_STATE,
@@ -20,7 +20,7 @@ import {
 import { placeBuild } from './program.js';
 import type { OriginalState } from './footprint.js';
 import { NETWORKD_TEXT, STOP_ORDER, UNIT_TEXT } from './unit.js';
-import { nativeScript } from '../host/native.js';
+import { nativeScript } from '../platform/host/native.js';
 
 export interface Installation {
   /** The whole text of the configuration file. */

@@ -3,8 +3,8 @@
  * but often not the modules.
  */
 import { release } from 'node:os';
-import type { Command } from '../host/command.js';
-import { complaintOf } from '../host/rejected-input.js';
+import type { Command } from '../platform/host/command.js';
+import { complaintOf } from '../platform/host/rejected-input.js';
 
 const RULES = `*filter
 -A INPUT -p tcp -m comment --comment skein -m conntrack --ctstate NEW -m multiport --dports 1,2 -j REJECT

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readFile, readlink } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
-import type { Command } from '../host/command.js';
+import type { Command } from '../platform/host/command.js';
 import { ORIGINAL_STATE, COMMAND } from './layout.js';
 import { KUBELET_DIR, type OriginalState, type Footprint } from './footprint.js';
 

@@ -1,6 +1,6 @@
 /** Installs what a machine lacks, or names the command that does. Packages go by their Debian names. */
 import { readFile } from 'node:fs/promises';
-import { runOrThrow, type Command } from '../host/command.js';
+import { runOrThrow, type Command } from '../platform/host/command.js';
 
 export interface Distribution {
   /** `apt-get`, `dnf`, `zypper`, `yum`, or undefined. */

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { chmod, cp, mkdir, readdir, readFile, realpath, rename, rm, symlink } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { runOrThrow, type Command } from '../host/command.js';
+import { runOrThrow, type Command } from '../platform/host/command.js';
 import { BUILDS, CURRENT, HOME } from './layout.js';
 
 /** Where this program's package.json is. */

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { realpath } from 'node:fs/promises';
 import type { Clock } from '../base/clock.js';
-import type { Command } from '../host/command.js';
+import type { Command } from '../platform/host/command.js';
 import { applyAll, STEP_TIMEOUT_MS } from './actions.js';
 import { removeFromContainerd } from './containerd.js';
 import { removeContainers, type EnginePlace } from './containers.js';

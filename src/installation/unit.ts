@@ -1,6 +1,6 @@
 /** The systemd unit. */
-import { ALLOCATOR } from '../host/frugal-memory.js';
-import { START_STEP_TIMEOUT_S } from '../host/systemd-notifier.js';
+import { ALLOCATOR } from '../platform/host/frugal-memory.js';
+import { START_STEP_TIMEOUT_S } from '../platform/host/systemd-notifier.js';
 import { START, UNIT, UNIT_NAME } from './layout.js';
 
 export const UNIT_TEXT = `[Unit]

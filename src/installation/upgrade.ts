@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { readFile, realpath, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Command } from '../host/command.js';
+import type { Command } from '../platform/host/command.js';
 import { applyAction, type Action } from './actions.js';
 import { CONFIG, CURRENT, HOME, START, UNIT_NAME } from './layout.js';
 import { buildOf, currentBuild, InvalidReleaseError, placeBuild, removeOldBuilds, unpack } from './program.js';

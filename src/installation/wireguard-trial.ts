@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { errorText } from '../base/log.js';
 import { systemRandom } from '../base/random.js';
-import type { Command } from '../host/command.js';
+import type { Command } from '../platform/host/command.js';
 import { hasWireguard, WireguardDevice } from '../node/network/wireguard/device.js';
 import { loadKeyPair } from '../node/network/wireguard/keys.js';
 

@@ -1,8 +1,8 @@
 /** Everything goes wrong at real hosts for a while, and `skein chaos` does it to a cluster as its owner would. */
 import assert from 'node:assert/strict';
-import { FAULT_KINDS } from '../../scripts/chaos.d/plan.js';
-import { ChaosRun } from '../../scripts/chaos.d/run.js';
-import { patientLimits, verdictText } from '../../scripts/chaos.d/verdict.js';
+import { FAULT_KINDS } from '../chaos/plan.js';
+import { ChaosRun } from '../chaos/run.js';
+import { patientLimits, verdictText } from '../chaos/verdict.js';
 import type { ChaosReport } from '../../src/cli/chaos/report.js';
 import { run } from './harness/command.js';
 import { noHostsReason } from './harness/lab.js';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Drill } from '../../scripts/chaos.d/federation/drill.js';
-import { BACKENDS, rowsIn } from '../../scripts/chaos.d/federation/shop.js';
+import { Drill } from '../chaos/federation/drill.js';
+import { BACKENDS, rowsIn } from '../chaos/federation/shop.js';
 import { useFederation } from './harness/federation.js';
 import { note } from './harness/report.js';
 import { eventually } from '../support/eventually.js';

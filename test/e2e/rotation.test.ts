@@ -11,7 +11,7 @@ import { bootstrapSecret } from '../../src/api/bootstrap-token.js';
 import { systemClock } from '../../src/base/clock.js';
 import { silentLogger } from '../../src/base/log.js';
 import { systemRandom } from '../../src/base/random.js';
-import { certificatesIn } from '../../src/net/tls-renewals.js';
+import { certificatesIn } from '../../src/platform/net/tls-renewals.js';
 import { tcpMultiaddr } from '../../src/p2p/libp2p/address.js';
 import { newPeerKey, peerIdOf } from '../../src/p2p/libp2p/identity.js';
 import { createNode } from '../../src/p2p/libp2p/node.js';

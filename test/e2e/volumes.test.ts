@@ -1,7 +1,7 @@
 /** A database on a volume with copies, on real hosts: it moves with everything when its machine is drained, and never runs on two when that is cut off. */
 import assert from 'node:assert/strict';
-import { Database } from '../../scripts/chaos.d/database.js';
-import { rowsFile } from '../../scripts/chaos.d/rows-file.js';
+import { Database } from '../chaos/database.js';
+import { rowsFile } from '../chaos/rows-file.js';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
 import { loudlySkipped, note } from './harness/report.js';

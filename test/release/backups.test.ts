@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { backupId, type Manifest } from '../../src/api/backups/catalog.js';
-import { launchedCommand } from '../../src/host/launcher.js';
-import { Repository } from '../../src/backups/node/repository.js';
-import { Restic } from '../../src/backups/node/restic.js';
+import { launchedCommand } from '../../src/platform/host/launcher.js';
+import { Repository } from '../../src/features/backups/node/repository.js';
+import { Restic } from '../../src/features/backups/node/restic.js';
 import { s3Server, sftpServer, type BackupServer } from '../e2e/harness/backup-servers.js';
 import { Cluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';
@@ -20,7 +20,7 @@ import { eventually, waiter } from '../support/eventually.js';
 
 const RCLONE = process.env['RCLONE'] ?? 'rclone';
 const PATIENCE_MS = 240_000;
-const IMAGE = join(ROOT, 'scripts/database.d/image');
+const IMAGE = join(ROOT, 'test/database/image');
 const SCHEDULE = '/apis/backup.skein.dev/v1/backupschedules/default';
 const until = waiter(PATIENCE_MS, { mostPollMs: 1_000 });
 
@@ -69,7 +69,7 @@ describe('a cluster with PostgreSQL', function () {
   });
 
   it('is backed up after a command in its pod', async () => {
-    await cluster.kubectlMust(1, ['apply', '-f', join(ROOT, 'scripts/database.d/postgres.yaml')]);
+    await cluster.kubectlMust(1, ['apply', '-f', join(ROOT, 'test/database/postgres.yaml')]);
     await until('the database answers', () => sql('select 1'));
     await sql('create table rows as select n, md5(random()::text) as text from generate_series(1, 50000) n');
     const command = JSON.stringify(['sh', '-c', 'psql -h /tmp -U postgres -c CHECKPOINT && touch /data/ran']);

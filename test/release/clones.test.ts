@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Database } from '../../scripts/chaos.d/database.js';
-import { rowsFile } from '../../scripts/chaos.d/rows-file.js';
-import { unmountBelow } from '../../src/host/mounts.js';
+import { Database } from '../chaos/database.js';
+import { rowsFile } from '../chaos/rows-file.js';
+import { unmountBelow } from '../../src/platform/host/mounts.js';
 import { VOLUME_TAKEOVER_MS } from '../../src/node/volumes/replicated/lease-plan.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { must } from '../e2e/harness/command.js';

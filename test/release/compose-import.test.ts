@@ -226,7 +226,7 @@ describe('the import of projects from Docker Compose onto three hosts', function
   });
 
   it('moves a running PostgreSQL project with every row, which then outlives its machine', async () => {
-    const image = join(ROOT, 'scripts/database.d/image');
+    const image = join(ROOT, 'test/database/image');
     await must(image, [], { timeoutMs: 500_000 });
     await must(image, ['load'], { env: env(), timeoutMs: 300_000 });
     await notes.write(POSTGRES);

@@ -81,7 +81,7 @@ describe('a Compose project with PostgreSQL on three hosts', function () {
   }
 
   before(async () => {
-    const image = join(ROOT, 'scripts/database.d/image');
+    const image = join(ROOT, 'test/database/image');
     await must(image, [], { timeoutMs: 500_000 });
     await Promise.all(
       [1, 2, 3].map((host) =>

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Database } from '../../scripts/chaos.d/database.js';
-import { Machines } from '../../scripts/chaos.d/patroni/machines.js';
-import { postgres } from '../../scripts/chaos.d/postgres.js';
-import { CLAIM_MIB, CLAIMS, manifest, WAL_MIB } from '../../scripts/database.d/two-claims.js';
+import { Database } from '../chaos/database.js';
+import { Machines } from '../chaos/patroni/machines.js';
+import { postgres } from '../chaos/postgres.js';
+import { CLAIM_MIB, CLAIMS, manifest, WAL_MIB } from '../database/two-claims.js';
 import type { Json } from '../e2e/harness/api.js';
 import { must, run } from '../e2e/harness/command.js';
 import { waiter } from '../support/eventually.js';

@@ -1,10 +1,10 @@
 /** Short faults cost a Compose project on three hosts nothing. `SEED=N` draws other faults. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { watchHarm, type Harm } from '../../scripts/chaos.d/harm.js';
-import { aimedAt, describeFault, HICCUP_MS, planFaults } from '../../scripts/chaos.d/plan.js';
-import { Replicas } from '../../scripts/chaos.d/replicas.js';
-import { Stage } from '../../scripts/chaos.d/stage.js';
+import { watchHarm, type Harm } from '../chaos/harm.js';
+import { aimedAt, describeFault, HICCUP_MS, planFaults } from '../chaos/plan.js';
+import { Replicas } from '../chaos/replicas.js';
+import { Stage } from '../chaos/stage.js';
 import type { Api } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { useProject } from '../e2e/harness/compose.js';

@@ -1,8 +1,8 @@
 /** Machines leave a cluster of real hosts, one by one, while a database writes to a replicated volume. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { Database } from '../../scripts/chaos.d/database.js';
-import { rowsFile } from '../../scripts/chaos.d/rows-file.js';
+import { Database } from '../chaos/database.js';
+import { rowsFile } from '../chaos/rows-file.js';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
 import { commandLine, MAIN } from '../e2e/harness/program.js';

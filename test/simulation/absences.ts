@@ -5,7 +5,7 @@
 import type { KubeObject } from '../../src/api/object.js';
 import { upToOf, WATERMARK_OBJECT } from '../../src/store/replication/watermark.js';
 import { stampMs } from '../../src/store/stamp.js';
-import type { SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, keyOf, NAMESPACE, requestOf, type Clients } from './clients.js';
 import { bringDown, bringUp, type Fault, type FaultContext } from './faults.js';
 import type { Trait } from './trait.js';

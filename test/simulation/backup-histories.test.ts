@@ -11,7 +11,7 @@ import { keyOf } from '../../src/api/object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../src/api/resource.js';
 import { silentLogger } from '../../src/base/log.js';
 import { seededRandom, type Random } from '../../src/base/random.js';
-import { backupControllers } from '../../src/backups/controllers/controllers.js';
+import { backupControllers } from '../../src/features/backups/controllers/controllers.js';
 import { planNamespace } from '../../src/api/backups/namespace-plan.js';
 import { harness } from '../unit/control/controllers/harness.js';
 import { BackupWorld, keyOfClaim, NAMESPACE_NAMES, type Claim } from './backup-world.js';

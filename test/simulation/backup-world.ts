@@ -22,7 +22,7 @@ import {
 } from '../../src/api/resource.js';
 import { ANNOTATION, COPIES, SKEIN_DRIVER, writeLeaseName } from '../../src/api/storage/claims.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
-import type { BackupActions, OpenTarget, VolumeJob } from '../../src/backups/controllers/actions.js';
+import type { BackupActions, OpenTarget, VolumeJob } from '../../src/features/backups/controllers/actions.js';
 import { copyToSave } from '../../src/node/volumes/archives/final-copy.js';
 import { FINAL_SNAPSHOT, LAST_HOLDER } from '../../src/node/volumes/replicated/lease-plan.js';
 import type { Harness } from '../unit/control/controllers/harness.js';

@@ -2,7 +2,7 @@
 import type { KubeObject } from '../../src/api/object.js';
 import { RevisionGone, type StoreEvent } from '../../src/store/object-store.js';
 import { jsonTextOf } from '../../src/store/object-text.js';
-import type { Life, SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
+import type { Life, SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 import type { Random } from '../../src/base/random.js';
 import { unexplained, type Step } from './linearizability.js';
 import { DEPLOYMENTS, entriesOf, GROW, keyOf, NAMESPACE, registerLog, REGISTERS, type Operation } from './clients.js';

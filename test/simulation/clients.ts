@@ -7,7 +7,7 @@ import { uuid, type Random } from '../../src/base/random.js';
 import { SYSTEM_USER } from '../../src/control/apiserver/writes/executor.js';
 import type { WriteRequest } from '../../src/control/apiserver/writes/write-request.js';
 import { StoreUnavailable, type ObjectKey, type WriteReply } from '../../src/store/object-store.js';
-import type { Life, SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
+import type { Life, SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 
 /** One operation as a client saw it. */
 export interface Operation {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createTokenStore } from '../../src/admin/tokens.js';
 import { JOBS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { apply, deleteNamespace, type Project } from './data/commands.js';
 import { isolate, passDays } from './data/faults.js';
 import { addWorkers } from './data/history.js';

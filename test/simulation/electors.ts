@@ -6,7 +6,7 @@
 import { uuid, type Random } from '../../src/base/random.js';
 import type { KubeObject } from '../../src/api/object.js';
 import type { ObjectKey } from '../../src/store/object-store.js';
-import type { SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, entriesOf, keyOf, NAMESPACE, registerLog, requestOf } from './clients.js';
 
 /** client-go's defaults (15 s, 10 s, 2 s), shortened alike. */

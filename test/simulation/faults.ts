@@ -1,6 +1,6 @@
 /** What may happen to a simulated cluster: data, from which a history draws by weight. */
 import type { Random } from '../../src/base/random.js';
-import type { SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 
 export interface FaultContext {
   readonly cluster: SimCluster;

@@ -10,7 +10,7 @@ import {
   SERVICES,
   STATEFULSETS,
 } from '../../src/api/resource.js';
-import { WITNESS, type SimSite } from '../../src/testing/sim-federation.js';
+import { WITNESS, type SimSite } from '../simulator/sim-federation.js';
 import { EXCLUSIVE, object, SHOP, SHOP_OBJECTS, template, within, World } from './federation/world.js';
 
 const SMALL = { a: 1, b: 1 };

@@ -1,6 +1,6 @@
 /** What travels with a protected namespace, what a standby refuses, and what it says beforehand; on whole simulated agents. */
 import assert from 'node:assert/strict';
-import { CONTENT_HASH, contentHash } from '../../src/api/definition-content.js';
+import { CONTENT_HASH, contentHash } from '../../src/api/skein/definition-content.js';
 import { PROTECTIONS, SERVING, STANDBY_FOR, type Protection } from '../../src/api/federation/protection.js';
 import type { KubeObject } from '../../src/api/object.js';
 import * as kinds from '../../src/api/resource.js';
@@ -9,10 +9,10 @@ import type { CustomResourceDefinition } from '../../src/api/types/apiextensions
 import type { Deployment } from '../../src/api/types/apps-v1.js';
 import type { Secret, Service } from '../../src/api/types/core-v1.js';
 import type { Ingress } from '../../src/api/types/networking-v1.js';
-import { CLUSTERROLES, RESOURCEQUOTAS, ROLEBINDINGS } from '../../src/federation/protection/objects/kinds.js';
-import { OBJECTS_METHOD, REPORT_METHOD } from '../../src/federation/protection/messages.js';
-import { bundleOf } from '../../src/federation/protection/objects/bundle.js';
-import type { SimSite } from '../../src/testing/sim-federation.js';
+import { CLUSTERROLES, RESOURCEQUOTAS, ROLEBINDINGS } from '../../src/features/federation/protection/objects/kinds.js';
+import { OBJECTS_METHOD, REPORT_METHOD } from '../../src/features/federation/protection/messages.js';
+import { bundleOf } from '../../src/features/federation/protection/objects/bundle.js';
+import type { SimSite } from '../simulator/sim-federation.js';
 import { deployment, object, SHOP, SHOP_OBJECTS, template, within, World } from './federation/world.js';
 
 const SMALL = { a: 1, b: 1 };

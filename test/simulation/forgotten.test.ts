@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { WATERMARK_OBJECT, upToOf } from '../../src/store/replication/watermark.js';
 import { stampMs } from '../../src/store/stamp.js';
-import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 
 const RETENTION_MS = 10_000;

@@ -1,7 +1,7 @@
 /** Faults of whole agents that end by themselves, with lengths on a log scale. */
 import type { Random } from '../../src/base/random.js';
-import type { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { WholeCluster } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 
 const SHORTEST_MS = 100;
 

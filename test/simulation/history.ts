@@ -2,7 +2,7 @@
 import type { Random } from '../../src/base/random.js';
 import { seededRandom } from '../../src/base/random.js';
 import { FRAME_RANGE } from '../../src/store/replication/frame-log.js';
-import { SimCluster, type SimClusterOptions, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimClusterOptions, type SimPeer } from '../simulator/sim-cluster.js';
 import { Absences } from './absences.js';
 import { checkConvergence, checkOperations, checkOrder, dump, Observer } from './checks.js';
 import { Clients, drawMix } from './clients.js';

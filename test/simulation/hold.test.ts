@@ -1,6 +1,6 @@
 /** A group without a quorum holds its requests: who waits and for how long, and that a short fault leaves no trace. */
 import assert from 'node:assert/strict';
-import { SIM_SETTINGS, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SIM_SETTINGS, type SimPeer } from '../simulator/sim-cluster.js';
 import { keyOf, requestOf } from './clients.js';
 import { runHistory } from './history.js';
 import { Stage } from './stage.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
 import type { ConfigMap, PersistentVolumeClaim, Pod } from '../../src/api/types/core-v1.js';
-import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { assertDocumented } from '../unit/store/merge-table.js';
 import { claim } from './absences.js';
 import { configMap, keyOf, NAMESPACE, requestOf } from './clients.js';

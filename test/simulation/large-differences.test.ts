@@ -1,6 +1,6 @@
 /** A peer that is brought over with many differences, and dies at any write to its disk meanwhile. */
 import assert from 'node:assert/strict';
-import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 
 type Part = Parameters<typeof requestOf>[1];

@@ -1,6 +1,6 @@
 /** A synchronisation whose messages come twice, late, or out of turn: more than a stream ever does. */
 import assert from 'node:assert/strict';
-import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { checkConvergence } from './checks.js';
 import { configMap, requestOf } from './clients.js';
 

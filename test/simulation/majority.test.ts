@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { seededRandom } from '../../src/base/random.js';
-import { SimCluster, type SimClusterOptions, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimClusterOptions, type SimPeer } from '../simulator/sim-cluster.js';
 import { checkConvergence } from './checks.js';
 import type { PeerRemoval } from '../../src/cluster/peer-removal.js';
 import { Clients, requestOf } from './clients.js';

@@ -1,7 +1,7 @@
 /** What a merge overrode is known at every peer, once, and stays known: on simulated parts, with the real write path. */
 import assert from 'node:assert/strict';
 import type { MergeConflict, MergeReport } from '../../src/store/replication/conflict-log.js';
-import { SimCluster, type SimClusterOptions, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimClusterOptions, type SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 
 describe('what merges overrode', function () {

@@ -1,7 +1,7 @@
 /** How a merge decides where it takes a cluster: who lives where, what a majority held, what was counted on either side. */
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
-import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { assertDocumented } from '../unit/store/merge-table.js';
 import { configMap, keyOf, requestOf } from './clients.js';
 

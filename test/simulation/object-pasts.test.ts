@@ -1,6 +1,6 @@
 /** What peers remember of the objects' changes, through restarts, power loss, splits and absences. */
 import assert from 'node:assert/strict';
-import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, keyOf, requestOf } from './clients.js';
 
 describe('the history of objects in a cluster', function () {

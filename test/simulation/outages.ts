@@ -1,5 +1,5 @@
 /** Faults that end by themselves: pauses, cuts, one-way loss and flapping, with lengths on a log scale. */
-import type { SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 import type { Clients } from './clients.js';
 import type { Fault, FaultContext } from './faults.js';
 import type { Trait } from './trait.js';

@@ -1,9 +1,9 @@
 /** Three whole agents with six replicas, of which one machine has died and returned, and the faults that can hit a move. */
 import assert from 'node:assert/strict';
-import { formatMaintenance, MAINTENANCE } from '../../src/api/maintenance.js';
+import { formatMaintenance, MAINTENANCE } from '../../src/api/skein/maintenance.js';
 import type { KubeObject } from '../../src/api/object.js';
 import { isReady } from '../../src/api/readiness.js';
-import { moveOf, SWITCH_NAME, SWITCH_NAMESPACE } from '../../src/api/rebalancing.js';
+import { moveOf, SWITCH_NAME, SWITCH_NAMESPACE } from '../../src/api/skein/rebalancing.js';
 import { CONFIGMAPS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, type ResourceRef } from '../../src/api/resource.js';
 import type { Deployment } from '../../src/api/types/apps-v1.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
@@ -11,12 +11,12 @@ import type { Event, Node, Pod } from '../../src/api/types/core-v1.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom, type Random } from '../../src/base/random.js';
 import { isPodActive } from '../../src/control/controllers/pod-state.js';
-import type { Feature } from '../../src/feature/feature.js';
-import { createRebalancing } from '../../src/rebalancing/feature.js';
-import { Rebalancer } from '../../src/rebalancing/rebalancer.js';
-import { WholeCluster, type WholeClusterOptions } from '../../src/testing/sim-agent.js';
-import type { SimClusterOptions, SimPeer } from '../../src/testing/sim-cluster.js';
-import { withSkippedTime } from '../../src/testing/sim-node.js';
+import type { Feature } from '../../src/features/feature.js';
+import { createRebalancing } from '../../src/features/rebalancing/feature.js';
+import { Rebalancer } from '../../src/features/rebalancing/rebalancer.js';
+import { WholeCluster, type WholeClusterOptions } from '../simulator/sim-agent.js';
+import type { SimClusterOptions, SimPeer } from '../simulator/sim-cluster.js';
+import { withSkippedTime } from '../simulator/sim-node.js';
 import { faultLengthMs } from './hiccups.js';
 import { deployment, NAMESPACE } from './whole-cluster-users.js';
 

@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { NODES } from '../../src/api/resource.js';
 import { seededRandom, type Random } from '../../src/base/random.js';
-import type { WholeClusterOptions } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { WholeClusterOptions } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { RebootWorld } from './reboot-world.js';
 
 const say = (line: string) => process.stdout.write(`${line}\n`);

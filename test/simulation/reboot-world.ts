@@ -1,19 +1,19 @@
 /** Whole simulated agents with the real coordinator, routes and machine side of reboots, and an init system for each. */
-import { MAINTENANCE } from '../../src/api/maintenance.js';
+import { MAINTENANCE } from '../../src/api/skein/maintenance.js';
 import { isReady } from '../../src/api/readiness.js';
-import { REBOOT_BOOT, REBOOT_CORDON, type RebootRequest } from '../../src/api/reboots.js';
+import { REBOOT_BOOT, REBOOT_CORDON, type RebootRequest } from '../../src/api/skein/reboots.js';
 import { DEPLOYMENTS } from '../../src/api/resource.js';
 import type { Node, Pod } from '../../src/api/types/core-v1.js';
 import { seededRandom, type Random } from '../../src/base/random.js';
 import type { NodeHandlers } from '../../src/client/node-calls/calls.js';
-import { Coordinator } from '../../src/reboots/coordinator.js';
-import { rebootController, type RebootsDeps } from '../../src/reboots/feature.js';
-import { Machine } from '../../src/reboots/machine.js';
-import { isActive, readRound, type Round } from '../../src/reboots/record.js';
-import { cancelReboots, requestReboots } from '../../src/reboots/requests.js';
-import { WholeCluster, type FeatureParts, type WholeClusterOptions } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
-import { SimNodeCalls } from '../../src/testing/sim-node-calls.js';
+import { Coordinator } from '../../src/features/reboots/coordinator.js';
+import { rebootController, type RebootsDeps } from '../../src/features/reboots/feature.js';
+import { Machine } from '../../src/features/reboots/machine.js';
+import { isActive, readRound, type Round } from '../../src/features/reboots/record.js';
+import { cancelReboots, requestReboots } from '../../src/features/reboots/requests.js';
+import { WholeCluster, type FeatureParts, type WholeClusterOptions } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
+import { SimNodeCalls } from '../simulator/sim-node-calls.js';
 
 export class RebootWorld {
   readonly cluster: WholeCluster;

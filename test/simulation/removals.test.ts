@@ -1,6 +1,6 @@
 /** What becomes of a peer that is removed from the cluster, wherever it is, and of what it has acknowledged. */
 import assert from 'node:assert/strict';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { checkConvergence } from './checks.js';
 import { configMap, requestOf } from './clients.js';
 import { Stage } from './stage.js';

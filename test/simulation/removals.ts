@@ -4,7 +4,7 @@
  */
 import { REVOKED_PEERS, revokedPeerKey } from '../../src/store/replication/revoked-peer.js';
 import { quorum } from '../../src/store/replication/view.js';
-import type { Life, SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
+import type { Life, SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 import type { Clients, Operation } from './clients.js';
 import type { Fault, FaultContext } from './faults.js';
 import type { Trait } from './trait.js';

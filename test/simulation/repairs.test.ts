@@ -13,11 +13,11 @@ import { InformerSet } from '../../src/control/controllers/informer-set.js';
 import { createPodCidrAllocator } from '../../src/control/controllers/nodeipam/pod-cidr-allocator.js';
 import { ipAddressController } from '../../src/control/controllers/servicecidr/addresses.js';
 import { serviceAllocationController } from '../../src/control/controllers/serviceallocation/controller.js';
-import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { assertDocumented } from '../unit/store/merge-table.js';
 import { requestOf } from './clients.js';
 import type { IPAddress } from '../../src/api/types/networking-v1.js';
-import { ManualMajority } from '../../src/testing/manual-majority.js';
+import { ManualMajority } from '../simulator/manual-majority.js';
 
 const say = (line: string) => process.stdout.write(`      ${line}\n`);
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
 import { RevisionGone, StoreUnavailable } from '../../src/store/object-store.js';
-import { SIM_SETTINGS, SimCluster, type SimClusterOptions, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SIM_SETTINGS, SimCluster, type SimClusterOptions, type SimPeer } from '../simulator/sim-cluster.js';
 import { dump } from './checks.js';
 import { configMap, keyOf, requestOf } from './clients.js';
 import { runHistory } from './history.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
 import { seededRandom } from '../../src/base/random.js';
 import { StoreUnavailable } from '../../src/store/object-store.js';
-import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { Clients, configMap, keyOf, NAMESPACE, registerLog, requestOf, VOTED } from './clients.js';
 
 const SEEDS = 6;

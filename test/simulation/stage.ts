@@ -1,7 +1,7 @@
 /** A simulated cluster for one situation after the other, with what a test says and asks of it. */
 import assert from 'node:assert/strict';
 import type { PeerRemoval } from '../../src/cluster/peer-removal.js';
-import { SIM_SETTINGS, SimCluster, type SimClusterOptions, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SIM_SETTINGS, SimCluster, type SimClusterOptions, type SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 
 export class Stage {

@@ -1,6 +1,6 @@
 /** Networks that are no LAN, for histories: peers that can never dial each other, and peers at a distance. */
 import type { Random } from '../../src/base/random.js';
-import type { SimCluster, SimClusterOptions } from '../../src/testing/sim-cluster.js';
+import type { SimCluster, SimClusterOptions } from '../simulator/sim-cluster.js';
 
 export interface Topology {
   readonly name: string;

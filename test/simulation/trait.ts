@@ -1,5 +1,5 @@
 /** What some histories have beside the usual faults: more faults, and more that must hold. */
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import type { Fault } from './faults.js';
 
 export interface Trait {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { FORMATS } from '../../src/store/formats.js';
 import { WrongFormat } from '../../src/store/replication/storage.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { checkConvergence } from './checks.js';
 import { Stage } from './stage.js';
 import { levelOnDisk, NEXT, textOf } from './upgrades.js';

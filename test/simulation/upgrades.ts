@@ -17,7 +17,7 @@ import {
   type StoredMeta,
 } from '../../src/store/replication/storage.js';
 import { decodeRecord } from '../../src/store/record.js';
-import type { SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 import { bringDown, bringUp, type Fault, type FaultContext } from './faults.js';
 import type { Trait } from './trait.js';
 

@@ -3,8 +3,8 @@ import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { isUnfenced, LEASE_NAMESPACE, leaseNameOf } from '../../src/node/volumes/replicated/lease-plan.js';
 import { GIVE_UP } from '../../src/node/volumes/replicated/lost-volumes.js';
-import { DiskImage } from '../../src/testing/sim-snapshot-disk.js';
-import { SIM_VOLUME, VolumeMachine } from '../../src/testing/sim-volume-machine.js';
+import { DiskImage } from '../simulator/sim-snapshot-disk.js';
+import { SIM_VOLUME, VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { World } from './volume-world.js';
 
 /** After so long without a new fault, the cluster has done what it can. It is less than the minute after which copies are replaced anyway. */

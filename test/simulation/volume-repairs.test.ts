@@ -6,8 +6,8 @@ import { copyStateOf } from '../../src/api/storage/current-copies.js';
 import { followersOf, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
 import type { PersistentVolume, Pod } from '../../src/api/types/core-v1.js';
 import { ADOPT_MS } from '../../src/node/volumes/replicated/repair-plan.js';
-import { includes } from '../../src/testing/sim-snapshot-disk.js';
-import type { VolumeMachine } from '../../src/testing/sim-volume-machine.js';
+import { includes } from '../simulator/sim-snapshot-disk.js';
+import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { World } from './volume-world.js';
 
 describe('the two volumes of a pod', function () {

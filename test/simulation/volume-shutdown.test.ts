@@ -1,9 +1,9 @@
 /** What the writer of a replicated volume makes of shutdowns: its own, and those of other machines. */
 import assert from 'node:assert/strict';
-import { formatMaintenance, MAINTENANCE } from '../../src/api/maintenance.js';
+import { formatMaintenance, MAINTENANCE } from '../../src/api/skein/maintenance.js';
 import { NODES } from '../../src/api/resource.js';
 import { lastHolderOf, leastOf } from '../../src/node/volumes/replicated/lease-plan.js';
-import type { VolumeMachine } from '../../src/testing/sim-volume-machine.js';
+import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { World } from './volume-world.js';
 
 describe('a copy on a machine that is off', () => {

@@ -3,7 +3,7 @@
  * node lifecycle and scheduler are reduced to what it sees of them. Nothing refuses a clone here, as if the mesh had not noticed it.
  */
 import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
-import { formatMaintenance, isShuttingDown, MAINTENANCE, SHUTTING_DOWN } from '../../src/api/maintenance.js';
+import { formatMaintenance, isShuttingDown, MAINTENANCE, SHUTTING_DOWN } from '../../src/api/skein/maintenance.js';
 import { isReady } from '../../src/api/readiness.js';
 import { COPIES, SKEIN_DRIVER, usableCopies } from '../../src/api/storage/claims.js';
 import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
@@ -19,10 +19,10 @@ import {
   leaseNameOf,
   VOLUME_RENEW_MS,
 } from '../../src/node/volumes/replicated/lease-plan.js';
-import { MemoryClient } from '../../src/testing/memory-client.js';
-import { SimClock } from '../../src/testing/sim-clock.js';
-import { DiskImage, includes, written, type Content } from '../../src/testing/sim-snapshot-disk.js';
-import { SIM_VOLUME, VolumeMachine, type VolumeWorld } from '../../src/testing/sim-volume-machine.js';
+import { MemoryClient } from '../simulator/memory-client.js';
+import { SimClock } from '../simulator/sim-clock.js';
+import { DiskImage, includes, written, type Content } from '../simulator/sim-snapshot-disk.js';
+import { SIM_VOLUME, VolumeMachine, type VolumeWorld } from '../simulator/sim-volume-machine.js';
 
 const NOT_READY_MS = 5_000;
 /** After this long without a majority, a holder gets as long to renew. */
@@ -204,7 +204,7 @@ export class World implements VolumeWorld {
     this.deleted.delete(name);
   }
 
-  /** An orderly shutdown, with the waits of `src/shutdown/sequence.ts`. Its pod writes for `graceMs` more. */
+  /** An orderly shutdown, with the waits of `src/features/shutdown/sequence.ts`. Its pod writes for `graceMs` more. */
   shutDown(machine: VolumeMachine, graceMs: number): void {
     const sinceMs = this.clock.monotonicMs();
     this.leaving.set(machine, { sinceMs, stopsMs: sinceMs + graceMs });

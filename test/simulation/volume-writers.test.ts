@@ -11,9 +11,9 @@ import { Informer } from '../../src/client/informer.js';
 import { LEASE_NAMESPACE } from '../../src/node/volumes/replicated/lease-plan.js';
 import type { SnapshotNumber } from '../../src/node/volumes/replicated/snapshot-number.js';
 import { WriteLeases } from '../../src/node/volumes/replicated/write-leases.js';
-import { memoryReceipts } from '../../src/testing/sim-receipts.js';
-import { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { Life, SimCluster, SimPeer } from '../../src/testing/sim-cluster.js';
+import { memoryReceipts } from '../simulator/sim-receipts.js';
+import { WholeCluster } from '../simulator/sim-agent.js';
+import type { Life, SimCluster, SimPeer } from '../simulator/sim-cluster.js';
 
 const VOLUME = 'data';
 const SEEDS = [1, 2, 3, 4, 5, 6];

@@ -1,18 +1,18 @@
 /** The alerts of whole simulated agents, with a receiver that every side of a partition can reach. */
 import assert from 'node:assert/strict';
 import { problemLister } from '../../src/cluster/problems.js';
-import { requestOf } from '../../src/alerts/delivery/formats.js';
-import type { Transport } from '../../src/alerts/delivery/transport.js';
-import { createAlerts } from '../../src/alerts/feature.js';
-import { Sender } from '../../src/alerts/sender.js';
-import { alertWarnings, senderIn } from '../../src/alerts/stored.js';
+import { requestOf } from '../../src/features/alerts/delivery/formats.js';
+import type { Transport } from '../../src/features/alerts/delivery/transport.js';
+import { createAlerts } from '../../src/features/alerts/feature.js';
+import { Sender } from '../../src/features/alerts/sender.js';
+import { alertWarnings, senderIn } from '../../src/features/alerts/stored.js';
 import { receiverSecret } from '../../src/api/alerts/receiver.js';
-import { formatMaintenance, MAINTENANCE } from '../../src/api/maintenance.js';
+import { formatMaintenance, MAINTENANCE } from '../../src/api/skein/maintenance.js';
 import type { KubeObject } from '../../src/api/object.js';
 import { DEPLOYMENTS, NODES, PODS, SECRETS, type ResourceRef } from '../../src/api/resource.js';
 import type { Deployment } from '../../src/api/types/apps-v1.js';
-import { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import { WholeCluster } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { summaryOf, type Notification } from '../support/alert-servers.js';
 
 const MINUTE_MS = 60_000;

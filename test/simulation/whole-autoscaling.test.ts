@@ -5,8 +5,8 @@ import { DEPLOYMENTS, HORIZONTALPODAUTOSCALERS, NODES, PODS, SERVICEACCOUNTS } f
 import type { Deployment } from '../../src/api/types/apps-v1.js';
 import type { HorizontalPodAutoscaler } from '../../src/api/types/autoscaling-v2.js';
 import type { Node, Pod } from '../../src/api/types/core-v1.js';
-import { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import { WholeCluster } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { deployment, NAMESPACE } from './whole-cluster-users.js';
 
 const REPLICAS = 6;

@@ -7,8 +7,8 @@ import type { Job } from '../../src/api/types/batch-v1.js';
 import type { Node, Pod, Service } from '../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../src/api/types/discovery-v1.js';
 import type { PodIdentity } from '../../src/node/runtime/runtime.js';
-import type { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { WholeCluster } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { NAMESPACE, SETS } from './whole-cluster-users.js';
 
 const LOOK_MS = 100;

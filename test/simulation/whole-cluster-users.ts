@@ -13,8 +13,8 @@ import type { KubeObject } from '../../src/api/object.js';
 import type { Pod } from '../../src/api/types/core-v1.js';
 import type { Random } from '../../src/base/random.js';
 import type { Client } from '../../src/client/client.js';
-import type { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { WholeCluster } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 
 export const NAMESPACE = 'default';
 export const DEPLOYED = ['web', 'api'] as const;

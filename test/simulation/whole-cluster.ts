@@ -1,7 +1,7 @@
 /** One seeded history of whole agents with users and faults; then everything is mended and must become as wished. */
 import { seededRandom, type Random } from '../../src/base/random.js';
-import { WholeCluster, type WholeClusterOptions } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import { WholeCluster, type WholeClusterOptions } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { createHash } from 'node:crypto';
 import { Observer } from './checks.js';
 import { anyHiccup, faultLengthMs, HICCUPS } from './hiccups.js';

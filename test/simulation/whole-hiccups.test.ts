@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { NODES } from '../../src/api/resource.js';
-import type { WholeClusterOptions } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { WholeClusterOptions } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { HiccupWorld, POD_COUNT, type Harm } from './hiccup-world.js';
 import { anyHiccup, faultLengthMs, HICCUP_NAMES, type Hiccup } from './hiccups.js';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
 import type { PodTemplate } from '../../src/api/types/core-v1.js';
-import { SimCluster, type SimPeer } from '../../src/testing/sim-cluster.js';
+import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, keyOf, NAMESPACE, requestOf } from './clients.js';
 
 type Part = Parameters<typeof requestOf>[1];

@@ -13,8 +13,8 @@ import {
 } from '../../src/api/resource.js';
 import type { Job } from '../../src/api/types/batch-v1.js';
 import type { PersistentVolumeClaim, Pod } from '../../src/api/types/core-v1.js';
-import { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import { WholeCluster } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 
 const NAMESPACE = 'default';
 const CLAIM = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };

@@ -1,7 +1,7 @@
 /** Rounds of reboots on whole simulated agents, with the real scheduler, controllers and Eviction API. */
 import assert from 'node:assert/strict';
-import { inMaintenance } from '../../src/api/maintenance.js';
-import { REBOOT_FAILED } from '../../src/api/reboots.js';
+import { inMaintenance } from '../../src/api/skein/maintenance.js';
+import { REBOOT_FAILED } from '../../src/api/skein/reboots.js';
 import { PODDISRUPTIONBUDGETS } from '../../src/api/resource.js';
 import { RebootWorld } from './reboot-world.js';
 

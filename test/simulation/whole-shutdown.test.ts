@@ -1,17 +1,17 @@
 /** Orderly shutdowns of whole simulated agents: what becomes of pods, roles and Nodes. */
 import assert from 'node:assert/strict';
-import { formatMaintenance, isShuttingDown, MAINTENANCE, maintenanceOf } from '../../src/api/maintenance.js';
+import { formatMaintenance, isShuttingDown, MAINTENANCE, maintenanceOf } from '../../src/api/skein/maintenance.js';
 import type { KubeObject } from '../../src/api/object.js';
 import { isReady } from '../../src/api/readiness.js';
 import { DEPLOYMENTS, NODES, PODS, type ResourceRef } from '../../src/api/resource.js';
 import type { Node, Pod } from '../../src/api/types/core-v1.js';
-import { shutdownWarnings } from '../../src/shutdown/condition.js';
-import { createShutdown } from '../../src/shutdown/feature.js';
-import { createNodeShutdown } from '../../src/shutdown/node-feature.js';
-import * as marks from '../../src/shutdown/node-marks.js';
-import * as sequence from '../../src/shutdown/sequence.js';
-import { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import { shutdownWarnings } from '../../src/features/shutdown/condition.js';
+import { createShutdown } from '../../src/features/shutdown/feature.js';
+import { createNodeShutdown } from '../../src/features/shutdown/node-feature.js';
+import * as marks from '../../src/features/shutdown/node-marks.js';
+import * as sequence from '../../src/features/shutdown/sequence.js';
+import { WholeCluster } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { deployment, NAMESPACE } from './whole-cluster-users.js';
 
 const REPLICAS = 3;

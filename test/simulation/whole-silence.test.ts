@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { DEPLOYMENTS, NODES, PODS } from '../../src/api/resource.js';
 import type { KubeObject } from '../../src/api/object.js';
 import type { Node, Pod } from '../../src/api/types/core-v1.js';
-import { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import { WholeCluster } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { deployment, NAMESPACE } from './whole-cluster-users.js';
 
 const REPLICAS = 6;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { DEPLOYMENTS, JOBS, PODS } from '../../src/api/resource.js';
 import type { Job } from '../../src/api/types/batch-v1.js';
 import type { Pod } from '../../src/api/types/core-v1.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { remove } from './data/commands.js';
 import { passDays, repair, stalemate } from './data/faults.js';
 import { addWorkers } from './data/history.js';

@@ -7,8 +7,8 @@ import { seededRandom } from '../../src/base/random.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
 import { isReady } from '../../src/api/readiness.js';
 import { ANNOTATION, annotationOf, nodesOfVolume } from '../../src/api/storage/claims.js';
-import { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import { WholeCluster } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 
 const REPLICAS = 4;
 const NAMESPACE = 'default';

@@ -1,7 +1,7 @@
 /** What becomes of the requests of a peer that is about to end: they hold it up only while a sequencer may still answer. */
 import assert from 'node:assert/strict';
 import { StoreUnavailable } from '../../src/store/object-store.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 import { Stage } from './stage.js';
 

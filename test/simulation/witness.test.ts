@@ -6,7 +6,7 @@ import { pack, seal, START, unseal, type Position } from '../../src/store/log-en
 import { encodeHeld } from '../../src/store/packed-record.js';
 import { META, recordWrite } from '../../src/store/replication/storage.js';
 import { encodeMessage, type Message } from '../../src/store/replication/messages.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, requestOf } from './clients.js';
 import { Stage } from './stage.js';
 

@@ -1,6 +1,6 @@
 /**
  * What a peer keeps does not grow over a year of updates (promise P9): the last quarter against the second, in which the late peer
- * is away. See `year.ts` for what is scaled, and `scripts/soak.d/year.ts` for a longer one.
+ * is away. See `year.ts` for what is scaled, and `test/soak/year.ts` for a longer one.
  */
 import assert from 'node:assert/strict';
 import { setFlagsFromString } from 'node:v8';

@@ -17,8 +17,8 @@ import type { KubeObject } from '../../src/api/object.js';
 import { rfc3339, rfc3339Micro } from '../../src/base/clock.js';
 import type { Client } from '../../src/client/client.js';
 import { recordOf } from '../../src/store/packed-record.js';
-import { WholeCluster } from '../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../src/testing/sim-cluster.js';
+import { WholeCluster } from '../simulator/sim-agent.js';
+import type { SimPeer } from '../simulator/sim-cluster.js';
 import { wholeState } from './whole-cluster-checks.js';
 import { deployment, NAMESPACE } from './whole-cluster-users.js';
 

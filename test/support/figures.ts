@@ -45,7 +45,7 @@ export const FIGURES = {
   takeover: {
     what: 'from the loss of a cluster until its protected namespace answers in the standby',
     limitMs: 45_000,
-    checkedIn: 'scripts/chaos.d/federation/rounds.ts',
+    checkedIn: 'test/chaos/federation/rounds.ts',
     readme: { event: 'a whole cluster dies', words: 'about 30 s' },
   },
   writesAfterKill: {

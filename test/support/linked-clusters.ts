@@ -10,15 +10,15 @@ import { noMetrics } from '../../src/base/metrics.js';
 import { systemRandom, uuid } from '../../src/base/random.js';
 import type { TlsMaterial } from '../../src/base/tls.js';
 import type { Client } from '../../src/client/client.js';
-import type { LinkMesh } from '../../src/federation/links/call-relay.js';
-import { LinkManager } from '../../src/federation/links/link-manager.js';
-import { LinkListener } from '../../src/federation/links/listener.js';
-import { keepRecords } from '../../src/federation/links/record-keeper.js';
-import { SecretStore } from '../../src/federation/links/secret-store.js';
-import type { FederationEnvironment } from '../../src/federation/part.js';
+import type { LinkMesh } from '../../src/features/federation/links/call-relay.js';
+import { LinkManager } from '../../src/features/federation/links/link-manager.js';
+import { LinkListener } from '../../src/features/federation/links/listener.js';
+import { keepRecords } from '../../src/features/federation/links/record-keeper.js';
+import { SecretStore } from '../../src/features/federation/links/secret-store.js';
+import type { FederationEnvironment } from '../../src/features/federation/part.js';
 import type { MeshPeer } from '../../src/p2p/peer-mesh.js';
 import { ClusterCa } from '../../src/security/ca/authority.js';
-import { MemoryClient } from '../../src/testing/memory-client.js';
+import { MemoryClient } from '../simulator/memory-client.js';
 import { waiter } from './eventually.js';
 
 export interface ClusterOptions {

@@ -16,7 +16,7 @@ import type { ObjectRecord } from '../../store/record.js';
 import { SealedDisk } from '../../store/sealed-disk.js';
 import { NEXT_STORE_KEY_FILE, STORE_KEY_FILE, storeKeyFor } from '../../security/identity/store-key.js';
 import { checkBackup, recordsIn, type BackupSummary } from './backup-saving.js';
-import { writeFoundingFacts } from '../../joining/founding-file.js';
+import { writeFoundingFacts } from '../../cluster/joining/founding-file.js';
 import { lockStore } from '../../store/level/view.js';
 
 /**

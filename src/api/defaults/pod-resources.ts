@@ -1,6 +1,6 @@
 /** Defaults of a pod's own `resources` (KEP-2837). Only pods get them, not templates. */
 import { containersTotal } from '../quota/pod-resources.js';
-import { hasPodLevelResources } from '../node-features.js';
+import { hasPodLevelResources } from '../skein/node-features.js';
 import type { PodSpec } from '../types/core-v1.js';
 
 /** Runs after the containers' defaults. A pod with limits requests what its containers request, or else its limits. */

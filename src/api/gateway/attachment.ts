@@ -3,7 +3,7 @@
  * serve. Pure.
  */
 import { groupBy } from '../../base/group-by.js';
-import { compareAge, Ledger, namespaceOf, OVER_BUDGET, overBudgetText } from '../namespace-budget.js';
+import { compareAge, Ledger, namespaceOf, OVER_BUDGET, overBudgetText } from '../skein/namespace-budget.js';
 import { keyOf } from '../object.js';
 import { labelMatcher } from '../selectors/label.js';
 import type {

@@ -1,5 +1,5 @@
 /** What the routes of Gateway API cost, estimated without attaching them. Pure. */
-import type { Budget } from '../namespace-budget.js';
+import type { Budget } from '../skein/namespace-budget.js';
 import { keyOf } from '../object.js';
 import type { AnyRoute, BackendReference, Gateway, ParentReference } from '../types/gateway-v1.js';
 import { commonHosts } from './hostnames.js';

@@ -1,5 +1,5 @@
 /** Whether a pod that is deleted would continue on another node, with its data. Pure. */
-import { isUpstreamKubelet } from '../node-kinds.js';
+import { isUpstreamKubelet } from '../skein/node-kinds.js';
 import { controllerOf } from '../object.js';
 import { isReady } from '../readiness.js';
 import { fitsNode, isSharedOverNfs, SKEIN_DRIVER, soundHomesOf } from '../storage/claims.js';

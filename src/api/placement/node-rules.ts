@@ -2,8 +2,8 @@
  * Whether a pod may run on a node, judged by these two objects alone. What depends on other pods (room, host ports,
  * inter-pod affinity) changes by the second and by preemption, so only the scheduler and the kubelet judge it. Pure.
  */
-import { missingFeature, neededFeatures } from '../node-features.js';
-import { suitsOperatingSystem } from '../node-kinds.js';
+import { missingFeature, neededFeatures } from '../skein/node-features.js';
+import { suitsOperatingSystem } from '../skein/node-kinds.js';
 import { compileNodeTerm, type NodePredicate, type SelectableNode } from '../selectors/node.js';
 import type { Node, Pod, PodSpec } from '../types/core-v1.js';
 import { MAX_RULES_SIZE, rulesSize } from './rules-size.js';

@@ -1,5 +1,5 @@
 /** What a pod's scheduling rules cost, estimated before they are compiled. Pure. */
-import type { Budget } from '../namespace-budget.js';
+import type { Budget } from '../skein/namespace-budget.js';
 import { listSize, selectorSize } from '../selectors/size.js';
 import type { NodeSelectorTerm, Pod, PodAffinityTerm } from '../types/core-v1.js';
 

@@ -9,7 +9,7 @@ import {
 import { scheduleWarnings } from '../backups/summary.js';
 import { isReady } from '../readiness.js';
 import { CONFIGMAPS, LEASES, NODES, PERSISTENTVOLUMES } from '../resource.js';
-import { SALVAGE_NOTE } from '../salvage.js';
+import { SALVAGE_NOTE } from '../skein/salvage.js';
 import { writeLeaseName } from '../storage/claims.js';
 import { copyStateOf } from '../storage/current-copies.js';
 import type { Lease } from '../types/coordination-v1.js';

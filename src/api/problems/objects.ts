@@ -2,7 +2,7 @@
  * The problems of workloads, Services and claims: those of pods by workload, and those that no pod reports. Pure, and
  * linear in the size of the objects.
  */
-import { ADDRESS, POOL } from '../load-balancer-annotations.js';
+import { ADDRESS, POOL } from '../skein/load-balancer-annotations.js';
 import { keyOf, type KubeObject } from '../object.js';
 import { DAMAGED, NEARLY_FULL, NESTED_SUBVOLUMES, POD_CANNOT_FOLLOW, READ_ONLY } from '../storage/claims.js';
 import type { Deployment } from '../types/apps-v1.js';

@@ -1,5 +1,5 @@
 /** The problems of the cluster's workloads, Services and claims, with the nodes that they depend on. Pure. */
-import { POOLS_NAME, POOLS_NAMESPACE } from '../address-holders.js';
+import { POOLS_NAME, POOLS_NAMESPACE } from '../skein/address-holders.js';
 import { controllerOf } from '../object.js';
 import { CONFIGMAPS, DEPLOYMENTS, JOBS, PERSISTENTVOLUMECLAIMS, SERVICES } from '../resource.js';
 import type { Pod } from '../types/core-v1.js';

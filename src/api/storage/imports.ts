@@ -6,7 +6,7 @@
  * The command's second word is an {@link ImportRequest} in JSON. Its output is a line with an {@link ImportReply} every
  * few seconds, and the last line has the result.
  */
-import { INSPECT_IMAGE } from '../image-settings.js';
+import { INSPECT_IMAGE } from '../skein/image-settings.js';
 import type { PersistentVolumeClaim, Pod } from '../types/core-v1.js';
 
 /** On a claim, with any value: its files are not complete, and no pod that runs a program can mount it. */

@@ -1,5 +1,5 @@
 /** The quality-of-service class of a pod (`core/v1/helper/qos`). */
-import { hasPodLevelResources } from '../node-features.js';
+import { hasPodLevelResources } from '../skein/node-features.js';
 import type { DeepReadonly } from '../object.js';
 import { parseQuantity } from '../quantity.js';
 import type { Container, PodSpec } from '../types/core-v1.js';

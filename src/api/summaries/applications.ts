@@ -3,7 +3,7 @@
  */
 import { groupBy } from '../../base/group-by.js';
 import { compareText } from '../../base/text-order.js';
-import { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../compose-labels.js';
+import { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../skein/compose-labels.js';
 import type { Node, Service } from '../types/core-v1.js';
 import type { Ingress } from '../types/networking-v1.js';
 import { addressFinder, isLink } from './addresses.js';

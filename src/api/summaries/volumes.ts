@@ -3,7 +3,7 @@ import { groupBy } from '../../base/group-by.js';
 import { compareText } from '../../base/text-order.js';
 import { claimClassifier, type ClaimData } from '../backups/contents.js';
 import type { BackupHealth } from '../backups/summary.js';
-import { PROJECT_LABEL } from '../compose-labels.js';
+import { PROJECT_LABEL } from '../skein/compose-labels.js';
 import { keyOf } from '../object.js';
 import { isReady } from '../readiness.js';
 import {

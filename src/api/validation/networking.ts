@@ -2,7 +2,7 @@
 import ipaddr from 'ipaddr.js';
 import { isSubnet } from '../../base/ip-address.js';
 import { dns1123Label, dns1123Subdomain, pathSegmentName, portName, portNumber, wildcardSubdomain } from '../names.js';
-import { excessOf } from '../network-policy-limits.js';
+import { excessOf } from '../skein/network-policy-limits.js';
 import type { LoadBalancerIngress, TypedLocalObjectReference } from '../types/core-v1.js';
 import type {
   HTTPIngressPath,

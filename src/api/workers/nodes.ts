@@ -3,7 +3,7 @@
  * Pure.
  */
 import { isRecord } from '../../base/is-record.js';
-import { KUBELET_LABEL } from '../node-kinds.js';
+import { KUBELET_LABEL } from '../skein/node-kinds.js';
 import type { KubeObject } from '../object.js';
 import { isReady } from '../readiness.js';
 import type { Node } from '../types/core-v1.js';

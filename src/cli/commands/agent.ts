@@ -3,19 +3,19 @@ import { Option, type Command } from 'commander';
 import { settingGroups } from '../../agent/config-groups.js';
 import { runsPods } from '../../agent/config-values.js';
 import { agentConfigSchema, ConfigError, environmentName, loadConfig } from '../../agent/config.js';
-import { raisePriority } from '../../host/priority.js';
+import { raisePriority } from '../../platform/host/priority.js';
 import { systemClock } from '../../base/clock.js';
-import { keepCompiledCode } from '../../host/compiled-code.js';
-import { returnFreeMemory } from '../../host/free-memory.js';
-import { keepAllocatorToItself, restartFrugal, saveMemory } from '../../host/frugal-memory.js';
+import { keepCompiledCode } from '../../platform/host/compiled-code.js';
+import { returnFreeMemory } from '../../platform/host/free-memory.js';
+import { keepAllocatorToItself, restartFrugal, saveMemory } from '../../platform/host/frugal-memory.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';
-import { systemCommand } from '../../host/command.js';
-import { SystemdNotifier } from '../../host/systemd-notifier.js';
-import { takeOverGuard } from '../../host/writer-guard.js';
+import { systemCommand } from '../../platform/host/command.js';
+import { SystemdNotifier } from '../../platform/host/systemd-notifier.js';
+import { takeOverGuard } from '../../platform/host/writer-guard.js';
 import { CONFIG } from '../../installation/layout.js';
-import { listenForStop } from '../../shutdown/signals.js';
-import { takeRole } from '../../workers/role.js';
+import { listenForStop } from '../../features/shutdown/signals.js';
+import { takeRole } from '../../features/workers/role.js';
 
 /** The placeholder for the value in help texts, if the type does not imply one. */
 const PLACEHOLDERS: Readonly<Record<string, string>> = {

@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import type { Command } from 'commander';
 import { systemRandom } from '../../base/random.js';
-import { launchedCommand } from '../../host/launcher.js';
+import { launchedCommand } from '../../platform/host/launcher.js';
 import { configureRestore } from '../backups/restore.js';
 import { configureRun, configureSchedule } from '../backups/schedule.js';
 import { scheduleNamed } from '../backups/schedules.js';
@@ -79,7 +79,7 @@ function configureList(command: Command, context: CliContext): void {
 
 async function listAt(url: string, flags: TargetFlags, context: CliContext) {
   const access = targetOf(url, flags, context);
-  const { listTarget } = await import('../../backups/restore-from-target.js');
+  const { listTarget } = await import('../../features/backups/restore-from-target.js');
   return listTarget({ command: launchedCommand, clock: context.clock, random: systemRandom }, access, tmpdir());
 }
 

@@ -3,14 +3,14 @@ import type { Command } from 'commander';
 import { loadConfig, type AgentConfig } from '../../agent/config.js';
 import type { Clock } from '../../base/clock.js';
 import { pingContainerd, pingDocker } from '../../installation/preflight.js';
-import { systemCommand } from '../../host/command.js';
+import { systemCommand } from '../../platform/host/command.js';
 import { judge, readMachine, type EngineFacts, type Finding } from '../../installation/checks.js';
 import { hasNetwork } from '../../installation/observe.js';
 import type { ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { SilentExit, UsageError } from '../failure.js';
 import { isDockerSnap } from '../../installation/docker-snap.js';
-import { collectInventory } from '../../host/inventory.js';
+import { collectInventory } from '../../platform/host/inventory.js';
 import { examineNetwork } from '../network-check.js';
 import { inventoryText } from '../printers/inventory.js';
 

@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { stringify } from 'yaml';
 import type { KubeObject } from '../../api/object.js';
 import { NODES } from '../../api/resource.js';
-import { systemCommand } from '../../host/command.js';
+import { systemCommand } from '../../platform/host/command.js';
 import { decodeText, readTextFile } from '../../base/text.js';
 import { HttpClient } from '../../client/http-client.js';
 import { ClusterError, LocalClusters } from '../../installation/cluster/cluster.js';

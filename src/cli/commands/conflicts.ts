@@ -1,6 +1,6 @@
 /** `skein conflicts`: what merges after splits overrode, with both values. */
 import { Option, type Command } from 'commander';
-import { CONFLICTS_PATH, type ListedConflict, type ListedValue } from '../../api/conflicts.js';
+import { CONFLICTS_PATH, type ListedConflict, type ListedValue } from '../../api/skein/conflicts.js';
 import { stringifyJson } from '../../base/json.js';
 import { pathOf } from '../../client/http-client.js';
 import { rfc3339 } from '../../base/clock.js';

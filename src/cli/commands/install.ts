@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { parseDocument } from 'yaml';
 import { loadConfig, type AgentConfig } from '../../agent/config.js';
 import { checkToken } from '../../installation/preflight.js';
-import { systemCommand } from '../../host/command.js';
+import { systemCommand } from '../../platform/host/command.js';
 import type { Finding } from '../../installation/checks.js';
 import { listImages, loadImages } from '../../installation/containers.js';
 import { install, startService } from '../../installation/install.js';
@@ -19,7 +19,7 @@ import { readSettings } from '../settings-file.js';
 import { addSettings } from './agent.js';
 import { examine, report } from './check.js';
 import { installWithApt, onEnterpriseLinux } from '../../installation/packages.js';
-import { isWorker } from '../../workers/role.js';
+import { isWorker } from '../../features/workers/role.js';
 import { checkPodRange } from '../../agent/pod-range-check.js';
 
 interface Flags extends Record<string, unknown> {

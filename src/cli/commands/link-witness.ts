@@ -41,7 +41,7 @@ export function configureThirdSite(command: Command, context: CliContext): void 
 }
 
 async function administer({ dataDir, token, remove }: Flags, context: CliContext): Promise<void> {
-  const { administerThirdSite } = await import('../../federation/third-site.js');
+  const { administerThirdSite } = await import('../../features/federation/third-site.js');
   const links = await administerThirdSite(dataDir);
   if (remove !== undefined) {
     await links.remove(remove);
@@ -60,7 +60,7 @@ async function run({ dataDir, listenAddress: host, address, ...flags }: Flags): 
     .flatMap(({ family, internal, address: ip }) => (family === 'IPv4' && !internal ? [ip] : []));
   const hosts = address === undefined ? (host === '0.0.0.0' ? own : [host]) : [address];
   const addresses = hosts.map((one) => (one.includes(':') ? one : `${one}:${port}`));
-  const { startThirdSite } = await import('../../federation/third-site.js');
+  const { startThirdSite } = await import('../../features/federation/third-site.js');
   const witness = await startThirdSite({ dataDir, host, port, addresses });
   await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')]);
   await witness.stop();

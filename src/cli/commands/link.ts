@@ -1,6 +1,6 @@
 /** `skein link`: links to other clusters, and the namespaces that may cross them. */
 import type { Command } from 'commander';
-import { LINK_TOKENS_PATH, LINKS_PATH, type LinkSummary } from '../../api/links.js';
+import { LINK_TOKENS_PATH, LINKS_PATH, type LinkSummary } from '../../api/skein/links.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { parseDuration, shortDuration } from '../duration.js';

@@ -8,7 +8,7 @@ import { Option, type Command } from 'commander';
 import { ApiError } from '../../api/errors.js';
 import type { SelfSubjectReview } from '../../api/types/authentication-v1.js';
 import { rfc3339 } from '../../base/clock.js';
-import { isHttpsUrl } from '../../net/https-fetch.js';
+import { isHttpsUrl } from '../../platform/net/https-fetch.js';
 import { readTextFile } from '../../base/text.js';
 import type { CliContext } from '../context.js';
 import { EXEC_API_VERSION, type ExecCredential } from '../exec-plugin.js';

@@ -8,7 +8,7 @@ import {
   switchConfigMap,
   type RebalancingStatus,
   type UnevenWorkload,
-} from '../../api/rebalancing.js';
+} from '../../api/skein/rebalancing.js';
 import { CONFIGMAPS } from '../../api/resource.js';
 import { compareText } from '../../base/text-order.js';
 import type { HttpClient } from '../../client/http-client.js';

@@ -1,7 +1,7 @@
 /** `skein reboot`: starts a round of reboots and follows it. The peers carry it out, so it goes on without this. */
 import type { Command } from 'commander';
 import { ApiError, isNotFound } from '../../api/errors.js';
-import { REBOOTS_PATH, type RebootPhase, type RebootRequest, type RebootStatus } from '../../api/reboots.js';
+import { REBOOTS_PATH, type RebootPhase, type RebootRequest, type RebootStatus } from '../../api/skein/reboots.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, UsageError } from '../failure.js';

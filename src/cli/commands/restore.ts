@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { restoreWarning } from '../../api/backups/catalog.js';
 import type { Restored } from '../../admin/offline/restore.js';
 import { systemRandom } from '../../base/random.js';
-import { launchedCommand } from '../../host/launcher.js';
+import { launchedCommand } from '../../platform/host/launcher.js';
 import {
   addTargetOptions,
   passphraseIn,
@@ -70,7 +70,7 @@ async function restoreFile(file: string, flags: Flags, context: CliContext): Pro
 async function restoreTarget(url: string, flags: Flags, context: CliContext): Promise<void> {
   const dataDir = dataDirOf(flags, context);
   const access = targetOf(url, flags, context);
-  const { restoreFromTarget } = await import('../../backups/restore-from-target.js');
+  const { restoreFromTarget } = await import('../../features/backups/restore-from-target.js');
   const { replace = false, backup, nodes: minNodes = 1 } = flags;
   const deps = { command: launchedCommand, clock: context.clock, random: systemRandom };
   const restored = await restoreFromTarget(deps, access, { dataDir, replace, backup, minNodes });

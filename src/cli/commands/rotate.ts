@@ -10,7 +10,7 @@ import {
   type RotationOrder,
   type RotationPhase,
   type RotationStatus,
-} from '../../api/key-rotation.js';
+} from '../../api/skein/key-rotation.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';

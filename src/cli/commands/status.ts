@@ -9,7 +9,7 @@ import { rangeText, type VersionRange } from '../../base/version-range.js';
 import type { BackupHealth } from '../../api/backups/summary.js';
 import { ApiError } from '../../api/errors.js';
 import { PROTECTIONS, type Protection } from '../../api/federation/protection.js';
-import { NETWORK_PATH, type NetworkReport } from '../../api/network-report.js';
+import { NETWORK_PATH, type NetworkReport } from '../../api/skein/network-report.js';
 import { scheduleTable } from '../printers/backups.js';
 import { columns } from '../printers/columns.js';
 import { jsonText } from '../printers/documents.js';

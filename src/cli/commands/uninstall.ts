@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import type { Document } from 'yaml';
 import { logDirectoryOf } from '../../agent/config-values.js';
 import { loadConfig } from '../../agent/config.js';
-import { systemCommand } from '../../host/command.js';
+import { systemCommand } from '../../platform/host/command.js';
 import { CONFIG, JOIN_TOKEN } from '../../installation/layout.js';
 import { nodeOf, removeAgent } from '../../installation/uninstall.js';
 import { connect } from '../connection.js';
@@ -107,7 +107,7 @@ function placeOf({ dataDir, dockerHost }: RemovalFlags, { env }: CliContext) {
 async function leave(node: string, dataDir: string, context: CliContext): Promise<void> {
   const say = progress(context);
   try {
-    if (await (await import('../../workers/machine/leave.js')).leaveAsWorker(context.clock, dataDir)) return;
+    if (await (await import('../../features/workers/machine/leave.js')).leaveAsWorker(context.clock, dataDir)) return;
     const own = await connect({ dataDir }, context);
     const status = await own.client.connection.json<ClusterStatus>({ path: '/skein/v1/status' });
     if ((status.registered ?? []).length < 2) return;

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { packageVersion } from '../../host/package-version.js';
+import { packageVersion } from '../../platform/host/package-version.js';
 
 export function configure(command: Command, context: CliContext): void {
   addConnectionOptions(command)

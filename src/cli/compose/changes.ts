@@ -1,7 +1,7 @@
 /** What `up` would change, according to a server-side dry run of every object. */
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
-import { FILE_PART } from '../../api/docker-annotations.js';
+import { FILE_PART } from '../../api/skein/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import type { ConfigMap, Container, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
 import { isBlank, requestedBytes } from '../../compose/translate/claims.js';

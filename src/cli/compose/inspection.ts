@@ -3,7 +3,7 @@
  * that on each machine where the service runs, so the namespace's pull secrets and the machines' own images count as
  * they do for the service.
  */
-import { IMAGE_INSPECTED, INSPECT_IMAGE, parseImageReport, type ImageReport } from '../../api/image-settings.js';
+import { IMAGE_INSPECTED, INSPECT_IMAGE, parseImageReport, type ImageReport } from '../../api/skein/image-settings.js';
 import { isReady } from '../../api/readiness.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import type { Container, Pod, PodSpec } from '../../api/types/core-v1.js';

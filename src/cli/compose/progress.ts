@@ -2,10 +2,10 @@
  * How far one workload is, judged from its status and its pods. Durations are measured on the caller's clock, not by
  * the nodes' timestamps.
  */
-import { maxRestartsOf, RESTART } from '../../api/docker-annotations.js';
+import { maxRestartsOf, RESTART } from '../../api/skein/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
-import { moveOf } from '../../api/rebalancing.js';
+import { moveOf } from '../../api/skein/rebalancing.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { VERSION_ANNOTATION } from '../../compose/translate/names.js';
 import type { ServicePlan } from '../../compose/translate/translate.js';

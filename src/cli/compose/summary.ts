@@ -1,5 +1,5 @@
 /** What `up` prints about a running project: its addresses and volumes. */
-import { LOCALHOST_PORTS } from '../../api/docker-annotations.js';
+import { LOCALHOST_PORTS } from '../../api/skein/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
 import { objectName, SERVICE_LABEL } from '../../compose/translate/names.js';

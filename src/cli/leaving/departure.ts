@@ -4,7 +4,7 @@
  */
 import type { Command } from 'commander';
 import { ApiError, isConflict, isNotFound } from '../../api/errors.js';
-import { isUpstreamKubelet } from '../../api/node-kinds.js';
+import { isUpstreamKubelet } from '../../api/skein/node-kinds.js';
 import { isReady } from '../../api/readiness.js';
 import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
 import { claimNamesOf } from '../../api/storage/claims.js';

@@ -4,7 +4,7 @@
  */
 import * as oauth from 'oauth4webapi';
 import { authorizationUrl, type GrantedTokens, type LoginSettings } from '../../api/authentication/login.js';
-import { httpsFetch, isHttpsUrl, type HttpsFetch } from '../../net/https-fetch.js';
+import { httpsFetch, isHttpsUrl, type HttpsFetch } from '../../platform/net/https-fetch.js';
 import { isRecord } from '../../base/is-record.js';
 import { openInBrowser } from '../browser.js';
 import type { CliContext } from '../context.js';

@@ -1,5 +1,5 @@
 /** The hardware summary that `skein check` prints. */
-import type { Inventory } from '../../host/inventory-data.js';
+import type { Inventory } from '../../platform/host/inventory-data.js';
 
 const gibibytes = (bytes: number) => `${Math.round(bytes / 2 ** 30)} GiB`;
 

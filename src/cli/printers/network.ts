@@ -6,7 +6,7 @@ import {
   stateText,
   type NetworkReport,
   type NodePair,
-} from '../../api/network-report.js';
+} from '../../api/skein/network-report.js';
 import type { Finding } from '../../installation/checks.js';
 import { columns } from './columns.js';
 

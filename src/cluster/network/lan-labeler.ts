@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os';
 import type { Cancel } from '../../base/clock.js';
 import { firstAddress, inNetwork, parseNetwork, specialRangeOf, type IpNetwork } from '../../base/ip-address.js';
 import type { Service } from '../../base/lifecycle.js';
-import { MAX_LAN_NETWORKS } from '../../api/node-lans.js';
+import { MAX_LAN_NETWORKS } from '../../api/skein/node-lans.js';
 import { NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';

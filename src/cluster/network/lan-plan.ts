@@ -13,7 +13,7 @@ import {
   lanOf,
   ZONE_LABEL,
   zoneOf,
-} from '../../api/node-lans.js';
+} from '../../api/skein/node-lans.js';
 import type { Node } from '../../api/types/core-v1.js';
 
 export interface LanFacts {

@@ -12,7 +12,7 @@ import { usesTunnel, type NodeAddresses } from './node-addresses.js';
 import { pathMetrics } from './path-metrics.js';
 import { PathMonitor, type PathMonitorDeps } from './path-monitor.js';
 import { PortForwarder } from './port-forwarder.js';
-import type { MachineAddress } from '../../host/machine-address.js';
+import type { MachineAddress } from '../../platform/host/machine-address.js';
 import { podNetworkAddress, type PathStatus, type PathView } from '../../node/network/paths/status.js';
 import type { NodeDeps } from '../../node/kubelet/node-kubelet.js';
 

@@ -6,7 +6,7 @@ import type { Cancel, Clock } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
 import type { Service } from '../../base/lifecycle.js';
 import { compareText } from '../../base/text-order.js';
-import type { NetworkReport, NodeReport, ReportedPath } from '../../api/network-report.js';
+import type { NetworkReport, NodeReport, ReportedPath } from '../../api/skein/network-report.js';
 import type { Member, MembershipView } from '../../p2p/membership-view.js';
 import type { PeerId, Transport } from '../../p2p/transport.js';
 import { attributesOf } from '../liveness.js';

@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.js';
 import { parseAddress, specialRangeOf } from '../../base/ip-address.js';
 import { errorText } from '../../base/log.js';
-import type { ReportedPath } from '../../api/network-report.js';
+import type { ReportedPath } from '../../api/skein/network-report.js';
 import { keyOf } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import type { Pod } from '../../api/types/core-v1.js';

@@ -3,7 +3,7 @@
  * sites reach it. Bytes pass unchanged, so TLS ends in the server.
  */
 import { errorText, type Logger } from '../../base/log.js';
-import { ConnectionLimit, dialTcp, TcpForwarder, type TcpAddress } from '../../net/tcp-forwarder.js';
+import { ConnectionLimit, dialTcp, TcpForwarder, type TcpAddress } from '../../platform/net/tcp-forwarder.js';
 
 const MAX_CONNECTIONS = 4_096;
 

@@ -10,7 +10,7 @@ import { NodeAddresses } from './node-addresses.js';
 import { NodeServers } from './node-servers.js';
 import { PathReports } from './path-reports.js';
 import { PathTester } from './path-tester.js';
-import type { MachineAddress } from '../../host/machine-address.js';
+import type { MachineAddress } from '../../platform/host/machine-address.js';
 import type { ObjectReader } from '../../store/object-store.js';
 import type { ComponentBase } from '../../client/component.js';
 import { createNodePaths, type NodePaths, type NodePathsParts } from './node-paths.js';

@@ -13,7 +13,7 @@ import { PendingRecords } from './pending-records.js';
 import { Quarantine } from './quarantine.js';
 import type { QuarantineRecord } from './record.js';
 import { createSupervisor } from './supervisor.js';
-import type { WorkTracker } from '../../host/watchdog/work-tracker.js';
+import type { WorkTracker } from '../../platform/host/watchdog/work-tracker.js';
 import type { MembershipView } from '../../p2p/membership-view.js';
 import type { ComponentBase } from '../../client/component.js';
 

@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
 import { uuid, type Random } from '../../base/random.js';
-import type { Blame } from '../../host/watchdog/judge.js';
+import type { Blame } from '../../platform/host/watchdog/judge.js';
 import type { PeerNotifier } from './peer-notifier.js';
 import type { PendingRecords } from './pending-records.js';
 import { decodeItem, itemText, type QuarantineRecord } from './record.js';

@@ -1,6 +1,6 @@
 /** The `Supervisor` that components get in a running agent: the watchdog's work tracker joined with the quarantine. */
 import type { Supervisor, WorkItem } from '../../client/supervisor.js';
-import type { WorkTracker } from '../../host/watchdog/work-tracker.js';
+import type { WorkTracker } from '../../platform/host/watchdog/work-tracker.js';
 import type { Quarantine } from './quarantine.js';
 import { encodeItem } from './record.js';
 

@@ -1,7 +1,7 @@
 /** The messages between the main thread, which is the watchdog, and the agent thread. */
 import type { PeerContacts } from './peer-notifier.js';
 import type { QuarantineRecord } from './record.js';
-import type { ThreadFacts } from '../../host/watchdog/judge.js';
+import type { ThreadFacts } from '../../platform/host/watchdog/judge.js';
 
 export interface AgentThreadData<Config = unknown> {
   readonly config: Config;

@@ -13,10 +13,10 @@ import { IncidentReporter } from './incident-reporter.js';
 import { PeerNotifier } from './peer-notifier.js';
 import { PendingRecords } from './pending-records.js';
 import type { QuarantineRecord } from './record.js';
-import { Judge, type Blame, type Verdict } from '../../host/watchdog/judge.js';
-import { ThreadCpu } from '../../host/watchdog/thread-cpu.js';
-import { WorkBoard } from '../../host/watchdog/work-board.js';
-import { isMachineShutdown, type RunOptions } from '../../host/run-options.js';
+import { Judge, type Blame, type Verdict } from '../../platform/host/watchdog/judge.js';
+import { ThreadCpu } from '../../platform/host/watchdog/thread-cpu.js';
+import { WorkBoard } from '../../platform/host/watchdog/work-board.js';
+import { isMachineShutdown, type RunOptions } from '../../platform/host/run-options.js';
 import { SHUT_DOWN, STOP, type AgentThreadData, type FromAgentThread } from './thread-protocol.js';
 
 /** Milliseconds between samples: normally, and while a run has the thread. */

@@ -3,7 +3,7 @@
  * without files becomes a volume. Directories that contain each other do so in the containers too.
  */
 import { posix } from 'node:path';
-import { COPIED_VOLUMES } from '../../api/docker-annotations.js';
+import { COPIED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import { RELATIVE } from '../read/long-forms.js';
 import { attach, isMounted, pathBelow, type Placement } from './attach.js';
 import { present, type Context, type Draft } from './draft.js';

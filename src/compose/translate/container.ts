@@ -1,6 +1,6 @@
 /** What a service runs and how it is checked: command, environment, health check and hooks. */
 import { compareText } from '../../base/text-order.js';
-import { AWAITED_PORTS, MAX_AWAITED_PORTS } from '../../api/docker-annotations.js';
+import { AWAITED_PORTS, MAX_AWAITED_PORTS } from '../../api/skein/docker-annotations.js';
 import { configMapKey } from '../../api/names.js';
 import type { LifecycleHandler } from '../../api/types/core-v1.js';
 import { present, type Draft } from './draft.js';

@@ -2,7 +2,7 @@
  * The image of a service, and what `up` has found out about it. The result is recorded on the workload, so that the
  * image is inspected once.
  */
-import { parseImageReport } from '../../api/image-settings.js';
+import { parseImageReport } from '../../api/skein/image-settings.js';
 import type { KubeObject } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import { isRecord } from '../../base/is-record.js';

@@ -1,6 +1,6 @@
 /** `volumes`, `tmpfs`, `shm_size`, `secrets` and `configs` of a service as volumes of its pod. */
 import { posix } from 'node:path';
-import { COPIED_VOLUMES, FILLED_VOLUMES } from '../../api/docker-annotations.js';
+import { COPIED_VOLUMES, FILLED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import { quote } from '../problems.js';
 import { attach, isMounted, type Placement, type Source } from './attach.js';
 import { addInnerVolumes, bindMount, noteHostPath, type ProjectDirectories } from './binds.js';

@@ -1,7 +1,7 @@
 /** Names and labels of a project's objects. */
 import { createHash } from 'node:crypto';
 
-export { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../../api/compose-labels.js';
+export { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../../api/skein/compose-labels.js';
 
 /** On a pod of `skein run`, in place of the service label: its own name. No Service or workload selects it. */
 export const ONE_OFF_LABEL = 'compose.skein.dev/one-off';

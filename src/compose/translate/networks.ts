@@ -1,6 +1,6 @@
 /** `networks` as NetworkPolicies, and the names that a service has and looks up. */
 import { isIP } from 'node:net';
-import { DNS_ALIASES, isDnsAlias, MAX_DNS_ALIASES } from '../../api/docker-annotations.js';
+import { DNS_ALIASES, isDnsAlias, MAX_DNS_ALIASES } from '../../api/skein/docker-annotations.js';
 import { dns1123Label, dns1123Subdomain } from '../../api/names.js';
 import type { NetworkPolicy, NetworkPolicyPeer } from '../../api/types/networking-v1.js';
 import { quote } from '../problems.js';

@@ -1,5 +1,5 @@
 /** The translation's inputs besides the project's files: the command line, and the cluster's state. */
-import type { ImageReport } from '../../api/image-settings.js';
+import type { ImageReport } from '../../api/skein/image-settings.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import type { DataNames } from './data-names.js';
 

@@ -1,6 +1,6 @@
 /** How a service is reached: by its names inside the project, at published ports, and under host names. */
 import { isIP } from 'node:net';
-import { ALL_PORTS, DNS_ALIASES, LOCALHOST_PORTS, PUBLISHED_PORTS } from '../../api/docker-annotations.js';
+import { ALL_PORTS, DNS_ALIASES, LOCALHOST_PORTS, PUBLISHED_PORTS } from '../../api/skein/docker-annotations.js';
 import type { Service, ServiceSpec } from '../../api/types/core-v1.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
 import { quote } from '../problems.js';

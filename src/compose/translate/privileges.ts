@@ -7,7 +7,7 @@ import {
   STOP_SIGNAL,
   ULIMIT_NAMES,
   ULIMITS,
-} from '../../api/docker-annotations.js';
+} from '../../api/skein/docker-annotations.js';
 import { SAFE_SYSCTLS } from '../../api/safe-sysctls.js';
 import type { SecurityContext } from '../../api/types/core-v1.js';
 import { quote } from '../problems.js';

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { posix } from 'node:path';
 import { compareText } from '../../base/text-order.js';
-import { FILE_PART } from '../../api/docker-annotations.js';
+import { FILE_PART } from '../../api/skein/docker-annotations.js';
 import type { KeyToPath, Volume, VolumeProjection } from '../../api/types/core-v1.js';
 import { MAX_DEPTH } from '../read/budget.js';
 import type { Context, Draft } from './draft.js';

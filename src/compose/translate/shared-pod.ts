@@ -2,7 +2,7 @@
  * `network_mode: service:NAME`. Only the containers of one pod share a network, so such a service runs in the other's
  * pod.
  */
-import { COPIED_VOLUMES, DNS_ALIASES, FILLED_VOLUMES, PER_CONTAINER } from '../../api/docker-annotations.js';
+import { COPIED_VOLUMES, DNS_ALIASES, FILLED_VOLUMES, PER_CONTAINER } from '../../api/skein/docker-annotations.js';
 import type { Dependency } from './dependencies.js';
 import { present, type Draft } from './draft.js';
 

@@ -3,7 +3,7 @@
  * claims.
  */
 import { posix } from 'node:path';
-import { FILLED_VOLUMES } from '../../api/docker-annotations.js';
+import { FILLED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import { attach, isMounted, outlivesPod, pathBelow, type Placement } from './attach.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';

@@ -1,5 +1,5 @@
 /** Which kind of workload runs a service's pods, and how they are replaced. */
-import { MAX_RESTARTS, RESTART } from '../../api/docker-annotations.js';
+import { MAX_RESTARTS, RESTART } from '../../api/skein/docker-annotations.js';
 import { qualifiedName } from '../../api/names.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Draft } from './draft.js';

@@ -17,7 +17,7 @@ import {
   type ResourceRef,
 } from '../../api/resource.js';
 import type { KubeObject } from '../../api/object.js';
-import { SALVAGE_NOTE } from '../../api/salvage.js';
+import { SALVAGE_NOTE } from '../../api/skein/salvage.js';
 import type { Client } from '../../client/client.js';
 import type { Informer } from '../../client/informer.js';
 import { NoMajorityError } from '../../client/no-majority.js';

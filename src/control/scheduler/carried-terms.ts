@@ -6,7 +6,7 @@
  * The distinct terms of a namespace must fit in its budget. The scheduler places no pod whose terms do not. Pods that
  * got their node in another way still take their resources, but the terms of the newest are ignored.
  */
-import { compareAge, Ledger, overBudgetText } from '../../api/namespace-budget.js';
+import { compareAge, Ledger, overBudgetText } from '../../api/skein/namespace-budget.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { BLAME_SHARE } from '../../client/shared-work.js';
 import type { AffinityTerm, NamespaceLabels } from './affinity-term.js';

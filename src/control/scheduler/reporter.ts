@@ -13,7 +13,7 @@ import { rfc3339, rfc3339Micro, type Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
-import { OVER_BUDGET } from '../../api/namespace-budget.js';
+import { OVER_BUDGET } from '../../api/skein/namespace-budget.js';
 import type { Event, Pod } from '../../api/types/core-v1.js';
 import { EVENTS, PODS } from '../../api/resource.js';
 import { isNamespaceTerminating, isNotFound } from '../../api/errors.js';

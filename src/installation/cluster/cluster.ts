@@ -8,7 +8,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { runOrThrow, type Command } from '../../host/command.js';
+import { runOrThrow, type Command } from '../../platform/host/command.js';
 import { OWN_ROOT } from '../program.js';
 import type { ClusterDescription } from './kind-config.js';
 import {

@@ -8,7 +8,7 @@ import { existsSync, lstatSync, readFileSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { pack } from 'tar-stream';
 import type { ClusterDescription, ClusterNode, Mount, PortMapping } from './kind-config.js';
-import { nativeScript } from '../../host/native.js';
+import { nativeScript } from '../../platform/host/native.js';
 
 export const CLUSTER_LABEL = 'dev.skein.cluster';
 export const ROLE_LABEL = 'dev.skein.role';

@@ -14,12 +14,12 @@
  */
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import { parseAddress, specialRangeOf, type IpAddress } from '../../base/ip-address.js';
-import type { Iproute } from '../../host/network-languages.js';
+import type { Iproute } from '../../platform/host/network-languages.js';
 import type { Cancel, Clock } from '../../base/clock.js';
-import { runOrThrow, type Command, type CommandResult } from '../../host/command.js';
+import { runOrThrow, type Command, type CommandResult } from '../../platform/host/command.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
-import { ADDRESS_HOLDERS, readHolders } from '../../api/address-holders.js';
+import { ADDRESS_HOLDERS, readHolders } from '../../api/skein/address-holders.js';
 import { CONFIGMAPS } from '../../api/resource.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';

@@ -2,9 +2,9 @@
  * Announces and probes addresses on a link: by ARP for IPv4 (RFC 5227), by neighbour discovery for IPv6 (RFC 4861). The
  * kernel has no way to do either, so small programs do.
  */
-import type { Command } from '../../host/command.js';
+import type { Command } from '../../platform/host/command.js';
 import type { IpAddress } from '../../base/ip-address.js';
-import { iproute, type Iproute } from '../../host/network-languages.js';
+import { iproute, type Iproute } from '../../platform/host/network-languages.js';
 
 /** The packages of Debian that have them. */
 export const PROGRAMS: Readonly<Record<string, string>> = {

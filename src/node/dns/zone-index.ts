@@ -5,7 +5,7 @@ import { isPort, parseAddress } from '../../base/ip-address.js';
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import { IMPORT_NAME_LABEL, IMPORTED_LABEL } from '../../api/multicluster.js';
-import { dnsAliasesOf } from '../../api/docker-annotations.js';
+import { dnsAliasesOf } from '../../api/skein/docker-annotations.js';
 import { keyOf } from '../../api/object.js';
 
 export interface NamedPort {

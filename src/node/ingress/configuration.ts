@@ -4,7 +4,7 @@
  * reads the Lua scripts.
  */
 import type { Steps } from '../../base/steps.js';
-import { nativeScript } from '../../host/native.js';
+import { nativeScript } from '../../platform/host/native.js';
 import { Backends, digest, type Section, type Services } from './backends.js';
 import { certificateEntries, listFile, type CertificateEntry } from './certificate-list.js';
 import {

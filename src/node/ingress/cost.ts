@@ -17,7 +17,7 @@ import {
   type ParentOf,
 } from '../../api/gateway/cost.js';
 import { GATEWAYS, GRPCROUTES, HTTPROUTES, TLSROUTES } from '../../api/gateway/resources.js';
-import { compareAge, Ledger, namespaceOf } from '../../api/namespace-budget.js';
+import { compareAge, Ledger, namespaceOf } from '../../api/skein/namespace-budget.js';
 import { keyOf, type KubeObject } from '../../api/object.js';
 import { INGRESSES, type ResourceRef } from '../../api/resource.js';
 import type { Secret } from '../../api/types/core-v1.js';

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Clock } from '../../base/clock.js';
-import type { Command } from '../../host/command.js';
+import type { Command } from '../../platform/host/command.js';
 
 export interface HaproxyDeps {
   readonly clock: Clock;

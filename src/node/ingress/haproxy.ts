@@ -7,8 +7,8 @@
  */
 import { chmod, chown, copyFile, mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { CommandResult } from '../../host/command.js';
-import { versionProblem } from '../../host/program-versions.js';
+import type { CommandResult } from '../../platform/host/command.js';
+import { versionProblem } from '../../platform/host/program-versions.js';
 import type { Configuration, ProxyState } from './configuration.js';
 import { conf } from './emitter.js';
 import {

@@ -6,7 +6,7 @@
 import { someOf } from '../../api/problems/text.js';
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Clock } from '../../base/clock.js';
-import type { Command } from '../../host/command.js';
+import type { Command } from '../../platform/host/command.js';
 import type { Service as Running } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';

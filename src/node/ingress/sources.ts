@@ -13,7 +13,7 @@ import {
   REFERENCEGRANTS,
   TLSROUTES,
 } from '../../api/gateway/resources.js';
-import { isServed } from '../../api/ingress-class.js';
+import { isServed } from '../../api/skein/ingress-class.js';
 import type { KubeObject } from '../../api/object.js';
 import {
   CONFIGMAPS,

@@ -3,7 +3,7 @@
  * works with them alone: containers start with them, and other pods are admitted beside them. Pure.
  */
 import { sameJson } from '../../base/same-json.js';
-import { hasPodLevelResources } from '../../api/node-features.js';
+import { hasPodLevelResources } from '../../api/skein/node-features.js';
 import type { Container as ContainerSpec, Pod, ResourceRequirements } from '../../api/types/core-v1.js';
 import { statusOf } from './pod-model.js';
 

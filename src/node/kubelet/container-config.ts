@@ -1,10 +1,10 @@
 /** Converts a container's spec to the configuration that the runtime creates it from. */
 import { join } from 'node:path';
-import { annotatedList, containerAnnotation, FILLED_VOLUMES, IMAGE_USER } from '../../api/docker-annotations.js';
+import { annotatedList, containerAnnotation, FILLED_VOLUMES, IMAGE_USER } from '../../api/skein/docker-annotations.js';
 import type { Pod, VolumeMount } from '../../api/types/core-v1.js';
-import type { DownwardFacts } from '../volumes/downward.js';
-import type { ObjectSource } from '../volumes/object-source.js';
-import type { MountedVolume, PodFiles } from '../volumes/pod-volumes.js';
+import type { DownwardFacts } from '../volumes/mounts/downward.js';
+import type { ObjectSource } from '../volumes/mounts/object-source.js';
+import type { MountedVolume, PodFiles } from '../volumes/mounts/pod-volumes.js';
 import { pathSegment } from '../volumes/safe-paths.js';
 import type { ContainerConfig, Image, Mount } from '../runtime/runtime.js';
 import { grantedTo } from './allocation.js';

@@ -1,5 +1,5 @@
 /** Requests and limits as the kernel takes them: the kubelet's figures for Linux. */
-import { hasPodLevelResources } from '../../api/node-features.js';
+import { hasPodLevelResources } from '../../api/skein/node-features.js';
 import { parseQuantity } from '../../api/quantity.js';
 import { podRequests } from '../../api/quota/pod-resources.js';
 import { qosClassOf } from '../../api/strategy/qos.js';

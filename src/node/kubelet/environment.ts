@@ -1,8 +1,8 @@
 /** The environment of a container: service variables, `envFrom`, `env` with its sources and `$(VAR)` expansion. */
 import { ownValue } from '../../base/own-value.js';
 import type { Container, EnvVar, FileKeySelector, Pod, Service } from '../../api/types/core-v1.js';
-import { podField, resourceField, type DownwardFacts } from '../volumes/downward.js';
-import type { ObjectSource } from '../volumes/object-source.js';
+import { podField, resourceField, type DownwardFacts } from '../volumes/mounts/downward.js';
+import type { ObjectSource } from '../volumes/mounts/object-source.js';
 
 /** The pod's own mistake or a missing object: shown as `CreateContainerConfigError`. */
 export class ContainerConfigError extends Error {

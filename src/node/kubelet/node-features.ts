@@ -1,5 +1,5 @@
 /** The features that this node declares to the cluster, and the rejection of pods that need more. */
-import { missingFeature, neededFeatures } from '../../api/node-features.js';
+import { missingFeature, neededFeatures } from '../../api/skein/node-features.js';
 import type { NodeStatus, Pod } from '../../api/types/core-v1.js';
 import type { Runtime, RuntimeFeatures } from '../runtime/runtime.js';
 import type { Verdict } from './plan.js';

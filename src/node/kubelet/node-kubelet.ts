@@ -1,7 +1,7 @@
 /** The kubelet of this machine put together: what registers its node, gets its images and runs its pods. */
 import { join } from 'node:path';
 import { withRelease } from '../../api/features/version.js';
-import { packageVersion } from '../../host/package-version.js';
+import { packageVersion } from '../../platform/host/package-version.js';
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
@@ -18,7 +18,7 @@ import type { NodeSecurity } from './node-security.js';
 import { NodeRegistration } from './node-registration.js';
 import type { ClusterDns, DnsSettings } from './pod-network-files.js';
 import type { Runtime } from '../runtime/runtime.js';
-import type { MachineFacts } from '../../host/machine-facts.js';
+import type { MachineFacts } from '../../platform/host/machine-facts.js';
 import type { NodeFaults } from './node-faults.js';
 import type { NodeIdentityOptions } from './node-identity.js';
 import type { ClusterImages } from '../images/cluster-images.js';

@@ -7,7 +7,7 @@ import { rfc3339, type Cancel, type Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { isAlreadyExists, isConflict, isNotFound } from '../../api/errors.js';
-import { SHUTTING_DOWN } from '../../api/maintenance.js';
+import { SHUTTING_DOWN } from '../../api/skein/maintenance.js';
 import { canonicalQuantity } from '../../api/quantity.js';
 import { NODES } from '../../api/resource.js';
 import type { Node, NodeCondition, NodeStatus, NodeSystemInfo } from '../../api/types/core-v1.js';
@@ -17,7 +17,7 @@ import type { NodeFaults } from './node-faults.js';
 import { featureStatus } from './node-features.js';
 import { ensureNodeLease } from './node-lease.js';
 import type { PodDevices } from './pod-devices.js';
-import type { MachineFacts } from '../../host/machine-facts.js';
+import type { MachineFacts } from '../../platform/host/machine-facts.js';
 import { identityPatch, newNode, statusAddresses, type NodeIdentityOptions } from './node-identity.js';
 
 export interface NodeRegistrationOptions extends NodeIdentityOptions {

@@ -1,7 +1,7 @@
 /** What a pod sees of names: its hostname, `/etc/hosts` and resolver settings, as the kubelet makes them. */
 import { parseAddress, quoted } from '../../base/ip-address.js';
-import { hostsEntry, isNameserver, isResolverOption, isResolverWord } from '../../host/resolver-files.js';
-import { dnsAliasesOf } from '../../api/docker-annotations.js';
+import { hostsEntry, isNameserver, isResolverOption, isResolverWord } from '../../platform/host/resolver-files.js';
+import { dnsAliasesOf } from '../../api/skein/docker-annotations.js';
 import type { Pod } from '../../api/types/core-v1.js';
 
 export interface DnsSettings {

@@ -6,7 +6,7 @@ import {
   STOP_SIGNAL,
   ULIMIT_NAMES,
   ULIMITS,
-} from '../../api/docker-annotations.js';
+} from '../../api/skein/docker-annotations.js';
 import type { Container, Pod } from '../../api/types/core-v1.js';
 import type { ContainerConfig, Ulimit } from '../runtime/runtime.js';
 import { ContainerConfigError } from './environment.js';

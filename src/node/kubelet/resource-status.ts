@@ -3,7 +3,7 @@
  * Pure.
  */
 import { rfc3339 } from '../../base/clock.js';
-import { hasPodLevelResources } from '../../api/node-features.js';
+import { hasPodLevelResources } from '../../api/skein/node-features.js';
 import { toQuantityMap } from '../../api/quota/amounts.js';
 import { podLimits, podRequests } from '../../api/quota/pod-resources.js';
 import type {

@@ -6,7 +6,7 @@
  * started. An exit that matches such a rule ends its round: containers of ended rounds are killed, and start again in
  * order whatever their policies say.
  */
-import { containerAnnotation, maxRestartsOf, RESTART } from '../../api/docker-annotations.js';
+import { containerAnnotation, maxRestartsOf, RESTART } from '../../api/skein/docker-annotations.js';
 import type { Container as ContainerSpec, Pod } from '../../api/types/core-v1.js';
 import type { Container } from '../runtime/runtime.js';
 import { NOTE } from './container-notes.js';

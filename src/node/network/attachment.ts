@@ -4,8 +4,8 @@
  */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { CommandError, type Command } from '../../host/command.js';
-import { shellWords } from '../../host/shell-words.js';
+import { CommandError, type Command } from '../../platform/host/command.js';
+import { shellWords } from '../../platform/host/shell-words.js';
 import { parseIp } from '../../base/ipv4.js';
 import { formatIp6 } from '../../base/ipv6.js';
 import { errorText, type Logger } from '../../base/log.js';

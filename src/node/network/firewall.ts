@@ -3,7 +3,7 @@
  * for pods (firewalld.ts). Opening the ports that other machines and clients need is left to the administrator, as are
  * custom nftables rules (nftables-tables.ts): one line says how.
  */
-import type { Command } from '../../host/command.js';
+import type { Command } from '../../platform/host/command.js';
 import { Firewalld } from './firewalld.js';
 import { filteringTables, missingRules, type RequiredTraffic } from './nftables-tables.js';
 

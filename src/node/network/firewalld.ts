@@ -6,7 +6,7 @@
  */
 import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { Command } from '../../host/command.js';
+import type { Command } from '../../platform/host/command.js';
 import { errorText } from '../../base/log.js';
 import {
   acceptsAll,

@@ -5,7 +5,7 @@
  */
 import { backoffMs } from '../../base/backoff.js';
 import type { Cancel, Clock } from '../../base/clock.js';
-import { follow, type Following } from '../../host/line-monitor.js';
+import { follow, type Following } from '../../platform/host/line-monitor.js';
 import type { Service } from '../../base/lifecycle.js';
 import { ROUTE_PROTOCOL } from './model.js';
 

@@ -1,7 +1,7 @@
 /** Reads the kernel's network state and carries a {@link NetworkPlan} out, by means of iproute2 and iptables. */
-import { CommandError, runOrThrow, type Command } from '../../host/command.js';
-import type { Iproute } from '../../host/network-languages.js';
-import { complaintOf } from '../../host/rejected-input.js';
+import { CommandError, runOrThrow, type Command } from '../../platform/host/command.js';
+import type { Iproute } from '../../platform/host/network-languages.js';
+import { complaintOf } from '../../platform/host/rejected-input.js';
 import { planIptables, planIptablesRemoval } from './packet-filter.js';
 import {
   isTunnelDevice,

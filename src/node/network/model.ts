@@ -1,6 +1,6 @@
 /** What the plans of both address families speak of: settings, nodes, and the kernel's state as it is found. */
 import { quoted, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
-import type { Iproute } from '../../host/network-languages.js';
+import type { Iproute } from '../../platform/host/network-languages.js';
 import { parseIp } from '../../base/ipv4.js';
 
 /** Marks our entries in the routing table (`/etc/iproute2/rt_protos` leaves this number free). */

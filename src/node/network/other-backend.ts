@@ -3,7 +3,7 @@
  * kernel goes by both: what either refuses is refused. A machine has rules in both when an engine or another program
  * brings an iptables of its own. Where the place that is not ours refuses anything, pods are let through there too.
  */
-import { runOrThrow, type Command } from '../../host/command.js';
+import { runOrThrow, type Command } from '../../platform/host/command.js';
 import { planIptables, planIptablesRemoval, type FilterSettings } from './packet-filter.js';
 
 type Program = 'iptables' | 'ip6tables';

@@ -6,7 +6,7 @@
  * machine itself, DNS above all, is delivered (INPUT).
  */
 import { hostNetwork, parseAddress, requireNetwork, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
-import { ipt, iptablesComment, type Iptables } from '../../host/network-languages.js';
+import { ipt, iptablesComment, type Iptables } from '../../platform/host/network-languages.js';
 import { PROBE_PORTS, TUNNEL_PREFIX, type NetworkSettings } from './model.js';
 
 interface OwnChain {

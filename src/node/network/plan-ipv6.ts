@@ -3,9 +3,9 @@
  * (plan.ts): /128 addresses, a gateway on the bridge, a route to every other node; but all of them through VXLAN or
  * WireGuard, whose outside is IPv4.
  */
-import { ipv6Of } from '../../api/cluster-ipv6.js';
+import { ipv6Of } from '../../api/skein/cluster-ipv6.js';
 import { prefixLength, requireAddress, requireNetwork } from '../../base/ip-address.js';
-import { iproute, type Iproute } from '../../host/network-languages.js';
+import { iproute, type Iproute } from '../../platform/host/network-languages.js';
 import { gatewayOf6 } from './cidr.js';
 import type { Mtus } from './mtu.js';
 import { planIptables } from './packet-filter.js';

@@ -1,6 +1,6 @@
 /** The routes of the main table, in either address family. Pure. */
 import type { IpAddress, IpNetwork } from '../../base/ip-address.js';
-import { iproute, type Iproute } from '../../host/network-languages.js';
+import { iproute, type Iproute } from '../../platform/host/network-languages.js';
 import { observedValue, ROUTE_PROTOCOL, type ObservedRoute, type Peer } from './model.js';
 
 export interface WantedRoute {

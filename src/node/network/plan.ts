@@ -10,7 +10,7 @@
  */
 import { contains, formatCidr, formatIp, parseCidr, parseIp, type Cidr } from '../../base/ipv4.js';
 import { firstAddress, hostNetwork, parseAddress, requireAddress, requireNetwork } from '../../base/ip-address.js';
-import { iproute, type Iproute } from '../../host/network-languages.js';
+import { iproute, type Iproute } from '../../platform/host/network-languages.js';
 import { gatewayAddress, gatewayOf } from './cidr.js';
 import { mtusOf, type Mtus } from './mtu.js';
 import { neighboursIn, planIptables, type Neighbour } from './packet-filter.js';

@@ -1,8 +1,8 @@
 /** One pass over the kernel: observe, choose paths, plan, execute. Passes must not overlap. */
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import { errorText, type Logger } from '../../base/log.js';
-import type { Command } from '../../host/command.js';
-import type { Iproute } from '../../host/network-languages.js';
+import type { Command } from '../../platform/host/command.js';
+import type { Iproute } from '../../platform/host/network-languages.js';
 import { Firewall } from './firewall.js';
 import { Kernel } from './kernel.js';
 import { IPV6_MIN_MTU, type NetworkSettings, type Observed, type Peer, type Self } from './model.js';

@@ -2,7 +2,7 @@
  * Which other nodes must know a pod's address before it speaks: those with a pod whose policies let this one through.
  * Pure.
  */
-import { Ledger } from '../../api/namespace-budget.js';
+import { Ledger } from '../../api/skein/namespace-budget.js';
 import { DIRECTIONS, isolates, rulesOf } from './compile.js';
 import type { PolicyWorld } from './compiler.js';
 import { POLICY_BUDGET, SELECTOR_BUDGET, sizeOf } from './cost.js';

@@ -5,7 +5,7 @@
  */
 import { groupBy } from '../../base/group-by.js';
 import { atOnce } from '../../base/steps.js';
-import { namespaceOf } from '../../api/namespace-budget.js';
+import { namespaceOf } from '../../api/skein/namespace-budget.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import type { Problem } from '../../client/problem-reporter.js';
 import {

@@ -6,7 +6,7 @@
  * too costly to evaluate, it isolates all pods of the namespace.
  */
 import { groupBy } from '../../base/group-by.js';
-import { compareAge, Ledger, namespaceOf, type Budget } from '../../api/namespace-budget.js';
+import { compareAge, Ledger, namespaceOf, type Budget } from '../../api/skein/namespace-budget.js';
 import { NETWORKPOLICIES } from '../../api/resource.js';
 import { selectorSize } from '../../api/selectors/size.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';

@@ -9,7 +9,7 @@
  */
 import type { FaultReporter } from '../../api/problems/node-faults.js';
 import type { Clock } from '../../base/clock.js';
-import { CommandError, type Command } from '../../host/command.js';
+import { CommandError, type Command } from '../../platform/host/command.js';
 import { deferred, type Deferred } from '../../base/deferred.js';
 import type { Service } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';

@@ -4,10 +4,10 @@
  * other policies hold.
  */
 import { parseNetwork, quoted } from '../../base/ip-address.js';
-import { excessOf } from '../../api/network-policy-limits.js';
+import { excessOf } from '../../api/skein/network-policy-limits.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import type { Problem } from '../../client/problem-reporter.js';
-import { findRejected } from '../../host/rejected-input.js';
+import { findRejected } from '../../platform/host/rejected-input.js';
 import { DIRECTIONS, isolates, rulesOf } from './compile.js';
 import { isValidPort } from './ports.js';
 

@@ -5,7 +5,7 @@
 import { firstAddress, parseNetwork, prefixLength, requireAddress, type IpAddress } from '../../base/ip-address.js';
 import { formatIp, parseIp } from '../../base/ipv4.js';
 import { formatIp6, parseIp6 } from '../../base/ipv6.js';
-import { nft, type Nftables } from '../../host/network-languages.js';
+import { nft, type Nftables } from '../../platform/host/network-languages.js';
 import type { IPBlock } from '../../api/types/networking-v1.js';
 import { familyOf, type Family } from './table.js';
 

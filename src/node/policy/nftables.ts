@@ -8,7 +8,7 @@
  * connections it has.
  */
 import type { IpAddress } from '../../base/ip-address.js';
-import { nft, type Nftables } from '../../host/network-languages.js';
+import { nft, type Nftables } from '../../platform/host/network-languages.js';
 import { EMPTY_TABLE, familyOf } from './table.js';
 import type { AddressSet, AllowRule, Chain, Family, Peer, PolicyTable, PortRange } from './table.js';
 

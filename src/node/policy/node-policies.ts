@@ -1,6 +1,6 @@
 /** NetworkPolicies on this machine: the enforcer, and the announcements of new pods to other nodes. */
 import type { ComponentBase } from '../../client/component.js';
-import { launchedCommand } from '../../host/launcher.js';
+import { launchedCommand } from '../../platform/host/launcher.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { createEventRecorder, nodeReference } from '../../client/event-recorder.js';
 import type { Informer } from '../../client/informer.js';

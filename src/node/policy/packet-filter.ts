@@ -2,8 +2,8 @@
  * The kernel's side of a {@link PolicyTable}: what was written last, and nft(8) to bring it in line. One call at a
  * time.
  */
-import { CommandError, runOrThrow, type Command } from '../../host/command.js';
-import { complaintOf } from '../../host/rejected-input.js';
+import { CommandError, runOrThrow, type Command } from '../../platform/host/command.js';
+import { complaintOf } from '../../platform/host/rejected-input.js';
 import { removeTable, renderDifference, renderTable, TABLE } from './nftables.js';
 import { EMPTY_TABLE, type PolicyTable } from './table.js';
 

@@ -1,7 +1,7 @@
 /** Which addresses a rule's selectors stand for: the content of one set of the packet filter. Pure. */
 import { createHash } from 'node:crypto';
 import type { IpAddress } from '../../base/ip-address.js';
-import { nft, type Nftables } from '../../host/network-languages.js';
+import { nft, type Nftables } from '../../platform/host/network-languages.js';
 import type { DeepReadonly, LabelSelector } from '../../api/object.js';
 import { formatLabelSelector } from '../../api/selectors/label.js';
 import type { Namespace } from '../../api/types/core-v1.js';

@@ -5,7 +5,7 @@
  * which chain, and which addresses are in a set.
  */
 import type { IpAddress } from '../../base/ip-address.js';
-import type { Nftables } from '../../host/network-languages.js';
+import type { Nftables } from '../../platform/host/network-languages.js';
 import type { Protocol } from './pod-directory.js';
 
 export type Family = 4 | 6;

@@ -12,7 +12,7 @@ import {
   AWAITED_PORTS,
   containerAnnotation,
   MAX_AWAITED_PORTS,
-} from '../../api/docker-annotations.js';
+} from '../../api/skein/docker-annotations.js';
 import { isPort } from '../../base/ip-address.js';
 import type { Container as ContainerSpec, Pod, Probe } from '../../api/types/core-v1.js';
 import { checkGrpc, checkTcp, failure, portOf, type ProbeAnswer } from './checks.js';

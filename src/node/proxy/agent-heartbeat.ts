@@ -7,8 +7,8 @@ import { writeFileSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
-import type { Command } from '../../host/command.js';
-import { ipt } from '../../host/network-languages.js';
+import type { Command } from '../../platform/host/command.js';
+import { ipt } from '../../platform/host/network-languages.js';
 
 /** The manager of the EndpointSlices of Services that agents serve. */
 export const SERVED_BY_AGENTS = 'node-dns.skein.dev';

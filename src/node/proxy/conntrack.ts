@@ -3,10 +3,10 @@
  * UDP has no end. Needs the `conntrack` program; without it such flows last until they time out, which is logged once.
  */
 import type { FaultReporter } from '../../api/problems/node-faults.js';
-import { runOrThrow, type Command } from '../../host/command.js';
+import { runOrThrow, type Command } from '../../platform/host/command.js';
 import type { IpAddress } from '../../base/ip-address.js';
 import { errorText, type Logger } from '../../base/log.js';
-import { Ledger, type Budget } from '../../api/namespace-budget.js';
+import { Ledger, type Budget } from '../../api/skein/namespace-budget.js';
 import { serviceKeyOfPort, type HostPortState, type ServicePortState } from './model.js';
 
 /** What flows may lead to. */

@@ -1,5 +1,5 @@
 /** What Services and host ports cost the proxy of a node, in rules, estimated before any rule is made. Pure. */
-import type { Budget } from '../../api/namespace-budget.js';
+import type { Budget } from '../../api/skein/namespace-budget.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { MAX_SERVICE_SIZE, sizeOf, type ServiceDimensions } from './model.js';
 

@@ -8,7 +8,7 @@
 import type { Cancel, Clock } from '../../base/clock.js';
 import { inNetwork, ipFamilyOf, parseAddress, parseNetwork, type IpAddress } from '../../base/ip-address.js';
 import { errorText, type Logger } from '../../base/log.js';
-import type { Command } from '../../host/command.js';
+import type { Command } from '../../platform/host/command.js';
 import { readyCondition } from '../../api/readiness.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { ANY_PORT, type EndpointState, type ServicePortState } from './model.js';

@@ -4,7 +4,7 @@
  * changed since.
  */
 import type { FaultReporter } from '../../api/problems/node-faults.js';
-import { CommandError, runOrThrow, type Command } from '../../host/command.js';
+import { CommandError, runOrThrow, type Command } from '../../platform/host/command.js';
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';

@@ -16,7 +16,7 @@ import {
   type IpFamily,
   type IpNetwork,
 } from '../../base/ip-address.js';
-import { ALL_PORTS, LOCALHOST_PORTS, PUBLISHED_PORTS } from '../../api/docker-annotations.js';
+import { ALL_PORTS, LOCALHOST_PORTS, PUBLISHED_PORTS } from '../../api/skein/docker-annotations.js';
 import { keyOf } from '../../api/object.js';
 import { sourceRangesOf } from '../../api/source-ranges.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';

@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import type { FaultReporter } from '../../api/problems/node-faults.js';
-import type { Command } from '../../host/command.js';
+import type { Command } from '../../platform/host/command.js';
 import type { Clock } from '../../base/clock.js';
 import { parseAddress, parseNetwork, type IpAddress } from '../../base/ip-address.js';
 import { sameJson } from '../../base/same-json.js';
@@ -13,7 +13,7 @@ import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { ENDPOINTSLICES, PODS, SERVICES } from '../../api/resource.js';
-import type { ClusterIpv6 } from '../../api/cluster-ipv6.js';
+import type { ClusterIpv6 } from '../../api/skein/cluster-ipv6.js';
 import { keyOf } from '../../api/object.js';
 import type { Node, Pod, Service as KubeService } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';

@@ -4,8 +4,8 @@
  * does not ask the kernel.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { CommandResult } from '../../host/command.js';
-import { complaintOf, findRejected } from '../../host/rejected-input.js';
+import type { CommandResult } from '../../platform/host/command.js';
+import { complaintOf, findRejected } from '../../platform/host/rejected-input.js';
 import { serviceKeyOfPort, type Owner, type ProxyState } from './model.js';
 import { END_OF_TRIAL, trialTransaction, type RenderOptions } from './render.js';
 

@@ -16,7 +16,7 @@
 import { createHash } from 'node:crypto';
 import { hostNetwork, ipFamilyOf, requireNetwork, specialRangeOf, type IpAddress } from '../../base/ip-address.js';
 import { atOnce, type Steps } from '../../base/steps.js';
-import { ipt, iptablesComment as comment, type Iptables } from '../../host/network-languages.js';
+import { ipt, iptablesComment as comment, type Iptables } from '../../platform/host/network-languages.js';
 import {
   ANY_PORT,
   type EndpointState,

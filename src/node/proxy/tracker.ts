@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
-import { compareAge } from '../../api/namespace-budget.js';
+import { compareAge } from '../../api/skein/namespace-budget.js';
 import { keyOf, type KubeObject } from '../../api/object.js';
 import { PODS, SERVICES } from '../../api/resource.js';
 import type { Lister } from '../../client/informer.js';

@@ -6,7 +6,7 @@
 import { constants, existsSync } from 'node:fs';
 import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runOrThrow, type Command } from '../../host/command.js';
+import { runOrThrow, type Command } from '../../platform/host/command.js';
 import { RuntimeError, type CgroupLimits } from './runtime.js';
 
 interface Location {

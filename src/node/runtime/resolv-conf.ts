@@ -4,7 +4,7 @@
  */
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { resolvConf } from '../../host/resolver-files.js';
+import { resolvConf } from '../../platform/host/resolver-files.js';
 import type { SandboxConfig } from './runtime.js';
 
 const SUFFIX = '.resolv.conf';

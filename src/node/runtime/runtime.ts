@@ -7,7 +7,7 @@
  * labels and annotations, so a restarted agent adopts what it finds.
  */
 import type { Duplex, Readable } from 'node:stream';
-import type { ImageSettings } from '../../api/image-settings.js';
+import type { ImageSettings } from '../../api/skein/image-settings.js';
 import type { DeviceGrants } from './device-grants.js';
 
 /** Identity of a pod on this node; stored as labels on all of its containers. */

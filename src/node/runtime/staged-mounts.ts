@@ -8,9 +8,9 @@
 import { mkdir, readdir, rmdir, stat, symlink, unlink, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { getSystemErrorName } from 'node:util';
-import type { Command } from '../../host/command.js';
-import { nativeProgram } from '../../host/native.js';
-import { putProgram } from '../../host/put-program.js';
+import type { Command } from '../../platform/host/command.js';
+import { nativeProgram } from '../../platform/host/native.js';
+import { putProgram } from '../../platform/host/put-program.js';
 import { RuntimeError, type Mount } from './runtime.js';
 import { findInRootfs } from './containerd/rootfs.js';
 

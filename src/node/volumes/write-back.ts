@@ -1,5 +1,5 @@
 /** Files that a program wrote are in memory for half a minute, while their names may be on the disk at once. */
-import { runOrThrow, type Command } from '../../host/command.js';
+import { runOrThrow, type Command } from '../../platform/host/command.js';
 
 /** Long enough to write a fifth of a large machine's memory to a slow disk. */
 const TIMEOUT_MS = 30 * 60_000;

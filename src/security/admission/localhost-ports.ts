@@ -2,7 +2,7 @@
  * Programs on a node trust what answers at 127.0.0.1. So a Service may ask for ports there only where a pod may have
  * host ports. Elsewhere the annotation is removed, and the Service works without it.
  */
-import { LOCALHOST_PORTS } from '../../api/docker-annotations.js';
+import { LOCALHOST_PORTS } from '../../api/skein/docker-annotations.js';
 import type { AdmissionPlugin } from './admission.js';
 import { policyOf } from './pod-security/policy.js';
 

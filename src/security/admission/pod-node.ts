@@ -3,7 +3,7 @@
  * keeps pods off nodes of earlier releases, which would ignore fields instead of refusing the pod.
  */
 import { forbidden } from '../../api/errors.js';
-import { declares, isOldNode, missingFeature, neededFeatures } from '../../api/node-features.js';
+import { declares, isOldNode, missingFeature, neededFeatures } from '../../api/skein/node-features.js';
 import { amountsOf } from '../../api/quota/amounts.js';
 import { podRequests } from '../../api/quota/pod-resources.js';
 import { semanticEqual } from '../../api/strategy/equality.js';

@@ -7,7 +7,7 @@
  * effect once the controller has filled in its status.
  */
 import { forbidden } from '../../api/errors.js';
-import { hasPodLevelResources } from '../../api/node-features.js';
+import { hasPodLevelResources } from '../../api/skein/node-features.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Quantity } from '../../api/quantity.js';
 import { addTo, amountsOf, describeAmounts, increase, sortedNames, toQuantityMap } from '../../api/quota/amounts.js';

@@ -10,7 +10,7 @@
 import { parseAddress } from '../../base/ip-address.js';
 import type { Random } from '../../base/random.js';
 import { ApiError, invalid, type FieldError } from '../../api/errors.js';
-import { clusterIpv6, IPV6_NAME, IPV6_NAMESPACE } from '../../api/cluster-ipv6.js';
+import { clusterIpv6, IPV6_NAME, IPV6_NAMESPACE } from '../../api/skein/cluster-ipv6.js';
 import type { KubeObject } from '../../api/object.js';
 import { isAllocatable, isMirror, networksOf } from '../../api/service-cidrs.js';
 import type { IPAddress, ServiceCIDR } from '../../api/types/networking-v1.js';

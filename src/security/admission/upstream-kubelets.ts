@@ -3,7 +3,7 @@
  * a kubelet may not change what other machines act on: skein's labels and annotations, and its pod range.
  */
 import { forbidden } from '../../api/errors.js';
-import { KUBELET_LABEL, UPSTREAM_KUBELET } from '../../api/node-kinds.js';
+import { KUBELET_LABEL, UPSTREAM_KUBELET } from '../../api/skein/node-kinds.js';
 import { semanticEqual } from '../../api/strategy/equality.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { nodeNameOf } from '../authz/node/node-identity.js';

@@ -5,7 +5,7 @@
  */
 import type { PeerCertificate } from 'node:tls';
 import { unauthorized } from '../../api/errors.js';
-import { isPeerNode } from '../../api/node-kinds.js';
+import { isPeerNode } from '../../api/skein/node-kinds.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { isWorkerNode, WORKERS_GROUP } from '../../api/workers/nodes.js';
 import { peerIn } from '../ca/peer-uri.js';

@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import { DerivedKeys, type SecretSource } from '../../base/derived-keys.js';
-import { bundleOf, certificatesIn } from '../../net/tls-renewals.js';
+import { bundleOf, certificatesIn } from '../../platform/net/tls-renewals.js';
 import { derivedPrivateKey } from './derived-key.js';
 import type { Random } from '../../base/random.js';
 import { ClusterCa, type CertificatePem } from './authority.js';

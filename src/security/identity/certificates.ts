@@ -12,13 +12,13 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import type { TlsMaterial, TlsRenewals } from '../../base/tls.js';
-import { bundleOf } from '../../net/tls-renewals.js';
+import { bundleOf } from '../../platform/net/tls-renewals.js';
 import { ADMIN, type CertificatePem, type ServingRequest } from '../ca/authority.js';
 import { renewCertificate } from '../ca/founding.js';
 import { renewalDue } from '../ca/pem.js';
 import { adminKubeconfig } from './admin-kubeconfig.js';
 import type { Keyring } from './keyring.js';
-import { KUBELET_CLIENT_USER } from '../../api/node-kinds.js';
+import { KUBELET_CLIENT_USER } from '../../api/skein/node-kinds.js';
 
 export interface CertificateSettings {
   readonly dataDir: string;

@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { SecretSet } from '../../base/derived-keys.js';
 import type { Random } from '../../base/random.js';
-import { bundleOf } from '../../net/tls-renewals.js';
+import { bundleOf } from '../../platform/net/tls-renewals.js';
 import { ClusterCa } from '../ca/authority.js';
 import type { KeySet, NodeIdentity } from '../ca/identity-store.js';
 

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
-import type { RotationPeer } from '../../api/key-rotation.js';
+import type { RotationPeer } from '../../api/skein/key-rotation.js';
 import { ClusterCa, type ServingRequest } from '../ca/authority.js';
 import { certificateHash, withFormerCa } from '../ca/ca-hash.js';
 import { replaceIdentity, type KeySet, type NodeIdentity } from '../ca/identity-store.js';

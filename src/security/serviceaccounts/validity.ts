@@ -1,6 +1,6 @@
 /** Whether what a verified token speaks of is still there (upstream's `Validator`s). Pure but for the lookups. */
 import { hash, timingSafeEqual } from 'node:crypto';
-import { PREVIOUS_TOKEN_ANNOTATION } from '../../api/key-rotation.js';
+import { PREVIOUS_TOKEN_ANNOTATION } from '../../api/skein/key-rotation.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import type { ObjectClaim } from './claims.js';

@@ -1,5 +1,5 @@
 /** Turns what was salvaged into a store that can serve, and that says that it is incomplete. */
-import { SALVAGE_NOTE, salvageNote } from '../../api/salvage.js';
+import { SALVAGE_NOTE, salvageNote } from '../../api/skein/salvage.js';
 import { rfc3339 } from '../../base/clock.js';
 import type { Disk } from '../disk.js';
 import { freezeObject } from '../frozen-object.js';

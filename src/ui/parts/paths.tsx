@@ -8,7 +8,7 @@ import {
   stateText,
   type NetworkReport,
   type NodePair,
-} from '../../api/network-report.js';
+} from '../../api/skein/network-report.js';
 import { Dim, State } from './small.js';
 import { Table, type Column } from './table.js';
 import { usePolled } from './use-polled.js';

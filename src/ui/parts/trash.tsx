@@ -1,6 +1,6 @@
 /** The data of volumes that were deleted or set aside. Each node keeps its own. */
 import type { JSX } from 'preact';
-import { isUpstreamKubelet } from '../../api/node-kinds.js';
+import { isUpstreamKubelet } from '../../api/skein/node-kinds.js';
 import { isTrashRecord, TRASH_PATH, type ListedTrash } from '../../api/storage/trash.js';
 import { bytesText } from '../../base/bytes-text.js';
 import { useObjects } from '../app.js';

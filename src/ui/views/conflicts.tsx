@@ -1,7 +1,7 @@
 /** What merges after splits overrode, with both values, and a way to have the other one after all. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { type ListedConflict, type ListedValue } from '../../api/conflicts.js';
+import { type ListedConflict, type ListedValue } from '../../api/skein/conflicts.js';
 import type { KubeObject } from '../../api/object.js';
 import { useApp } from '../app.js';
 import { fieldPatch } from '../model/field-patch.js';

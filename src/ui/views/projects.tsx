@@ -1,6 +1,6 @@
 /** The Compose projects that `skein up` has deployed. */
 import type { JSX } from 'preact';
-import { PROJECT_LABEL } from '../../api/compose-labels.js';
+import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
 import type { Component } from '../../api/summaries/applications.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { useObjects } from '../app.js';

@@ -15,11 +15,11 @@ import { ANNOTATION, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claim
 import type { Node, PersistentVolume, PersistentVolumeClaim, ResourceQuota } from '../../../src/api/types/core-v1.js';
 import type { StorageClass } from '../../../src/api/types/storage-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
-import { Prefetcher } from '../../../src/federation/images/prefetcher.js';
-import { imageServer } from '../../../src/federation/images/registry-copies.js';
-import type { ClaimCopy } from '../../../src/federation/protection/data.js';
-import { ProtectedVolumes } from '../../../src/federation/volumes/protected-volumes.js';
-import { volumeServer } from '../../../src/federation/volumes/volume-server.js';
+import { Prefetcher } from '../../../src/features/federation/images/prefetcher.js';
+import { imageServer } from '../../../src/features/federation/images/registry-copies.js';
+import type { ClaimCopy } from '../../../src/features/federation/protection/data.js';
+import { ProtectedVolumes } from '../../../src/features/federation/volumes/protected-volumes.js';
+import { volumeServer } from '../../../src/features/federation/volumes/volume-server.js';
 import { until, linkedClusters, type LinkedClusters } from '../../support/linked-clusters.js';
 import { MIB, startMachine, type Machine } from './machine.js';
 

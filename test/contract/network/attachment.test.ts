@@ -6,7 +6,7 @@ import { mkdtemp, readlink, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
-import { runOrThrow, systemCommand, type Command } from '../../../src/host/command.js';
+import { runOrThrow, systemCommand, type Command } from '../../../src/platform/host/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { attachSandbox, detachSandbox } from '../../../src/node/network/attachment.js';
 import { showLink } from '../../../src/node/network/netlink/messages.js';

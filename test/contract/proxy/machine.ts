@@ -7,7 +7,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { systemClock } from '../../../src/base/clock.js';
-import { runOrThrow, systemCommand } from '../../../src/host/command.js';
+import { runOrThrow, systemCommand } from '../../../src/platform/host/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { IptablesProxier } from '../../../src/node/proxy/iptables-proxier.js';

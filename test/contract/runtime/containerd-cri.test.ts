@@ -13,8 +13,8 @@ import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containe
 import { readHost } from '../../../src/node/runtime/containerd/host.js';
 import type { SeccompRule } from '../../../src/node/runtime/containerd/seccomp.js';
 import type { ContainerConfig, Sandbox, SandboxConfig } from '../../../src/node/runtime/runtime.js';
-import { startContainerd, type ContainerdHost } from '../../../src/testing/containerd-host.js';
-import { busyboxRoot } from '../../../src/testing/docker-host.js';
+import { startContainerd, type ContainerdHost } from '../../simulator/containerd-host.js';
+import { busyboxRoot } from '../../simulator/docker-host.js';
 import { CriPlugin, criSettings } from './cri-plugin.js';
 import { archiveOf, containerIn, NO_NETWORK, podOf, removeAll, tarOf } from './fixtures.js';
 

@@ -11,7 +11,7 @@ import { gzipSync } from 'node:zlib';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containerd-runtime.js';
-import { startContainerd, type ContainerdHost } from '../../../src/testing/containerd-host.js';
+import { startContainerd, type ContainerdHost } from '../../simulator/containerd-host.js';
 import { archiveOf, configOf, digestOf, tarOf, type TarEntry } from './fixtures.js';
 import { forward, LOGIN, lookup, push, Servers } from './registry-servers.js';
 

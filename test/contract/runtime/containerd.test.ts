@@ -17,11 +17,11 @@ import { METHODS } from '../../../src/node/runtime/containerd/api.js';
 import { ContainerdClient } from '../../../src/node/runtime/containerd/client.js';
 import { ownPlatform } from '../../../src/node/runtime/containerd/manifests.js';
 import { OciProgram } from '../../../src/node/runtime/containerd/oci-program.js';
-import { systemCommand } from '../../../src/host/command.js';
+import { systemCommand } from '../../../src/platform/host/command.js';
 import { PLAIN_ENGINE } from '../../../src/node/runtime/docker/features.js';
 import { findImageDirectory } from '../../../src/node/runtime/docker/image-store.js';
-import { startContainerd } from '../../../src/testing/containerd-host.js';
-import { busyboxRoot } from '../../../src/testing/docker-host.js';
+import { startContainerd } from '../../simulator/containerd-host.js';
+import { busyboxRoot } from '../../simulator/docker-host.js';
 import { containerIn, NO_NETWORK, podOf } from './fixtures.js';
 import { runtimeContract } from './runtime-contract.js';
 

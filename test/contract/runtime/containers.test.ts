@@ -13,8 +13,8 @@ import { wasOomKilled, memoryCgroupOf } from '../../../src/node/runtime/oom.js';
 import { lowestOomScore, mayRaiseLimits } from '../../../src/node/runtime/oom-score.js';
 import { openFilesLimit } from '../../../src/node/runtime/open-files.js';
 import type { ContainerConfig, Runtime, Sandbox } from '../../../src/node/runtime/runtime.js';
-import { startContainerd } from '../../../src/testing/containerd-host.js';
-import { busyboxRoot, findOrStartDocker } from '../../../src/testing/docker-host.js';
+import { startContainerd } from '../../simulator/containerd-host.js';
+import { busyboxRoot, findOrStartDocker } from '../../simulator/docker-host.js';
 import { archiveOf, containerIn, NO_NETWORK, podOf, removeAll, shell, tarOf } from './fixtures.js';
 
 const IMAGE = 'volumes:skein';

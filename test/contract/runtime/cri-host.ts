@@ -5,7 +5,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { CriRuntime, type CriRuntimeOptions } from '../../../src/node/runtime/cri/cri-runtime.js';
 import type { PodNetwork } from '../../../src/node/runtime/runtime.js';
-import { startContainerd, type ContainerdHost } from '../../../src/testing/containerd-host.js';
+import { startContainerd, type ContainerdHost } from '../../simulator/containerd-host.js';
 import { examineCri } from '../../../src/installation/cri.js';
 import { freePort } from '../../support/ports.js';
 

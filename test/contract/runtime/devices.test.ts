@@ -10,8 +10,8 @@ import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containe
 import type { CdiGrant, DeviceNode } from '../../../src/node/runtime/device-grants.js';
 import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.js';
 import type { ContainerConfig, Runtime, Sandbox } from '../../../src/node/runtime/runtime.js';
-import { startContainerd } from '../../../src/testing/containerd-host.js';
-import { busyboxRoot, findOrStartDocker } from '../../../src/testing/docker-host.js';
+import { startContainerd } from '../../simulator/containerd-host.js';
+import { busyboxRoot, findOrStartDocker } from '../../simulator/docker-host.js';
 import { archiveOf, containerIn, NO_NETWORK, podOf, removeAll, shell } from './fixtures.js';
 
 const IMAGE = 'devices:skein';

@@ -6,7 +6,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { ImageCollector } from '../../../src/node/images/image-collector.js';
 import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.js';
-import { BUSYBOX_IMAGE, ensureBusybox, findOrStartDocker } from '../../../src/testing/docker-host.js';
+import { BUSYBOX_IMAGE, ensureBusybox, findOrStartDocker } from '../../simulator/docker-host.js';
 import type { ContainerConfig, Sandbox, SandboxConfig } from '../../../src/node/runtime/runtime.js';
 import { runtimeContract } from './runtime-contract.js';
 

@@ -12,8 +12,8 @@ import { readHost } from '../../../src/node/runtime/containerd/host.js';
 import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.js';
 import { memoryCgroupOf } from '../../../src/node/runtime/oom.js';
 import type { ContainerConfig, Mount, Runtime, Sandbox } from '../../../src/node/runtime/runtime.js';
-import { startContainerd } from '../../../src/testing/containerd-host.js';
-import { busyboxRoot, findOrStartDocker } from '../../../src/testing/docker-host.js';
+import { startContainerd } from '../../simulator/containerd-host.js';
+import { busyboxRoot, findOrStartDocker } from '../../simulator/docker-host.js';
 import { archiveOf, containerIn, NO_NETWORK, podOf, removeAll, shell, tarOf } from './fixtures.js';
 
 const IMAGE = 'features:skein';

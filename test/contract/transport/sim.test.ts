@@ -1,7 +1,7 @@
 import { seededRandom } from '../../../src/base/random.js';
 import type { PeerId, PeerInfo } from '../../../src/p2p/transport.js';
-import { SimClock } from '../../../src/testing/sim-clock.js';
-import { SimNetwork } from '../../../src/testing/sim-network.js';
+import { SimClock } from '../../simulator/sim-clock.js';
+import { SimNetwork } from '../../simulator/sim-network.js';
 import { transportContract } from './transport-contract.js';
 
 transportContract('simulated', (count) => {

@@ -18,15 +18,15 @@ import { fileURLToPath } from 'node:url';
 import { pack } from 'tar-stream';
 import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { silentLogger } from '../../../src/base/log.js';
-import { systemCommand } from '../../../src/host/command.js';
+import { systemCommand } from '../../../src/platform/host/command.js';
 import { notesIn, TRIAL } from '../../../src/node/volumes/archives/protocol.js';
 import { STAGING } from '../../../src/node/volumes/archives/unpack-plan.js';
 import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
-import { unmountBelow } from '../../../src/host/mounts.js';
+import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 import { eventually } from '../../support/eventually.js';
 import { serveMethods } from '../../support/node-calls.js';
 

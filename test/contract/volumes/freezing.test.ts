@@ -7,9 +7,9 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, rmdir, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir, uptime } from 'node:os';
 import { join } from 'node:path';
-import { systemCommand } from '../../../src/host/command.js';
-import { takeOverGuard, WriterGuard } from '../../../src/host/writer-guard.js';
-import { mountWriters } from '../../../src/host/writers.js';
+import { systemCommand } from '../../../src/platform/host/command.js';
+import { takeOverGuard, WriterGuard } from '../../../src/platform/host/writer-guard.js';
+import { mountWriters } from '../../../src/platform/host/writers.js';
 import { eventually } from '../../support/eventually.js';
 import { isFrozen } from '../../support/frozen.js';
 

@@ -21,15 +21,15 @@ import { exchange, type Send } from '../../../src/cli/compose/import/channel.js'
 import { scan } from '../../../src/cli/compose/import/scan.js';
 import { leastBytes } from '../../../src/cli/compose/import/sizes.js';
 import { digestAt, isCopyOf, transfer, type Ask } from '../../../src/cli/compose/import/transfer.js';
-import { systemCommand } from '../../../src/host/command.js';
-import { unmountBelow } from '../../../src/host/mounts.js';
+import { systemCommand } from '../../../src/platform/host/command.js';
+import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { serveRemoteCommand, type RemoteStreams } from '../../../src/node/kubelet/streaming/remote-command.js';
 import { STAGING } from '../../../src/node/volumes/archives/unpack-plan.js';
 import { Importer } from '../../../src/node/volumes/imports/importer.js';
 import { archiveOf } from '../../../src/node/volumes/imports/tree-digest.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import type { CopyState } from '../../../src/node/volumes/replicated/replicator.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 import { eventually } from '../../support/eventually.js';
 import { portOf } from '../../support/node-calls.js';
 

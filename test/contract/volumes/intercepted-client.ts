@@ -1,5 +1,5 @@
 import type { ResourceRef } from '../../../src/api/resource.js';
-import type { MemoryClient } from '../../../src/testing/memory-client.js';
+import type { MemoryClient } from '../../simulator/memory-client.js';
 
 const WRITES = new Set(['create', 'update', 'updateStatus', 'patch', 'delete']);
 

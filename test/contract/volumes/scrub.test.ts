@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger as log } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
-import { systemCommand, type Command } from '../../../src/host/command.js';
-import { unmountBelow } from '../../../src/host/mounts.js';
+import { systemCommand, type Command } from '../../../src/platform/host/command.js';
+import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { PoolScrubDisk } from '../../../src/node/volumes/pool/scrub-disk.js';
 import { SCRUB_DELAY_MS, Scrubber } from '../../../src/node/volumes/pool/scrubber.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 import { rot } from '../../support/rot.js';
 
 const MIB = 2 ** 20;

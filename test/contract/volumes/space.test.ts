@@ -9,14 +9,14 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { silentLogger as log } from '../../../src/base/log.js';
-import { systemCommand as command, type Command } from '../../../src/host/command.js';
-import { unmountBelow } from '../../../src/host/mounts.js';
+import { systemCommand as command, type Command } from '../../../src/platform/host/command.js';
+import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { clearStaleGroups } from '../../../src/node/volumes/pool/btrfs-quotas.js';
 import { RECLAIM_BYTES_PER_SECOND } from '../../../src/node/volumes/pool/extents.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { SpaceKeeper } from '../../../src/node/volumes/pool/space-keeper.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 import { waiter } from '../../support/eventually.js';
 import { onNode } from '../../unit/api/storage/objects.js';
 

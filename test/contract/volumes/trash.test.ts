@@ -9,14 +9,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
-import { systemCommand } from '../../../src/host/command.js';
-import { unmountBelow } from '../../../src/host/mounts.js';
+import { systemCommand } from '../../../src/platform/host/command.js';
+import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { PoolRecovery } from '../../../src/node/volumes/pool/recovery.js';
-import { WriterGuard } from '../../../src/host/writer-guard.js';
+import { WriterGuard } from '../../../src/platform/host/writer-guard.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash, type Disposal } from '../../../src/node/volumes/trash/trash.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 const MIB = 2 ** 20;
 const DELETED: Disposal = { cause: 'deleted', reason: 'ClaimDeleted', claim: { namespace: 'ns', name: 'data' } };

@@ -3,7 +3,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFile, open, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ALLOCATOR } from '../../../src/host/frugal-memory.js';
+import { ALLOCATOR } from '../../../src/platform/host/frugal-memory.js';
 import { must } from './command.js';
 import type { Lab } from './lab.js';
 import { commandLine, MAIN } from './program.js';

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { busyboxRoot } from '../../../src/testing/docker-host.js';
+import { busyboxRoot } from '../../simulator/docker-host.js';
 import type { Lab } from './lab.js';
 
 const PROGRAM = fileURLToPath(new URL('registry.mjs', import.meta.url));

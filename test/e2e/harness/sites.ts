@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { NETWORK_PATH, type NetworkReport } from '../../../src/api/network-report.js';
+import { NETWORK_PATH, type NetworkReport } from '../../../src/api/skein/network-report.js';
 import type { Json } from './api.js';
 import type { Cluster } from './cluster.js';
 import type { Result } from './command.js';

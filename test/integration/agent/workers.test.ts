@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { ApiError } from '../../../src/api/errors.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { HttpConnection } from '../../../src/client/http-connection.js';
-import { loadWorkerIdentity, type WorkerIdentity } from '../../../src/workers/machine/identity.js';
+import { loadWorkerIdentity, type WorkerIdentity } from '../../../src/features/workers/machine/identity.js';
 import type { Api, Json } from '../../e2e/harness/api.js';
 import { ADDRESS, localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { MAIN } from '../../e2e/harness/program.js';

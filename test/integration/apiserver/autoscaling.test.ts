@@ -12,7 +12,7 @@ import type { Pod } from '../../../src/api/types/core-v1.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { podAutoscalerController } from '../../../src/control/controllers/podautoscaler/controller.js';
-import { ManualMajority } from '../../../src/testing/manual-majority.js';
+import { ManualMajority } from '../../simulator/manual-majority.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { ExtensionServer } from './extension-server.js';
 

@@ -24,7 +24,7 @@ import { certificateSignerController } from '../../../src/control/controllers/ce
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import type { CertificatePem } from '../../../src/security/ca/authority.js';
-import { ManualMajority } from '../../../src/testing/manual-majority.js';
+import { ManualMajority } from '../../simulator/manual-majority.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { waiter } from '../../support/eventually.js';
 

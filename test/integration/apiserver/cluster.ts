@@ -24,7 +24,7 @@ import { type KubeletReader, UsageSampler } from '../../../src/control/apiserver
 import { SYSTEM_USER } from '../../../src/control/apiserver/writes/executor.js';
 import { ADMIN, ClusterCa } from '../../../src/security/ca/authority.js';
 import type { SpawnFront } from '../../../src/control/apiserver/front/front-thread.js';
-import { MemoryStore } from '../../../src/testing/memory-store.js';
+import { MemoryStore } from '../../simulator/memory-store.js';
 import { EVERY_VERSION, kubectlOf, outerKubectlVersions } from '../../e2e/harness/kubectl.js';
 
 const kubectls = (...versions: string[]) =>

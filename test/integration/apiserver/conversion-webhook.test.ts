@@ -12,7 +12,7 @@ import { WebhookConversions } from '../../../src/control/apiserver/customresourc
 import { ObjectReads } from '../../../src/control/apiserver/reads/object-reads.js';
 import { createWriteExecutor } from '../../../src/control/apiserver/writes/executor.js';
 import { createDefaultAdmission } from '../../../src/security/admission/default-plugins.js';
-import { MemoryStore } from '../../../src/testing/memory-store.js';
+import { MemoryStore } from '../../simulator/memory-store.js';
 
 interface Host extends KubeObject {
   spec: { host?: string; port?: string; hostPort?: string };

@@ -12,7 +12,7 @@ import type { KubeObject } from '../../../src/api/object.js';
 import { customResourceCleanupController } from '../../../src/control/controllers/customresourcecleanup/controller.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
-import { ManualMajority } from '../../../src/testing/manual-majority.js';
+import { ManualMajority } from '../../simulator/manual-majority.js';
 import { startCluster, type TestCluster } from './cluster.js';
 import { waiter } from '../../support/eventually.js';
 

@@ -1,11 +1,11 @@
 /** Replays a sample of kube-apiserver's recorded answers. `scripts/differential --help` tells how to see a cause, or to renew the sample. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
-import { GROUPS } from '../../../scripts/differential.d/groups.js';
-import { compareWithKnown, readKnown, requestName } from '../../../scripts/differential.d/known.js';
-import { openRecording, SAMPLE } from '../../../scripts/differential.d/recording.js';
-import { replay, startReplayServer } from '../../../scripts/differential.d/replay.js';
-import type { Server } from '../../../scripts/differential.d/server.js';
+import { GROUPS } from '../../differential/groups.js';
+import { compareWithKnown, readKnown, requestName } from '../../differential/known.js';
+import { openRecording, SAMPLE } from '../../differential/recording.js';
+import { replay, startReplayServer } from '../../differential/replay.js';
+import type { Server } from '../../differential/server.js';
 
 describe('the answers of kube-apiserver', function () {
   this.timeout(120_000);

@@ -13,7 +13,7 @@ import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { resourceClaimControllers } from '../../../src/control/controllers/resourceclaim/controllers.js';
 import { createScheduler } from '../../../src/control/scheduler/scheduler.js';
-import { ManualMajority } from '../../../src/testing/manual-majority.js';
+import { ManualMajority } from '../../simulator/manual-majority.js';
 import { waiter } from '../../support/eventually.js';
 import { startCluster, type TestCluster } from './cluster.js';
 

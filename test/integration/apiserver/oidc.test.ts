@@ -16,7 +16,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { HttpConnection, type HttpCall } from '../../../src/client/http-connection.js';
 import { Oidc } from '../../../src/security/authn/oidc/oidc.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 import { Browser, chromiumProgram } from '../../e2e/harness/browser.js';
 import { ROOT } from '../../e2e/harness/lab.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';

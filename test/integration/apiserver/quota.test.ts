@@ -10,7 +10,7 @@ import type { Pod } from '../../../src/api/types/core-v1.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { resourceQuotaController } from '../../../src/control/controllers/resourcequota/controller.js';
-import { ManualMajority } from '../../../src/testing/manual-majority.js';
+import { ManualMajority } from '../../simulator/manual-majority.js';
 import { KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { kubectlRuns, skipWithout } from './kubectl-runs.js';
 

@@ -14,7 +14,7 @@ import { CLUSTERROLES, DEFAULT_POLICY } from '../../../src/control/controllers/b
 import { clusterRoleAggregationController } from '../../../src/control/controllers/clusterroleaggregation/controller.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
-import { ManualMajority } from '../../../src/testing/manual-majority.js';
+import { ManualMajority } from '../../simulator/manual-majority.js';
 import { MAIN_KUBECTLS, startCluster, type Result, type TestCluster } from './cluster.js';
 import { skipWithout } from './kubectl-runs.js';
 

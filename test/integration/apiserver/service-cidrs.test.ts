@@ -23,8 +23,8 @@ import { persistentVolumeController } from '../../../src/control/controllers/per
 import { ipAddressController } from '../../../src/control/controllers/servicecidr/addresses.js';
 import { serviceCidrController } from '../../../src/control/controllers/servicecidr/controller.js';
 import { attributesClassProtectionController } from '../../../src/control/controllers/volumeprotection/attributes-classes.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { ManualMajority } from '../../../src/testing/manual-majority.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import { ManualMajority } from '../../simulator/manual-majority.js';
 import { startCluster, type TestCluster } from './cluster.js';
 
 describe('kinds that protect what refers to them', function () {

@@ -16,7 +16,7 @@ import { createApiPipeline, createWritePipeline, type ApiPipeline } from '../../
 import { connectSubject } from '../../../src/control/apiserver/webhooks/connection.js';
 import { ClusterCa } from '../../../src/security/ca/authority.js';
 import type { ObjectStore, WriteReply } from '../../../src/store/object-store.js';
-import { MemoryStore } from '../../../src/testing/memory-store.js';
+import { MemoryStore } from '../../simulator/memory-store.js';
 
 type Json = Record<string, unknown>;
 interface Review extends Json {

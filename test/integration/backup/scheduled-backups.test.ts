@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { chown, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { unmountBelow } from '../../../src/host/mounts.js';
+import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import type { Api, Json } from '../../e2e/harness/api.js';
 import { generateKey, PASSPHRASE, sftpServer, type BackupServer } from '../../e2e/harness/backup-servers.js';
 import { must, run } from '../../e2e/harness/command.js';

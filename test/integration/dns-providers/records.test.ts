@@ -12,9 +12,9 @@ import { EVENTS, INGRESSES, NODES, SECRETS, SERVICES } from '../../../src/api/re
 import type { Event } from '../../../src/api/types/core-v1.js';
 import { dnsNetwork } from '../../../src/dns-providers/network.js';
 import { readProviders } from '../../../src/dns-providers/settings.js';
-import { dnsRecords } from '../../../src/federation/records/controller.js';
-import { pointHost } from '../../../src/federation/records/point-host.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { dnsRecords } from '../../../src/features/federation/records/controller.js';
+import { pointHost } from '../../../src/features/federation/records/point-host.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 import { untilPassing } from '../ingress/harness.js';
 import { providerSecret, startNameServer, type NameServer } from './name-server.js';
 

@@ -7,7 +7,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { chooseDnsHosts, dnsChallenges } from '../../../src/control/controllers/gateway/acme/dns-challenges.js';
 import { dnsNetwork } from '../../../src/dns-providers/network.js';
 import { readProviders, type DnsProvider } from '../../../src/dns-providers/settings.js';
-import { pointHost } from '../../../src/federation/records/point-host.js';
+import { pointHost } from '../../../src/features/federation/records/point-host.js';
 import { providerSecret, startNameServer, type NameServer } from './name-server.js';
 
 describe('a DNS-01 challenge below a wildcard record', function () {

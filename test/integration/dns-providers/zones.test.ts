@@ -10,7 +10,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { dnsNetwork } from '../../../src/dns-providers/network.js';
 import { readProviders } from '../../../src/dns-providers/settings.js';
 import type { RecordChange } from '../../../src/dns-providers/zone.js';
-import { pointHost } from '../../../src/federation/records/point-host.js';
+import { pointHost } from '../../../src/features/federation/records/point-host.js';
 import { startCloudflareApi } from './cloudflare-api.js';
 import { providerSecret, startNameServer, type NameServer } from './name-server.js';
 

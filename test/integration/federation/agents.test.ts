@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { LinkSummary } from '../../../src/api/links.js';
+import type { LinkSummary } from '../../../src/api/skein/links.js';
 import { systemClock as clock } from '../../../src/base/clock.js';
 import { HttpConnection } from '../../../src/client/http-connection.js';
 import { ADDRESS, localAgents, type LocalAgent } from '../../e2e/harness/local-agent.js';

@@ -7,13 +7,13 @@ import type { Secret } from '../../../src/api/types/core-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { deferred } from '../../../src/base/deferred.js';
 import { seededRandom, systemRandom } from '../../../src/base/random.js';
-import { dial } from '../../../src/federation/links/handshake.js';
-import { MAX_CALL_BYTES, MAX_MESSAGE_BYTES } from '../../../src/federation/links/link.js';
-import { encodeMessage, readMessage } from '../../../src/federation/links/messages.js';
-import { parseLinkToken } from '../../../src/federation/links/tokens.js';
+import { dial } from '../../../src/features/federation/links/handshake.js';
+import { MAX_CALL_BYTES, MAX_MESSAGE_BYTES } from '../../../src/features/federation/links/link.js';
+import { encodeMessage, readMessage } from '../../../src/features/federation/links/messages.js';
+import { parseLinkToken } from '../../../src/features/federation/links/tokens.js';
 import { ADMIN, ClusterCa } from '../../../src/security/ca/authority.js';
 import { parseToken, tokenFromSecret } from '../../../src/security/ca/token.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 import { until, linkedClusters, type ClusterOptions, type LinkedClusters } from '../../support/linked-clusters.js';
 
 describe('links', function () {

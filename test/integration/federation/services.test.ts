@@ -10,18 +10,18 @@ import type { Service as KubeService } from '../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import { ServiceGroup, type Service } from '../../../src/base/lifecycle.js';
 import { silentLogger } from '../../../src/base/log.js';
-import { encodeMessage, readMessage } from '../../../src/federation/links/messages.js';
-import { CONNECT } from '../../../src/federation/services/exporter.js';
-import { WATCH } from '../../../src/federation/services/feed.js';
-import { servicesPart } from '../../../src/federation/services/part.js';
+import { encodeMessage, readMessage } from '../../../src/features/federation/links/messages.js';
+import { CONNECT } from '../../../src/features/federation/services/exporter.js';
+import { WATCH } from '../../../src/features/federation/services/feed.js';
+import { servicesPart } from '../../../src/features/federation/services/part.js';
 import {
   SERVICEEXPORTS,
   SERVICEIMPORTS,
   type ServiceExport,
   type ServiceImport,
-} from '../../../src/federation/services/resources.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import type { MemoryClient } from '../../../src/testing/memory-client.js';
+} from '../../../src/features/federation/services/resources.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import type { MemoryClient } from '../../simulator/memory-client.js';
 import { linkedClusters, type LinkedClusters } from '../../support/linked-clusters.js';
 import { waiter } from '../../support/eventually.js';
 

@@ -14,7 +14,7 @@ import type { Gateway, GRPCRoute, HTTPRoute, TLSRoute } from '../../../src/api/t
 import type { Ingress } from '../../../src/api/types/networking-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
-import { launchedCommand } from '../../../src/host/launcher.js';
+import { launchedCommand } from '../../../src/platform/host/launcher.js';
 import { Applier } from '../../../src/node/ingress/applier.js';
 import type { Configuration } from '../../../src/node/ingress/configuration.js';
 import { gatewayRoutes } from '../../../src/node/ingress/from-gateways.js';

@@ -9,9 +9,9 @@ import type { Namespace, Node, Pod, Service } from '../../../src/api/types/core-
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { NetworkPolicy } from '../../../src/api/types/networking-v1.js';
 import { inNetwork, requireAddress, requireNetwork } from '../../../src/base/ip-address.js';
-import { resolvConf } from '../../../src/host/resolver-files.js';
+import { resolvConf } from '../../../src/platform/host/resolver-files.js';
 import type { Lister } from '../../../src/client/informer.js';
-import { runOrThrow, systemCommand } from '../../../src/host/command.js';
+import { runOrThrow, systemCommand } from '../../../src/platform/host/command.js';
 import { dnsOf, domainOf, hostnameOf, hostsFile } from '../../../src/node/kubelet/pod-network-files.js';
 import { Kernel } from '../../../src/node/network/kernel.js';
 import { peerOf } from '../../../src/node/network/peers.js';

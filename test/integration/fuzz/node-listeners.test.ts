@@ -22,7 +22,7 @@ import { newPeerKey } from '../../../src/p2p/libp2p/identity.js';
 import { CHANNEL_PROTOCOL } from '../../../src/p2p/libp2p/admitted-connection.js';
 import { createNode } from '../../../src/p2p/libp2p/node.js';
 import { HELLO_PROTOCOL } from '../../../src/p2p/libp2p/handshake.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 import { libp2pPeer, TEST_SECRET, until } from '../../contract/transport/libp2p-peers.js';
 import { freePort } from '../../support/ports.js';
 import { mutated } from '../../unit/fuzz/fuzz.js';

@@ -21,7 +21,7 @@ import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { freePort } from '../../support/ports.js';
 import { untilPassing, makeCertificate, ProxyBench } from './harness.js';
 import { dnsNetwork } from '../../../src/dns-providers/network.js';
-import { ManualMajority } from '../../../src/testing/manual-majority.js';
+import { ManualMajority } from '../../simulator/manual-majority.js';
 import { providerSecret, startNameServer, type NameServer } from '../dns-providers/name-server.js';
 
 const tlsAnswer = (port: number) =>

@@ -10,11 +10,11 @@ import type { Node, Pod, Service, ServiceSpec } from '../../../src/api/types/cor
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { NetworkPolicy } from '../../../src/api/types/networking-v1.js';
 import { Informer } from '../../../src/client/informer.js';
-import { runOrThrow, type Command } from '../../../src/host/command.js';
+import { runOrThrow, type Command } from '../../../src/platform/host/command.js';
 import { iptablesProblem } from '../../../src/installation/iptables-support.js';
 import { PolicyEnforcer } from '../../../src/node/policy/enforcer.js';
 import { createProxy } from '../../../src/node/proxy/proxy.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 import { serviceOf } from '../../unit/fuzz/tenant-objects.js';
 import { TwoNodes } from './lab.js';
 import { waiter } from '../../support/eventually.js';

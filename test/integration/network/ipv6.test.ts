@@ -4,7 +4,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { ipv6Of, type ClusterIpv6 } from '../../../src/api/cluster-ipv6.js';
+import { ipv6Of, type ClusterIpv6 } from '../../../src/api/skein/cluster-ipv6.js';
 import { ENDPOINTSLICES, NODES, PODS, SERVICES } from '../../../src/api/resource.js';
 import type { Node, Pod, Service } from '../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
@@ -12,7 +12,7 @@ import { Informer } from '../../../src/client/informer.js';
 import { createPodCidrAllocator } from '../../../src/control/controllers/nodeipam/pod-cidr-allocator.js';
 import { NodeNetwork } from '../../../src/node/network/network.js';
 import { createProxy, type Proxy } from '../../../src/node/proxy/proxy.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 import { TwoNodes, type Place } from './lab.js';
 import { waiter } from '../../support/eventually.js';
 

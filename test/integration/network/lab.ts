@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { mkdtempSync, readlinkSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Command } from '../../../src/host/command.js';
-import { launchedCommand } from '../../../src/host/launcher.js';
-import { follow, type Followed, type Following } from '../../../src/host/line-monitor.js';
+import type { Command } from '../../../src/platform/host/command.js';
+import { launchedCommand } from '../../../src/platform/host/launcher.js';
+import { follow, type Followed, type Following } from '../../../src/platform/host/line-monitor.js';
 
 /** By the launcher, as in an agent: forking the large test process would take longer than most programs do. */
 export function inNamespace(namespace: string): Command {

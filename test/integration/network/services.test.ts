@@ -11,7 +11,7 @@ import { KernelEvents, RULES } from '../../../src/node/network/kernel-events.js'
 import { NodeNetwork } from '../../../src/node/network/network.js';
 import { IptablesProxier } from '../../../src/node/proxy/iptables-proxier.js';
 import { createProxy, type Proxy } from '../../../src/node/proxy/proxy.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 import { TwoNodes, type Place } from './lab.js';
 import { waiter } from '../../support/eventually.js';
 

@@ -4,7 +4,7 @@ import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemRandom } from '../../../src/base/random.js';
-import { runOrThrow, systemCommand, type Command } from '../../../src/host/command.js';
+import { runOrThrow, systemCommand, type Command } from '../../../src/platform/host/command.js';
 import { wireguardProblem } from '../../../src/installation/wireguard-trial.js';
 import { WireguardDevice } from '../../../src/node/network/wireguard/device.js';
 import { loadKeyPair } from '../../../src/node/network/wireguard/keys.js';

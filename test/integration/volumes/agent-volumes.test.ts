@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ANNOTATION } from '../../../src/api/storage/claims.js';
 import type { PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
-import { unmountBelow } from '../../../src/host/mounts.js';
+import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../support/eventually.js';
 import { freePort } from '../../support/ports.js';

@@ -21,7 +21,7 @@ import type { Lease } from '../../../src/api/types/coordination-v1.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
 import type { CSINode, VolumeAttachment } from '../../../src/api/types/storage-v1.js';
 import { attachDetachController } from '../../../src/control/controllers/attachdetach/controller.js';
-import { unmountBelow } from '../../../src/host/mounts.js';
+import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { VOLUME_FENCE_MS } from '../../../src/node/volumes/replicated/lease-plan.js';
 import { waitsForFiles } from '../../contract/volumes/file-work.js';
 import { intercepted } from '../../contract/volumes/intercepted-client.js';

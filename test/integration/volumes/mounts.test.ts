@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { removeTree, unmountBelow } from '../../../src/host/mounts.js';
+import { removeTree, unmountBelow } from '../../../src/platform/host/mounts.js';
 
 (process.getuid?.() === 0 ? describe : describe.skip)('mounts below a pod (needs root)', () => {
   let directory = '';

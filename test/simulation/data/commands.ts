@@ -16,7 +16,7 @@ import { uuid } from '../../../src/base/random.js';
 import type { DeleteOptions } from '../../../src/client/client.js';
 import { nameFor } from '../../../src/node/volumes/local/provisioner.js';
 import type { TrashKeeper } from '../../../src/node/volumes/trash/keeper.js';
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
 import { passDays } from './faults.js';
 import { findAt, listAt, TRACKED } from './ledger.js';
 import { CLAIM_SPEC, manifestOf, type App } from './manifests.js';

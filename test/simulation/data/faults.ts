@@ -1,6 +1,6 @@
 /** The faults of the data histories. Each lasts until the next repair, so they overlap. */
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
-import { RECORD_BYTES } from '../../../src/testing/sim-trash-disk.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
+import { RECORD_BYTES } from '../../simulator/sim-trash-disk.js';
 import type { World } from './world.js';
 
 export const DAY_MS = 86_400_000;

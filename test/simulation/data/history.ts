@@ -7,8 +7,8 @@ import { NODES } from '../../../src/api/resource.js';
 import type { Node } from '../../../src/api/types/core-v1.js';
 import { isReadyWorker } from '../../../src/api/workers/nodes.js';
 import { seededRandom } from '../../../src/base/random.js';
-import type { WholeClusterOptions } from '../../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import type { WholeClusterOptions } from '../../simulator/sim-agent.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
 import {
   apply,
   applyEverywhere,

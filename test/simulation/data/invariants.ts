@@ -20,8 +20,8 @@ import type { TrashRecord } from '../../../src/api/storage/trash.js';
 import type { Job } from '../../../src/api/types/batch-v1.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import { conflictsIn } from '../../../src/store/replication/conflict-log.js';
-import type { WholeCluster } from '../../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import type { WholeCluster } from '../../simulator/sim-agent.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
 import { findAt, listAt, type Ledger } from './ledger.js';
 
 /** The documented default, and deliberately not the product's constant. */

@@ -14,8 +14,8 @@ import {
   type ResourceRef,
 } from '../../../src/api/resource.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
-import type { WholeCluster } from '../../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import type { WholeCluster } from '../../simulator/sim-agent.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
 
 /** A majority may still act on a machine's absence this long after it ended. */
 const AFTERMATH_MS = 10_000;

@@ -7,8 +7,8 @@ import type { KubeObject } from '../../../src/api/object.js';
 import { CONFIGMAPS, ENDPOINTS, type ResourceRef } from '../../../src/api/resource.js';
 import { rfc3339 } from '../../../src/base/clock.js';
 import type { Client } from '../../../src/client/client.js';
-import type { WholeCluster } from '../../../src/testing/sim-agent.js';
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import type { WholeCluster } from '../../simulator/sim-agent.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
 
 /** The others take the lock when they have seen it unchanged for this long. */
 const TTL_MS = 8_000;

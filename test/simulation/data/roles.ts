@@ -11,11 +11,11 @@ import { parseObject, refusalIn } from '../../../src/security/ca/join-protocol.j
 import type { JoinAnswer } from '../../../src/security/ca/join-server.js';
 import type { JoinErrorCode, JoinToken } from '../../../src/security/ca/token.js';
 import { revokedPeerKey } from '../../../src/store/replication/revoked-peer.js';
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
-import type { RoleApi } from '../../../src/testing/sim-role-api.js';
-import type { SimWorker } from '../../../src/testing/sim-worker.js';
-import { DEMOTION_MS } from '../../../src/workers/feature.js';
-import { retriesDemotion } from '../../../src/workers/role.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
+import type { RoleApi } from '../../simulator/sim-role-api.js';
+import type { SimWorker } from '../../simulator/sim-worker.js';
+import { DEMOTION_MS } from '../../../src/features/workers/feature.js';
+import { retriesDemotion } from '../../../src/features/workers/role.js';
 import type { Command } from './commands.js';
 import { repair } from './faults.js';
 import { pickWorker } from './workers.js';

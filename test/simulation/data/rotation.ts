@@ -3,10 +3,10 @@
  * worker loses access unless an administrator left it out, and a rotation says what it waits for and finishes after the repair.
  */
 import { NODES } from '../../../src/api/resource.js';
-import type { RotationOrder } from '../../../src/api/key-rotation.js';
+import type { RotationOrder } from '../../../src/api/skein/key-rotation.js';
 import { workerIdOf } from '../../../src/api/workers/nodes.js';
-import { isRunning, readRotation } from '../../../src/rotation/record.js';
-import type { Life, SimPeer } from '../../../src/testing/sim-cluster.js';
+import { isRunning, readRotation } from '../../../src/features/rotation/record.js';
+import type { Life, SimPeer } from '../../simulator/sim-cluster.js';
 import type { Command } from './commands.js';
 import { passDays } from './faults.js';
 import { findAt } from './ledger.js';

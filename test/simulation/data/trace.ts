@@ -4,7 +4,7 @@ import { JOBS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } fro
 import { nodesOfVolume } from '../../../src/api/storage/claims.js';
 import type { PersistentVolume } from '../../../src/api/types/core-v1.js';
 import { conflictsIn } from '../../../src/store/replication/conflict-log.js';
-import type { SimCluster } from '../../../src/testing/sim-cluster.js';
+import type { SimCluster } from '../../simulator/sim-cluster.js';
 import { listAt } from './ledger.js';
 
 interface Traced extends KubeObject {

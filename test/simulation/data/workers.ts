@@ -1,8 +1,8 @@
 /** The faults and commands of the histories that have workers. */
 import { NODES } from '../../../src/api/resource.js';
 import { workerIdOf } from '../../../src/api/workers/nodes.js';
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
-import type { SimWorker } from '../../../src/testing/sim-worker.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
+import type { SimWorker } from '../../simulator/sim-worker.js';
 import { remove, type Command } from './commands.js';
 import { isolate, passDays, type Fault, type OUTAGES } from './faults.js';
 import { findAt } from './ledger.js';

@@ -2,9 +2,9 @@
 import { ApiError } from '../../../src/api/errors.js';
 import { seededRandom, type Random } from '../../../src/base/random.js';
 import type { Client } from '../../../src/client/client.js';
-import { WholeCluster, type WholeClusterOptions } from '../../../src/testing/sim-agent.js';
-import { SimClock } from '../../../src/testing/sim-clock.js';
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
+import { WholeCluster, type WholeClusterOptions } from '../../simulator/sim-agent.js';
+import { SimClock } from '../../simulator/sim-clock.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
 import { Invariants } from './invariants.js';
 import { Ledger } from './ledger.js';
 import { RoleChanges } from './roles.js';

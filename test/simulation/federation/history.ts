@@ -16,7 +16,7 @@ import { NAMESPACES } from '../../../src/api/resource.js';
 import { seededRandom, uuid, type Random } from '../../../src/base/random.js';
 import { planFor } from '../../../src/cli/commands/move.js';
 import { endProtection } from '../../../src/cli/commands/unprotect.js';
-import { WITNESS } from '../../../src/testing/sim-federation.js';
+import { WITNESS } from '../../simulator/sim-federation.js';
 import type { Faults, Stage, StageSite } from './stage.js';
 import { EXCLUSIVE, SHOP } from './world.js';
 

@@ -2,9 +2,9 @@
 import type { Protection } from '../../../src/api/federation/protection.js';
 import type { Random } from '../../../src/base/random.js';
 import type { Client } from '../../../src/client/client.js';
-import type { SimClock } from '../../../src/testing/sim-clock.js';
-import type { SimInternet } from '../../../src/testing/sim-links.js';
-import type { SimRows } from '../../../src/testing/sim-protected-data.js';
+import type { SimClock } from '../../simulator/sim-clock.js';
+import type { SimInternet } from '../../simulator/sim-links.js';
+import type { SimRows } from '../../simulator/sim-protected-data.js';
 
 export type Faults = Record<string, () => unknown>;
 

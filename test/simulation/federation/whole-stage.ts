@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { DEPLOYMENTS, SECRETS, SERVICES, STATEFULSETS } from '../../../src/api/resource.js';
 import type { Random } from '../../../src/base/random.js';
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
-import type { SimSite } from '../../../src/testing/sim-federation.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
+import type { SimSite } from '../../simulator/sim-federation.js';
 import type { Faults, Stage, StageSite } from './stage.js';
 import type { World } from './world.js';
 

@@ -13,13 +13,8 @@ import type { KubeObject } from '../../../src/api/object.js';
 import * as kinds from '../../../src/api/resource.js';
 import type { ResourceRef } from '../../../src/api/resource.js';
 import type { Client } from '../../../src/client/client.js';
-import type { SimPeer } from '../../../src/testing/sim-cluster.js';
-import {
-  SimFederation,
-  WITNESS,
-  type SimFederationOptions,
-  type SimSite,
-} from '../../../src/testing/sim-federation.js';
+import type { SimPeer } from '../../simulator/sim-cluster.js';
+import { SimFederation, WITNESS, type SimFederationOptions, type SimSite } from '../../simulator/sim-federation.js';
 
 export const SHOP = 'shop';
 export const EXCLUSIVE = { mode: 'Exclusive', witness: WITNESS } as const;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describeChaos, startChaos, type ChaosDeps } from '../../../src/admin/chaos.js';
 import { Isolation } from '../../../src/cluster/isolation.js';
 import { silentLogger } from '../../../src/base/log.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 describe('what skein chaos may ask of a peer', () => {
   const clock = new ManualClock();

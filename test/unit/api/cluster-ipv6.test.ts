@@ -6,7 +6,7 @@ import {
   ipv6Of,
   isClusterPrefix,
   nodeNetwork6,
-} from '../../../src/api/cluster-ipv6.js';
+} from '../../../src/api/skein/cluster-ipv6.js';
 
 describe('the IPv6 prefix of a cluster', () => {
   const cluster = ipv6Of('fd12:3456:789a::/48') ?? assert.fail();

@@ -5,7 +5,7 @@ import {
   MAINTENANCE,
   maintenanceOf,
   MAX_MAINTENANCE_MS,
-} from '../../../src/api/maintenance.js';
+} from '../../../src/api/skein/maintenance.js';
 
 const NOW = Date.parse('2026-01-01T00:00:00Z');
 const marked = (value: string) => ({ metadata: { name: 'a', annotations: { [MAINTENANCE]: value } } });

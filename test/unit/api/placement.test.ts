@@ -5,7 +5,7 @@ import { mayRunOn } from '../../../src/api/placement/node-rules.js';
 import type { Node, PersistentVolume, Pod } from '../../../src/api/types/core-v1.js';
 import { WhatIf } from '../../../src/control/scheduler/what-if.js';
 import { admit } from '../../../src/node/kubelet/admission.js';
-import { node, pod, volume } from '../reboots/states.js';
+import { node, pod, volume } from '../features/reboots/states.js';
 
 const OS = 'kubernetes.io/os';
 const some = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 2 });

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import { launchedCommand } from '../../../src/host/launcher.js';
+import { launchedCommand } from '../../../src/platform/host/launcher.js';
 import { backoffMs } from '../../../src/base/backoff.js';
 import { remainingMs, rfc3339, rfc3339Micro, systemClock } from '../../../src/base/clock.js';
-import { runOrThrow, systemCommand, type CommandError } from '../../../src/host/command.js';
+import { runOrThrow, systemCommand, type CommandError } from '../../../src/platform/host/command.js';
 import { contains, formatCidr, formatIp, overlaps, parseCidr, parseIp, sizeOf } from '../../../src/base/ipv4.js';
 import { ServiceGroup, type Service } from '../../../src/base/lifecycle.js';
 import { errorText, silentLogger } from '../../../src/base/log.js';

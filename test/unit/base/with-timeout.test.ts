@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { withTimeout } from '../../../src/base/clock.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 describe('withTimeout', () => {
   it("aborts the work by the given clock's time", async () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { formatMove, MOVE } from '../../../src/api/rebalancing.js';
+import { formatMove, MOVE } from '../../../src/api/skein/rebalancing.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
 import { ProgressJudge } from '../../../src/cli/compose/progress.js';
-import { annotated, NOW, workload } from '../rebalancing/objects.js';
+import { annotated, NOW, workload } from '../features/rebalancing/objects.js';
 
 describe('the progress of a Compose service', () => {
   it('is not held up or failed by the extra pod of a rebalancing move', () => {

@@ -3,7 +3,7 @@ import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hostsCommands } from '../../../src/cli/kubelet-token.js';
-import { systemCommand } from '../../../src/host/command.js';
+import { systemCommand } from '../../../src/platform/host/command.js';
 
 describe("the commands that name the peers on a kubelet's machine", () => {
   const LINES = '192.0.2.1 kubernetes # skein\n192.0.2.2 kubernetes # skein\n';

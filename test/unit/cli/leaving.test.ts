@@ -13,8 +13,8 @@ import { seededRandom } from '../../../src/base/random.js';
 import { Departure } from '../../../src/cli/leaving/departure.js';
 import { lossesOnDisk, planDeparture, type ClusterVolumes, type Leaving } from '../../../src/cli/leaving/plan.js';
 import { readStoredVolumes } from '../../../src/cli/leaving/stored-volumes.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 import { HOLDERS } from '../../../src/api/storage/holder-reports.js';
 import { COPIED_AT } from '../../../src/api/storage/lease-notes.js';
 

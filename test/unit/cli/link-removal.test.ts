@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { LEASES, NAMESPACES } from '../../../src/api/resource.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { refuseIfEnding } from '../../../src/cli/protections.js';
-import { recordEnding } from '../../../src/federation/protection/endings.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { recordEnding } from '../../../src/features/federation/protection/endings.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 
 describe('removing the link to a third site', () => {
   const third = { name: 'arbiter', clusterId: 'third' };

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { forbidden, notFound, serviceUnavailable } from '../../../src/api/errors.js';
-import { formatMaintenance, MAINTENANCE, maintenanceOf } from '../../../src/api/maintenance.js';
+import { formatMaintenance, MAINTENANCE, maintenanceOf } from '../../../src/api/skein/maintenance.js';
 import { NODES } from '../../../src/api/resource.js';
 import type { Node } from '../../../src/api/types/core-v1.js';
 import { systemClock as clock } from '../../../src/base/clock.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { whileMarked, whileUpgrading } from '../../../src/cli/maintenance-mark.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 
 function world(annotations = {}) {
   const client = new MemoryClient({ clock, random: seededRandom(1) });

@@ -3,7 +3,7 @@ import { LEASES, NODES, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { DATA_FINALIZER, nodesOfVolume } from '../../../src/api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../src/api/types/core-v1.js';
 import { moved, movesOf } from '../../../src/cli/moved-volumes.js';
-import type { MemoryClient } from '../../../src/testing/memory-client.js';
+import type { MemoryClient } from '../../simulator/memory-client.js';
 import { harness } from '../control/controllers/harness.js';
 
 const node = (name: string, status: string): Node => ({

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { IMAGE_INSPECTED, INSPECT_IMAGE } from '../../../src/api/image-settings.js';
+import { IMAGE_INSPECTED, INSPECT_IMAGE } from '../../../src/api/skein/image-settings.js';
 import {
   CONFIGMAPS,
   DEPLOYMENTS,

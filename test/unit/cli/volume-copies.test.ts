@@ -3,8 +3,8 @@ import { LEASES, NODES, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { uncopiedTable, uncopiedVolumes } from '../../../src/cli/volume-copies.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 
 describe('volumes in skein status', () => {
   it('are those with copies of which no other ready node has the last one', async () => {

@@ -5,7 +5,7 @@ import { noMetrics } from '../../../src/base/metrics.js';
 import { ApiError, conflict } from '../../../src/api/errors.js';
 import { PODS } from '../../../src/api/resource.js';
 import { Controller, type ReconcileResult } from '../../../src/client/controller.js';
-import { ManualClock, settle } from '../../../src/testing/manual-clock.js';
+import { ManualClock, settle } from '../../simulator/manual-clock.js';
 
 describe('a controller', () => {
   let clock: ManualClock;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { EventGathering } from '../../../src/client/event-gathering.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 describe('events that tell of progress', () => {
   /** When which went, of those that came at these times. */

@@ -4,8 +4,8 @@ import { seededRandom } from '../../../src/base/random.js';
 import { EVENTS } from '../../../src/api/resource.js';
 import type { Event } from '../../../src/api/types/core-v1.js';
 import { createEventRecorder } from '../../../src/client/event-recorder.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 
 describe('event recorder', () => {
   const pod = (name: string) => ({ kind: 'Pod', metadata: { namespace: 'n', name, uid: name } });

@@ -6,8 +6,8 @@ import { silentLogger, type Logger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
 import type { Client, WatchEvent } from '../../../src/client/client.js';
 import { Informer, type InformerOptions } from '../../../src/client/informer.js';
-import { ManualClock, settle } from '../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { ManualClock, settle } from '../../simulator/manual-clock.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 
 const map = (name: string, data: Record<string, string> = {}, labels: Record<string, string> = {}): ConfigMap =>
   ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace: 'default', labels }, data }) as ConfigMap;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { systemClock } from '../../../src/base/clock.js';
 import { WorkQueue } from '../../../src/client/work-queue.js';
-import { ManualClock, settle } from '../../../src/testing/manual-clock.js';
+import { ManualClock, settle } from '../../simulator/manual-clock.js';
 
 describe('a work queue', () => {
   let clock: ManualClock;

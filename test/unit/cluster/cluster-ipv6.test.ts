@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { ClusterIpv6Setting, privatePrefix } from '../../../src/cluster/cluster-ipv6.js';
-import { isClusterPrefix } from '../../../src/api/cluster-ipv6.js';
+import { isClusterPrefix } from '../../../src/api/skein/cluster-ipv6.js';
 import { CONFIGMAPS } from '../../../src/api/resource.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 
 describe('the setting that gives a cluster IPv6', () => {
   const cluster = () => {

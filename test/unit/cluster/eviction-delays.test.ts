@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { EvictionDelays } from '../../../src/cluster/eviction-delays.js';
 import { NO_DELAYS } from '../../../src/control/controllers/nodelifecycle/eviction-limits.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 /** A peer that watches one other machine. */
 async function peer(minorityMs = 60_000) {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createMachineWatch, createNodeHeartbeats } from '../../../src/cluster/liveness.js';
 import { silentLogger } from '../../../src/base/log.js';
 import type { Liveness, Member, MembershipView } from '../../../src/p2p/membership-view.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 describe('when nodes were heard', () => {
   it('moves on while a node lives, and stops where it fell silent', async () => {

@@ -9,8 +9,8 @@ import { noMetrics } from '../../../src/base/metrics.js';
 import { keyString, type ObjectKey, type WriteExecutor } from '../../../src/store/object-store.js';
 import { foundedRegistry, REGISTRY_OBJECT, type PeerRegistry } from '../../../src/store/replication/peer-registry.js';
 import { REVOKED_PEERS } from '../../../src/store/replication/revoked-peer.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { MemoryStore } from '../../../src/testing/memory-store.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import { MemoryStore } from '../../simulator/memory-store.js';
 
 const epoch = { n: 1, leader: 'a' };
 const ANNOTATION = 'skein.dev/partition';

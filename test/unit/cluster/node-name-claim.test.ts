@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { endPods } from '../../../src/node/runtime/leftover-pods.js';
 import { loadConfig } from '../../../src/agent/config.js';
-import { enrol } from '../../../src/joining/enrolment.js';
+import { enrol } from '../../../src/cluster/joining/enrolment.js';
 import { NAME_TAKEN_FILE, NodeNameClaim } from '../../../src/cluster/node-name-claim.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
@@ -15,7 +15,7 @@ import { FakeRuntime } from '../../../src/node/runtime/fake/fake-runtime.js';
 import type { ContainerConfig, SandboxConfig } from '../../../src/node/runtime/runtime.js';
 import { verifyHello, membershipHello } from '../../../src/security/ca/founding.js';
 import { foundedRegistry, type PeerRegistry } from '../../../src/store/replication/peer-registry.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 const peers = (...list: [id: string, name: string][]) =>
   foundedRegistry(

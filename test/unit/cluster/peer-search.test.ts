@@ -3,7 +3,7 @@ import { PeerSearch, type PeerSearchDeps } from '../../../src/cluster/peer-searc
 import { deferred } from '../../../src/base/deferred.js';
 import { silentLogger } from '../../../src/base/log.js';
 import type { PeerId, PeerInfo } from '../../../src/p2p/transport.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 const info = (id: string): PeerInfo => ({ id: id as PeerId, name: id, addresses: [] });
 

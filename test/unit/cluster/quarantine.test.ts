@@ -17,8 +17,8 @@ import {
   type QuarantineRecord,
 } from '../../../src/cluster/quarantine/record.js';
 import { fingerprintOf, QuarantineRules } from '../../../src/cluster/quarantine/rules.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../src/testing/memory-client.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import { MemoryClient } from '../../simulator/memory-client.js';
 
 const MINUTE = 60_000;
 const OWNER = {

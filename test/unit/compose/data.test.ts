@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { imageReportText, imageSettingsOf, parseImageReport } from '../../../src/api/image-settings.js';
+import { imageReportText, imageSettingsOf, parseImageReport } from '../../../src/api/skein/image-settings.js';
 import { isOutdatedClaim } from '../../../src/cli/compose/changes.js';
 import { heldServices, withoutHeld } from '../../../src/cli/compose/container-data.js';
 import { knownAfter, outcomeOf, planInspections } from '../../../src/cli/compose/inspection.js';

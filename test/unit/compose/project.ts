@@ -1,6 +1,6 @@
 /** Compose projects on a disk in memory, and the part of a project that is compared with `docker compose config`. */
 import { posix } from 'node:path';
-import { imageSettingsOf } from '../../../src/api/image-settings.js';
+import { imageSettingsOf } from '../../../src/api/skein/image-settings.js';
 import type { Files } from '../../../src/compose/files.js';
 import { located } from '../../../src/compose/problems.js';
 import { readProject } from '../../../src/compose/read/project.js';

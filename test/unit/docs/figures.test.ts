@@ -37,7 +37,10 @@ describe("the figures in the README's table of events", () => {
     const step = read('scripts/release-check').split('step_timing() {')[1]?.split('\n}')[0] ?? '';
     for (const [name, { checkedIn }] of figures) {
       assert.match(read(checkedIn), new RegExp(`\\b${name}:|FIGURES\\.${name}\\b`), name);
-      assert.ok(step.includes(checkedIn.replace('.d/federation/rounds.ts', ' --federation')), checkedIn);
+      assert.ok(
+        step.includes(checkedIn.replace('test/chaos/federation/rounds.ts', 'scripts/chaos --federation')),
+        checkedIn,
+      );
     }
   });
 });

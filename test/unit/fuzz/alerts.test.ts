@@ -1,9 +1,9 @@
 /** Whatever users write stays text in every format of alerts, and no error quotes a receiver's URL. */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
-import { requestOf } from '../../../src/alerts/delivery/formats.js';
-import type { Message } from '../../../src/alerts/delivery/message.js';
-import { mailOf } from '../../../src/alerts/delivery/smtp.js';
+import { requestOf } from '../../../src/features/alerts/delivery/formats.js';
+import type { Message } from '../../../src/features/alerts/delivery/message.js';
+import { mailOf } from '../../../src/features/alerts/delivery/smtp.js';
 import { problem } from '../../../src/api/problems/problem.js';
 import { InvalidReceiver, parseReceiver, RECEIVER_TYPES } from '../../../src/api/alerts/receiver.js';
 import type { Notification } from '../../support/alert-servers.js';

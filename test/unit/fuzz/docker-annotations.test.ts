@@ -11,8 +11,8 @@ import {
   STOP_SIGNAL,
   ULIMIT_NAMES,
   ULIMITS,
-} from '../../../src/api/docker-annotations.js';
-import { imageReportText, imageSettingsOf, parseImageReport } from '../../../src/api/image-settings.js';
+} from '../../../src/api/skein/docker-annotations.js';
+import { imageReportText, imageSettingsOf, parseImageReport } from '../../../src/api/skein/image-settings.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
 import { ContainerConfigError } from '../../../src/node/kubelet/environment.js';
 import { hostsFile } from '../../../src/node/kubelet/pod-network-files.js';

@@ -9,8 +9,8 @@ import { SYSTEM_USER } from '../../../src/control/apiserver/writes/executor.js';
 import type { WriteRequest } from '../../../src/control/apiserver/writes/write-request.js';
 import { podInfoOf } from '../../../src/control/scheduler/pod-info.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { MemoryStore } from '../../../src/testing/memory-store.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import { MemoryStore } from '../../simulator/memory-store.js';
 
 const registry = KindRegistry.load();
 const LIMITRANGES: ResourceRef = { ...RESOURCEQUOTAS, resource: 'limitranges', kind: 'LimitRange' };

@@ -4,11 +4,18 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { Duplex, getDefaultHighWaterMark, PassThrough } from 'node:stream';
 import { seededRandom, type Random } from '../../../src/base/random.js';
-import { controlFrame, dataFrame, FrameDecoder, FrameType, streamIdOf, words } from '../../../src/net/spdy/frames.js';
-import { HeaderEncoder } from '../../../src/net/spdy/headers.js';
+import {
+  controlFrame,
+  dataFrame,
+  FrameDecoder,
+  FrameType,
+  streamIdOf,
+  words,
+} from '../../../src/platform/net/spdy/frames.js';
+import { HeaderEncoder } from '../../../src/platform/net/spdy/headers.js';
 import { PARTNER_WAIT_MS, servePortForward } from '../../../src/node/kubelet/streaming/port-forward.js';
 import { serveRemoteCommand } from '../../../src/node/kubelet/streaming/remote-command.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 import { synStream } from '../node/kubelet/streaming/spdy-client.js';
 import { FUZZ_SCALE, FUZZ_SEED } from './fuzz.js';
 import { retainedBytes, times } from './growth.js';

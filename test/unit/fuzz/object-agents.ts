@@ -20,8 +20,8 @@ import { keyOf } from '../../../src/control/apiserver/writes/context.js';
 import { Membership } from '../../../src/p2p/membership.js';
 import type { ObjectKey, WriteExecutor } from '../../../src/store/object-store.js';
 import { Replica } from '../../../src/store/replication/replica.js';
-import { WholeCluster } from '../../../src/testing/sim-agent.js';
-import { SIM_SETTINGS, type ProcessParts, type SimPeer, type SimProcess } from '../../../src/testing/sim-cluster.js';
+import { WholeCluster } from '../../simulator/sim-agent.js';
+import { SIM_SETTINGS, type ProcessParts, type SimPeer, type SimProcess } from '../../simulator/sim-cluster.js';
 import { ExtremeObjects } from './extreme-objects.js';
 
 const [mode, seedText] = process.argv.slice(2);

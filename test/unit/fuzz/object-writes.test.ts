@@ -9,8 +9,8 @@ import { createWritePipeline } from '../../../src/control/apiserver/pipeline.js'
 import { tableFor } from '../../../src/control/apiserver/tables/table.js';
 import { SYSTEM_USER } from '../../../src/control/apiserver/writes/executor.js';
 import type { WriteRequest } from '../../../src/control/apiserver/writes/write-request.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
-import { MemoryStore } from '../../../src/testing/memory-store.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
+import { MemoryStore } from '../../simulator/memory-store.js';
 import { ExtremeObjects } from './extreme-objects.js';
 import { FUZZ_SCALE, FUZZ_SEED } from './fuzz.js';
 

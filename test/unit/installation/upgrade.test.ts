@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { applyAction, type Action } from '../../../src/installation/actions.js';
 import { HOME } from '../../../src/installation/layout.js';
 import { planSwitch } from '../../../src/installation/upgrade.js';
-import { nativeScript } from '../../../src/host/native.js';
+import { nativeScript } from '../../../src/platform/host/native.js';
 
 const noCommand = { run: () => Promise.reject(new Error('nothing is to be run')) };
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/log.js';
 import type { AddressBookEntry } from '../../../src/p2p/libp2p/admission.js';
 import { AddressBookWriter } from '../../../src/p2p/libp2p/address-book-writer.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 const entry = (id: string) => ({ id, addresses: [`${id}:7443`] });
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { seededRandom } from '../../../src/base/random.js';
 import { Dialer } from '../../../src/p2p/libp2p/dialer.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 describe('the dialer', () => {
   it('tries often after a connection broke, and less often later', async () => {

@@ -3,7 +3,7 @@ import { newPeerKey } from '../../../src/p2p/libp2p/identity.js';
 import { Instances, SECOND_INSTANCE, type SaidInstance } from '../../../src/p2p/libp2p/instances.js';
 import type { Libp2pTransport } from '../../../src/p2p/libp2p/transport.js';
 import type { PeerId } from '../../../src/p2p/transport.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 import { libp2pPeer, openAdmission, until } from '../../contract/transport/libp2p-peers.js';
 
 describe('a second instance of a peer', () => {

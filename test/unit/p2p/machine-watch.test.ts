@@ -5,7 +5,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { probeTcp } from '../../../src/p2p/libp2p/tcp-probe.js';
 import { MachineWatch, PRESUMED_MS, type Silenced } from '../../../src/p2p/machine-watch.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 describe('the watch over silent machines', () => {
   let clock: ManualClock;

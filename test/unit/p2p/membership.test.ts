@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { heapPauseMs } from '../../../src/host/heap-pauses.js';
+import { heapPauseMs } from '../../../src/platform/host/heap-pauses.js';
 import { Membership, type MembershipOptions } from '../../../src/p2p/membership.js';
 import type { Liveness } from '../../../src/p2p/membership-view.js';
 import type { PeerId, Transport } from '../../../src/p2p/transport.js';
-import { SimClock, type PeerClock } from '../../../src/testing/sim-clock.js';
-import { SimNetwork, type SimNetworkOptions } from '../../../src/testing/sim-network.js';
+import { SimClock, type PeerClock } from '../../simulator/sim-clock.js';
+import { SimNetwork, type SimNetworkOptions } from '../../simulator/sim-network.js';
 
 const id = (index: number) => `p${String(index).padStart(2, '0')}` as PeerId;
 

@@ -4,8 +4,8 @@ import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { PeerExchange, type PeerExchangeOptions } from '../../../src/p2p/peer-exchange.js';
 import type { PeerId, PeerInfo, Transport } from '../../../src/p2p/transport.js';
-import { SimClock } from '../../../src/testing/sim-clock.js';
-import { SimNetwork } from '../../../src/testing/sim-network.js';
+import { SimClock } from '../../simulator/sim-clock.js';
+import { SimNetwork } from '../../simulator/sim-network.js';
 
 const info = (name: string): PeerInfo => ({ id: name as PeerId, name, addresses: [`${name}:7443`] });
 

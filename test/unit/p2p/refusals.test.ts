@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/log.js';
 import { Refusals, type Refusal } from '../../../src/p2p/libp2p/refusals.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 describe('what is remembered of refused connections', () => {
   let clock: ManualClock;

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import type { Figure } from '../../../scripts/bench.d/bench.js';
-import { compareRounds, regressionsOf, renderComparison } from '../../../scripts/bench.d/comparison.js';
+import type { Figure } from '../../bench/bench.js';
+import { compareRounds, regressionsOf, renderComparison } from '../../bench/comparison.js';
 
 type Pair = readonly [before: number | undefined, now: number | undefined];
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Ledger, type ShownState } from '../../../scripts/chaos.d/ledger.js';
+import { Ledger, type ShownState } from '../../chaos/ledger.js';
 
 const shown = (data: Record<string, Record<string, string>>, appends: string[] = []): ShownState => ({
   configMaps: Object.entries(data).map(([name, fields]) => ({ metadata: { name }, data: fields })),

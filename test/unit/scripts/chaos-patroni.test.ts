@@ -1,11 +1,6 @@
 /** The checks of `scripts/chaos --patroni` can fail. */
 import assert from 'node:assert/strict';
-import {
-  commitsOfSecondPrimaries,
-  longestPauseMs,
-  lostCommits,
-  type Commit,
-} from '../../../scripts/chaos.d/patroni/commits.js';
+import { commitsOfSecondPrimaries, longestPauseMs, lostCommits, type Commit } from '../../chaos/patroni/commits.js';
 
 const commit = (number: number, timeline: number, sentMs: number, acknowledgedMs: number): Commit => ({
   number,

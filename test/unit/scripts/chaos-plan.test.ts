@@ -1,12 +1,5 @@
 import assert from 'node:assert/strict';
-import {
-  aimedAt,
-  describeFault,
-  FAULT_KINDS,
-  planFaults,
-  type Fault,
-  type PlanOptions,
-} from '../../../scripts/chaos.d/plan.js';
+import { aimedAt, describeFault, FAULT_KINDS, planFaults, type Fault, type PlanOptions } from '../../chaos/plan.js';
 
 function first(count: number, options: PlanOptions): Fault[] {
   const plan = planFaults(options);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { WatchLedger } from '../../../scripts/chaos.d/watch-ledger.js';
+import { WatchLedger } from '../../chaos/watch-ledger.js';
 
 const object = (name: string, revision: number) => ({ metadata: { name, resourceVersion: String(revision) } });
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { compareWithKnown, entryOf, readKnown, removeKnown } from '../../../scripts/differential.d/known.js';
-import type { Disagreement } from '../../../scripts/differential.d/replay.js';
+import { compareWithKnown, entryOf, readKnown, removeKnown } from '../../differential/known.js';
+import type { Disagreement } from '../../differential/replay.js';
 
 const differing = (rank: Disagreement['rank'], label: string): Disagreement => ({
   rank,

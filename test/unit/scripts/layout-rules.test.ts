@@ -39,15 +39,22 @@ describe('the rule for src/agent', () => {
 });
 
 describe('the rule for the import table', () => {
-  const table = { agent: ['feature', 'backups/feature.js'], admin: ['api'], backups: ['feature', 'admin'] };
+  const table = {
+    agent: ['features/backups/feature.js'],
+    admin: ['api'],
+    'features/backups': ['features/feature.js', 'admin'],
+  };
 
   it('lets features import layers, and the agent import features', () => {
     assert.deepEqual(tableProblems(table), []);
   });
 
   it('refuses a layer that imports a feature, and a feature that imports the agent', () => {
-    assert.match(tableProblems({ ...table, admin: ['backups/peer'] }).join(), /admin must not .* backups\/peer/);
-    assert.match(tableProblems({ ...table, backups: ['feature', 'agent'] }).join(), /backups must not .* agent/);
+    assert.match(
+      tableProblems({ ...table, admin: ['features/backups/peer'] }).join(),
+      /admin must not .* features\/backups\/peer/,
+    );
+    assert.match(tableProblems({ ...table, 'features/backups': ['agent'] }).join(), /backups must not .* agent/);
   });
 });
 

@@ -3,7 +3,7 @@ import { bootstrapSecret } from '../../../src/api/bootstrap-token.js';
 import type { Secret } from '../../../src/api/types/core-v1.js';
 import { bootstrapTokenAuthenticator } from '../../../src/security/authn/bootstrap-tokens.js';
 import { hashSecret, tokenFromSecret, tokenToSecret } from '../../../src/security/ca/token.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 const [ID, SECRET] = ['abcdef', '0123456789abcdef'];
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { checkBackup, saveBackup } from '../../../src/admin/offline/backup-saving.js';
 import { restore } from '../../../src/admin/offline/restore.js';
-import { readFoundingFacts } from '../../../src/joining/founding-file.js';
+import { readFoundingFacts } from '../../../src/cluster/joining/founding-file.js';
 import { dumpObjects } from '../../../src/admin/offline/dump.js';
 import { verifyStore } from '../../../src/admin/offline/store-files.js';
 import { readStoreKey } from '../../../src/security/identity/store-key.js';

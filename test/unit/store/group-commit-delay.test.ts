@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { GroupCommitDelay } from '../../../src/store/group-commit-delay.js';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 
 describe('the group commit delay', () => {
   function setUp() {

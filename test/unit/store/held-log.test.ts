@@ -8,7 +8,7 @@ import { START, type Frame } from '../../../src/store/log-entry.js';
 import { HELD_LOG_BYTES, ReplicaState } from '../../../src/store/replication/replica-state.js';
 import { ReplicaStorage } from '../../../src/store/replication/storage.js';
 import { StampClock } from '../../../src/store/stamp.js';
-import { SimDisk } from '../../../src/testing/sim-disk.js';
+import { SimDisk } from '../../simulator/sim-disk.js';
 
 const MEBIBYTE = new Uint8Array(2 ** 20);
 const LIMITS = { historyEvents: 100, logBytes: 4 * 2 ** 20, logFrames: 4, replies: 10 };

@@ -29,8 +29,8 @@ import {
 } from '../../../src/store/replication/view.js';
 import { NO_STAMP, StampClock, stampMs, type Stamp } from '../../../src/store/stamp.js';
 import { GENERIC_LAYOUT } from '../../../src/store/crdt/shape.js';
-import { SimClock } from '../../../src/testing/sim-clock.js';
-import { SimDisk } from '../../../src/testing/sim-disk.js';
+import { SimClock } from '../../simulator/sim-clock.js';
+import { SimDisk } from '../../simulator/sim-disk.js';
 
 const epoch = { n: 1, leader: 'a' };
 

@@ -6,7 +6,7 @@ import type { InProcessClient } from '../../../src/control/apiserver/client.js';
 import { watchObjects } from '../../../src/control/apiserver/reads/object-watch.js';
 import { parseSelection } from '../../../src/control/apiserver/reads/selection.js';
 import { ResourceObserver, type ObservedResource } from '../../../src/store/resource-observer.js';
-import type { MemoryStore } from '../../../src/testing/memory-store.js';
+import type { MemoryStore } from '../../simulator/memory-store.js';
 import { setUp } from '../control/apiserver/setup.js';
 
 describe('what follows the store', () => {

@@ -10,7 +10,7 @@ import { ReplicaState } from '../../../src/store/replication/replica-state.js';
 import { ReplicaStorage } from '../../../src/store/replication/storage.js';
 import { SyncOutbox } from '../../../src/store/replication/sync-outbox.js';
 import { StampClock } from '../../../src/store/stamp.js';
-import { SimDisk } from '../../../src/testing/sim-disk.js';
+import { SimDisk } from '../../simulator/sim-disk.js';
 
 const LIMITS = { historyEvents: 100, logBytes: 1, logFrames: 1, replies: 10 };
 const keyOf = (name: string) => `/configmaps/default/${name}`;

@@ -9,7 +9,7 @@ import { PackedRecord } from '../../../src/store/packed-record.js';
 import { ReplicaState } from '../../../src/store/replication/replica-state.js';
 import { ReplicaStorage } from '../../../src/store/replication/storage.js';
 import { StampClock } from '../../../src/store/stamp.js';
-import { SimDisk } from '../../../src/testing/sim-disk.js';
+import { SimDisk } from '../../simulator/sim-disk.js';
 
 const LIMITS = { historyEvents: 100, logBytes: 2 ** 20, logFrames: 100, replies: 10 };
 const NAMES = Array.from({ length: 40 }, (_, i) => `n${i}`);

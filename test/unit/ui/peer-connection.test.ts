@@ -1,6 +1,6 @@
 /** The page's way to the cluster while peers die, hang and come back. */
 import assert from 'node:assert/strict';
-import { ManualClock } from '../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../simulator/manual-clock.js';
 import { Api } from '../../../src/ui/net/api.js';
 import type { Discovery } from '../../../src/ui/net/discovery.js';
 import { Manifests } from '../../../src/ui/net/manifests.js';

@@ -2,7 +2,7 @@
  * The pods through which claims get their files. They never start a container. Each lists the claims of services that
  * must share a machine, so the scheduler makes those volumes where the services can run.
  */
-import { INSPECT_IMAGE } from '../../../api/image-settings.js';
+import { INSPECT_IMAGE } from '../../../api/skein/image-settings.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
 import { safeSuffix, systemRandom } from '../../../base/random.js';

@@ -11,7 +11,7 @@ import {
   FILLED_VOLUMES,
   MAX_RESTARTS,
   RESTART,
-} from '../../../api/docker-annotations.js';
+} from '../../../api/skein/docker-annotations.js';
 import type { KubeObject } from '../../../api/object.js';
 import type { Container, Pod, PodSpec, Volume, VolumeMount } from '../../../api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer } from '../../../api/types/networking-v1.js';

@@ -12,7 +12,7 @@ import type { TLSSocket } from 'node:tls';
 import type { Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import type { TlsMaterial, TlsRenewals } from '../../../base/tls.js';
-import { followRenewals } from '../../../net/tls-renewals.js';
+import { followRenewals } from '../../../platform/net/tls-renewals.js';
 import { LocalFanOut, sendWithin, type FanOut } from './fan-out.js';
 import { FlushSchedule } from './flush-schedule.js';
 import type { ApiRequest, ApiResponse } from './messages.js';

@@ -10,7 +10,7 @@ import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
 import { uuid, type Random } from '../../../base/random.js';
-import { parseRequestTarget } from '../../../net/request-target.js';
+import { parseRequestTarget } from '../../../platform/net/request-target.js';
 import { traced, within, type Span, type Tracer } from '../../../base/tracing.js';
 import { ApiError, badRequest, methodNotAllowed, notFoundPath, unauthorized } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';

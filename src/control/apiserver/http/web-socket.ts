@@ -6,7 +6,7 @@ import { EventEmitter } from 'node:events';
 import { STATUS_CODES, type OutgoingHttpHeaders } from 'node:http';
 import { Writable, type Duplex } from 'node:stream';
 import type { WebSocket } from 'ws';
-import { answerPings, webSockets } from '../../../net/web-sockets.js';
+import { answerPings, webSockets } from '../../../platform/net/web-sockets.js';
 import { unauthorized } from '../../../api/errors.js';
 import type { ApiRequest, ApiResponse } from './messages.js';
 

@@ -4,7 +4,7 @@
  */
 import { CertificateRequestError, parseRequest, type ParsedRequest } from '../../../api/certificates/pkcs10.js';
 import { KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER, signerProblem } from '../../../api/certificates/signers.js';
-import { isPeerNode } from '../../../api/node-kinds.js';
+import { isPeerNode } from '../../../api/skein/node-kinds.js';
 import { NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';

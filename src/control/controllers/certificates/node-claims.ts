@@ -5,7 +5,7 @@
 import { contains, parseCidr, parseIp } from '../../../base/ipv4.js';
 import type { ParsedRequest } from '../../../api/certificates/pkcs10.js';
 import { internalIps } from '../../../api/cloud-nodes.js';
-import { isPeerNode, KUBELET_LABEL } from '../../../api/node-kinds.js';
+import { isPeerNode, KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import type { Node } from '../../../api/types/core-v1.js';
 
 export interface ClusterNames {

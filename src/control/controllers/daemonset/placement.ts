@@ -9,7 +9,7 @@ import type { DaemonSet } from '../../../api/types/apps-v1.js';
 import type { Node, NodeSelectorTerm, Pod, PodSpec, Toleration } from '../../../api/types/core-v1.js';
 import { controllerRef } from '../claim.js';
 import { REVISION_LABEL } from '../controllerrevision/history.js';
-import { suitsOperatingSystem } from '../../../api/node-kinds.js';
+import { suitsOperatingSystem } from '../../../api/skein/node-kinds.js';
 
 /** Pods of a DaemonSet stay with their node whatever becomes of it. */
 const TOLERATED: readonly Toleration[] = [

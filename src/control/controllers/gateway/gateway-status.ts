@@ -3,7 +3,7 @@
  * serve by. A Gateway is reached at the address of a pool that it has for itself, or at those of all ready nodes.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { POOLS_NAME, POOLS_NAMESPACE } from '../../../api/address-holders.js';
+import { POOLS_NAME, POOLS_NAMESPACE } from '../../../api/skein/address-holders.js';
 import { attach, GATEWAY_CONTROLLER, type Attachments } from '../../../api/gateway/attachment.js';
 import { GATEWAY_ADDRESSES, ownAddress, placeOf } from '../../../api/gateway/addresses.js';
 import {

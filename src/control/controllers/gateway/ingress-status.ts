@@ -6,7 +6,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
-import { CONTROLLER, isServed } from '../../../api/ingress-class.js';
+import { CONTROLLER, isServed } from '../../../api/skein/ingress-class.js';
 import { keyOf, splitKey } from '../../../api/object.js';
 import { INGRESSCLASSES, INGRESSES, NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';

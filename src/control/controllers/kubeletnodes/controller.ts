@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Service as Running } from '../../../base/lifecycle.js';
 import { CLUSTER_INFO } from '../../../api/bootstrap-token.js';
 import { isAlreadyExists } from '../../../api/errors.js';
-import { KUBELET_NODES } from '../../../api/node-kinds.js';
+import { KUBELET_NODES } from '../../../api/skein/node-kinds.js';
 import { CONFIGMAPS, ENDPOINTSLICES, NODES, SERVICES } from '../../../api/resource.js';
 import type { ConfigMap, Node, Service } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';

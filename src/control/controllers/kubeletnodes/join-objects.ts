@@ -7,7 +7,7 @@ import {
   KUBELET_NODES,
   OS_LABEL,
   UPSTREAM_KUBELET,
-} from '../../../api/node-kinds.js';
+} from '../../../api/skein/node-kinds.js';
 import type { KubeObject } from '../../../api/object.js';
 import { CONFIGMAPS, DAEMONSETS, SERVICEACCOUNTS, type ResourceRef } from '../../../api/resource.js';
 import type { DaemonSet } from '../../../api/types/apps-v1.js';

@@ -2,7 +2,7 @@
  * The scheduler keeps pods that a NetworkPolicy selects off nodes with an upstream kubelet. This controller warns about
  * those that are there anyway, because the policy came later or the pod named its node.
  */
-import { isUpstreamKubelet } from '../../../api/node-kinds.js';
+import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
 import { keyOf } from '../../../api/object.js';
 import { policySelecting } from '../../../api/policy-selection.js';
 import { NETWORKPOLICIES, NODES, PODS } from '../../../api/resource.js';

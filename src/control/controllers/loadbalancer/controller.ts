@@ -10,7 +10,7 @@ import {
   POOLS_NAMESPACE,
   readHolders,
   writeHolders,
-} from '../../../api/address-holders.js';
+} from '../../../api/skein/address-holders.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { GATEWAY_ADDRESSES } from '../../../api/gateway/addresses.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../api/gateway/resources.js';

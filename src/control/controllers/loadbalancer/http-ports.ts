@@ -1,6 +1,6 @@
 /** Ports of the nodes at which Ingresses and Gateways are served. Pure. */
 import { GATEWAY_CONTROLLER } from '../../../api/gateway/attachment.js';
-import { isServed } from '../../../api/ingress-class.js';
+import { isServed } from '../../../api/skein/ingress-class.js';
 import type { Gateway, GatewayClass } from '../../../api/types/gateway-v1.js';
 import type { Ingress, IngressClass } from '../../../api/types/networking-v1.js';
 

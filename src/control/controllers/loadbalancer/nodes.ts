@@ -1,11 +1,11 @@
 /** Nodes as places that traffic from outside can come to. */
 import type { Node } from '../../../api/types/core-v1.js';
-import { lanNetworksOf, lanOf, zoneOf } from '../../../api/node-lans.js';
+import { lanNetworksOf, lanOf, zoneOf } from '../../../api/skein/node-lans.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { isReady } from '../../../api/readiness.js';
 import { EXCLUDED_FROM_BALANCERS, internalIps, NOT_IN_CLOUD } from '../../../api/cloud-nodes.js';
 import { servesIngresses } from '../../../api/workers/nodes.js';
-import { isUpstreamKubelet } from '../../../api/node-kinds.js';
+import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
 
 export interface NodeState {
   readonly name: string;

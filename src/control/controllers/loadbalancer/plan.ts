@@ -15,7 +15,7 @@
  * The node that answers for an address stays the same while it is ready and has a ready endpoint. It is on the
  * address's link; if no endpoint is, any ready node there forwards to them, unless the policy is Local.
  */
-import { ADDRESS, POOL, SHARED } from '../../../api/load-balancer-annotations.js';
+import { ADDRESS, POOL, SHARED } from '../../../api/skein/load-balancer-annotations.js';
 import { keyOf } from '../../../api/object.js';
 import type { Service } from '../../../api/types/core-v1.js';
 import { nodesOnLan } from './lans.js';

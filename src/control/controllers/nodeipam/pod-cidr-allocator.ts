@@ -7,7 +7,7 @@
 import { formatCidr, parseCidr, type Cidr } from '../../../base/ipv4.js';
 import type { Service } from '../../../base/lifecycle.js';
 import type { Counter } from '../../../base/metrics.js';
-import { nodeNetwork6, type ClusterIpv6 } from '../../../api/cluster-ipv6.js';
+import { nodeNetwork6, type ClusterIpv6 } from '../../../api/skein/cluster-ipv6.js';
 import { isNotFound } from '../../../api/errors.js';
 import { NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';

@@ -5,7 +5,7 @@
  */
 import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
-import { KUBELET_LABEL } from '../../../api/node-kinds.js';
+import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { readyCondition } from '../../../api/readiness.js';
 import { LEASES, NODES } from '../../../api/resource.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';

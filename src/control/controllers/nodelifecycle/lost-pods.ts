@@ -1,6 +1,6 @@
 /** What a pod's controller and volumes allow when its node is lost, and the pod may still be running there. */
 import { isPoweredOff } from '../../../api/cloud-nodes.js';
-import { isUpstreamKubelet } from '../../../api/node-kinds.js';
+import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
 import { controllerOf, type KubeObject } from '../../../api/object.js';
 import { mayRunOn } from '../../../api/placement/node-rules.js';
 import { isReady } from '../../../api/readiness.js';

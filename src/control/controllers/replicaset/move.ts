@@ -2,7 +2,7 @@
  * How a ReplicaSet treats the extra pod of a rebalancing move (ADR 63). The rebalancer only marks the new pod, and the
  * ReplicaSet does all the deleting, so that a move and a scale-down cannot each remove a pod for one surplus. Pure.
  */
-import { isInForce, moveOf } from '../../../api/rebalancing.js';
+import { isInForce, moveOf } from '../../../api/skein/rebalancing.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 
 export interface PodMove {

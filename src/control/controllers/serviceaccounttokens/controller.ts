@@ -5,7 +5,7 @@
  */
 import { hash } from 'node:crypto';
 import { isConflict, isNotFound } from '../../../api/errors.js';
-import { PREVIOUS_TOKEN_ANNOTATION } from '../../../api/key-rotation.js';
+import { PREVIOUS_TOKEN_ANNOTATION } from '../../../api/skein/key-rotation.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { SECRETS, SERVICEACCOUNTS } from '../../../api/resource.js';
 import type { Secret, ServiceAccount } from '../../../api/types/core-v1.js';

@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { inNetwork, isSubnet, parseNetwork, requireNetwork, type IpNetwork } from '../../../base/ip-address.js';
-import { clusterIpv6, IPV6_NAME, IPV6_NAMESPACE } from '../../../api/cluster-ipv6.js';
+import { clusterIpv6, IPV6_NAME, IPV6_NAMESPACE } from '../../../api/skein/cluster-ipv6.js';
 import { withCondition } from '../../../api/conditions.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { CONFIGMAPS, SERVICECIDRS, SERVICES } from '../../../api/resource.js';

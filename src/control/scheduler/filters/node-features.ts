@@ -1,4 +1,4 @@
-import { missingFeature, neededFeatures } from '../../../api/node-features.js';
+import { missingFeature, neededFeatures } from '../../../api/skein/node-features.js';
 import { OK, refuse, type Filter } from './filter.js';
 
 /** Upstream's NodeDeclaredFeatures, which here also covers what the node's runtime or release cannot do. */

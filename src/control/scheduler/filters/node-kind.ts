@@ -2,7 +2,7 @@
  * Keeps pods off nodes that lack what they need: their operating system, the parts of an agent that an upstream kubelet
  * does not have, or a worker's right to NFS.
  */
-import { isUpstreamKubelet, OS_LABEL, suitsOperatingSystem } from '../../../api/node-kinds.js';
+import { isUpstreamKubelet, OS_LABEL, suitsOperatingSystem } from '../../../api/skein/node-kinds.js';
 import { policySelecting } from '../../../api/policy-selection.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
 import { claimNamesOf, isSharedOverNfs, SKEIN_DRIVER, willBeSharedOverNfs } from '../../../api/storage/claims.js';

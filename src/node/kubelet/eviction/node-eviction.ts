@@ -1,5 +1,5 @@
 /** What keeps this machine from running full: node-pressure eviction and the removal of unused images, put together. */
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import { createEventRecorder, nodeReference } from '../../../client/event-recorder.js';
 import { ManagedImages } from '../../images/managed-images.js';
 import { ImageCollector } from '../../images/image-collector.js';

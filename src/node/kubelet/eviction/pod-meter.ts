@@ -1,6 +1,6 @@
 /** Measures what pods use: memory and written files by the runtime, `emptyDir` volumes by du(1). */
 import { join } from 'node:path';
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import type { Container, Runtime } from '../../runtime/runtime.js';
 import { pathSegment } from '../../volumes/safe-paths.js';
 import { identityOf } from '../pod-model.js';

@@ -1,5 +1,5 @@
 /** The resource usage and requests of a node's pods, on which evictions are decided. */
-import { annotatedList, COPIED_VOLUMES } from '../../../api/docker-annotations.js';
+import { annotatedList, COPIED_VOLUMES } from '../../../api/skein/docker-annotations.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { podRequests } from '../../../api/quota/pod-resources.js';

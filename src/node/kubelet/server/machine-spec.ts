@@ -1,6 +1,6 @@
 /** The kubelet's `/spec`: cAdvisor's MachineInfo, and beside it `cpu_model`, `machine_model` and `gpus`. */
-import type { Inventory } from '../../../host/inventory-data.js';
-import type { MachineFacts } from '../../../host/machine-facts.js';
+import type { Inventory } from '../../../platform/host/inventory-data.js';
+import type { MachineFacts } from '../../../platform/host/machine-facts.js';
 
 export function machineSpec(facts: Omit<MachineFacts, 'pressure'>, inventory: Inventory | undefined): object {
   return {

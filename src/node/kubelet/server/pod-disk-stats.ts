@@ -4,10 +4,10 @@
  */
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Container, ContainerDiskUse, Runtime } from '../../runtime/runtime.js';
-import { localVolumePath } from '../../volumes/pod-volumes.js';
+import { localVolumePath } from '../../volumes/mounts/pod-volumes.js';
 import { readFileSystem, type FileSystemStats } from './node-stats.js';
 
 export interface PodDiskStats {

@@ -6,7 +6,7 @@ import { totalmem } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { waitAtMost } from '../../../base/at-most.js';
 import { rfc3339, type Clock } from '../../../base/clock.js';
-import { launchedCommand } from '../../../host/launcher.js';
+import { launchedCommand } from '../../../platform/host/launcher.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import { claimNameOf } from '../../../api/storage/claims.js';
 import type { Pod } from '../../../api/types/core-v1.js';

@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { RawData, WebSocket } from 'ws';
 import { ownBytes } from './own-bytes.js';
-import { answerPings, webSockets } from '../../../net/web-sockets.js';
+import { answerPings, webSockets } from '../../../platform/net/web-sockets.js';
 
 /** The bytes that may be buffered for the client before the sender has to wait. */
 const OUTPUT_BUFFER = 256 * 1024;

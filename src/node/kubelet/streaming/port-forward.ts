@@ -5,7 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Cancel, Clock } from '../../../base/clock.js';
-import { answerPings, webSockets } from '../../../net/web-sockets.js';
+import { answerPings, webSockets } from '../../../platform/net/web-sockets.js';
 import { errorText } from '../../../base/log.js';
 import { servePortChannels, speaksPortChannels, type ConnectPort } from './port-forward-channels.js';
 import { askedProtocols, FAREWELL_MS, MAX_MESSAGE, refuseUpgrade } from './channel-connection.js';

@@ -10,9 +10,9 @@ import type { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { getSystemErrorMap } from 'node:util';
 import type { Cancel, Clock } from '../../../base/clock.js';
-import { putProgram } from '../../../host/put-program.js';
+import { putProgram } from '../../../platform/host/put-program.js';
 import { repliesIn, showLink, type Message, type Reply } from './messages.js';
-import { nativeProgram } from '../../../host/native.js';
+import { nativeProgram } from '../../../platform/host/native.js';
 
 const ANSWER_MS = 30_000;
 /** The greatest size of a question; relay.c knows it, too. */

@@ -9,7 +9,7 @@ import type { Cancel, Clock } from '../../../base/clock.js';
 import { parseAddress, requireNetwork, type IpAddress, type IpNetwork } from '../../../base/ip-address.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Random } from '../../../base/random.js';
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import {
   CARRIERS,
   IPV6_MIN_MTU,

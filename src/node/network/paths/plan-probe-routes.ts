@@ -6,7 +6,7 @@
  * another way. The rules also make probes pass strict reverse path filtering.
  */
 import { firstAddress, requireNetwork, type IpAddress, type IpNetwork } from '../../../base/ip-address.js';
-import { iproute, type Iproute } from '../../../host/network-languages.js';
+import { iproute, type Iproute } from '../../../platform/host/network-languages.js';
 import { gatewayAddress } from '../cidr.js';
 import {
   CARRIERS,

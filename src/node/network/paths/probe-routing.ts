@@ -2,7 +2,7 @@
 import type { FaultReporter } from '../../../api/problems/node-faults.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { parseRoutes } from '../kernel.js';
 import { ROUTE_PROTOCOL, type NetworkSettings } from '../model.js';
 import { isRefusal } from '../wireguard/device.js';

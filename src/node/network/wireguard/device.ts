@@ -3,7 +3,7 @@
  * the agent, and it exits when its device is deleted.
  */
 import type { IpNetwork } from '../../../base/ip-address.js';
-import { CommandError, runOrThrow, type Command } from '../../../host/command.js';
+import { CommandError, runOrThrow, type Command } from '../../../platform/host/command.js';
 import type { ObservedInterface } from '../model.js';
 import { WG_DIRECTORY, withKeyCopy } from './key-copy.js';
 import {

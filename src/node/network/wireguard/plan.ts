@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { firstAddress, hostNetwork, type IpNetwork } from '../../../base/ip-address.js';
-import { iproute, type Iproute } from '../../../host/network-languages.js';
+import { iproute, type Iproute } from '../../../platform/host/network-languages.js';
 import { gatewayAddress } from '../cidr.js';
 import { observedValue, TUNNEL_PREFIX, type ObservedInterface, type Peer } from '../model.js';
 import { parseEndpoint, type Endpoint } from './endpoints.js';

@@ -6,7 +6,7 @@
 import type { Cancel } from '../../../base/clock.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
 import { errorText } from '../../../base/log.js';
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import { isTunnelDevice, type ObservedInterface, type Peer, type TunnelDevices } from '../model.js';
 import type { PathMesh } from '../paths/mesh.js';
 import { announcementOf, type Remote } from '../paths/remote.js';

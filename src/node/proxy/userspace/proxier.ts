@@ -6,7 +6,7 @@
  * Not done here, because it needs the kernel: SCTP, host ports, source ranges of load balancers, and the client's
  * source address at the endpoint.
  */
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { requireAddress, type IpAddress } from '../../../base/ip-address.js';

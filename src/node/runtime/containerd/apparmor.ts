@@ -3,7 +3,7 @@
  * theirs.
  */
 import { errorText } from '../../../base/log.js';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { RuntimeError } from '../runtime.js';
 
 const NAME = 'skein-default';

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { systemCommand, type Command } from '../../../host/command.js';
+import { systemCommand, type Command } from '../../../platform/host/command.js';
 import { readCgroup } from '../cgroup-use.js';
 import { PodCgroups } from '../pod-cgroups.js';
 import { connectToPod } from '../port-forward.js';

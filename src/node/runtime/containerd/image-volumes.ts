@@ -4,7 +4,7 @@
  */
 import { chown, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { withRoomFor } from '../copy-limits.js';
 import { RuntimeError, type Mount } from '../runtime.js';
 import type { ImageConfig } from './manifests.js';

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { waitAtMost } from '../../../base/at-most.js';
 import type { Clock } from '../../../base/clock.js';
 import type { Logger } from '../../../base/log.js';
-import type { Command } from '../../../host/command.js';
-import { putProgram } from '../../../host/put-program.js';
+import type { Command } from '../../../platform/host/command.js';
+import { putProgram } from '../../../platform/host/put-program.js';
 import type { LoneSandbox } from '../single-container-sandboxes.js';
 import { RuntimeError, type ContainerConfig, type ProcessUser, type SandboxConfig, type Warn } from '../runtime.js';
 import { jsonAny, METHODS, type FileSystemMount } from './api.js';
@@ -46,7 +46,7 @@ import { discardTask } from './tasks.js';
 import { SNAPSHOTTER } from './unpacking.js';
 import { chownStreams, freeRange } from './user-namespaces.js';
 import { findUser } from './users.js';
-import { nativeProgram } from '../../../host/native.js';
+import { nativeProgram } from '../../../platform/host/native.js';
 
 export interface LogLimits {
   /** The size at which a log file is rotated. */

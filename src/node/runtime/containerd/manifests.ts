@@ -3,7 +3,7 @@
  * they are validated when read.
  */
 import { createHash } from 'node:crypto';
-import { imageSettingsOf, type ImageSettings } from '../../../api/image-settings.js';
+import { imageSettingsOf, type ImageSettings } from '../../../api/skein/image-settings.js';
 import { isRecord } from '../../../base/is-record.js';
 import { compareText } from '../../../base/text-order.js';
 import { InvalidImageError, MAX_DOCUMENT_BYTES, type Content } from './content.js';

@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 
 const OPTIONS = 'nosuid,nodev,noexec,mode=1777,size=65536k';
 const LEGACY_DIRECTORY = '/dev/shm';

@@ -9,8 +9,8 @@ import { chmod, mkdir, readFile, readlink, rename, rm, symlink, writeFile } from
 import { createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { errorText } from '../../../base/log.js';
-import { nativeProgram } from '../../../host/native.js';
-import { putProgram } from '../../../host/put-program.js';
+import { nativeProgram } from '../../../platform/host/native.js';
+import { putProgram } from '../../../platform/host/put-program.js';
 import { RuntimeError, type PodIdentity } from '../runtime.js';
 import type { CniDirectories } from './profile.js';
 

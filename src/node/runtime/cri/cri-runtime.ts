@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { systemCommand, type Command } from '../../../host/command.js';
+import { systemCommand, type Command } from '../../../platform/host/command.js';
 import { readHost } from '../containerd/host.js';
 import { NO_MEMORY_CGROUP, type LogLimits } from '../containerd/launcher.js';
 import { readLog } from '../containerd/logs.js';

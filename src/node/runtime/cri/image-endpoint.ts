@@ -10,7 +10,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { errorText } from '../../../base/log.js';
-import { nativeProgram } from '../../../host/native.js';
+import { nativeProgram } from '../../../platform/host/native.js';
 import { digestOf } from '../containerd/content.js';
 import { isDigest, MEDIA, ownPlatform } from '../containerd/manifests.js';
 import { pauseArchive } from '../docker/pause-image.js';

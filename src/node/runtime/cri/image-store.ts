@@ -5,7 +5,7 @@
  * An image is on disk before the index names it. Blobs that the index does not name are removed while no archive is
  * being read.
  */
-import type { ImageSettings } from '../../../api/image-settings.js';
+import type { ImageSettings } from '../../../api/skein/image-settings.js';
 import { createHash, randomUUID } from 'node:crypto';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';

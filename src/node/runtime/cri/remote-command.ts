@@ -9,8 +9,15 @@ import { request, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { Writable } from 'node:stream';
 import { errorText } from '../../../base/log.js';
-import { controlFrame, dataFrame, FrameDecoder, FrameType, streamIdOf, words } from '../../../net/spdy/frames.js';
-import { HeaderEncoder } from '../../../net/spdy/headers.js';
+import {
+  controlFrame,
+  dataFrame,
+  FrameDecoder,
+  FrameType,
+  streamIdOf,
+  words,
+} from '../../../platform/net/spdy/frames.js';
+import { HeaderEncoder } from '../../../platform/net/spdy/headers.js';
 import { RuntimeError, type ExecOptions } from '../runtime.js';
 import { infoReader } from './profile.js';
 

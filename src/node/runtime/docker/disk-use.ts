@@ -1,7 +1,7 @@
 /** What a container has written: its own layer and its log files. */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import { RuntimeError, type ContainerDiskUse } from '../runtime.js';
 import type { DockerEngine } from './engine.js';
 

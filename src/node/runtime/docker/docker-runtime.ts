@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { systemCommand, type Command } from '../../../host/command.js';
+import { systemCommand, type Command } from '../../../platform/host/command.js';
 import { RuntimeError } from '../runtime.js';
 import type {
   CgroupLimits,

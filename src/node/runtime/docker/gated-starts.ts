@@ -11,9 +11,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
-import { putProgram } from '../../../host/put-program.js';
+import { putProgram } from '../../../platform/host/put-program.js';
 import { RuntimeError } from '../runtime.js';
-import { nativeProgram } from '../../../host/native.js';
+import { nativeProgram } from '../../../platform/host/native.js';
 
 /** Where the container has its directory; start.c knows it, too. */
 export const START_TARGET = '/dev/.skein';

@@ -1,7 +1,7 @@
 /** Where the engine keeps images and containers' layers, so that the right disk is watched. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import type { EngineFeatures } from './features.js';
 
 const CONTAINERD_ROOT = '/var/lib/containerd';

@@ -4,11 +4,11 @@
  */
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
-import { imageSettingsOf } from '../../../api/image-settings.js';
+import { imageSettingsOf } from '../../../api/skein/image-settings.js';
 import { RuntimeError, type Image } from '../runtime.js';
 import { jsonLines, type DockerEngine } from './engine.js';
 import { PAUSE_IMAGE, PAUSE_REPOSITORY, PAUSE_TAG, pauseArchive } from './pause-image.js';
-import { nativeProgram } from '../../../host/native.js';
+import { nativeProgram } from '../../../platform/host/native.js';
 
 interface InspectedImage {
   readonly Id: string;

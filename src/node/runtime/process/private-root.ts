@@ -4,7 +4,7 @@
  * bind-mounted at their paths. All of it disappears with the namespace.
  */
 import type { Mount } from '../runtime.js';
-import { nativeScript } from '../../../host/native.js';
+import { nativeScript } from '../../../platform/host/native.js';
 
 export interface PrivateRoot {
   /** Directory the program sees as `/` underneath its own changes. */

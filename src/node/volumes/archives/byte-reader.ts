@@ -1,5 +1,5 @@
 /** Reads a stream in pieces of given lengths. */
-import type { Bytes } from '../../../host/piped-command.js';
+import type { Bytes } from '../../../platform/host/piped-command.js';
 import { ArchiveError } from './archive-error.js';
 
 export class ByteReader {

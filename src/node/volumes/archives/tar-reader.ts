@@ -4,7 +4,7 @@
  *
  * Names are Latin-1 strings with one character for each byte, because a file name need not be UTF-8.
  */
-import type { Bytes } from '../../../host/piped-command.js';
+import type { Bytes } from '../../../platform/host/piped-command.js';
 import { ArchiveError, shownName } from './archive-error.js';
 import { ByteReader } from './byte-reader.js';
 

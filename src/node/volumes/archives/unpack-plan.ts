@@ -2,7 +2,7 @@
  * Turns the entries of an archive into steps for native/src/unpacker.c. It touches no file, so it also tells whether an
  * archive could be unpacked. No step leaves the directory, and none creates a device.
  */
-import type { Bytes } from '../../../host/piped-command.js';
+import type { Bytes } from '../../../platform/host/piped-command.js';
 import { ArchiveError, shownName } from './archive-error.js';
 import { aclValue, type IdOf } from './posix-acl.js';
 import { readTar, type TarEntry } from './tar-reader.js';

@@ -7,8 +7,8 @@
  */
 import { dirname, join } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
-import type { Command } from '../../../host/command.js';
-import type { Bytes } from '../../../host/piped-command.js';
+import type { Command } from '../../../platform/host/command.js';
+import type { Bytes } from '../../../platform/host/piped-command.js';
 import { renameForGood } from '../../../base/directories.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';

@@ -7,8 +7,8 @@
  */
 import { opendir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { runOrThrow, type Command } from '../../../host/command.js';
-import type { Bytes } from '../../../host/piped-command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
+import type { Bytes } from '../../../platform/host/piped-command.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import { writeBack } from '../write-back.js';

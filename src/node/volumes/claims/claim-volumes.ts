@@ -12,7 +12,7 @@
  * `nfs` and `csi` may also stand in the pod itself.
  */
 import { join } from 'node:path';
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, type ResourceRef } from '../../../api/resource.js';
 import type { KubeObject } from '../../../api/object.js';
 import {

@@ -3,7 +3,7 @@
  * recorded in a file in the pod's directory, so the record outlives the agent and is removed with the pod's volumes.
  */
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
-import { VolumeBusyError } from '../payloads.js';
+import { VolumeBusyError } from '../mounts/payloads.js';
 import { recordUse, volumeUsers } from '../replicated/volume-users.js';
 
 const FILE = 'exclusive';

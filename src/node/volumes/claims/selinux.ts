@@ -1,6 +1,6 @@
 /** Lets containers use the volumes of the pool on a machine with SELinux. */
 import { existsSync } from 'node:fs';
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 
 const TIMEOUT_MS = 30 * 60_000;
 

@@ -24,9 +24,9 @@ import type { CSIDriver, VolumeAttachment } from '../../../api/types/storage-v1.
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { applyFsGroup } from '../claims/ownership.js';
-import type { ObjectSource } from '../object-source.js';
-import { mountPoints } from '../../../host/mounts.js';
-import type { ServiceAccountTokens } from '../service-account-tokens.js';
+import type { ObjectSource } from '../mounts/object-source.js';
+import { mountPoints } from '../../../platform/host/mounts.js';
+import type { ServiceAccountTokens } from '../mounts/service-account-tokens.js';
 import type { VolumeUse } from '../pool/volume-pool.js';
 import { callDriver, CsiError, METHODS, NOT_FOUND } from './csi-client.js';
 import type { CsiPaths, VolumeNote } from './csi-paths.js';

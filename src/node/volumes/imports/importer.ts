@@ -20,13 +20,13 @@ import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/
 import type { Clock } from '../../../base/clock.js';
 import { isRecord } from '../../../base/is-record.js';
 import type { Client } from '../../../client/client.js';
-import type { Command } from '../../../host/command.js';
-import type { Bytes } from '../../../host/piped-command.js';
+import type { Command } from '../../../platform/host/command.js';
+import type { Bytes } from '../../../platform/host/piped-command.js';
 import { Refusal } from '../archives/archive-error.js';
 import { refuseUnlessEmpty, SPARED_BY_LOAD, VolumeFiller } from '../archives/volume-filler.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import type { CopyState } from '../replicated/replicator.js';
-import { openSubPath } from '../sub-path.js';
+import { openSubPath } from '../mounts/sub-path.js';
 import { archiveOf, digestOf } from './tree-digest.js';
 
 const HEARTBEAT_MS = 1_000;

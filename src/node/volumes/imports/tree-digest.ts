@@ -5,7 +5,7 @@
 import { createHash, type Hash } from 'node:crypto';
 import { PassThrough } from 'node:stream';
 import type { TreeDigest } from '../../../api/storage/imports.js';
-import type { Bytes } from '../../../host/piped-command.js';
+import type { Bytes } from '../../../platform/host/piped-command.js';
 import { pack, type PackOptions } from '../archives/pack.js';
 import { readTar, type TarEntry, type TarItem } from '../archives/tar-reader.js';
 

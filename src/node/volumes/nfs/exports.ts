@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { pipeline, type Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 import { exportedVolumes, exportsDirectory } from '../replicated/volume-users.js';

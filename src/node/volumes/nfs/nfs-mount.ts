@@ -1,9 +1,9 @@
 /** NFS exports, mounted for each pod below its own directory. */
 import { mkdir } from 'node:fs/promises';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import type { NFSVolumeSource } from '../../../api/types/core-v1.js';
 import { mountArguments, nfsSource, parseMountOptions } from '../mount-arguments.js';
-import { isMountPoint } from '../../../host/mounts.js';
+import { isMountPoint } from '../../../platform/host/mounts.js';
 import { VolumeError } from '../volume-error.js';
 
 /** A server that does not answer must not hold the pod's worker for ever. */

@@ -1,6 +1,6 @@
 /** Which node serves a volume that is shared over NFS, and at which loopback address. Pure. */
 import { createHash } from 'node:crypto';
-import { isShuttingDown } from '../../../api/maintenance.js';
+import { isShuttingDown } from '../../../api/skein/maintenance.js';
 import { isReady } from '../../../api/readiness.js';
 import { annotationOf, COPIES, nodesOfVolume, usableCopies } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';

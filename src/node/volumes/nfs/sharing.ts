@@ -3,8 +3,8 @@
  */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import type { Command } from '../../../host/command.js';
-import { isShuttingDown } from '../../../api/maintenance.js';
+import type { Command } from '../../../platform/host/command.js';
+import { isShuttingDown } from '../../../api/skein/maintenance.js';
 import { annotationOf, COPIES, isSharedOverNfs, nodesOfVolume } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import { mountsNfs } from '../../../api/workers/nodes.js';

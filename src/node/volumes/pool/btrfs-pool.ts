@@ -6,10 +6,10 @@
  */
 import { chmod, mkdir, readdir, stat, statfs } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { refusesWrites } from '../../../host/mounts.js';
+import { refusesWrites } from '../../../platform/host/mounts.js';
 import { eraseSubvolume, GOING } from '../trash/erase.js';
 import { enableQuotas, needsRescan } from './btrfs-quotas.js';
 import type { Extents } from './extents.js';

@@ -4,7 +4,7 @@
  */
 import { stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 
 const OPTIONS = { timeoutMs: 60_000 };
 /** Beside the volumes' directory: quotas were off before skein. */

@@ -4,9 +4,9 @@
  */
 import { chmod, mkdir, rename, stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { renameForGood } from '../../../base/directories.js';
-import { refusesWrites } from '../../../host/mounts.js';
+import { refusesWrites } from '../../../platform/host/mounts.js';
 import { eraseDirectory, GOING } from '../trash/erase.js';
 import {
   checkVolumeName,

@@ -3,9 +3,9 @@ import { readFile } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { dirname } from 'node:path';
 import { getSystemErrorName } from 'node:util';
-import type { Command, CommandOptions, CommandResult } from '../../../host/command.js';
-import { nativeProgram } from '../../../host/native.js';
-import { putProgram } from '../../../host/put-program.js';
+import type { Command, CommandOptions, CommandResult } from '../../../platform/host/command.js';
+import { nativeProgram } from '../../../platform/host/native.js';
+import { putProgram } from '../../../platform/host/put-program.js';
 import { PoolError } from './volume-pool.js';
 
 /** A subvolume's quota group, as of the last commit. */

@@ -14,11 +14,11 @@
 import { constants } from 'node:fs';
 import { access, mkdir, readdir, readFile, stat, statfs } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { isMountPoint, refusesWrites } from '../../../host/mounts.js';
+import { isMountPoint, refusesWrites } from '../../../platform/host/mounts.js';
 import { exportedVolumes } from '../replicated/volume-users.js';
-import { poolWriters } from '../../../host/writers.js';
+import { poolWriters } from '../../../platform/host/writers.js';
 import { eraseDirectory, eraseSubvolume, GOING } from '../trash/erase.js';
 import type { Area, Room, Space } from '../trash/trash-disk.js';
 import { BtrfsPool } from './btrfs-pool.js';

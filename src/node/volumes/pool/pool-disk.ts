@@ -3,7 +3,7 @@
  * volumes alone.
  */
 import { open, readFile, stat } from 'node:fs/promises';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { deviceSource, mountArguments, parseMountOptions } from '../mount-arguments.js';

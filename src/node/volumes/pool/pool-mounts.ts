@@ -3,7 +3,7 @@
  * gone.
  */
 import { lstat, mkdir, readdir, readFile, readlink, realpath, rmdir, unlink, writeFile } from 'node:fs/promises';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { isVolumeName, PoolError } from './volume-pool.js';
 
 interface Mount {

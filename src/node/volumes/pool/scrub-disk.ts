@@ -2,8 +2,8 @@
 import { lstat, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { renameForGood } from '../../../base/directories.js';
-import { CommandError, runOrThrow, type Command } from '../../../host/command.js';
-import { isMountPoint } from '../../../host/mounts.js';
+import { CommandError, runOrThrow, type Command } from '../../../platform/host/command.js';
+import { isMountPoint } from '../../../platform/host/mounts.js';
 import { compareNumbers, parseNumber } from '../replicated/snapshot-number.js';
 import { eraseSubvolume } from '../trash/erase.js';
 import { MAKING } from './btrfs-pool.js';

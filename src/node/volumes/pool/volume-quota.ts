@@ -1,7 +1,7 @@
 /** Measures one volume on btrfs, and sets the limits that `quota-plan.ts` decides. */
 import { readFile } from 'node:fs/promises';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
-import { CommandError, type Command } from '../../../host/command.js';
+import { CommandError, type Command } from '../../../platform/host/command.js';
 import type { Extents, QuotaGroup, Quotas } from './extents.js';
 import { ceilingOf, firstLimitOf, limitOf, toleranceOf, type Footprint } from './quota-plan.js';
 

@@ -1,6 +1,6 @@
 /** Which machines get copies of a volume. Pure. */
 import type { Node } from '../../../api/types/core-v1.js';
-import { zoneOf } from '../../../api/node-lans.js';
+import { zoneOf } from '../../../api/skein/node-lans.js';
 import { isReady, readyCondition } from '../../../api/readiness.js';
 import { takesVolumeCopies } from '../../../api/workers/nodes.js';
 import { receivesCopies } from './departures.js';

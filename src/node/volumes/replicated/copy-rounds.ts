@@ -4,7 +4,7 @@
  * members that no pod uses any more are released afterwards.
  */
 import type { Clock } from '../../../base/clock.js';
-import { isShuttingDown } from '../../../api/maintenance.js';
+import { isShuttingDown } from '../../../api/skein/maintenance.js';
 import { GROUP } from '../../../api/storage/lease-notes.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';

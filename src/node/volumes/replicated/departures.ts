@@ -1,6 +1,6 @@
 /** What orderly shutdowns (ADR 61) mean for the copies of a volume. */
-import { isOffOnPurpose, isShuttingDown } from '../../../api/maintenance.js';
-import { KUBELET_LABEL } from '../../../api/node-kinds.js';
+import { isOffOnPurpose, isShuttingDown } from '../../../api/skein/maintenance.js';
+import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { isReady } from '../../../api/readiness.js';
 import { nodesOfVolume } from '../../../api/storage/claims.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';

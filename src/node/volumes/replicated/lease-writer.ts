@@ -1,7 +1,7 @@
 /** Reads and writes the Leases of volumes for one boot of one machine, and knows which versions of them are its own. */
 import { rfc3339Micro, type Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import type { MachineInstance } from '../../../host/machine-instance.js';
+import type { MachineInstance } from '../../../platform/host/machine-instance.js';
 import { ApiError, isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
 import type { OwnerReference } from '../../../api/object.js';
 import { LEASES } from '../../../api/resource.js';

@@ -4,8 +4,8 @@
 import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { renameForGood } from '../../../base/directories.js';
-import type { Command } from '../../../host/command.js';
-import { refusesWrites } from '../../../host/mounts.js';
+import type { Command } from '../../../platform/host/command.js';
+import { refusesWrites } from '../../../platform/host/mounts.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { checkVolumeName } from '../pool/volume-pool.js';

@@ -4,7 +4,7 @@
  */
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
-import { CommandError, type Command } from '../../../host/command.js';
+import { CommandError, type Command } from '../../../platform/host/command.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
@@ -22,7 +22,7 @@ import { loadingNameOf } from '../archives/volume-archives.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { PoolError } from '../pool/volume-pool.js';
 import type { Disposal } from '../trash/trash.js';
-import { WriterGuard } from '../../../host/writer-guard.js';
+import { WriterGuard } from '../../../platform/host/writer-guard.js';
 import { Freezes } from './freezes.js';
 import type { SnapshotSet } from './groups.js';
 import { isRolledBack, LEASE_NAMESPACE, leaseNameOf, newestKnownOf, termOf, volumeOfLease } from './lease-plan.js';
@@ -36,7 +36,7 @@ import { CopyTransport, ONLY, Refused, type Receiver } from './transfer.js';
 import { volumeUses } from './volume-users.js';
 import { sizeOfCopy, type CopySizeDeps } from './worker-copies.js';
 import type { WriteLeases } from './write-leases.js';
-import { poolWriters } from '../../../host/writers.js';
+import { poolWriters } from '../../../platform/host/writers.js';
 import { workerIdOf } from '../../../api/workers/nodes.js';
 import type { NodeCalls } from '../../../client/node-calls/calls.js';
 

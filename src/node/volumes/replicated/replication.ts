@@ -3,7 +3,7 @@
  * this.
  */
 import type { Service } from '../../../base/lifecycle.js';
-import type { MachineInstance } from '../../../host/machine-instance.js';
+import type { MachineInstance } from '../../../platform/host/machine-instance.js';
 import { LEASES, PODS } from '../../../api/resource.js';
 import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
@@ -14,7 +14,7 @@ import { Informer } from '../../../client/informer.js';
 import { ClaimConditions, type ClaimConditionsDeps } from './claim-conditions.js';
 import { settingsOf } from './copy-homes.js';
 import { warnClaim } from './claim-events.js';
-import type { WriterGuard } from '../../../host/writer-guard.js';
+import type { WriterGuard } from '../../../platform/host/writer-guard.js';
 import { mayBeCutShort } from './departures.js';
 import type { OnDisk } from './held-lease.js';
 import { LEASE_NAMESPACE } from './lease-plan.js';

@@ -7,7 +7,7 @@
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { Readable } from 'node:stream';
-import type { Command } from '../../../host/command.js';
+import type { Command } from '../../../platform/host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { checkVolumeName } from '../pool/volume-pool.js';

@@ -19,7 +19,7 @@ import {
 import type { LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Informer } from '../../../client/informer.js';
-import { VolumeBusyError } from '../payloads.js';
+import { VolumeBusyError } from '../mounts/payloads.js';
 import { VolumeError } from '../volume-error.js';
 import { leaderOf, planTogether, type Survey } from './groups.js';
 import { HeldLease, type HeldLeaseDeps } from './held-lease.js';

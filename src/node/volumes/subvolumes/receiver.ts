@@ -19,7 +19,7 @@ import { mkdir, statfs } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { Transform, type Readable } from 'node:stream';
 import type { Cancel, Clock } from '../../../base/clock.js';
-import { nativeScript } from '../../../host/native.js';
+import { nativeScript } from '../../../platform/host/native.js';
 import { feed } from '../feed.js';
 import { PoolError } from '../pool/volume-pool.js';
 import { paced, STALL_MS, TRANSFER_MS } from './pace.js';

@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process';
 import { dirname } from 'node:path';
 import { PassThrough, pipeline, Transform, type Readable } from 'node:stream';
 import { callbackify } from 'node:util';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { clearStaleGroups } from '../pool/btrfs-quotas.js';
 import { writeBack } from '../write-back.js';
 import { Receiver, type Sender } from './receiver.js';

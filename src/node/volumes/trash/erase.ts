@@ -4,9 +4,9 @@
  */
 import { lstat } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
-import { mountsBelow, removeTree } from '../../../host/mounts.js';
+import { mountsBelow, removeTree } from '../../../platform/host/mounts.js';
 
 /** The prefix of data that is being erased. */
 export const GOING = '.going-';

@@ -8,7 +8,7 @@
  */
 import { open, opendir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runOrThrow, type Command } from '../../../host/command.js';
+import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { renameForGood, syncDirectory } from '../../../base/directories.js';
 import { errorText } from '../../../base/log.js';
 import { isTrashId, parseTrashRecord, type TrashRecord } from '../../../api/storage/trash.js';

@@ -1,5 +1,5 @@
 /** The controls of the Baseline profile (Kubernetes documentation, "Pod Security Standards"). Pure. */
-import { containerAnnotation, ULIMIT_NAMES, ULIMITS } from '../../../api/docker-annotations.js';
+import { containerAnnotation, ULIMIT_NAMES, ULIMITS } from '../../../api/skein/docker-annotations.js';
 import { named, plural, quoted, setters, those, unlessInUserNamespace, type Check, type Subject } from './subject.js';
 
 const hostNamespaces: Check = ({ spec }) => {

@@ -3,7 +3,7 @@
  * `warn` answers with warnings, also for templates in workloads, `audit` annotates. A namespace whose labels become
  * stricter is answered with a warning about the pods it has.
  */
-import { ULIMITS } from '../../../api/docker-annotations.js';
+import { ULIMITS } from '../../../api/skein/docker-annotations.js';
 import { forbidden, invalid } from '../../../api/errors.js';
 import type { DeepReadonly, KubeObject, ObjectMeta } from '../../../api/object.js';
 import type { Container, Pod, PodSpec } from '../../../api/types/core-v1.js';

@@ -9,7 +9,7 @@ import {
 import type { Program } from '../../../api/cel/environment.js';
 import { CostBudget } from '../../../api/cel/evaluation.js';
 import { CelList, fromAnyJson, fromJson, type Value } from '../../../api/cel/values.js';
-import { KUBELET_CLIENT_USER } from '../../../api/node-kinds.js';
+import { KUBELET_CLIENT_USER } from '../../../api/skein/node-kinds.js';
 import { ownValue } from '../../../base/own-value.js';
 import { TokenRefusal } from '../authenticator.js';
 import type { UserInfo } from '../user.js';

@@ -8,7 +8,7 @@ import { createLocalJWKSet, errors, jwtVerify, type JSONWebKeySet, type JWTPaylo
 import type { IssuerSpec } from '../../../api/authentication/jwt-authenticator.js';
 import type { ProviderFacts } from '../../../api/authentication/provider-defaults.js';
 import type { Clock } from '../../../base/clock.js';
-import { FetchError, httpsFetch, isHttpsUrl, type HttpsFetch } from '../../../net/https-fetch.js';
+import { FetchError, httpsFetch, isHttpsUrl, type HttpsFetch } from '../../../platform/net/https-fetch.js';
 import { isRecord } from '../../../base/is-record.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { refusal } from './claims.js';

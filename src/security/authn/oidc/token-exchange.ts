@@ -5,7 +5,7 @@
 import type { GrantedTokens } from '../../../api/authentication/login.js';
 import type { ConfiguredLogin } from '../../../api/authentication/provider-defaults.js';
 import { ApiError, badRequest, serviceUnavailable } from '../../../api/errors.js';
-import { FetchError } from '../../../net/https-fetch.js';
+import { FetchError } from '../../../platform/net/https-fetch.js';
 import { isRecord } from '../../../base/is-record.js';
 import type { Issuer } from './issuer.js';
 

@@ -13,7 +13,7 @@ import { pipeline } from 'node:stream/promises';
 import { fileURLToPath } from 'node:url';
 import { pack, type Header, type Pack } from 'tar-stream';
 import { must } from '../../../e2e/harness/command.js';
-import { nativeProgram } from '../../../../src/host/native.js';
+import { nativeProgram } from '../../../../src/platform/host/native.js';
 
 const PAUSE = ['registry.k8s.io/pause:3.10', 'registry.k8s.io/pause:3.9'];
 /** Runs until it is stopped unless told otherwise. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { backupId, backupsIn, candidates, parseManifest, timeOfBackup } from '../../../../src/api/backups/catalog.js';
 import { checkCredentials, hostKeyIn, locationOf } from '../../../../src/api/backups/target.js';
 import { s3KeysIn } from '../../../../src/cli/backups/target-flags.js';
-import { accessTo } from '../../../../src/backups/node/restic.js';
+import { accessTo } from '../../../../src/features/backups/node/restic.js';
 
 const hostKey = `ssh-ed25519 ${'A'.repeat(68)}`;
 

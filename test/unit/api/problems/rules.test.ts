@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { salvageNote } from '../../../../src/api/salvage.js';
+import { salvageNote } from '../../../../src/api/skein/salvage.js';
 import { answerProblems } from '../../../../src/admin/problems-endpoint.js';
 import { peerProblems } from '../../../../src/api/problems/peer.js';
 import { allRules } from '../../../../src/api/problems/rules.js';

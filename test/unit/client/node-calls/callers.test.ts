@@ -20,9 +20,9 @@ import { Authenticator } from '../../../../src/security/authn/authenticator.js';
 import type { Authorizer } from '../../../../src/security/authz/authorizer.js';
 import { callerOf, kubeletAuthorization } from '../../../../src/security/authz/kubelet-access.js';
 import { ADMIN, ClusterCa, type CertificatePem } from '../../../../src/security/ca/authority.js';
-import { SimNodeCalls } from '../../../../src/testing/sim-node-calls.js';
-import { clusterWithWorkers, mounting, type WorkerCluster } from '../../workers/setup.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { SimNodeCalls } from '../../../simulator/sim-node-calls.js';
+import { clusterWithWorkers, mounting, type WorkerCluster } from '../../features/workers/setup.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import { EXCHANGES, type Exchange } from './exchanges.js';
 
 const REACHED = 418;

@@ -9,7 +9,7 @@ import { METHOD_NAMES } from '../../../../src/api/node-calls/routes.js';
 import { deferred } from '../../../../src/base/deferred.js';
 import { isRecord } from '../../../../src/base/is-record.js';
 import type { Call, NodeHandlers } from '../../../../src/client/node-calls/calls.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import { clientAt, PEER, portOf, serveMethods } from '../../../support/node-calls.js';
 import { EXCHANGES, type Exchange, type Message } from './exchanges.js';
 

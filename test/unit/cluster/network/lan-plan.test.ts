@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { LAN_ANNOTATION, LAN_NETWORKS_ANNOTATION, ZONE_LABEL } from '../../../../src/api/node-lans.js';
+import { LAN_ANNOTATION, LAN_NETWORKS_ANNOTATION, ZONE_LABEL } from '../../../../src/api/skein/node-lans.js';
 import type { Node } from '../../../../src/api/types/core-v1.js';
 import { requireNetwork } from '../../../../src/base/ip-address.js';
 import { planLan } from '../../../../src/cluster/network/lan-plan.js';

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { NetworkReport, ReportedPath } from '../../../../src/api/network-report.js';
+import type { NetworkReport, ReportedPath } from '../../../../src/api/skein/network-report.js';
 import { networkFindings, networkTable } from '../../../../src/cli/printers/network.js';
 import { ANSWER_MS, PathReports } from '../../../../src/cluster/network/path-reports.js';
 import type { Member } from '../../../../src/p2p/membership-view.js';
 import type { PeerId } from '../../../../src/p2p/transport.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 const path = (node: string, more: Partial<ReportedPath> = {}): ReportedPath => ({
   node,

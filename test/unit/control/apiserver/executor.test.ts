@@ -21,7 +21,7 @@ import {
 import type { Namespace, Pod, Service } from '../../../../src/api/types/core-v1.js';
 import type { PodDisruptionBudget } from '../../../../src/api/types/policy-v1.js';
 import type { InProcessClient } from '../../../../src/control/apiserver/client.js';
-import type { MemoryStore } from '../../../../src/testing/memory-store.js';
+import type { MemoryStore } from '../../../simulator/memory-store.js';
 import { setUp } from './setup.js';
 
 const ref = (group: string, resource: string, kind: string): ResourceRef => ({

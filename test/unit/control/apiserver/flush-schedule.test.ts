@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { FlushSchedule } from '../../../../src/control/apiserver/http/flush-schedule.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 describe('turns of many watches', () => {
   /** Each flush takes so long on this clock. */

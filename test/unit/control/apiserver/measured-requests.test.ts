@@ -5,7 +5,7 @@ import { seededRandom } from '../../../../src/base/random.js';
 import type { RootOptions, Span, Tracer } from '../../../../src/base/tracing.js';
 import { ApiServer } from '../../../../src/control/apiserver/http/server.js';
 import { SYSTEM_USER } from '../../../../src/control/apiserver/writes/executor.js';
-import { PrometheusMetrics } from '../../../../src/observability/metrics.js';
+import { PrometheusMetrics } from '../../../../src/platform/observability/metrics.js';
 import { baseAuthorizer } from '../../../../src/security/authz/authorizer.js';
 import { Authenticator } from '../../../../src/security/authn/authenticator.js';
 import { registry, setUp } from './setup.js';

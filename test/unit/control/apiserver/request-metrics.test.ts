@@ -4,8 +4,8 @@ import {
   RequestMetrics,
   type MeasuredRequest,
 } from '../../../../src/control/apiserver/http/request-metrics.js';
-import { PrometheusMetrics } from '../../../../src/observability/metrics.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { PrometheusMetrics } from '../../../../src/platform/observability/metrics.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 describe('the metrics of requests', () => {
   it('have series for a limited number of custom resources, and for all built-in ones', async () => {

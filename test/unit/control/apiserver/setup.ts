@@ -6,8 +6,8 @@ import { NAMESPACES } from '../../../../src/api/resource.js';
 import { KindRegistry } from '../../../../src/api/schema/registry.js';
 import { InProcessClient } from '../../../../src/control/apiserver/client.js';
 import { createApiPipeline, createWritePipeline } from '../../../../src/control/apiserver/pipeline.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
-import { MemoryStore } from '../../../../src/testing/memory-store.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
+import { MemoryStore } from '../../../simulator/memory-store.js';
 
 export const registry = KindRegistry.load();
 

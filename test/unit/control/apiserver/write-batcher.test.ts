@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { WriteBatcher } from '../../../../src/control/apiserver/front/write-batcher.js';
 import { Mailbox, type FromFront, type RequestHead } from '../../../../src/control/apiserver/front/protocol.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 describe('writes on their way to the deciding thread', () => {
   /** After so many wrote at once, and were answered. */

@@ -9,9 +9,9 @@ import type { Deployment, ReplicaSet } from '../../../../src/api/types/apps-v1.j
 import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { eventRecorders, type SharedDeps } from '../../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../../src/control/controllers/informer-set.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
-import { ManualMajority } from '../../../../src/testing/manual-majority.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
+import { ManualMajority } from '../../../simulator/manual-majority.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 
 export interface Harness extends SharedDeps {
   readonly client: MemoryClient;

@@ -4,8 +4,8 @@ import { PODS } from '../../../../src/api/resource.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { InformerSet, withLabels } from '../../../../src/control/controllers/informer-set.js';
-import { ManualClock, settle } from '../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { ManualClock, settle } from '../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 
 const labels = fc.dictionary(fc.constantFrom('a', 'b', 'x/a'), fc.constantFrom('', '1', '2'));
 const pod = fc.record({ namespace: fc.constantFrom('n', 'm'), name: fc.constantFrom('p', 'q', 'r'), labels });

@@ -7,7 +7,7 @@ import { ApiError } from '../../../../src/api/errors.js';
 import { EVENTS, NAMESPACES, NODES, PODS } from '../../../../src/api/resource.js';
 import type { Event, Namespace, Node, Pod } from '../../../../src/api/types/core-v1.js';
 import { createScheduler } from '../../../../src/control/scheduler/scheduler.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 import { node, pod } from './objects.js';
 import { waiter } from '../../../support/eventually.js';
 

@@ -14,7 +14,7 @@ import {
 } from '../../../../src/api/resource.js';
 import type { Event, Node, Pod } from '../../../../src/api/types/core-v1.js';
 import { createScheduler } from '../../../../src/control/scheduler/scheduler.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 import { node, pod } from './objects.js';
 import { waiter } from '../../../support/eventually.js';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { DEFAULT_FILTERS } from '../../../../src/control/scheduler/filters/default-filters.js';
 import { podInfoOf } from '../../../../src/control/scheduler/pod-info.js';
 import { SchedulingQueue, type Entry } from '../../../../src/control/scheduler/scheduling-queue.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import { pod } from './objects.js';
 
 describe('the scheduling queue', () => {

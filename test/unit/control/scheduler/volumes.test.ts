@@ -17,8 +17,8 @@ import {
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../../src/api/types/core-v1.js';
 import type { CSIDriver, CSINode, CSIStorageCapacity, StorageClass } from '../../../../src/api/types/storage-v1.js';
 import { createScheduler } from '../../../../src/control/scheduler/scheduler.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 import { claim, onNode, podWith, refersTo, storageClass, volume } from '../../api/storage/objects.js';
 import { node } from './objects.js';
 import { waiter } from '../../../support/eventually.js';

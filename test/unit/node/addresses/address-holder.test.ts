@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
-import type { Command, CommandResult } from '../../../../src/host/command.js';
+import type { Command, CommandResult } from '../../../../src/platform/host/command.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { writeHolders } from '../../../../src/api/address-holders.js';
+import { writeHolders } from '../../../../src/api/skein/address-holders.js';
 import { CONFIGMAPS } from '../../../../src/api/resource.js';
 import type { ConfigMap } from '../../../../src/api/types/core-v1.js';
 import { AddressHolder } from '../../../../src/node/addresses/address-holder.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 
 const ok = (stdout = ''): CommandResult => ({ code: 0, stdout, stderr: '' });
 

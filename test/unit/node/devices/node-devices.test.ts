@@ -12,8 +12,8 @@ import { NodeDevices } from '../../../../src/node/devices/node-devices.js';
 import { METHODS } from '../../../../src/node/devices/protocol.js';
 import type { DevicesSettings } from '../../../../src/node/devices/settings.js';
 import type { ContainerConfig } from '../../../../src/node/runtime/runtime.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 import { ask, TestDevicePlugin, TestDraDriver } from './plugins.js';
 
 const WIDGET = 'example.com/widget';

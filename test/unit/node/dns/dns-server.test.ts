@@ -13,7 +13,7 @@ import type { Service } from '../../../../src/api/types/core-v1.js';
 import type { Endpoint, EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
 import { DnsServer } from '../../../../src/node/dns/dns-server.js';
 import { FrameReader, framed } from '../../../../src/node/dns/tcp-frame.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 
 const deps = { clock: systemClock, log: silentLogger, metrics: noMetrics, random: seededRandom(7) };
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { MachineResolver, parseResolvConf } from '../../../../src/node/dns/resolv-conf.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 const RESOLVED = '/run/systemd/resolve/resolv.conf';
 

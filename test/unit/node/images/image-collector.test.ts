@@ -6,7 +6,7 @@ import { silentLogger } from '../../../../src/base/log.js';
 import { ManagedImages, type ImageOrigin } from '../../../../src/node/images/managed-images.js';
 import { ImageCollector } from '../../../../src/node/images/image-collector.js';
 import type { Container, Image } from '../../../../src/node/runtime/runtime.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 describe('image collector', () => {
   let clock: ManualClock;

@@ -7,7 +7,7 @@ import { HttpPeerImages, type PeerImages } from '../../../../src/node/images/pee
 import { MAX_WAIT_MS } from '../../../../src/node/images/pull-slots.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import { RuntimeError } from '../../../../src/node/runtime/runtime.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import { clientAt, PEER, portOf, serveMethods, workerNamed } from '../../../support/node-calls.js';
 
 function setup(options: { images?: string[]; registry?: string[]; peers?: PeerImages } = {}) {

@@ -11,7 +11,7 @@ import type { PeerImages } from '../../../../src/node/images/peer-images.js';
 import { fingerprintsOf, type Credentials } from '../../../../src/node/images/pull-records.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import type { Runtime } from '../../../../src/node/runtime/runtime.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 const IMAGE = 'registry.test/private:1';
 const LOGIN = { username: 'me', password: 'secret', secretUid: 'uid-1' };

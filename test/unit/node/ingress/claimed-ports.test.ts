@@ -14,10 +14,10 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import type { Command } from '../../../../src/host/command.js';
+import type { Command } from '../../../../src/platform/host/command.js';
 import { IngressProxy } from '../../../../src/node/ingress/ingress-proxy.js';
 import { createProxy } from '../../../../src/node/proxy/proxy.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 import { waiter } from '../../../support/eventually.js';
 import { freePorts } from '../../../support/ports.js';
 

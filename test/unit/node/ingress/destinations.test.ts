@@ -9,7 +9,7 @@ import { seededRandom } from '../../../../src/base/random.js';
 import { readOptions } from '../../../../src/node/ingress/annotations.js';
 import { authBackendRules } from '../../../../src/node/ingress/forward-auth.js';
 import { RoutingSources } from '../../../../src/node/ingress/sources.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 
 const PORTS = { httpPort: 80, httpsPort: 443 };
 

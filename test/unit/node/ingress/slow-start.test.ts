@@ -5,7 +5,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock, type Clock } from '../../../../src/base/clock.js';
-import type { Command } from '../../../../src/host/command.js';
+import type { Command } from '../../../../src/platform/host/command.js';
 import { Haproxy } from '../../../../src/node/ingress/haproxy.js';
 
 describe('the ports of an HAProxy whose start fails', () => {

@@ -5,8 +5,8 @@ import { ENDPOINTSLICES } from '../../../../src/api/resource.js';
 import type { EndpointConditions, EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
 import { Informer } from '../../../../src/client/informer.js';
 import { EndpointDrain } from '../../../../src/node/kubelet/endpoint-drain.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 
 const POD = { metadata: { namespace: 'default', name: 'web', uid: 'u1' } };
 const ASKED = { ready: true, serving: true, terminating: false };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ContainerConfigError, environmentOf, expand, expandAll } from '../../../../src/node/kubelet/environment.js';
-import type { DownwardFacts } from '../../../../src/node/volumes/downward.js';
-import type { ObjectSource } from '../../../../src/node/volumes/object-source.js';
+import type { DownwardFacts } from '../../../../src/node/volumes/mounts/downward.js';
+import type { ObjectSource } from '../../../../src/node/volumes/mounts/object-source.js';
 
 describe('expansion of variables', () => {
   const lookup = (name: string) => (name === 'A' ? 'x' : undefined);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execAnswer, runCommand } from '../../../../src/node/kubelet/hooks.js';
 import type { ExecOptions } from '../../../../src/node/runtime/runtime.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 /** An engine that begins a command after `beginMs`, which then takes `takesMs`. */
 function engine(clock: ManualClock, beginMs: number, takesMs: number) {

@@ -13,8 +13,8 @@ import { Kubelet, type NodeView } from '../../../../src/node/kubelet/kubelet.js'
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import type { FakePrograms } from '../../../../src/node/runtime/fake/program.js';
 import type { ClaimMounter } from '../../../../src/node/volumes/claims/claim-volumes.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 
 const SPEC = { nodeName: 'a', containers: [{ name: 'web', image: 'web:1', imagePullPolicy: 'IfNotPresent' as const }] };
 

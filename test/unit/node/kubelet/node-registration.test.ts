@@ -10,8 +10,8 @@ import type { Lease } from '../../../../src/api/types/coordination-v1.js';
 import type { Node } from '../../../../src/api/types/core-v1.js';
 import { NodeRegistration } from '../../../../src/node/kubelet/node-registration.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 
 describe('the registration of a node', () => {
   const clock = new ManualClock();

@@ -13,9 +13,9 @@ import { Kubelet } from '../../../../src/node/kubelet/kubelet.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import type { FakePrograms } from '../../../../src/node/runtime/fake/program.js';
 import type { ContainerConfig, RuntimeFeatures } from '../../../../src/node/runtime/runtime.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
-import { SimFiles, type FileTable } from '../../../../src/testing/sim-runtime.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
+import { SimFiles, type FileTable } from '../../../simulator/sim-runtime.js';
 
 const MIB = 1 << 20;
 const container = (name: string, more: Partial<Container> = {}): Container => ({ name, image: 'web:1', ...more });

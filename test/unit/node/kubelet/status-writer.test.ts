@@ -4,7 +4,7 @@ import type { Pod, PodStatus } from '../../../../src/api/types/core-v1.js';
 import type { Client } from '../../../../src/client/client.js';
 import { newPodState } from '../../../../src/node/kubelet/pod-worker.js';
 import { StatusWriter } from '../../../../src/node/kubelet/status-writer.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 const podNamed = (name: string): Pod => ({
   apiVersion: 'v1',

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Command } from '../../../../src/host/command.js';
+import type { Command } from '../../../../src/platform/host/command.js';
 import { Firewall, refusedPorts } from '../../../../src/node/network/firewall.js';
 import { filteringTables, missingRules } from '../../../../src/node/network/nftables-tables.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { Gathered } from '../../../../src/node/network/paths/gathered.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 describe('work over all nodes', () => {
   it('is done at once among few, and once for many changes among many', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { ADDRESSES_AND_ROUTES, KernelEvents, RULES } from '../../../../src/node/network/kernel-events.js';
-import type { Followed } from '../../../../src/host/line-monitor.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import type { Followed } from '../../../../src/platform/host/line-monitor.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 describe('what the kernel tells of a network', () => {
   const { changeOf } = ADDRESSES_AND_ROUTES;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { systemClock } from '../../../../src/base/clock.js';
-import type { Command } from '../../../../src/host/command.js';
+import type { Command } from '../../../../src/platform/host/command.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../src/base/random.js';
@@ -9,7 +9,7 @@ import type { Namespace, Node, Pod } from '../../../../src/api/types/core-v1.js'
 import type { NetworkPolicy } from '../../../../src/api/types/networking-v1.js';
 import { Informer } from '../../../../src/client/informer.js';
 import { PolicyEnforcer } from '../../../../src/node/policy/enforcer.js';
-import { MemoryClient } from '../../../../src/testing/memory-client.js';
+import { MemoryClient } from '../../../simulator/memory-client.js';
 
 describe('an enforcer that takes over from an earlier one', () => {
   it('leaves the rules alone until it knows the pods of its node, and forgets no address that the runtime does not show', async () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Container, Pod } from '../../../../src/api/types/core-v1.js';
 import { Prober } from '../../../../src/node/probes/prober.js';
 import type { ProbeAnswer } from '../../../../src/node/probes/checks.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import { eventually } from '../../../support/eventually.js';
 import { freePort } from '../../../support/ports.js';
 

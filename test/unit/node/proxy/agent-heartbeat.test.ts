@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Command } from '../../../../src/host/command.js';
+import type { Command } from '../../../../src/platform/host/command.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { AgentHeartbeat } from '../../../../src/node/proxy/agent-heartbeat.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../../src/base/log.js';
 import { DeadEndpoints, RESET_AFTER_MS } from '../../../../src/node/proxy/dead-endpoints.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import { endpoint, servicePort } from './states.js';
 
 describe('connections to an endpoint that has left its Service', () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { Command, CommandResult } from '../../../../src/host/command.js';
+import type { Command, CommandResult } from '../../../../src/platform/host/command.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { IptablesProxier } from '../../../../src/node/proxy/iptables-proxier.js';
 import { CHAINS_PER_TRANSACTION } from '../../../../src/node/proxy/render.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import { endpoint, servicePort, stateOf } from './states.js';
 
 /** A kernel that shows what it is told to show, and notes what is done to it. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import type { EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
 import { ProgrammingLatency } from '../../../../src/node/proxy/programming-latency.js';
-import { PrometheusMetrics } from '../../../../src/observability/metrics.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { PrometheusMetrics } from '../../../../src/platform/observability/metrics.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 describe('how long the network takes to follow endpoints', () => {
   it('counts each change once, from its own time, when its rules are there', async () => {

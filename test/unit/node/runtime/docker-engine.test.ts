@@ -14,7 +14,7 @@ import { InspectionCache } from '../../../../src/node/runtime/docker/inspection-
 import { Inventory } from '../../../../src/node/runtime/docker/inventory.js';
 import { readStats } from '../../../../src/node/runtime/docker/stats.js';
 import { RuntimeError } from '../../../../src/node/runtime/runtime.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 describe('calls of the docker engine', () => {
   async function withEngine(

@@ -3,8 +3,8 @@ import { containerOf, type InspectedContainer } from '../../../../src/node/runti
 import type { ContainerConfig } from '../../../../src/node/runtime/runtime.js';
 import { PLAIN_ENGINE } from '../../../../src/node/runtime/docker/features.js';
 import { containerSpecification, type ContainerPlace } from '../../../../src/node/runtime/docker/specification.js';
-import { resolvConf } from '../../../../src/host/resolver-files.js';
-import { nativeProgram } from '../../../../src/host/native.js';
+import { resolvConf } from '../../../../src/platform/host/resolver-files.js';
+import { nativeProgram } from '../../../../src/platform/host/native.js';
 
 const inspected = (state: Partial<InspectedContainer['State']>): InspectedContainer => ({
   Id: 'c1',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Lease } from '../../../../src/api/types/coordination-v1.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import { Ganesha, reasonIn } from '../../../../src/node/volumes/nfs/ganesha.js';
 import { ganeshaConfig } from '../../../../src/node/volumes/nfs/ganesha-config.js';
 import { serverOf, shouldHandOver, shutsDownAlone } from '../../../../src/node/volumes/nfs/plan.js';

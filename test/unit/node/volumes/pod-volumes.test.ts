@@ -3,7 +3,7 @@ import { mkdtemp, mkdir, readdir, readFile, readlink, rm, stat, symlink, writeFi
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ConfigMap, Pod, Volume } from '../../../../src/api/types/core-v1.js';
-import { PodVolumes } from '../../../../src/node/volumes/pod-volumes.js';
+import { PodVolumes } from '../../../../src/node/volumes/mounts/pod-volumes.js';
 
 const FACTS = { nodeName: 'a', hostIps: ['192.0.2.1'], podIps: [], allocatable: { cpu: '2' } };
 

@@ -7,7 +7,7 @@ import {
   volumeProtectionController,
 } from '../../../../src/control/controllers/volumeprotection/controller.js';
 import { localProvisioner } from '../../../../src/node/volumes/local/provisioner.js';
-import { SimPool } from '../../../../src/testing/sim-pool.js';
+import { SimPool } from '../../../simulator/sim-pool.js';
 import { claim, storageClass } from '../../api/storage/objects.js';
 import { harness, type Harness } from '../../control/controllers/harness.js';
 

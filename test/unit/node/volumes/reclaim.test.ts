@@ -9,8 +9,8 @@ import {
 } from '../../../../src/control/controllers/volumeprotection/controller.js';
 import { localProvisioner } from '../../../../src/node/volumes/local/provisioner.js';
 import { Trash } from '../../../../src/node/volumes/trash/trash.js';
-import { SimPool } from '../../../../src/testing/sim-pool.js';
-import { SimTrashDisk } from '../../../../src/testing/sim-trash-disk.js';
+import { SimPool } from '../../../simulator/sim-pool.js';
+import { SimTrashDisk } from '../../../simulator/sim-trash-disk.js';
 import { claim, storageClass } from '../../api/storage/objects.js';
 import { harness, type Harness } from '../../control/controllers/harness.js';
 

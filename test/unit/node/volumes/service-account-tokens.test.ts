@@ -3,8 +3,8 @@ import { SERVICEACCOUNTS } from '../../../../src/api/resource.js';
 import type { TokenRequest } from '../../../../src/api/types/authentication-v1.js';
 import type { Pod } from '../../../../src/api/types/core-v1.js';
 import type { Client } from '../../../../src/client/client.js';
-import { ServiceAccountTokens } from '../../../../src/node/volumes/service-account-tokens.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ServiceAccountTokens } from '../../../../src/node/volumes/mounts/service-account-tokens.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 const POD: Pod = {
   metadata: { name: 'p', namespace: 'ns', uid: 'u-1' },

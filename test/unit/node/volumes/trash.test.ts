@@ -3,8 +3,8 @@ import { silentLogger } from '../../../../src/base/log.js';
 import { FULL_GRACE_MS, MAX_DELETED_ENTRIES, nextPurge } from '../../../../src/node/volumes/trash/purge-plan.js';
 import type { Room } from '../../../../src/node/volumes/trash/trash-disk.js';
 import { DAY_MS, Trash, type Disposal } from '../../../../src/node/volumes/trash/trash.js';
-import { SimPool } from '../../../../src/testing/sim-pool.js';
-import { SimTrashDisk } from '../../../../src/testing/sim-trash-disk.js';
+import { SimPool } from '../../../simulator/sim-pool.js';
+import { SimTrashDisk } from '../../../simulator/sim-trash-disk.js';
 
 const [MIB, GIB] = [2 ** 20, 2 ** 30];
 const DELETED: Disposal = { cause: 'deleted', reason: 'ClaimDeleted' };

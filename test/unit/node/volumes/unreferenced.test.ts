@@ -6,8 +6,8 @@ import { createEventRecorder } from '../../../../src/client/event-recorder.js';
 import { nameFor, readParameters, volumeFor } from '../../../../src/node/volumes/local/provisioner.js';
 import { TrashKeeper } from '../../../../src/node/volumes/trash/keeper.js';
 import { DAY_MS } from '../../../../src/node/volumes/trash/trash.js';
-import { SimPool } from '../../../../src/testing/sim-pool.js';
-import { SimTrashDisk } from '../../../../src/testing/sim-trash-disk.js';
+import { SimPool } from '../../../simulator/sim-pool.js';
+import { SimTrashDisk } from '../../../simulator/sim-trash-disk.js';
 import { harness, type Harness } from '../../control/controllers/harness.js';
 import { claim, storageClass } from '../../api/storage/objects.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { seededRandom } from '../../../../src/base/random.js';
-import { ipv6ConfigMap } from '../../../../src/api/cluster-ipv6.js';
+import { ipv6ConfigMap } from '../../../../src/api/skein/cluster-ipv6.js';
 import type { Service, ServiceSpec } from '../../../../src/api/types/core-v1.js';
 import { externalIps } from '../../../../src/security/admission/external-ips.js';
 import { ServiceAllocation } from '../../../../src/security/admission/service-allocation.js';

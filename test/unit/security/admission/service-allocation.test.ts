@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { seededRandom } from '../../../../src/base/random.js';
-import { ipv6ConfigMap } from '../../../../src/api/cluster-ipv6.js';
+import { ipv6ConfigMap } from '../../../../src/api/skein/cluster-ipv6.js';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { ApiError } from '../../../../src/api/errors.js';
 import type { Service, ServiceSpec } from '../../../../src/api/types/core-v1.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { Authenticator } from '../../../../src/security/authn/authenticator.js';
 import { Sessions, SESSION_SECONDS } from '../../../../src/security/authn/sessions.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 const ANN = { commonName: 'ann', organizations: ['team'], fingerprint: 'ab12', peer: 'p1' };
 

@@ -4,7 +4,7 @@ import { silentLogger } from '../../../../src/base/log.js';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { createClusterAuthorization } from '../../../../src/security/authz/cluster-authorizer.js';
 import { ResourceObserver } from '../../../../src/store/resource-observer.js';
-import { MemoryStore } from '../../../../src/testing/memory-store.js';
+import { MemoryStore } from '../../../simulator/memory-store.js';
 
 const GROUP = 'rbac.authorization.k8s.io';
 const NOTHING = { group: '', version: '', resource: '', subresource: '', namespace: '', name: '' };

@@ -28,7 +28,7 @@ import { CA_PATH, JOIN_PATH, WITNESS_PATH } from '../../../../src/security/ca/jo
 import { handleJoin, type JoinServerDeps } from '../../../../src/security/ca/join-server.js';
 import { peerIn } from '../../../../src/security/ca/peer-uri.js';
 import { certificateHash, isSignedBy, renewalDue } from '../../../../src/security/ca/pem.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import {
   createToken,
   formatToken,

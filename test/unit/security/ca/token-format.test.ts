@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { parseLinkToken } from '../../../../src/federation/links/tokens.js';
+import { parseLinkToken } from '../../../../src/features/federation/links/tokens.js';
 import { hasExpired, TokenFormat } from '../../../../src/security/ca/token-format.js';
 import { checkToken, parseToken } from '../../../../src/security/ca/token.js';
 

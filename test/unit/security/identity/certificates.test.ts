@@ -19,7 +19,7 @@ import { ClusterCa } from '../../../../src/security/ca/authority.js';
 import { foundCluster } from '../../../../src/security/ca/founding.js';
 import { loadIdentity, saveIdentity } from '../../../../src/security/ca/identity-store.js';
 import { peerIn } from '../../../../src/security/ca/peer-uri.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import { registry, setUp } from '../../control/apiserver/setup.js';
 
 const HOUR_MS = 3_600_000;

@@ -5,7 +5,7 @@ import type { TokenRequest } from '../../../../src/api/types/authentication-v1.j
 import { Authenticator } from '../../../../src/security/authn/authenticator.js';
 import { createServiceAccounts } from '../../../../src/security/serviceaccounts/service-accounts.js';
 import { KEYS_CONFIG_MAP, ServiceAccountKeys } from '../../../../src/security/serviceaccounts/signing-keys.js';
-import { ManualClock } from '../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 
 const SECRET = new Uint8Array(32).fill(7);
 const HOUR_MS = 3_600_000;

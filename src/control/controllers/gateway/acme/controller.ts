@@ -6,7 +6,7 @@
 import { errorText } from '../../../../base/log.js';
 import { isNotFound } from '../../../../api/errors.js';
 import { GATEWAYCLASSES, GATEWAYS, GRPCROUTES, HTTPROUTES, TLSROUTES } from '../../../../api/gateway/resources.js';
-import { isServed } from '../../../../api/ingress-class.js';
+import { isServed } from '../../../../api/skein/ingress-class.js';
 import { keyOf, type KubeObject } from '../../../../api/object.js';
 import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, NODES, SECRETS } from '../../../../api/resource.js';
 import type { ConfigMap, Node, Secret } from '../../../../api/types/core-v1.js';

@@ -3,7 +3,7 @@
  * changed is left alone, and with `definitions: external` in the ConfigMap `kube-system/skein-gateway` none is created
  * or updated.
  */
-import { CONTENT_HASH, contentHash } from '../../../../api/definition-content.js';
+import { CONTENT_HASH, contentHash } from '../../../../api/skein/definition-content.js';
 import { isAlreadyExists } from '../../../../api/errors.js';
 import { CONFIGMAPS, CUSTOMRESOURCEDEFINITIONS } from '../../../../api/resource.js';
 import type { CustomResourceDefinition } from '../../../../api/types/apiextensions-v1.js';

@@ -1,6 +1,6 @@
 /** The CustomResourceDefinitions of Gateway API, as its standard channel has them, for what is served here. */
 import { createHash } from 'node:crypto';
-import { CONTENT_HASH, contentHash } from '../../../../api/definition-content.js';
+import { CONTENT_HASH, contentHash } from '../../../../api/skein/definition-content.js';
 import { GATEWAY_GROUP } from '../../../../api/gateway/references.js';
 import type { CustomResourceDefinition } from '../../../../api/types/apiextensions-v1.js';
 import { gateway, gatewayClass, referenceGrant } from './gateways.js';

@@ -16,8 +16,8 @@ import {
   streamIdOf,
   words,
   type Frame,
-} from '../../../../net/spdy/frames.js';
-import { HeaderDecoder, HeaderEncoder } from '../../../../net/spdy/headers.js';
+} from '../../../../platform/net/spdy/frames.js';
+import { HeaderDecoder, HeaderEncoder } from '../../../../platform/net/spdy/headers.js';
 import { SpdyStream } from './stream.js';
 
 /** Open streams of one connection; further ones are refused. A forwarded connection takes two. */

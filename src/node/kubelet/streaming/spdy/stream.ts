@@ -1,7 +1,7 @@
 /** One stream of a SPDY session. Writing sends to the client; `input` is what the client sends. */
 import { Readable, Writable } from 'node:stream';
 import { ownBytes } from '../own-bytes.js';
-import type { Headers } from '../../../../net/spdy/headers.js';
+import type { Headers } from '../../../../platform/net/spdy/headers.js';
 
 /** What a stream needs from its session. */
 export interface StreamSession {

@@ -10,9 +10,9 @@ import {
 import { compareFlows, flowMatches } from '../../../../../src/control/apiserver/fairness/matching.js';
 import { dealHand } from '../../../../../src/control/apiserver/fairness/queue-set.js';
 import { divideSeats, listWidth, seatFree } from '../../../../../src/control/apiserver/fairness/seats.js';
-import { PrometheusMetrics } from '../../../../../src/observability/metrics.js';
+import { PrometheusMetrics } from '../../../../../src/platform/observability/metrics.js';
 import type { AuthorizationAttributes } from '../../../../../src/security/authz/authorizer.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 const ask = (user: string, groups: string[], more: Partial<AuthorizationAttributes> = {}): AuthorizationAttributes => ({
   user: { name: user, groups },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { UsageSampler, DEFAULT_SAMPLER } from '../../../../../src/control/apiserver/resourcemetrics/sampler.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 describe('usage of containers', () => {
   const summary = (cpu: number, startTime = '2024-01-01T00:00:00Z') => ({

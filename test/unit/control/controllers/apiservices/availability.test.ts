@@ -8,7 +8,7 @@ import {
   withAvailability,
   type Backend,
 } from '../../../../../src/control/controllers/apiservices/availability-plan.js';
-import { PrometheusMetrics } from '../../../../../src/observability/metrics.js';
+import { PrometheusMetrics } from '../../../../../src/platform/observability/metrics.js';
 import { apiServiceAvailabilityController } from '../../../../../src/control/controllers/apiservices/availability.js';
 import { harness, type Harness } from '../harness.js';
 

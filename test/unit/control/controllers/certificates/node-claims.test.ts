@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Node } from '../../../../../src/api/types/core-v1.js';
-import { isPeerNode } from '../../../../../src/api/node-kinds.js';
+import { isPeerNode } from '../../../../../src/api/skein/node-kinds.js';
 import { servingProblem } from '../../../../../src/control/controllers/certificates/node-claims.js';
 
 const node = (name: string, addresses: string[], kubeletVersion = 'v1.36.0') =>

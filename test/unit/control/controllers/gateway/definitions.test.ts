@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { CONTENT_HASH, contentHash } from '../../../../../src/api/definition-content.js';
+import { CONTENT_HASH, contentHash } from '../../../../../src/api/skein/definition-content.js';
 import { defaulted } from '../../../../../src/api/customresources/defaulting.js';
 import { validateDefinition } from '../../../../../src/api/customresources/definition-validation.js';
 import { brokenRules } from '../../../../../src/api/customresources/expressions.js';

@@ -3,7 +3,7 @@ import { silentLogger } from '../../../../../src/base/log.js';
 import { dnsChallenges } from '../../../../../src/control/controllers/gateway/acme/dns-challenges.js';
 import type { DnsNetwork } from '../../../../../src/dns-providers/network.js';
 import type { DnsProvider } from '../../../../../src/dns-providers/settings.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 /** `answerAt` gets the seconds since the record was added. Resolves with the seconds waited, and the warnings. */
 async function publish(answerAt: (seconds: number) => boolean | Error) {

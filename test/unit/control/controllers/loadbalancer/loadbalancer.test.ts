@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { ADDRESS_HOLDERS } from '../../../../../src/api/address-holders.js';
+import { ADDRESS_HOLDERS } from '../../../../../src/api/skein/address-holders.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../../../src/api/gateway/resources.js';
 import { CONFIGMAPS, ENDPOINTSLICES, EVENTS, NODES, SERVICES } from '../../../../../src/api/resource.js';
 import type { ConfigMap, Event, Node, Service } from '../../../../../src/api/types/core-v1.js';

@@ -10,8 +10,8 @@ import { seededRandom } from '../../../../../src/base/random.js';
 import { Informer } from '../../../../../src/client/informer.js';
 import { planPodCidrs } from '../../../../../src/control/controllers/nodeipam/plan.js';
 import { createPodCidrAllocator } from '../../../../../src/control/controllers/nodeipam/pod-cidr-allocator.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../../src/testing/memory-client.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../../simulator/memory-client.js';
 
 const cidr = (text: string) => parseCidr(text) ?? assert.fail(text);
 const claim = (node: string, podCIDR?: string) => ({ node, podCIDR });

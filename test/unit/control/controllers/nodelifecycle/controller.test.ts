@@ -23,7 +23,7 @@ import { rfc3339, type Clock } from '../../../../../src/base/clock.js';
 import type { NodeLiveness, NodeTrace } from '../../../../../src/control/controllers/nodelifecycle/liveness.js';
 import type { PodAnswers } from '../../../../../src/control/controllers/nodelifecycle/pod-readiness.js';
 import { taintEvictionController } from '../../../../../src/control/controllers/nodelifecycle/taint-eviction.js';
-import { KUBELET_LABEL } from '../../../../../src/api/node-kinds.js';
+import { KUBELET_LABEL } from '../../../../../src/api/skein/node-kinds.js';
 import type { ReplicaSet } from '../../../../../src/api/types/apps-v1.js';
 import { controllerRef } from '../../../../../src/control/controllers/claim.js';
 import { NO_DELAYS, type Delays } from '../../../../../src/control/controllers/nodelifecycle/eviction-limits.js';

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../../../src/base/log.js';
 import type { Pod } from '../../../../../src/api/types/core-v1.js';
-import { PrometheusMetrics } from '../../../../../src/observability/metrics.js';
+import { PrometheusMetrics } from '../../../../../src/platform/observability/metrics.js';
 import { brokenDiskLimit } from '../../../../../src/node/kubelet/eviction/disk-limits.js';
 import { EvictionManager } from '../../../../../src/node/kubelet/eviction/eviction-manager.js';
 import { evictionMessage, ranked } from '../../../../../src/node/kubelet/eviction/rank.js';
 import { parseThresholds, passed, type Readings } from '../../../../../src/node/kubelet/eviction/thresholds.js';
 import type { PodUse } from '../../../../../src/node/kubelet/eviction/usage.js';
 import type { Verdict } from '../../../../../src/node/kubelet/plan.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 const MI = 2 ** 20;
 const GI = 2 ** 30;

@@ -8,7 +8,7 @@ import { systemRandom } from '../../../../../src/base/random.js';
 import { BODY_TIMEOUT_MS, KubeletServer } from '../../../../../src/node/kubelet/server/kubelet-server.js';
 import { FakeRuntime } from '../../../../../src/node/runtime/fake/fake-runtime.js';
 import { ClusterCa } from '../../../../../src/security/ca/authority.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 describe('a request body on the kubelet port', () => {
   const deps = { clock: new ManualClock(), random: systemRandom, log: silentLogger };

@@ -6,7 +6,7 @@ import { RuntimeDaemons } from '../../../../../src/node/kubelet/server/runtime-u
 import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import { StatsSummary } from '../../../../../src/node/kubelet/server/summary.js';
 import type { Container, Runtime } from '../../../../../src/node/runtime/runtime.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 interface Summary {
   node: { fs?: { capacityBytes: number; usedBytes: number; inodes: number } };

@@ -7,8 +7,8 @@ import {
   FrameType,
   streamIdOf,
   words,
-} from '../../../../../src/net/spdy/frames.js';
-import { HeaderEncoder } from '../../../../../src/net/spdy/headers.js';
+} from '../../../../../src/platform/net/spdy/frames.js';
+import { HeaderEncoder } from '../../../../../src/platform/net/spdy/headers.js';
 
 export const synStream = (id: number, block: Buffer) =>
   controlFrame(FrameType.synStream, Buffer.concat([words(id, 0), Buffer.alloc(2), block]));

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { deflateSync } from 'node:zlib';
 import fc from 'fast-check';
-import { DICTIONARY } from '../../../../../src/net/spdy/dictionary.js';
+import { DICTIONARY } from '../../../../../src/platform/net/spdy/dictionary.js';
 import {
   controlFrame,
   dataFrame,
@@ -11,8 +11,8 @@ import {
   FrameType,
   MAX_CONTROL_BYTES,
   words,
-} from '../../../../../src/net/spdy/frames.js';
-import { HeaderDecoder, HeaderEncoder, MAX_HEADER_BYTES } from '../../../../../src/net/spdy/headers.js';
+} from '../../../../../src/platform/net/spdy/frames.js';
+import { HeaderDecoder, HeaderEncoder, MAX_HEADER_BYTES } from '../../../../../src/platform/net/spdy/headers.js';
 import { MAX_STREAMS, serveSpdy } from '../../../../../src/node/kubelet/streaming/spdy/session.js';
 import type { SpdyStream } from '../../../../../src/node/kubelet/streaming/spdy/stream.js';
 import { SpdyClient, synStream } from './spdy-client.js';

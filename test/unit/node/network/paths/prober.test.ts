@@ -11,7 +11,7 @@ import { Prober } from '../../../../../src/node/network/paths/prober.js';
 import { newRemote, type Remote } from '../../../../../src/node/network/paths/remote.js';
 import { policyOf } from '../../../../../src/node/network/paths/policy.js';
 import { newKeyPair } from '../../../../../src/node/network/wireguard/keys.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 const { publicKey } = newKeyPair(seededRandom(1));
 const key = Buffer.alloc(32, 1);

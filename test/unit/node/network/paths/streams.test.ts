@@ -5,7 +5,7 @@ import { silentLogger } from '../../../../../src/base/log.js';
 import { openUdpSocket } from '../../../../../src/node/network/paths/probe-sockets.js';
 import type { Remote } from '../../../../../src/node/network/paths/remote.js';
 import { Streams } from '../../../../../src/node/network/wireguard/streams.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 describe('the stream to a node', () => {
   it('stays open for four probes, however far apart their turns are', async () => {

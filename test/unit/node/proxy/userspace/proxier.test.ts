@@ -3,7 +3,7 @@ import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { systemClock } from '../../../../../src/base/clock.js';
-import type { Command } from '../../../../../src/host/command.js';
+import type { Command } from '../../../../../src/platform/host/command.js';
 import { silentLogger } from '../../../../../src/base/log.js';
 import { UserspaceProxier } from '../../../../../src/node/proxy/userspace/proxier.js';
 import { freePort } from '../../../../support/ports.js';

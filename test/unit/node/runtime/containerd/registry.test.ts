@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { proxyFor } from '../../../../../src/node/runtime/containerd/registry/environment.js';
 import { TlsContexts } from '../../../../../src/node/runtime/containerd/registry/tls-contexts.js';
 import { Transport } from '../../../../../src/node/runtime/containerd/registry/transport.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 
 describe('a download from a registry', () => {
   it('may take long while data comes, and times out when none does', async () => {

@@ -15,8 +15,8 @@ import { Replicator } from '../../../../../src/node/volumes/replicated/replicato
 import type { SnapshotNumber } from '../../../../../src/node/volumes/replicated/snapshot-number.js';
 import type { Snapshots } from '../../../../../src/node/volumes/replicated/snapshots.js';
 import { CopyTransport, transferHandlers } from '../../../../../src/node/volumes/replicated/transfer.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../../src/testing/memory-client.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../../simulator/memory-client.js';
 import { NodeClient } from '../../../../../src/client/node-calls/client.js';
 import { methodServer } from '../../../../../src/client/node-calls/server.js';
 import { PEER } from '../../../../support/node-calls.js';

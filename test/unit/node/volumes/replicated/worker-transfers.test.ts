@@ -8,7 +8,7 @@ import {
   ONLY,
   transferHandlers,
 } from '../../../../../src/node/volumes/replicated/transfer.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
 import { NodeClient } from '../../../../../src/client/node-calls/client.js';
 import { PEER, portOf, serveMethods, workerNamed } from '../../../../support/node-calls.js';
 

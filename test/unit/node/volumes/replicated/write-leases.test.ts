@@ -15,9 +15,9 @@ import {
 } from '../../../../../src/node/volumes/replicated/lease-plan.js';
 import type { Receipt } from '../../../../../src/node/volumes/replicated/receipts.js';
 import { WriteLeases } from '../../../../../src/node/volumes/replicated/write-leases.js';
-import { memoryReceipts } from '../../../../../src/testing/sim-receipts.js';
-import { ManualClock } from '../../../../../src/testing/manual-clock.js';
-import { MemoryClient } from '../../../../../src/testing/memory-client.js';
+import { memoryReceipts } from '../../../../simulator/sim-receipts.js';
+import { ManualClock } from '../../../../simulator/manual-clock.js';
+import { MemoryClient } from '../../../../simulator/memory-client.js';
 
 describe('the right to write to a volume', () => {
   const COPY = { term: 1, count: 7 };

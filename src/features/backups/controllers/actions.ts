@@ -1,0 +1,66 @@
+/**
+ * What the backup controllers have done outside the API. Every method throws an error whose message is for the
+ * operator.
+ */
+import type { BackupName, Manifest, Problem, StoredBackup } from '../../../api/backups/catalog.js';
+import type { StoredObject } from '../../../api/backups/contents.js';
+import type { BackupTarget, Part } from '../../../api/backups/resources.js';
+import type { Hook } from './hooks.js';
+
+export interface VolumeJob {
+  readonly namespace: string;
+  readonly claim: string;
+  /** The handle. */
+  readonly volume: string;
+  readonly node: string;
+  readonly capacityBytes: number;
+  /** Whether a copy that may lack the last writes will do. */
+  readonly orOutdated?: boolean;
+}
+
+export interface Trial {
+  /** What was restored. */
+  readonly message: string;
+  /** The volumes that were not. */
+  readonly problems: readonly Problem[];
+}
+
+/** The store at one revision. */
+export interface Capture {
+  readonly objects: readonly StoredObject[];
+  /** Saves it with the manifest, which makes the backup count. */
+  commit(manifest: Manifest): Promise<void>;
+}
+
+export interface OpenTarget {
+  /** The newest first. Throws `ERR_NO_REPOSITORY` when the target has none. */
+  list(): Promise<StoredBackup[]>;
+  create(): Promise<void>;
+  removeStaleLocks(): Promise<void>;
+  capture(withKeys: boolean): Promise<Capture>;
+  /** `overdue` interrupts this volume alone. */
+  saveVolume(name: BackupName, job: VolumeJob, overdue: AbortSignal): Promise<Part>;
+  /** `blobs` has sizes by digest. */
+  saveImages(name: BackupName, blobs: ReadonlyMap<string, number>): Promise<Part>;
+  forget(snapshots: readonly string[]): Promise<void>;
+  prune(repack: boolean): Promise<void>;
+  /** Restores all of it, and throws that away. */
+  tryRestore(backup: StoredBackup): Promise<Trial>;
+  manifestOf(backup: StoredBackup): Promise<Manifest>;
+  objectsOf(backup: StoredBackup, wanted: (stored: StoredObject) => boolean): Promise<StoredObject[]>;
+  /**
+   * Resolves with how the volume differs from what was saved. Throws `ERR_NO_ROOM` when another node might do, and
+   * `ERR_UNUSABLE_ARCHIVE` when none will.
+   */
+  loadVolume(part: Part, node: string, volume: string): Promise<string | undefined>;
+  loadImages(part: Part, blobs: ReadonlyMap<string, number>): Promise<void>;
+}
+
+export interface BackupActions {
+  readonly clusterId: string;
+  /** Whether this part of the cluster has a majority of the registered peers. */
+  hasMajority(): boolean;
+  /** Reads the target's Secret. The signal interrupts all that is done with the result. */
+  open(target: BackupTarget, signal: AbortSignal): Promise<OpenTarget>;
+  runHook(hook: Hook, signal: AbortSignal): Promise<void>;
+}

@@ -1,0 +1,229 @@
+/**
+ * Runs one backup: the objects as of one revision, then each volume that they name, then the registry's images. A part
+ * that fails does not stop the others. Problems that a namespace's users can cause at will (a failing command, a claim
+ * that is deleted or Lost) are only warnings.
+ */
+import type { BackupName, Manifest, Problem, SavedVolume } from '../../../api/backups/catalog.js';
+import { claimClassifier, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
+import { BackupError, BACKUPRESTORES, type BackupRestore, type Part } from '../../../api/backups/resources.js';
+import { fromFirst, sourcesOf } from '../../../api/backups/volume-sources.js';
+import { isNotFound } from '../../../api/errors.js';
+import { blobsOf, recordOf } from '../../../api/registry/records.js';
+import {
+  CONFIGMAPS,
+  LEASES,
+  NAMESPACES,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+} from '../../../api/resource.js';
+import {
+  capacityOf,
+  claimNamesOf,
+  isReservedFor,
+  NESTED_SUBVOLUMES,
+  NESTED_TEXT,
+  writeLeaseName,
+} from '../../../api/storage/claims.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { Clock } from '../../../base/clock.js';
+import { errorText } from '../../../base/log.js';
+import type { Client } from '../../../client/client.js';
+import type { EventRecorder } from '../../../client/event-recorder.js';
+import type { Majority } from '../../../control/controllers/majority.js';
+import { isPodTerminated } from '../../../control/controllers/pod-state.js';
+import type { BackupActions, OpenTarget, VolumeJob } from './actions.js';
+import { hookOf, NAMESPACE_HOOK_SECONDS } from './hooks.js';
+
+export interface BackupRunDeps {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly events: EventRecorder;
+  readonly actions: BackupActions;
+  readonly majority: Pick<Majority, 'confirm'>;
+  readonly target: OpenTarget;
+  readonly signal: AbortSignal;
+}
+
+/** The time limit for all volumes of one namespace together, so that the others are saved before the run's deadline. */
+const NAMESPACE_VOLUME_HOURS = 12;
+
+export class BackupRun {
+  private readonly volumes: SavedVolume[] = [];
+  private readonly problems: Problem[] = [];
+  /** Why each pod's command failed, by pod uid. Each command runs once, however many claims the pod has. */
+  private readonly hooks = new Map<string, string | undefined>();
+  /** Time spent, by namespace. */
+  private readonly hookMs = new Map<string, number>();
+  private readonly volumeMs = new Map<string, number>();
+
+  constructor(
+    private readonly deps: BackupRunDeps,
+    private readonly name: BackupName,
+  ) {}
+
+  async run(withKeys: boolean): Promise<Manifest> {
+    const { target, actions } = this.deps;
+    const hadMajority = actions.hasMajority();
+    const capture = await target.capture(withKeys);
+    if (!hadMajority || !actions.hasMajority() || !(await this.deps.majority.confirm()))
+      this.problems.push({ message: 'it was taken without a majority of the registered peers, so it may be outdated' });
+    for (const { metadata } of objectsOf(capture.objects, NAMESPACES).filter((one) => one.metadata.deletionTimestamp)) {
+      const message = `the namespace ${metadata.name} was being deleted, so objects of it may be missing`;
+      this.problems.push({ namespace: metadata.name ?? '', message, isWarning: true });
+    }
+    await this.saveClaims(capture.objects);
+    const images = await this.saveImages(capture.objects);
+    const manifest: Manifest = {
+      format: 1,
+      ...this.name,
+      namespaces: objectsOf(capture.objects, NAMESPACES).map(({ metadata }) => metadata.name ?? ''),
+      volumes: this.volumes,
+      ...(images ? { images } : {}),
+      problems: this.problems,
+    };
+    await capture.commit(manifest);
+    return manifest;
+  }
+
+  private async saveClaims(objects: readonly StoredObject[]): Promise<void> {
+    const dataOf = claimClassifier(objectsOf<PersistentVolume>(objects, PERSISTENTVOLUMES));
+    // The claim itself is not trusted for this, because any user could write to it.
+    const restores = objectsOf<BackupRestore>(objects, BACKUPRESTORES);
+    const awaited = new Set(restores.flatMap(({ status }) => status?.claims ?? []).map(({ uid }) => uid));
+    for (const claim of objectsOf<PersistentVolumeClaim>(objects, PERSISTENTVOLUMECLAIMS)) {
+      const data = dataOf(claim);
+      if (data === 'restoring' && awaited.has(claim.metadata.uid ?? ''))
+        this.report(claim, 'it is still being restored');
+      if (data === 'lost') this.warn(claim, 'it has lost its PersistentVolume, so it has no data to save');
+      if (data !== 'saved') continue;
+      await this.saveClaim(claim).catch(async (error: unknown) => {
+        this.deps.signal.throwIfAborted();
+        if (await this.isDeleted(claim)) this.warn(claim, 'it was deleted before its volume was saved');
+        else this.report(claim, errorText(error));
+      });
+    }
+  }
+
+  /** A Terminating claim that a pod still uses is not deleted yet. False when the API cannot tell. */
+  private async isDeleted({ metadata: { namespace = '', name = '', uid } }: PersistentVolumeClaim): Promise<boolean> {
+    const { client } = this.deps;
+    try {
+      const { metadata } = await client.get(PERSISTENTVOLUMECLAIMS, namespace, name);
+      if (metadata.uid !== uid) return true;
+      if (metadata.deletionTimestamp === undefined) return false;
+      const { items } = await client.list<Pod>(PODS, { namespace });
+      return !items.some((pod) => !isPodTerminated(pod) && claimNamesOf(pod).includes(name));
+    } catch (error) {
+      return isNotFound(error);
+    }
+  }
+
+  private async saveClaim(saved: PersistentVolumeClaim): Promise<void> {
+    const { client } = this.deps;
+    const { namespace = '', name: claim = '' } = saved.metadata;
+    const failures: string[] = [];
+    for (const pod of (await client.list<Pod>(PODS, { namespace })).items) {
+      const failure = claimNamesOf(pod).includes(claim) ? await this.runHookOf(pod) : undefined;
+      if (failure !== undefined) failures.push(`the command in pod ${pod.metadata.name} failed: ${failure}`);
+    }
+    // The files are still worth having. One problem for each claim keeps the manifest small.
+    if (failures[0] !== undefined) this.warn(saved, failures[0]);
+    const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', saved.spec?.volumeName ?? '');
+    if (!isReservedFor(volume, saved)) throw new BackupError('its volume belongs to another claim now');
+    const sources = sourcesOf(volume, await this.leaseOf(volume), (await client.list<Node>(NODES)).items);
+    const job = {
+      namespace,
+      claim,
+      volume: volume.spec?.csi?.volumeHandle ?? '',
+      capacityBytes: capacityOf(volume).value,
+    };
+    const { source, saved: part } = await fromFirst(sources, ({ node, warning }) =>
+      this.saveVolume({ ...job, node, orOutdated: warning !== undefined }),
+    );
+    this.volumes.push({ namespace, claim, node: source.node, ...part });
+    if (source.warning !== undefined) this.warn(saved, source.warning);
+    // A pod can cause this, so it must not spoil the backup for other namespaces.
+    if (saved.status?.conditions?.some(({ type }) => type === NESTED_SUBVOLUMES))
+      this.warn(saved, `its archive is incomplete: ${NESTED_TEXT}`);
+  }
+
+  private async saveVolume(job: VolumeJob): Promise<Part> {
+    const { clock, target, signal } = this.deps;
+    signal.throwIfAborted();
+    const [spentMs, beganMs] = [this.volumeMs.get(job.namespace) ?? 0, clock.monotonicMs()];
+    const leftMs = NAMESPACE_VOLUME_HOURS * 3_600_000 - spentMs;
+    const tooLong = new BackupError(`the namespace has used its ${NAMESPACE_VOLUME_HOURS} hours for volumes`);
+    if (leftMs <= 0) throw tooLong;
+    const overdue = new AbortController();
+    const cancel = clock.timer(leftMs, () => overdue.abort(tooLong));
+    try {
+      return await target.saveVolume(this.name, job, overdue.signal);
+    } catch (error) {
+      throw overdue.signal.aborted ? tooLong : error;
+    } finally {
+      cancel();
+      this.volumeMs.set(job.namespace, spentMs + clock.monotonicMs() - beganMs);
+    }
+  }
+
+  private leaseOf({ metadata }: PersistentVolume): Promise<Lease | undefined> {
+    return this.deps.client
+      .get<Lease>(LEASES, 'kube-system', writeLeaseName(metadata.name ?? ''))
+      .catch((error: unknown) => {
+        if (!isNotFound(error)) throw error;
+        return undefined;
+      });
+  }
+
+  private async runHookOf(pod: Pod): Promise<string | undefined> {
+    const { clock, actions, signal } = this.deps;
+    const { uid = '', namespace = '' } = pod.metadata;
+    if (this.hooks.has(uid)) return this.hooks.get(uid);
+    const [spentMs, beganMs] = [this.hookMs.get(namespace) ?? 0, clock.monotonicMs()];
+    const leftMs = NAMESPACE_HOOK_SECONDS * 1000 - spentMs;
+    try {
+      const hook = hookOf(pod);
+      if (hook && leftMs <= 0)
+        throw new BackupError(`the namespace has used its ${NAMESPACE_HOOK_SECONDS} s for commands`);
+      if (hook) await actions.runHook({ ...hook, timeoutMs: Math.min(hook.timeoutMs, leftMs) }, signal);
+      this.hooks.set(uid, undefined);
+    } catch (error) {
+      signal.throwIfAborted();
+      this.hooks.set(uid, errorText(error));
+    }
+    this.hookMs.set(namespace, spentMs + clock.monotonicMs() - beganMs);
+    return this.hooks.get(uid);
+  }
+
+  private async saveImages(objects: readonly StoredObject[]): Promise<Part | undefined> {
+    const blobs = blobsOf(objectsOf<ConfigMap>(objects, CONFIGMAPS).map(recordOf));
+    if (blobs.size === 0) return undefined;
+    try {
+      return await this.deps.target.saveImages(this.name, blobs);
+    } catch (error) {
+      this.deps.signal.throwIfAborted();
+      this.problems.push({ message: `the registry's images were not saved: ${errorText(error)}` });
+      return undefined;
+    }
+  }
+
+  /** The reason may name the target, which is not for the namespace's users to see. */
+  private report(claim: PersistentVolumeClaim, message: string): void {
+    const text = `Backup ${this.name.id} of this claim is incomplete; the BackupSchedule ${this.name.schedule} says why`;
+    this.record(claim, { message }, 'BackupIncomplete', text);
+  }
+
+  /** A command's output may hold secrets, so it is not in the Event either. */
+  private warn(claim: PersistentVolumeClaim, message: string): void {
+    const text = `Backup ${this.name.id} has a warning about this claim, such as a command that failed; the BackupSchedule ${this.name.schedule} says more`;
+    this.record(claim, { message, isWarning: true }, 'BackupWarning', text);
+  }
+
+  private record(claim: PersistentVolumeClaim, problem: Problem, reason: string, text: string): void {
+    this.problems.push({ namespace: claim.metadata.namespace ?? '', claim: claim.metadata.name ?? '', ...problem });
+    this.deps.events.event({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim }, 'Warning', reason, text);
+  }
+}

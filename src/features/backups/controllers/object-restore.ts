@@ -1,0 +1,210 @@
+/**
+ * Chooses the backup of a BackupRestore and creates its objects. Nothing that existed before is changed, so it can be
+ * done twice.
+ */
+import { candidates, restoreWarning, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
+import { isOf, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
+import { BackupError, type BackupRestore, type RestoredClaim } from '../../../api/backups/resources.js';
+import { isRestoredClaim } from '../../../api/backups/restored-claims.js';
+import { ApiError, isAlreadyExists, isNotFound } from '../../../api/errors.js';
+import type { KubeObject } from '../../../api/object.js';
+import { blobsOf, RECORD_LABEL, recordOf, toConfigMap } from '../../../api/registry/records.js';
+import {
+  CONFIGMAPS,
+  NAMESPACES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  type ResourceRef,
+} from '../../../api/resource.js';
+import type { ConfigMap, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import { errorText } from '../../../base/log.js';
+import type { Client } from '../../../client/client.js';
+import type { OpenTarget } from './actions.js';
+import {
+  laterMetadata,
+  managersOf,
+  placed,
+  planNamespace,
+  type PlannedObject,
+} from '../../../api/backups/namespace-plan.js';
+
+/** Each costs a request to the target. */
+const MAX_MANIFESTS_READ = 50;
+
+const problemsOf = ({ problems }: Manifest, { namespace, claim }: BackupRestore['spec']) =>
+  problems.filter(
+    (one) => one.namespace === undefined || (one.namespace === namespace && (claim ?? one.claim) === one.claim),
+  );
+
+/**
+ * Returns the id of the named backup, or else of the newest one that has everything requested. Throws
+ * {@link BackupError}.
+ */
+export async function chooseBackup(
+  client: Client,
+  target: OpenTarget,
+  cluster: string,
+  { spec }: BackupRestore,
+): Promise<string> {
+  const { namespace, claim, toNamespace = namespace, toClaim = claim } = spec;
+  if (namespace === undefined)
+    throw new BackupError('spec.namespace is required: `skein restore` restores a whole cluster');
+  if (toClaim !== undefined && (await find(client, PERSISTENTVOLUMECLAIMS, toNamespace, toClaim)))
+    throw new BackupError(`the claim ${toNamespace}/${toClaim} exists: delete it first, or restore under another name`);
+  const isPassedOver = ({ affected }: StoredBackup) =>
+    spec.backup === undefined && claim === undefined && affected.includes(namespace);
+  const found = candidates(await target.list(), spec.backup, cluster).filter((backup) => !isPassedOver(backup));
+  for (const backup of found.slice(0, MAX_MANIFESTS_READ)) {
+    const manifest = await target.manifestOf(backup);
+    const hasIt =
+      claim === undefined
+        ? manifest.namespaces.includes(namespace)
+        : manifest.volumes.some((one) => one.namespace === namespace && one.claim === claim);
+    if (hasIt && (spec.backup !== undefined || problemsOf(manifest, spec).length === 0)) return backup.id;
+  }
+  const what = claim === undefined ? `the namespace ${namespace}` : `the claim ${namespace}/${claim}`;
+  throw new BackupError(
+    spec.backup === undefined
+      ? `no recent backup has all of ${what}: name one with --backup`
+      : `backup ${spec.backup} does not have ${what}`,
+  );
+}
+
+const find = (client: Client, resource: ResourceRef, namespace: string | undefined, name: string) =>
+  client.get(resource, namespace ?? '', name).catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+    return undefined;
+  });
+
+export class ObjectRestore {
+  readonly claims: RestoredClaim[] = [];
+  readonly warnings: string[] = [];
+  /** How many objects this restore has made. */
+  created = 0;
+  /** By the uid in the backup. */
+  private readonly uids = new Map<string, string>();
+
+  constructor(
+    private readonly client: Client,
+    private readonly target: OpenTarget,
+    private readonly restore: BackupRestore,
+  ) {}
+
+  async run(backup: StoredBackup): Promise<void> {
+    const { spec, metadata } = this.restore;
+    const { namespace = '', toNamespace = namespace } = spec;
+    const manifest = await this.target.manifestOf(backup);
+    const stored = await this.target.objectsOf(backup, (one) => concerns(one, namespace));
+    const [original = { metadata: {} }] = objectsOf(stored, NAMESPACES);
+    const home = await this.ensure(NAMESPACES, placed(original, undefined, toNamespace));
+    if (home.object.metadata.deletionTimestamp)
+      throw new BackupError(`the namespace ${toNamespace} is still being deleted`);
+    if (home.isNew) await this.setMetadata(NAMESPACES, home.object, [], managersOf(original));
+    if (spec.claim === undefined) await this.restoreImages(stored, manifest, home.object);
+    const { objects, warnings } = planNamespace(stored, manifest, metadata.name ?? '', spec);
+    this.warnings.push(...problemsOf(manifest, spec).map(restoreWarning), ...warnings);
+    const created: PlannedObject[] = [];
+    for (const planned of objects) if (await this.create(planned)) created.push(planned);
+    for (const { resource, object, owners, managers } of created)
+      await this.setMetadata(resource, object, owners, managers);
+  }
+
+  private async restoreImages(
+    stored: readonly StoredObject[],
+    { images }: Manifest,
+    { metadata }: KubeObject,
+  ): Promise<void> {
+    const { name: namespace = '', uid = '' } = metadata;
+    const records = objectsOf<ConfigMap>(stored, CONFIGMAPS).flatMap((map) => recordOf(map) ?? []);
+    const own = records.filter(({ repository }) => repository.namespace === this.restore.spec.namespace);
+    if (own.length === 0 || !images) return;
+    await this.target.loadImages(images, blobsOf(own));
+    // A tag must not name a manifest that is not there yet.
+    for (const record of own.sort((a, b) => Number(a.kind === 'tag') - Number(b.kind === 'tag'))) {
+      const path = namespace + record.repository.path.slice(record.repository.namespace.length);
+      await this.ensure(CONFIGMAPS, toConfigMap({ ...record, repository: { namespace, path } }, uid));
+    }
+  }
+
+  /** False if it exists, or was refused. */
+  private async create({ resource, object, uid, volume }: PlannedObject): Promise<boolean> {
+    const { namespace = '', name = '' } = object.metadata;
+    try {
+      const { object: present, isNew } = await this.ensure(resource, object);
+      this.uids.set(uid, present.metadata.uid ?? '');
+      if (volume && this.awaitsThis(present as PersistentVolumeClaim)) {
+        const { node, snapshot, file, bytes, sha256 } = volume;
+        this.claims.push({
+          namespace,
+          name,
+          uid: present.metadata.uid ?? '',
+          node,
+          part: { snapshot, file, bytes, sha256 },
+        });
+      } else if (!isNew && resource.resource !== 'serviceaccounts') {
+        this.warnings.push(`${resource.kind} ${name} exists and was left as it is`);
+      }
+      return isNew;
+    } catch (error) {
+      // Without its claim, a StatefulSet would start on an empty one.
+      if (volume || !isRefusal(error)) throw error;
+      this.warnings.push(`${resource.kind} ${name} was not restored: ${errorText(error)}`);
+      return false;
+    }
+  }
+
+  private awaitsThis(claim: PersistentVolumeClaim): boolean {
+    return isRestoredClaim(claim) && claim.spec?.dataSourceRef?.name === this.restore.metadata.name;
+  }
+
+  /** This takes a second write, because a create makes its client the owner of every field. */
+  private async setMetadata(
+    resource: ResourceRef,
+    { metadata: { namespace = '', name = '' } }: KubeObject,
+    owners: PlannedObject['owners'],
+    managedFields: PlannedObject['managers'],
+  ): Promise<void> {
+    for (const metadata of laterMetadata(owners, managedFields, this.uids)) {
+      await this.client.patch(resource, namespace, name, 'merge', { metadata }).catch((error: unknown) => {
+        if (isNotFound(error)) return;
+        if (!isRefusal(error)) throw error;
+        this.warnings.push(
+          `${resource.kind} ${name} was restored without its ${Object.keys(metadata).join()}: ${errorText(error)}`,
+        );
+      });
+    }
+  }
+
+  private async ensure(resource: ResourceRef, object: KubeObject) {
+    const result = await this.findOrCreate(resource, object);
+    // An earlier attempt may have been interrupted before it set the owners.
+    const since = this.restore.status?.objectsSince;
+    const isNew = result.isNew || (since !== undefined && (result.object.metadata.creationTimestamp ?? '') >= since);
+    this.created += Number(isNew);
+    return { object: result.object, isNew };
+  }
+
+  private async findOrCreate(resource: ResourceRef, object: KubeObject) {
+    const { namespace = '', name = '' } = object.metadata;
+    // Asked first: a Service that exists would be refused for its node port, not for its name.
+    const present = await find(this.client, resource, namespace, name);
+    if (present) return { object: present, isNew: false };
+    try {
+      return { object: await this.client.create(resource, object), isNew: true };
+    } catch (error) {
+      if (!isAlreadyExists(error)) throw error;
+      return { object: await this.client.get(resource, namespace, name), isNew: false };
+    }
+  }
+}
+
+/** Whether trying again would get the same answer. */
+const isRefusal = (error: unknown) => error instanceof ApiError && error.code < 500 && error.code !== 429;
+
+function concerns(stored: StoredObject, namespace: string): boolean {
+  const { metadata } = stored.object;
+  if (isOf(stored, NAMESPACES)) return metadata.name === namespace;
+  return (
+    metadata.namespace === namespace || isOf(stored, PERSISTENTVOLUMES) || metadata.labels?.[RECORD_LABEL] === namespace
+  );
+}

@@ -1,0 +1,273 @@
+/**
+ * Carries out BackupRestores.
+ *
+ * | phase | done in it |
+ * |---|---|
+ * | none | the backup is chosen; a failure here is final, since nothing has been changed |
+ * | `RestoringObjects` | the namespace, its images and its objects are created; it fails if there is nothing to create |
+ * | `WaitingForNodes` | nothing, until `minNodes` are ready |
+ * | `RestoringVolumes` | each claim's data is sent to its node; failures are retried. It fails in the end if an archive was unusable, or no claim got its data |
+ */
+import { candidates, type StoredBackup } from '../../../api/backups/catalog.js';
+import {
+  BACKUPRESTORES,
+  hasBackupCode,
+  type BackupRestore,
+  type BackupRestoreStatus,
+  type RestoredClaim,
+} from '../../../api/backups/resources.js';
+import { isNotFound } from '../../../api/errors.js';
+import { storageClassOf } from '../../../api/quota/usage.js';
+import { NODES, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS, STORAGECLASSES } from '../../../api/resource.js';
+import { ANNOTATION, isFullyBound } from '../../../api/storage/claims.js';
+import type { StatefulSet } from '../../../api/types/apps-v1.js';
+import type { Node, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { StorageClass } from '../../../api/types/storage-v1.js';
+import { rfc3339 } from '../../../base/clock.js';
+import { errorText } from '../../../base/log.js';
+import type { Controller, ReconcileResult } from '../../../client/controller.js';
+import type { Informer } from '../../../client/informer.js';
+import { holdsVolumes, planRestoredClaim } from './claim-plan.js';
+import { objectController, type BackupControllerDeps } from './object-controller.js';
+import { chooseBackup, ObjectRestore } from './object-restore.js';
+import { writeStatus } from './status.js';
+
+const LOOK_MS = 1_000;
+const RETRY_MS = 20_000;
+/** The time allowed for controllers to create the pods that decide where claims are placed. */
+const SETTLE_MS = 15_000;
+const MAX_WARNINGS = 100;
+
+/** What is remembered of a restore while this controller runs. Without it, a step is repeated. */
+interface Progress {
+  volumesSinceMs?: number;
+  /** By claim uid: the node that has all of the data, and the last failure. */
+  readonly loaded: Map<string, string>;
+  readonly failures: Map<string, { readonly atMs: number; readonly why: string }>;
+  /** By claim uid: why its archive can never be unpacked. */
+  readonly unusable: Map<string, string>;
+  /** The uids of the claims that were seen with their data. */
+  readonly bound: Set<string>;
+}
+
+const update = ({ client }: BackupControllerDeps, restore: BackupRestore, status: BackupRestoreStatus) =>
+  writeStatus(client, BACKUPRESTORES, restore, status);
+
+export function restoreController(deps: BackupControllerDeps, informer: Informer<BackupRestore>): Controller {
+  const { events } = deps;
+  const progress = new Map<string | undefined, Progress>();
+  informer.addHandler({ onDelete: ({ metadata }) => void progress.delete(metadata.uid) });
+
+  async function advance(restore: BackupRestore, signal: AbortSignal): Promise<ReconcileResult | void> {
+    const phase = restore.status?.phase;
+    if (phase === 'Completed' || phase === 'Failed') return void progress.delete(restore.metadata.uid);
+    const state = progress.get(restore.metadata.uid) ?? {
+      loaded: new Map(),
+      failures: new Map(),
+      unusable: new Map(),
+      bound: new Set(),
+    };
+    progress.set(restore.metadata.uid, state);
+    try {
+      if (phase === undefined) await choose(deps, restore, signal);
+      else if (phase === 'RestoringObjects') await restoreObjects(deps, restore, signal);
+      else if (phase === 'WaitingForNodes') await awaitNodes(deps, restore);
+      else await restoreVolumes(deps, restore, state, signal);
+      return { requeueAfterMs: phase === undefined || phase === 'RestoringObjects' ? 0 : LOOK_MS };
+    } catch (error) {
+      if (signal.aborted) return;
+      events.event(restore, 'Warning', 'RestoreFailed', errorText(error));
+      await update(
+        deps,
+        restore,
+        phase ? { message: `${errorText(error)} (retrying)` } : { phase: 'Failed', message: errorText(error) },
+      );
+      return { requeueAfterMs: RETRY_MS };
+    }
+  }
+
+  // The controller requeues by itself, and its own status updates must not cut a delay short.
+  return objectController(deps, {
+    name: 'backup-restore',
+    resource: BACKUPRESTORES,
+    informer,
+    followsChanges: false,
+    step: advance,
+  });
+}
+
+function passedOver(backups: readonly StoredBackup[], { id, cluster }: StoredBackup): string[] {
+  const newer = backups.filter((one) => one.cluster === cluster && one.manifest !== undefined && one.id > id);
+  if (newer.length === 0) return [];
+  return [`newer backups that lack some of it or have a warning about it: ${newer.length}; name one with --backup`];
+}
+
+async function choose(deps: BackupControllerDeps, restore: BackupRestore, signal: AbortSignal): Promise<void> {
+  const { client, actions } = deps;
+  const backup = await chooseBackup(
+    client,
+    await actions.open(restore.spec.target, signal),
+    actions.clusterId,
+    restore,
+  );
+  await update(deps, restore, { phase: 'RestoringObjects', backup, message: `restoring from backup ${backup}` });
+}
+
+async function restoreObjects(deps: BackupControllerDeps, restore: BackupRestore, signal: AbortSignal): Promise<void> {
+  const { client, clock, actions } = deps;
+  const target = await actions.open(restore.spec.target, signal);
+  const work = new ObjectRestore(client, target, restore);
+  const backups = await target.list();
+  await update(deps, restore, { objectsSince: restore.status?.objectsSince ?? rfc3339(clock.nowMs()) });
+  for (const backup of candidates(backups, restore.status?.backup).slice(0, 1)) {
+    if (restore.spec.backup === undefined) work.warnings.push(...passedOver(backups, backup));
+    await work.run(backup);
+  }
+  const { claims, warnings, created } = work;
+  const more = warnings.length > MAX_WARNINGS ? [`and ${warnings.length - MAX_WARNINGS} more`] : [];
+  const phase = (restore.spec.minNodes ?? 0) > 1 ? 'WaitingForNodes' : 'RestoringVolumes';
+  const status = { claims, warnings: [...warnings.slice(0, MAX_WARNINGS), ...more] };
+  const hasWork = restore.spec.claim === undefined ? created + claims.length > 0 : claims.length > 0;
+  if (hasWork) return update(deps, restore, { ...status, phase });
+  await fail(
+    deps,
+    restore,
+    'nothing was restored: objects that exist are left as they are, so delete them first, or restore under another name',
+    status,
+  );
+}
+
+async function fail(
+  deps: BackupControllerDeps,
+  restore: BackupRestore,
+  message: string,
+  status: BackupRestoreStatus = {},
+): Promise<void> {
+  const { events } = deps;
+  await update(deps, restore, { ...status, phase: 'Failed', message });
+  events.event(restore, 'Warning', 'RestoreFailed', message);
+}
+
+async function awaitNodes(deps: BackupControllerDeps, restore: BackupRestore): Promise<void> {
+  const { client } = deps;
+  const { minNodes = 1 } = restore.spec;
+  const ready = (await client.list<Node>(NODES)).items.filter(holdsVolumes).length;
+  if (ready < minNodes) return update(deps, restore, { message: `${ready} of ${minNodes} nodes are ready` });
+  // The scheduler chose among fewer nodes.
+  for (const wanted of restore.status?.claims ?? []) await select(deps, wanted, undefined);
+  await update(deps, restore, { phase: 'RestoringVolumes' });
+}
+
+async function select(
+  { client }: BackupControllerDeps,
+  { namespace, name }: RestoredClaim,
+  node: string | undefined,
+): Promise<void> {
+  const metadata = { annotations: { [ANNOTATION.selectedNode]: node ?? null } };
+  await client.patch(PERSISTENTVOLUMECLAIMS, namespace, name, 'merge', { metadata }).catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+  });
+}
+
+async function restoreVolumes(
+  deps: BackupControllerDeps,
+  restore: BackupRestore,
+  state: Progress,
+  signal: AbortSignal,
+): Promise<void> {
+  const { clock } = deps;
+  const { claims = [] } = restore.status ?? {};
+  state.volumesSinceMs ??= clock.monotonicMs();
+  const isSettled = restore.spec.claim !== undefined || clock.monotonicMs() - state.volumesSinceMs >= SETTLE_MS;
+  const formerNodes = [...new Set(claims.map(({ node }) => node))];
+  const waiting: string[] = [];
+  const next: (readonly [RestoredClaim, string])[] = [];
+  for (const [wanted, around] of await surroundings(deps, claims)) {
+    const step = planRestoredClaim(wanted, { ...around, formerNodes, isSettled });
+    if (around.claim && isFullyBound(around.claim)) state.bound.add(wanted.uid);
+    if (step.type === 'done' || state.unusable.has(wanted.uid)) continue;
+    if (step.type === 'select') await select(deps, wanted, step.node);
+    const failure = state.failures.get(wanted.uid);
+    const isPaused = failure !== undefined && clock.monotonicMs() - failure.atMs < RETRY_MS;
+    if (step.type === 'load' && !isPaused && state.loaded.get(wanted.uid) !== step.node) next.push([wanted, step.node]);
+    const why = step.type === 'wait' ? step.why : failure && `${failure.why} (retrying)`;
+    waiting.push(why === undefined ? '' : `; claim ${wanted.namespace}/${wanted.name}: ${why}`);
+  }
+  const message = `${state.bound.size} of ${claims.length} volumes are restored${waiting.filter(Boolean).slice(0, 3).join('')}`;
+  if (waiting.length === 0) return finish(deps, restore, state, message);
+  await update(deps, restore, { message });
+  // A claim that has not failed yet is loaded first; then all claims are checked again.
+  const [first] = next.sort(
+    ([a], [b]) => (state.failures.get(a.uid)?.atMs ?? 0) - (state.failures.get(b.uid)?.atMs ?? 0),
+  );
+  if (first) await load(deps, restore, ...first, state, signal);
+}
+
+async function finish(
+  deps: BackupControllerDeps,
+  restore: BackupRestore,
+  { bound, unusable }: Progress,
+  restored: string,
+): Promise<void> {
+  const { events } = deps;
+  const left = (restore.status?.claims ?? []).filter(({ uid }) => !bound.has(uid));
+  const reasons = left.map(
+    ({ namespace, name, uid }) => `claim ${namespace}/${name}: ${unusable.get(uid) ?? 'it was deleted'}`,
+  );
+  const message = [restored, ...reasons.slice(0, 3)].join('; ');
+  if (unusable.size > 0 || (left.length > 0 && bound.size === 0)) return fail(deps, restore, message);
+  await update(deps, restore, { message, phase: 'Completed' });
+  events.event(restore, 'Normal', 'RestoreCompleted', message);
+}
+
+async function surroundings({ client }: BackupControllerDeps, wanted: readonly RestoredClaim[]) {
+  const [claims, nodes, classes, pods, sets] = await Promise.all([
+    client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS),
+    client.list<Node>(NODES),
+    client.list<StorageClass>(STORAGECLASSES),
+    client.list<Pod>(PODS, { fieldSelector: 'status.phase=Pending' }),
+    client.list<StatefulSet>(STATEFULSETS),
+  ]);
+  const byUid = new Map(claims.items.map((claim) => [claim.metadata.uid, claim]));
+  return wanted.map((one) => {
+    const claim = byUid.get(one.uid);
+    const isBeside = ({ metadata }: Pod | StatefulSet) => metadata.namespace === one.namespace;
+    const storageClass = claim && classes.items.find(({ metadata }) => metadata.name === storageClassOf(claim));
+    return [
+      one,
+      {
+        claim,
+        storageClass,
+        nodes: nodes.items,
+        pods: pods.items.filter(isBeside),
+        sets: sets.items.filter(isBeside),
+      },
+    ] as const;
+  });
+}
+
+async function load(
+  deps: BackupControllerDeps,
+  restore: BackupRestore,
+  wanted: RestoredClaim,
+  node: string,
+  state: Progress,
+  signal: AbortSignal,
+) {
+  const { clock, actions, events } = deps;
+  try {
+    const target = await actions.open(restore.spec.target, signal);
+    const notes = await target.loadVolume(wanted.part, node, `pvc-${wanted.uid}`);
+    state.loaded.set(wanted.uid, node);
+    state.failures.delete(wanted.uid);
+    const { warnings = [] } = restore.status ?? {};
+    if (notes !== undefined && warnings.length < 2 * MAX_WARNINGS)
+      await update(deps, restore, { warnings: [...warnings, `claim ${wanted.namespace}/${wanted.name}: ${notes}`] });
+  } catch (error) {
+    signal.throwIfAborted();
+    state.failures.set(wanted.uid, { atMs: clock.monotonicMs(), why: errorText(error) });
+    events.event(restore, 'Warning', 'RestoreFailed', `claim ${wanted.namespace}/${wanted.name}: ${errorText(error)}`);
+    if (hasBackupCode(error, 'ERR_UNUSABLE_ARCHIVE')) state.unusable.set(wanted.uid, errorText(error));
+    if (hasBackupCode(error, 'ERR_NO_ROOM')) await select(deps, wanted, undefined);
+  }
+}

@@ -1,0 +1,84 @@
+/**
+ * A peer saves its own volumes, so that only what has changed leaves its machine. The peer that runs the backup asks
+ * for that with `backups.save`; closing the connection interrupts the work.
+ *
+ * The request names a schedule and not a target, so a caller can send neither a volume nor credentials anywhere else.
+ */
+import { isPart, timeOfBackup, type BackupName } from '../../../api/backups/catalog.js';
+import {
+  BackupError,
+  BACKUPSCHEDULES,
+  hasBackupCode,
+  type BackupSchedule,
+  type BackupTarget,
+  type Part,
+} from '../../../api/backups/resources.js';
+import { dns1123Label, dns1123Subdomain } from '../../../api/names.js';
+import { errorText } from '../../../base/log.js';
+import type { Client } from '../../../client/client.js';
+import type { VolumeJob } from '../controllers/actions.js';
+import { isVolumeName } from '../../../node/volumes/pool/volume-pool.js';
+import {
+  NodeCallError,
+  type NodeCalls,
+  type NodeHandlers,
+  type ParametersOf,
+} from '../../../client/node-calls/calls.js';
+
+export interface Delegated {
+  readonly target: BackupTarget;
+  readonly name: BackupName;
+  readonly job: VolumeJob;
+}
+
+/** Undefined if that peer cannot do it: it has an earlier release, or no restic. */
+export async function delegate(
+  calls: NodeCalls,
+  { name, job }: Delegated,
+  signal: AbortSignal,
+): Promise<Part | undefined> {
+  const { namespace, claim, volume, orOutdated } = job;
+  const parameters = { id: name.id, schedule: name.schedule, namespace, claim, volume, orOutdated };
+  try {
+    const { part, error, unable } = await calls.call(job.node, 'backups.save', parameters, { signal });
+    if (unable === true) return undefined;
+    if (!isPart(part)) throw new BackupError(String(error));
+    return { snapshot: part.snapshot, file: part.file, bytes: part.bytes, sha256: part.sha256 };
+  } catch (error) {
+    if (error instanceof NodeCallError) return undefined;
+    throw error;
+  }
+}
+
+export interface DelegateDeps {
+  readonly client: Client;
+  readonly cluster: string;
+  save(work: Delegated, signal: AbortSignal): Promise<Part>;
+}
+
+export const delegationHandlers = (deps: DelegateDeps): NodeHandlers => ({
+  async 'backups.save'(parameters, { signal }) {
+    try {
+      return { part: await deps.save(await workIn(deps, parameters), signal) };
+    } catch (error) {
+      return { error: errorText(error), unable: hasBackupCode(error, 'ERR_RESTIC_MISSING') };
+    }
+  },
+});
+
+async function workIn(
+  { client, cluster }: DelegateDeps,
+  { id, schedule, namespace, claim, volume, orOutdated = false }: ParametersOf<'backups.save'>,
+): Promise<Delegated> {
+  const errors = [...dns1123Subdomain(schedule), ...dns1123Label(namespace), ...dns1123Subdomain(claim)];
+  if (errors.length > 0 || !isVolumeName(volume) || Number.isNaN(timeOfBackup(id)))
+    throw new BackupError('the request is malformed');
+  const { spec, status } = await client.get<BackupSchedule>(BACKUPSCHEDULES, '', schedule);
+  if (status?.lastRun?.result !== 'Running' || status.lastRun.backup !== id)
+    throw new BackupError(`backup ${id} is not running`);
+  return {
+    target: spec.target,
+    name: { id, cluster, schedule },
+    job: { namespace, claim, volume, node: '', capacityBytes: 0, orOutdated },
+  };
+}

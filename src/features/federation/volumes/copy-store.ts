@@ -1,0 +1,231 @@
+/**
+ * One machine's snapshots of protected volumes: those taken here for the standby, and those received from the home.
+ * They are kept by claim, in `linked/NAMESPACE/CLAIM/ID` of the pool, so a former home finds the base for an
+ * incremental copy back under the same name.
+ *
+ * Guarantees: `index.json` lists only snapshots that are complete and on disk; whatever else is in the directory is
+ * deleted by the next change. A claim has at most two. Changes to one claim never overlap, and each aborts a reception
+ * that is still running.
+ */
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Readable } from 'node:stream';
+import type { Clock } from '../../../base/clock.js';
+import { renameForGood } from '../../../base/directories.js';
+import type { Random } from '../../../base/random.js';
+import type { Command } from '../../../platform/host/command.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import type { MachinePool } from '../../../node/volumes/pool/machine-pool.js';
+import { checkVolumeName } from '../../../node/volumes/pool/volume-pool.js';
+import type { Disposal, Trash } from '../../../node/volumes/trash/trash.js';
+import { Subvolumes } from '../../../node/volumes/subvolumes/subvolumes.js';
+import { isSnapshotId, type ClaimName, type CopyOperations, type Difference, type Take } from './node-protocol.js';
+
+export interface CopyStoreDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly command: Command;
+  readonly pool: MachinePool;
+  readonly trash: Pick<Trash, 'putSnapshot'>;
+  /** `absent` also when another node may have written to it since; `used` while a pod has it. */
+  readonly stateOf: (volume: string) => Promise<'absent' | 'idle' | 'used'>;
+}
+
+interface Entry {
+  readonly id: string;
+  /** When it was taken, by this machine's own clock. */
+  readonly takenMs: number;
+}
+
+type Request<Name extends keyof CopyOperations> = Parameters<CopyOperations[Name]>[0];
+
+const REPLACED: Disposal = {
+  cause: 'set-aside',
+  reason: 'ReplacedCopy',
+  note: 'A copy for a linked cluster. The home sent data that does not continue it.',
+};
+/** Copies are dropped only after their claim was deleted, their protection was ended, or another node got them. */
+const DROPPED: Disposal = {
+  cause: 'deleted',
+  reason: 'LinkedCopyDropped',
+  note: 'A copy for a linked cluster that this node no longer has to keep.',
+};
+
+const INDEX = 'index.json';
+
+function pathIn(directory: string, id: string): string {
+  if (!isSnapshotId(id)) throw new Error(`invalid snapshot id ${JSON.stringify(id)}`);
+  return join(directory, id);
+}
+
+export class CopyStore implements CopyOperations {
+  private readonly turns = new KeyedMutex();
+  private readonly receptions = new Map<string, AbortController>();
+  private readonly subvolumes: Subvolumes;
+
+  constructor(private readonly deps: CopyStoreDeps) {
+    this.subvolumes = new Subvolumes(deps.command, deps.pool.mount);
+  }
+
+  /** Newest first. Throws on a machine that cannot keep copies. */
+  async list(name: ClaimName) {
+    await this.deps.pool.btrfs();
+    const nowMs = this.deps.clock.nowMs();
+    const entries = await readIndex(this.directoryOf(name));
+    return entries.map(({ id, takenMs }) => ({ id, ageMs: Math.abs(nowMs - takenMs) }));
+  }
+
+  /** Takes a snapshot, unless the volume has not changed since one that the standby has. */
+  take({ volume, id, have, isFinal, ...name }: Take): Promise<Difference> {
+    return this.change(name, async (directory, entries) => {
+      const { clock, pool, stateOf } = this.deps;
+      const state = await stateOf(volume);
+      const source = await pool.find(volume);
+      if (state === 'absent' || source === undefined) throw new Error('the volume is not on its node yet');
+      if (isFinal && state === 'used') throw new Error('a pod still has the volume');
+      const base = have.flatMap((one) => entries.find((entry) => entry.id === one) ?? []).at(0);
+      if (entries.some((entry) => entry.id === id)) return { id, base: base?.id };
+      if (base && !isFinal && !(await this.subvolumes.differs(source, pathIn(directory, base.id))))
+        return { id: base.id, base: base.id };
+      const takenMs = clock.nowMs();
+      await this.subvolumes.take(source, pathIn(directory, id));
+      await this.keepOnly(directory, [{ id, takenMs }, ...(base ? [base] : [])]);
+      return { id, base: base?.id };
+    });
+  }
+
+  async send({ id, base, ...name }: Request<'send'>): Promise<Readable> {
+    const directory = this.directoryOf(name);
+    const ids = (await readIndex(directory)).map((entry) => entry.id);
+    if (![id, base ?? id].every((one) => ids.includes(one))) throw new Error('the snapshot is no longer there');
+    return this.subvolumes.send(pathIn(directory, id), base === undefined ? undefined : pathIn(directory, base));
+  }
+
+  /** The new snapshot replaces all others, once it is on disk. */
+  receive({ id, base, ageMs, bytes, ...name }: Request<'receive'>, content: Readable): Promise<void> {
+    const takenMs = this.deps.clock.nowMs() - ageMs;
+    return this.change(name, async (directory, entries, signal) => {
+      const ids = entries.map((entry) => entry.id);
+      if (ids.includes(id)) throw new Error('the snapshot is here already');
+      if (base !== undefined && !ids.includes(base)) throw new Error('the base of the copy is not here');
+      const path = pathIn(directory, id);
+      const { clock, random, pool } = this.deps;
+      await (await pool.btrfs()).pool.checkRoom(bytes);
+      const baseUuid = base === undefined ? undefined : await this.subvolumes.uuidOf(pathIn(directory, base));
+      try {
+        await this.subvolumes.receive(path, content, {
+          trust: 'linked',
+          clock,
+          bytes,
+          signal,
+          uuid: random.bytes(16),
+          baseUuid,
+        });
+      } catch (error) {
+        await this.sweep(directory, entries);
+        throw error;
+      }
+      if (entries[0]?.id !== base) await this.setAside(name, entries[0], REPLACED);
+      await this.keepOnly(directory, [{ id, takenMs }]);
+    });
+  }
+
+  /** The home has written nothing since this snapshot. It replaces all others. */
+  confirm({ id, ageMs, ...name }: Request<'confirm'>): Promise<void> {
+    const takenMs = this.deps.clock.nowMs() - ageMs;
+    return this.change(name, async (directory, entries) => {
+      if (!entries.some((entry) => entry.id === id)) throw new Error('the snapshot is no longer there');
+      if (entries[0]?.id !== id) await this.setAside(name, entries[0], REPLACED);
+      await this.keepOnly(directory, [{ id, takenMs }]);
+    });
+  }
+
+  /** Makes a volume from the newest snapshot, unless it exists. */
+  restore({ volume, bytes, ...name }: Request<'restore'>): Promise<void> {
+    return this.change(name, async (directory, [newest]) => {
+      if (await this.deps.pool.find(volume)) return;
+      if (!newest) throw new Error('the copy is no longer there');
+      await (await this.deps.pool.btrfs()).pool.restore(volume, bytes, pathIn(directory, newest.id));
+    });
+  }
+
+  /** Deletes the snapshots of the namespace's other claims. */
+  async retain({ namespace, claims }: Request<'retain'>): Promise<void> {
+    checkVolumeName(namespace);
+    if (!(await this.deps.pool.hasBtrfs())) return;
+    const { root } = await this.deps.pool.btrfs();
+    const present = await readdir(join(root, 'linked', namespace)).catch(orEmpty);
+    for (const claim of present.filter((one) => !claims.includes(one))) {
+      await this.change({ namespace, claim }, async (directory, [newest]) => {
+        await this.setAside({ namespace, claim }, newest, DROPPED);
+        await this.keepOnly(directory, []);
+        await rm(directory, { recursive: true });
+      });
+    }
+  }
+
+  /**
+   * Moves a received copy to the trash. A snapshot that was taken here is only an older state of a volume that is here.
+   */
+  private async setAside(name: ClaimName, entry: Entry | undefined, disposal: Disposal): Promise<void> {
+    if (!entry) return;
+    const path = pathIn(this.directoryOf(name), entry.id);
+    if (!(await this.subvolumes.isReceived(path))) return;
+    const claim = { namespace: name.namespace, name: name.claim };
+    await this.deps.trash.putSnapshot(path, name.claim, { ...disposal, claim });
+  }
+
+  private directoryOf({ namespace, claim }: ClaimName): string {
+    checkVolumeName(namespace);
+    checkVolumeName(claim);
+    return join(this.deps.pool.mount, 'linked', namespace, claim);
+  }
+
+  private async change<T>(
+    name: ClaimName,
+    work: (directory: string, entries: readonly Entry[], signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const directory = this.directoryOf(name);
+    const own = new AbortController();
+    this.receptions.get(directory)?.abort(new Error('the copy was aborted: another request for the claim has arrived'));
+    this.receptions.set(directory, own);
+    try {
+      return await this.turns.take(directory, async () => {
+        await this.deps.pool.btrfs();
+        await mkdir(directory, { recursive: true, mode: 0o700 });
+        const entries = await readIndex(directory);
+        await this.sweep(directory, entries);
+        return work(directory, entries, own.signal);
+      });
+    } finally {
+      if (this.receptions.get(directory) === own) this.receptions.delete(directory);
+    }
+  }
+
+  private async keepOnly(directory: string, entries: readonly Entry[]): Promise<void> {
+    const file = join(directory, INDEX);
+    await writeFile(`${file}.new`, JSON.stringify(entries), { flush: true });
+    await renameForGood(`${file}.new`, file);
+    await this.sweep(directory, entries);
+  }
+
+  /** Fails for a snapshot that is still being sent, so that those cannot pile up. */
+  private async sweep(directory: string, entries: readonly Entry[]): Promise<void> {
+    for (const id of await readdir(directory)) {
+      if (isSnapshotId(id) && !entries.some((entry) => entry.id === id))
+        await this.subvolumes.erase(join(directory, id));
+    }
+  }
+}
+
+async function readIndex(directory: string): Promise<readonly Entry[]> {
+  const file = join(directory, INDEX);
+  const entries = existsSync(file) ? (JSON.parse(await readFile(file, 'utf8')) as readonly Entry[]) : [];
+  return entries.filter(({ id }) => existsSync(pathIn(directory, id)));
+}
+
+function orEmpty(error: NodeJS.ErrnoException): never[] {
+  if (error.code === 'ENOENT') return [];
+  throw error;
+}

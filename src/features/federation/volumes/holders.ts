@@ -1,0 +1,36 @@
+/** Where a volume of this cluster is. */
+import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
+import { boundVolumeOf, isReservedFor, nodesOfVolume } from '../../../api/storage/claims.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import type { Client } from '../../../client/client.js';
+import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf } from '../../../node/volumes/replicated/lease-plan.js';
+import { unlessAbsent } from './records.js';
+
+export async function volumeOfClaim(
+  client: Client,
+  claim: PersistentVolumeClaim | undefined,
+): Promise<PersistentVolume | undefined> {
+  if (!claim?.spec?.volumeName) return undefined;
+  const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', claim.spec.volumeName).catch(unlessAbsent);
+  return boundVolumeOf(claim, () => volume);
+}
+
+/** The volume that an unbound claim is about to get. It has data if it was made from a copy. */
+export async function reservedVolumeOf(
+  client: Client,
+  claim: PersistentVolumeClaim,
+): Promise<PersistentVolume | undefined> {
+  const { items } = await client.list<PersistentVolume>(PERSISTENTVOLUMES);
+  return items.find((volume) => isReservedFor(volume, claim) && !volume.metadata.deletionTimestamp);
+}
+
+/** The node with the newest data, and the term of the volume's write Lease. */
+export async function holderOf(
+  client: Client,
+  volume: PersistentVolume,
+): Promise<{ readonly node: string; readonly term: number }> {
+  const name = leaseNameOf(volume.metadata.name ?? '');
+  const lease = await client.get<Lease>(LEASES, LEASE_NAMESPACE, name).catch(unlessAbsent);
+  return { node: lastHolderOf(lease) ?? nodesOfVolume(volume)[0] ?? '', term: lease?.spec?.leaseTransitions ?? 0 };
+}

@@ -1,0 +1,74 @@
+/** The state of the cluster from which reboots are decided, as of one revision of this peer's replica. */
+import { controllerOf, type KubeObject } from '../../api/object.js';
+import { writeLeaseName } from '../../api/storage/claims.js';
+import type { Lease } from '../../api/types/coordination-v1.js';
+import type { Node, PersistentVolume, Pod } from '../../api/types/core-v1.js';
+import type { ObjectReader } from '../../store/object-store.js';
+import type { Replica } from '../../store/replication/replica.js';
+
+export interface Voter {
+  readonly name: string;
+  readonly isWitness: boolean;
+  /** The peer is in this partition, and its log is in step. */
+  readonly isPresent: boolean;
+}
+
+export interface ClusterState {
+  readonly nowMs: number;
+  /** The registered peers. */
+  readonly peers: readonly Voter[];
+  readonly nodes: readonly Node[];
+  /** The pods that have not ended. */
+  readonly pods: readonly Pod[];
+  readonly volumes: readonly { readonly volume: PersistentVolume; readonly lease: Lease | undefined }[];
+  /** Returns the controller of an object, if it is of a built-in kind that replaces pods. */
+  readonly controllerOf: (object: KubeObject) => KubeObject | undefined;
+}
+
+export type ReplicaView = Pick<Replica, 'registry' | 'view'> & Pick<ObjectReader, 'get' | 'list'>;
+
+const CONTROLLERS: ReadonlyMap<string, { readonly group: string; readonly resource: string }> = new Map([
+  ['Deployment', { group: 'apps', resource: 'deployments' }],
+  ['ReplicaSet', { group: 'apps', resource: 'replicasets' }],
+  ['Job', { group: 'batch', resource: 'jobs' }],
+  ['StatefulSet', { group: 'apps', resource: 'statefulsets' }],
+  ['ReplicationController', { group: '', resource: 'replicationcontrollers' }],
+]);
+
+export const nameOf = ({ metadata }: KubeObject): string => metadata.name ?? '';
+export const nodeNamed = ({ nodes }: Pick<ClusterState, 'nodes'>, name: string): Node | undefined =>
+  nodes.find((node) => nameOf(node) === name);
+
+export const replicasOf = (cluster: ClusterState, pod: Pod): number | undefined =>
+  (cluster.controllerOf(pod)?.spec as { readonly replicas?: number } | undefined)?.replicas;
+
+export function readClusterState(replica: ReplicaView, nowMs: number): ClusterState {
+  const voters = replica.view?.voters ?? [];
+  const leaseOf = (volume: PersistentVolume) => {
+    const name = writeLeaseName(nameOf(volume));
+    return replica.get({ group: 'coordination.k8s.io', resource: 'leases', namespace: 'kube-system', name }) as
+      Lease | undefined;
+  };
+  return {
+    nowMs,
+    peers: (replica.registry?.peers ?? []).map(({ id, name, witness }) => ({
+      name,
+      isWitness: witness === true,
+      isPresent: voters.includes(id),
+    })),
+    nodes: replica.list('', 'nodes') as readonly Node[],
+    pods: (replica.list('', 'pods') as readonly Pod[]).filter(
+      ({ status }) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed',
+    ),
+    volumes: (replica.list('', 'persistentvolumes') as readonly PersistentVolume[]).map((volume) => ({
+      volume,
+      lease: leaseOf(volume),
+    })),
+    controllerOf(object) {
+      const owner = controllerOf(object);
+      const place = owner && CONTROLLERS.get(owner.kind);
+      const found = place && replica.get({ ...place, namespace: object.metadata.namespace ?? '', name: owner.name });
+      return found?.metadata.uid === owner?.uid ? found : undefined;
+    },
+  };
+}

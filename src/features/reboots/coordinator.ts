@@ -1,0 +1,177 @@
+/**
+ * Carries out the round on the peer that runs the controllers, and starts one for a machine whose window is open. All
+ * state is in the store, so another peer just continues.
+ *
+ * Each pass asks the machine first, then confirms the majority, and only then reads the round. The machine accepts the
+ * command only shortly after its answer, so a coordinator that was cut off or frozen cannot reboot it later.
+ */
+import { ApiError, isConflict, isNotFound } from '../../api/errors.js';
+import { keyOf } from '../../api/object.js';
+import { isReady } from '../../api/readiness.js';
+import { NODES, PODS } from '../../api/resource.js';
+import type { Node, Pod } from '../../api/types/core-v1.js';
+import { errorText } from '../../base/log.js';
+import { uuid } from '../../base/random.js';
+import { sameJson } from '../../base/same-json.js';
+import type { ReconcileResult } from '../../client/controller.js';
+import { nodeReference } from '../../client/event-recorder.js';
+import type { SharedDeps } from '../../control/controllers/deps.js';
+import { MAJORITY_RETRY_MS } from '../../control/controllers/majority.js';
+import { nameOf, readClusterState, type ClusterState } from './cluster-state.js';
+import type { Drain } from './drain.js';
+import { failurePatch, marksPatch } from './node-marks.js';
+import { isActive, readRound, type Round } from './record.js';
+import { automaticPause, isDue } from './required.js';
+import { askMachine, swapRound, type RoundDeps } from './round-store.js';
+import { beginRound, LIMITS_MS, obstaclesOf, step, type MachineState } from './round.js';
+import { sparing } from './sparing.js';
+import { abandonedStandIns, standInFor } from './stand-ins.js';
+
+export type CoordinatorDeps = RoundDeps & Pick<SharedDeps, 'client' | 'log' | 'majority' | 'events'>;
+
+/** The interval between passes while a round is in progress, and while a machine waits in its window. */
+const ACTIVE_MS = 1_000;
+const DUE_MS = 10_000;
+/** A stand-in's mark outlasts the drain, so that the coordinator decides which pod goes. */
+const STAND_IN_MS = LIMITS_MS.draining + 60_000;
+
+export class Coordinator {
+  private refusals = new Map<string, string>();
+  private watched = { what: '', sinceMs: 0 };
+
+  constructor(private readonly deps: CoordinatorDeps) {}
+
+  async reconcile(signal: AbortSignal): Promise<ReconcileResult> {
+    const { replica, majority, clock } = this.deps;
+    const before = readRound(replica);
+    const asked = isActive(before) ? before.queue[0]?.node : undefined;
+    const machine = asked === undefined ? undefined : (await askMachine(this.deps, asked, signal)).state;
+    signal.throwIfAborted();
+    if (!(await majority.confirm())) {
+      this.watched.what = '';
+      return { requeueAfterMs: MAJORITY_RETRY_MS };
+    }
+    await replica.barrier();
+    const round = readRound(replica);
+    if (!sameJson(round, before)) return { requeueAfterMs: 0 };
+    const cluster = readClusterState(replica, clock.nowMs());
+    const isMarked = await this.markNodes(round, cluster);
+    await this.abandonStandIns(round, cluster);
+    if (isActive(round)) await this.advance(round, cluster, machine);
+    else if (isMarked) return this.startIfDue(round, cluster);
+    return { requeueAfterMs: ACTIVE_MS };
+  }
+
+  /** Resolves with whether all writes succeeded. A Node that cannot be written must not stop the round's deadlines. */
+  private async markNodes(round: Round | undefined, { nodes, nowMs }: ClusterState): Promise<boolean> {
+    const { client, log } = this.deps;
+    let isMarked = true;
+    for (const node of nodes) {
+      try {
+        const marks = marksPatch(node, round, nowMs);
+        const patched = marks ? await client.patch<Node>(NODES, '', nameOf(node), 'merge', marks) : node;
+        const failure = failurePatch(patched, round, nowMs);
+        if (failure) await client.patch(NODES, '', nameOf(node), 'merge', failure, { subresource: 'status' });
+      } catch (error) {
+        const fields = { node: nameOf(node), error: errorText(error) };
+        log[isConflict(error) ? 'debug' : 'warn']('a Node was not updated for its reboot', fields);
+        isMarked = false;
+      }
+    }
+    return isMarked;
+  }
+
+  private async advance(round: Round, cluster: ClusterState, machine: MachineState | undefined) {
+    const { clock, calls, log } = this.deps;
+    const [target] = round.queue;
+    if (!target) return;
+    // A cancellation restarts the watch, because a command that was sent just before it may still arrive.
+    const what = `${round.id} ${target.node} ${round.phase} ${round.isCancelled === true}`;
+    if (this.watched.what !== what) this.watched = { what, sinceMs: clock.monotonicMs() };
+    const watchedMs = clock.monotonicMs() - this.watched.sinceMs;
+    const next = step(round, { cluster, machine, watchedMs, refusals: this.refusals });
+    if (!sameJson(next.round, round)) await swapRound(this.deps, round, next.round);
+    if (next.round.phase !== round.phase) this.report(target.node, next.round);
+    await this.drain(round, next.drain);
+    if (!next.reboot || !machine) return;
+    // The next pass learns from the machine whether the command has arrived.
+    await calls
+      .call(target.node, 'reboot.start', { boot: target.boot, round: round.id, answeredMs: machine.nowMs })
+      .catch((error: unknown) =>
+        log.warn('a reboot was not confirmed', { node: target.node, error: errorText(error) }),
+      );
+  }
+
+  private async drain({ id, sinceMs }: Round, drain: Drain | undefined): Promise<void> {
+    const { client } = this.deps;
+    const refusals = new Map<string, string>();
+    const noteRefusal = (pod: Pod) => (error: unknown) => {
+      if (!(error instanceof ApiError)) throw error;
+      if (isNotFound(error) || isConflict(error)) return;
+      const reason = error.toStatus().details?.causes?.[0]?.message ?? error.message;
+      refusals.set(pod.metadata.uid ?? '', reason.slice(0, 300));
+    };
+    for (const { pod, replicaSet } of drain?.duplicate ?? [])
+      await client.create(PODS, standInFor(pod, replicaSet, id, sinceMs + STAND_IN_MS)).catch(noteRefusal(pod));
+    for (const pod of drain?.evict ?? []) {
+      const { namespace = '', name = '', uid } = pod.metadata;
+      const eviction = {
+        apiVersion: 'policy/v1',
+        kind: 'Eviction',
+        metadata: { namespace, name },
+        deleteOptions: { preconditions: { uid } },
+      };
+      await client.createSubresource(PODS, namespace, name, 'eviction', eviction).catch(noteRefusal(pod));
+    }
+    this.refusals = refusals;
+  }
+
+  /** The mark expires by itself if this fails. */
+  private async abandonStandIns(round: Round | undefined, cluster: ClusterState): Promise<void> {
+    const { client, log } = this.deps;
+    const drained = round?.phase === 'draining' ? round.queue[0]?.node : undefined;
+    for (const { pod, patch } of abandonedStandIns(cluster, drained)) {
+      await client
+        .patch(PODS, pod.metadata.namespace ?? '', nameOf(pod), 'merge', patch)
+        .catch((error: unknown) => log.debug('a spare pod stays', { pod: keyOf(pod), error: errorText(error) }));
+    }
+  }
+
+  private report(node: string, { phase, failures }: Round): void {
+    const recorder = this.deps.events('reboot-controller');
+    const record = (type: 'Normal' | 'Warning', reason: string, message: string) =>
+      recorder.event(nodeReference(node), type, reason, message);
+    this.deps.log.info('the reboot round entered a phase', { node, phase });
+    if (phase === 'draining') record('Normal', 'RebootDraining', `Draining node ${node} for a reboot`);
+    if (phase === 'rebooting') record('Normal', 'Rebooting', `Rebooting node ${node}`);
+    if (phase === 'settling') record('Normal', 'Rebooted', `Node ${node} is ready after its reboot`);
+    if (phase === 'failed') record('Warning', 'RebootFailed', failures.at(-1)?.message ?? '');
+  }
+
+  /** A round starts only if it need not wait, so that no machine goes down long after its window has closed. */
+  private async startIfDue(last: Round | undefined, cluster: ClusterState): Promise<ReconcileResult> {
+    const due = cluster.nodes.filter(isDue);
+    if (due.length === 0) return {};
+    if (automaticPause(last, cluster) !== undefined) return { requeueAfterMs: DUE_MS };
+    for (const node of due.filter(isReady).map(nameOf)) {
+      const spare = sparing(cluster, node);
+      if (obstaclesOf(spare, true, true).length > 0) continue;
+      // The condition may be stale; the machine knows.
+      const { state, problem } = await askMachine(this.deps, node);
+      if (!state?.due || problem !== undefined) continue;
+      const { allowDowntime } = state.due;
+      if (obstaclesOf(spare, allowDowntime, true).length > 0) continue;
+      if (await this.hasOldPeer(cluster)) break;
+      const request = { id: uuid(this.deps.random), automatic: true, allowDowntime };
+      await swapRound(this.deps, last, beginRound(last, { ...request, queue: [{ node, boot: state.boot }] }, cluster));
+      return { requeueAfterMs: 0 };
+    }
+    return { requeueAfterMs: DUE_MS };
+  }
+
+  /** Such a peer could get the controllers' role, and would leave the round unfinished. */
+  private async hasOldPeer({ peers }: ClusterState): Promise<boolean> {
+    const full = peers.filter(({ isWitness, isPresent }) => !isWitness && isPresent);
+    return (await Promise.all(full.map(({ name }) => askMachine(this.deps, name)))).some(({ isTooOld }) => isTooOld);
+  }
+}

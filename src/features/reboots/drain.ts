@@ -1,0 +1,120 @@
+/**
+ * Decides which pods leave a node next. Pure.
+ *
+ * A pod stays, and restarts after the boot, if nothing would replace it on another node (see refuges.ts). A workload
+ * loses one ready pod at a time, also if it has no disruption budget.
+ */
+import { controllerOf, keyOf } from '../../api/object.js';
+import { isReplaceable } from '../../api/placement/move.js';
+import { isReady } from '../../api/readiness.js';
+import type { ReplicaSet } from '../../api/types/apps-v1.js';
+import type { Pod } from '../../api/types/core-v1.js';
+import { groupBy } from '../../base/group-by.js';
+import { replicasOf, type ClusterState } from './cluster-state.js';
+import type { ReadyPod } from './record.js';
+import { isOfJob, isServing, ownerOf } from './recovery.js';
+import { claimsOf } from './refuges.js';
+import type { Sparing } from './sparing.js';
+import { surgingSetOf } from './stand-ins.js';
+
+/** How long a drain waits for a workload to be complete before it makes do with one ready pod on another node. */
+export const REPLICAS_PATIENCE_MS = 2 * 60_000;
+/** How long the pods of Jobs get to finish. An eviction counts against a Job's `backoffLimit`. */
+export const JOB_PATIENCE_MS = 5 * 60_000;
+
+/** How long a drain waits for new pods to be ready. They may need the majority that the reboot takes away. */
+export const ARRIVAL_PATIENCE_MS = 3 * 60_000;
+
+/** A pod that appears on the node later than this in the drain has bypassed the cordon, and so would its successor. */
+const CORDON_DELAY_MS = 10_000;
+
+export interface Drain {
+  readonly evict: readonly Pod[];
+  /** The only replicas that need a second pod before they can go. */
+  readonly duplicate: readonly { readonly pod: Pod; readonly replicaSet: ReplicaSet }[];
+  /** Empty when the node is drained. */
+  readonly waitingFor: readonly string[];
+}
+
+export interface DrainOptions {
+  readonly node: string;
+  readonly elapsedMs: number;
+  readonly allowDowntime: boolean;
+  /** The reason why the API last refused to evict or duplicate a pod, by the pod's uid. */
+  readonly refusals: ReadonlyMap<string, string>;
+  readonly readyBefore?: readonly ReadyPod[];
+}
+
+const createdMs = ({ metadata }: Pod) => Date.parse(metadata.creationTimestamp ?? '');
+const isActive = (pod: Pod) => pod.metadata.deletionTimestamp === undefined;
+
+/** Returns the replicas that were created during the drain, and can be expected to become ready. */
+function arriving(cluster: ClusterState, elapsedMs: number): Pod[] {
+  const { pods, nowMs } = cluster;
+  if (elapsedMs >= ARRIVAL_PATIENCE_MS) return [];
+  // Creation times are whole seconds.
+  const isNew = (pod: Pod) => createdMs(pod) > nowMs - elapsedMs - 1_000;
+  // A pod with a claim is unschedulable until its volume has been released.
+  const fitsNowhere = (pod: Pod) =>
+    claimsOf(pod).length === 0 &&
+    pod.status?.conditions?.some(({ type, status }) => type === 'PodScheduled' && status === 'False');
+  const isStarting = (pod: Pod) => !isReady(pod) && isActive(pod) && !fitsNowhere(pod);
+  return pods.filter((pod) => isStarting(pod) && isNew(pod) && isReplaceable(pod) && !isOfJob(pod));
+}
+
+export function planDrain(cluster: ClusterState, spare: Sparing, options: DrainOptions): Drain {
+  const { node, elapsedMs, allowDowntime, refusals, readyBefore = [] } = options;
+  const here = cluster.pods.filter(({ spec }) => spec?.nodeName === node);
+  const hasReturned = (pod: Pod) => createdMs(pod) > cluster.nowMs - elapsedMs + CORDON_DELAY_MS;
+  const leaves = (pod: Pod) => spare.movable.has(pod) && !hasReturned(pod);
+  const byOwner = groupBy(cluster.pods, ownerOf);
+  const formerSizes = new Map(readyBefore.map(({ owner, readyOfOwner }) => [owner, readyOfOwner]));
+  const drain = { evict: [] as Pod[], duplicate: [] as Drain['duplicate'][number][], waitingFor: [] as string[] };
+  const losing = new Set<string>();
+  const refusalOf = ({ metadata }: Pod) => {
+    const refusal = refusals.get(metadata.uid ?? '');
+    return refusal === undefined ? '' : ` (${refusal})`;
+  };
+
+  /** Returns what the eviction of a ready pod waits for. */
+  const obstacleOf = (pod: Pod): string | undefined => {
+    const owner = controllerOf(pod);
+    const siblings = (byOwner.get(ownerOf(pod)) ?? []).filter((one) => one !== pod);
+    const ready = siblings.filter(isServing).length;
+    const replicaSet = surgingSetOf(cluster, pod);
+    const replicas = replicasOf(cluster, pod);
+    // An operator's size is not known, and it may not yet have replaced a pod that is gone.
+    const isComplete =
+      replicas === undefined
+        ? ready === siblings.length && ready >= (formerSizes.get(ownerOf(pod)) ?? 0) - 1
+        : ready >= (replicaSet ? 1 : replicas - 1);
+    const isTolerable = elapsedMs >= REPLICAS_PATIENCE_MS && (ready > 0 || allowDowntime);
+    if (!losing.has(ownerOf(pod)) && (isComplete || isTolerable)) return undefined;
+    if (!replicaSet) return `the other pods of ${owner?.kind} ${pod.metadata.namespace}/${owner?.name} to be ready`;
+    if (!siblings.some(isActive)) drain.duplicate.push({ pod, replicaSet });
+    return `a replacement of pod ${keyOf(pod)} to be ready on another node${refusalOf(pod)}`;
+  };
+
+  for (const pod of here) {
+    if (isOfJob(pod) && isActive(pod) && elapsedMs < JOB_PATIENCE_MS) {
+      drain.waitingFor.push(`pod ${keyOf(pod)} of a Job to finish`);
+      continue;
+    }
+    if (!leaves(pod)) continue;
+    const obstacle = isServing(pod) && !isOfJob(pod) ? obstacleOf(pod) : undefined;
+    const isEvicted = isActive(pod) && obstacle === undefined;
+    if (isEvicted) drain.evict.push(pod);
+    if (isEvicted && isReady(pod)) losing.add(ownerOf(pod));
+    const refusal = isEvicted ? refusalOf(pod) : '';
+    drain.waitingFor.push(
+      obstacle ?? (refusal ? `the eviction of pod ${keyOf(pod)}${refusal}` : `pod ${keyOf(pod)} to stop`),
+    );
+  }
+  const inUse = new Set(here.flatMap(claimsOf));
+  const waitingFor = new Set([
+    ...drain.waitingFor,
+    ...[...spare.heldClaims].filter((claim) => !inUse.has(claim)).map((claim) => `the final copy of claim ${claim}`),
+    ...arriving(cluster, elapsedMs).map((pod) => `pod ${keyOf(pod)} to be ready`),
+  ]);
+  return { ...drain, waitingFor: [...waitingFor] };
+}

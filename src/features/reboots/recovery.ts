@@ -1,0 +1,45 @@
+/** Remembers which pods of a node were ready before its turn, and finds those that have not recovered. Pure. */
+import { controllerOf, keyOf } from '../../api/object.js';
+import { isReady } from '../../api/readiness.js';
+import type { Pod } from '../../api/types/core-v1.js';
+import { groupBy } from '../../base/group-by.js';
+import type { ClusterState } from './cluster-state.js';
+import type { ReadyPod } from './record.js';
+
+export const ownerOf = (pod: Pod): string => controllerOf(pod)?.uid ?? '';
+export const isOfJob = (pod: Pod): boolean => controllerOf(pod)?.kind === 'Job';
+export const isServing = (pod: Pod): boolean => isReady(pod) && pod.metadata.deletionTimestamp === undefined;
+
+/** The pods of Jobs are left out, because they do not resume after a boot. */
+const servicesOn = ({ pods }: ClusterState, node: string) =>
+  pods.filter((pod) => pod.spec?.nodeName === node && !isOfJob(pod) && pod.metadata.deletionTimestamp === undefined);
+
+/** Returns the node's ready pods, in addition to those that are `known` from earlier in its turn. */
+export function readyPodsOn(cluster: ClusterState, node: string, known: readonly ReadyPod[] = []): ReadyPod[] {
+  const keys = new Set(known.map(({ key }) => key));
+  const serving = groupBy(cluster.pods.filter(isServing), ownerOf);
+  const added = servicesOn(cluster, node)
+    .filter((pod) => isReady(pod) && !keys.has(keyOf(pod)))
+    .map((pod) => ({ key: keyOf(pod), owner: ownerOf(pod), readyOfOwner: serving.get(ownerOf(pod))?.length ?? 0 }));
+  return [...known, ...added];
+}
+
+export const unreadyPodsOn = (cluster: ClusterState, node: string): string[] =>
+  servicesOn(cluster, node).flatMap((pod) => (isReady(pod) ? [] : [keyOf(pod)]));
+
+/**
+ * Returns the keys of the pods that have not recovered. A pod that is gone is represented by the unready pods of its
+ * controller, for as long as that has fewer ready pods than before.
+ */
+export function unrecovered({ pods }: ClusterState, before: readonly ReadyPod[] = []): string[] {
+  const byKey = new Map(pods.map((pod) => [keyOf(pod), pod]));
+  const byOwner = groupBy(pods, ownerOf);
+  const awaited = before.flatMap(({ key, owner, readyOfOwner }) => {
+    const same = byKey.get(key);
+    if (same) return isServing(same) ? [] : [key];
+    const siblings = owner === '' ? [] : (byOwner.get(owner) ?? []);
+    const unready = siblings.filter((pod) => !isServing(pod));
+    return siblings.length - unready.length < readyOfOwner ? unready.map(keyOf) : [];
+  });
+  return [...new Set(awaited)];
+}

@@ -1,0 +1,82 @@
+/** Decides whether the majority, the volumes and the workloads can do without one machine for a while. Pure. */
+import { inMaintenance, maintenanceOf } from '../../api/skein/maintenance.js';
+import { isReady } from '../../api/readiness.js';
+import { nodesOfVolume } from '../../api/storage/claims.js';
+import { copyStateOf } from '../../api/storage/current-copies.js';
+import type { Pod } from '../../api/types/core-v1.js';
+import { takesVolumeCopies } from '../../api/workers/nodes.js';
+import { nameOf, nodeNamed, type ClusterState } from './cluster-state.js';
+import { claimOf, claimsOf, refugesFrom } from './refuges.js';
+
+export interface Sparing {
+  /** What must happen first, whatever the request accepts. Each entry completes "waiting for". */
+  readonly blockers: readonly string[];
+  /** The volumes whose newest data no other ready node has, although one could. Each entry completes "waiting for". */
+  readonly copies: readonly string[];
+  /** The downtime that no waiting avoids, as sentences. */
+  readonly downtime: readonly string[];
+  /** The claims (`namespace/name`) whose volume the node writes, and must hand over when their pods have left. */
+  readonly heldClaims: ReadonlySet<string>;
+  /** The pods of the node that their controllers would replace on another node. */
+  readonly movable: ReadonlySet<Pod>;
+}
+
+function majorityWithout({ peers }: ClusterState, node: string): Pick<Sparing, 'blockers' | 'downtime'> {
+  const others = peers.filter(({ name }) => name !== node);
+  if (others.length === peers.length) return { blockers: [], downtime: [] };
+  const suffice = (some: typeof others) => some.length * 2 > peers.length && some.some(({ isWitness }) => !isWitness);
+  if (suffice(others.filter(({ isPresent }) => isPresent))) return { blockers: [], downtime: [] };
+  const blockers = others.filter(({ isPresent }) => !isPresent).map(({ name }) => `peer ${name} to return`);
+  if (suffice(others)) return { blockers, downtime: [] };
+  const what = others.some(({ isWitness }) => !isWitness) ? 'has no majority' : 'serves no API';
+  return { blockers, downtime: [`the cluster ${what} while ${node} is away`] };
+}
+
+function volumesWithout(cluster: ClusterState, node: string) {
+  const others = cluster.nodes.filter((one) => nameOf(one) !== node);
+  const ready = new Set(others.filter(isReady).map(nameOf));
+  const isOpen = (name: string) => nodeNamed(cluster, name)?.spec?.unschedulable !== true;
+  const used = new Set(cluster.pods.filter(({ spec }) => spec?.nodeName).flatMap(claimsOf));
+  const [copies, downtime]: [string[], string[]] = [[], []];
+  const [boundClaims, heldClaims] = [new Set<string>(), new Set<string>()];
+  for (const { volume, lease } of cluster.volumes) {
+    const claim = claimOf(volume);
+    const homes = nodesOfVolume(volume);
+    const state = copyStateOf(volume, lease, (name) => ready.has(name));
+    if (!homes.includes(node) && state?.writer !== node) continue;
+    if (!state?.isReplicated || (homes.length === 1 && !others.some(takesVolumeCopies))) {
+      if (homes.length > 1) continue;
+      boundClaims.add(claim);
+      if (used.has(claim)) downtime.push(`claim ${claim} is in use, and its volume is only on ${node}`);
+    } else if (!lease && homes.length === 1 && !used.has(claim)) {
+      // Only the holder of a Lease makes copies, so waiting is futile. A restore or a load fills a volume without one.
+      downtime.push(`claim ${claim} may have data only on ${node}, and gets no copy until a pod mounts it`);
+    } else if (state.writer !== node) {
+      if (state.current.length === 0 && (!ready.has(state.writer) || !state.isWriterSound))
+        copies.push(`node ${state.writer} to be ready with the data of claim ${claim}`);
+    } else if (state.current.some(isOpen)) {
+      if (state.isHeld) heldClaims.add(claim);
+    } else {
+      boundClaims.add(claim);
+      if (state.current.length === 0 || used.has(claim))
+        copies.push(`a current copy of claim ${claim} on another node that is ready and not cordoned`);
+    }
+  }
+  return { copies, downtime, boundClaims, heldClaims };
+}
+
+export function sparing(cluster: ClusterState, node: string): Sparing {
+  const { nodes, nowMs } = cluster;
+  const majority = majorityWithout(cluster, node);
+  const { boundClaims, ...volumes } = volumesWithout(cluster, node);
+  const refuges = refugesFrom(cluster, node, boundClaims);
+  const away = nodes
+    .filter((one) => inMaintenance(one, nowMs) && (nameOf(one) !== node || maintenanceOf(one)?.reason !== 'reboot'))
+    .map((one) => `the ${maintenanceOf(one)?.reason} of node ${nameOf(one)} to end`);
+  return {
+    ...volumes,
+    movable: refuges.movable,
+    blockers: [...majority.blockers, ...away],
+    downtime: [...majority.downtime, ...refuges.downtime, ...volumes.downtime],
+  };
+}

@@ -1,0 +1,46 @@
+/**
+ * A Deployment with one replica gets a second pod before its first is evicted. Its ReplicaSet keeps both for as long as
+ * the new pod's mark says, as in a rebalancing move (ADR 63). Pure.
+ */
+import { controllerOf } from '../../api/object.js';
+import { formatMove, isInForce, MOVE, moveOf } from '../../api/skein/rebalancing.js';
+import { REPLICASETS } from '../../api/resource.js';
+import type { Deployment, ReplicaSet } from '../../api/types/apps-v1.js';
+import type { Pod } from '../../api/types/core-v1.js';
+import { limitsOf } from '../../control/controllers/deployment/limits.js';
+import { podOf } from '../../control/controllers/replicaset/controller.js';
+import type { ClusterState } from './cluster-state.js';
+import { claimsOf } from './refuges.js';
+
+/** With the suffix, a pod's name is still a valid host name. */
+const MAX_PREFIX_LENGTH = 55;
+
+/** Returns the ReplicaSet of a pod that is its only replica, if its Deployment lets two pods run at once. */
+export function surgingSetOf({ controllerOf: ownerOf }: ClusterState, pod: Pod): ReplicaSet | undefined {
+  if (controllerOf(pod)?.kind !== 'ReplicaSet' || claimsOf(pod).length > 0) return undefined;
+  const replicaSet = ownerOf(pod) as ReplicaSet | undefined;
+  if (replicaSet?.spec?.replicas !== 1 || controllerOf(replicaSet)?.kind !== 'Deployment') return undefined;
+  const deployment = ownerOf(replicaSet) as Deployment | undefined;
+  return deployment && limitsOf(deployment).maxSurge > 0 ? replicaSet : undefined;
+}
+
+/** The name is the same for each attempt of a round, so a new pod that fails is not created again and again. */
+export function standInFor(old: Pod, replicaSet: ReplicaSet, round: string, until: number): Pod {
+  const { metadata, ...rest } = podOf(REPLICASETS, replicaSet);
+  const { uid = '' } = old.metadata;
+  const name = `${metadata.generateName?.slice(0, MAX_PREFIX_LENGTH)}${uid.slice(0, 5)}${round.slice(0, 3)}`;
+  const annotations = { ...metadata.annotations, [MOVE]: formatMove({ phase: 'draining', replaces: uid, until }) };
+  return { ...rest, metadata: { ...metadata, name, annotations } };
+}
+
+/** Returns a patch for each new pod whose drain has ended early. It makes the ReplicaSet delete that pod. */
+export function abandonedStandIns({ pods, nowMs }: ClusterState, drained: string | undefined) {
+  return pods.flatMap((pod) => {
+    const mark = moveOf(pod);
+    if (mark?.phase !== 'draining' || !isInForce(mark, nowMs)) return [];
+    const old = pods.find(({ metadata }) => metadata.uid === mark.replaces && !metadata.deletionTimestamp);
+    if (!old || old.spec?.nodeName === drained) return [];
+    const annotations = { [MOVE]: formatMove({ ...mark, phase: 'abandoned' }) };
+    return [{ pod, patch: { metadata: { uid: pod.metadata.uid, annotations } } }];
+  });
+}

@@ -1,0 +1,84 @@
+/**
+ * Removes unused images from the cluster's registry. Each machine then deletes the blobs that nothing refers to any
+ * more.
+ */
+import { rfc3339 } from '../../../base/clock.js';
+import { CLUSTER_REGISTRY } from '../../../api/registry/names.js';
+import { RECORD_LABEL, RECORD_NAMESPACE, UNUSED_SINCE } from '../../../api/registry/records.js';
+import {
+  CONFIGMAPS,
+  CRONJOBS,
+  DAEMONSETS,
+  DEPLOYMENTS,
+  JOBS,
+  PODS,
+  REPLICASETS,
+  STATEFULSETS,
+} from '../../../api/resource.js';
+import type { ReplicaSet } from '../../../api/types/apps-v1.js';
+import type { CronJob } from '../../../api/types/batch-v1.js';
+import type { ConfigMap, Pod } from '../../../api/types/core-v1.js';
+import { Controller, type ReconcileResult } from '../../../client/controller.js';
+import type { SharedDeps } from '../../../control/controllers/deps.js';
+import { planCollection, type Workload } from './plan.js';
+
+const KEY = 'images';
+const INTERVAL_MS = 600_000;
+
+const isRecord = ({ metadata }: ConfigMap) =>
+  metadata.namespace === RECORD_NAMESPACE && metadata.labels?.[RECORD_LABEL] !== undefined;
+
+/** `retentionDays` is for images with a tag; 0 keeps them for ever. */
+export function registryImagesController(deps: SharedDeps, retentionDays: number): Controller {
+  const { client, clock, informers } = deps;
+  const maps = informers.of<ConfigMap>(CONFIGMAPS);
+  const pods = informers.of<Pod>(PODS);
+  const cronJobs = informers.of<CronJob>(CRONJOBS);
+  // Old ReplicaSets count too, so that a Deployment can be rolled back.
+  const sets = [DEPLOYMENTS, REPLICASETS, STATEFULSETS, DAEMONSETS, JOBS].map((kind) => informers.of<ReplicaSet>(kind));
+  const controller = new Controller(deps, {
+    name: 'registry-images',
+    waitFor: [maps, pods, cronJobs, ...sets],
+    reconcile,
+  });
+  maps.addHandler({ onUpsert: (map) => (isRecord(map) ? controller.queue.addAfter(KEY, INTERVAL_MS) : undefined) });
+  // A pod that lives between two runs must count as a use as well.
+  pods.addHandler({
+    onUpsert: ({ spec }, previous) => {
+      if (!previous && spec?.containers.some(({ image }) => image?.startsWith(`${CLUSTER_REGISTRY}/`)))
+        controller.queue.addAfter(KEY, 1_000);
+    },
+  });
+
+  const workloads = (): Workload[] => [
+    ...pods.list().map(({ metadata: { namespace = '' }, spec }) => ({ namespace, spec })),
+    ...cronJobs
+      .list()
+      .map(({ metadata: { namespace = '' }, spec }) => ({ namespace, spec: spec?.jobTemplate.spec?.template.spec })),
+    ...sets
+      .flatMap((set) => set.list())
+      .map(({ metadata: { namespace = '' }, spec }) => ({ namespace, spec: spec?.template?.spec })),
+  ];
+
+  const mark = ({ metadata: { name = '', resourceVersion } }: ConfigMap, since: string | null) =>
+    client.patch(CONFIGMAPS, RECORD_NAMESPACE, name, 'merge', {
+      metadata: { resourceVersion, annotations: { [UNUSED_SINCE]: since } },
+    });
+
+  async function reconcile(): Promise<ReconcileResult | void> {
+    const records = maps.list(RECORD_NAMESPACE).filter(isRecord);
+    if (records.length === 0) return;
+    const plan = planCollection(records, workloads(), clock.nowMs(), retentionDays * 86_400_000 || Infinity);
+    for (const map of plan.usedAgain) await mark(map, null);
+    // The other side of a partition may be using an image that nothing refers to here.
+    if (!deps.majority.held()) return { requeueAfterMs: INTERVAL_MS };
+    for (const map of plan.unused) await mark(map, rfc3339(clock.nowMs()));
+    // A push that came in between fails the precondition.
+    for (const {
+      metadata: { name = '', resourceVersion = '' },
+    } of plan.expired)
+      await client.delete(CONFIGMAPS, RECORD_NAMESPACE, name, { preconditions: { resourceVersion } });
+    return { requeueAfterMs: INTERVAL_MS };
+  }
+  return controller;
+}

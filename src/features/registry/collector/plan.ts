@@ -1,0 +1,100 @@
+/** Which images of the cluster's registry are in use, and which have been unused for too long. Pure. */
+import { isDigest, parseClusterImage, parseImageName, SHARED_NAMESPACE } from '../../../api/registry/names.js';
+import { recordOf, UNUSED_SINCE, type ManifestRecord } from '../../../api/registry/records.js';
+import type { ConfigMap, PodSpec } from '../../../api/types/core-v1.js';
+
+const UNTAGGED_MS = 24 * 3_600_000;
+
+export interface Workload {
+  readonly namespace: string;
+  readonly spec: PodSpec | undefined;
+}
+
+export interface CollectionPlan {
+  /** Records whose annotation is to be set, or removed. */
+  readonly unused: readonly ConfigMap[];
+  readonly usedAgain: readonly ConfigMap[];
+  /** Tags first. */
+  readonly expired: readonly ConfigMap[];
+}
+
+const keyOf = (path: string, reference: string) => `${path} ${reference}`;
+
+function imagesOf({
+  containers = [],
+  initContainers = [],
+  ephemeralContainers = [],
+  volumes = [],
+}: Partial<PodSpec> = {}): string[] {
+  const all = [...containers, ...initContainers, ...ephemeralContainers].map(({ image }) => image);
+  return [...all, ...volumes.map(({ image }) => image?.reference)].flatMap((image) => image ?? []);
+}
+
+/**
+ * Upstream kubelets pull from `PEER:6443`, under any name or address of a peer, and a pull secret may be for another
+ * namespace. So every other host counts: a wrong match only keeps an image.
+ */
+function usedImage(namespace: string, image: string): ReturnType<typeof parseImageName> {
+  const own = parseClusterImage(image);
+  if (own) return [namespace, SHARED_NAMESPACE].includes(own.repository.namespace) ? own : undefined;
+  const [host = '', ...path] = image.split('/');
+  return /[.:]/.test(host) || host === 'localhost' ? parseImageName(path.join('/')) : undefined;
+}
+
+/** The image that a signature or an attestation is about, by the tags of cosign and of the OCI referrers schema. */
+function subjectOf(tag: string): string | undefined {
+  const hex = /^sha256-([0-9a-f]{64})(?:\.[a-z]+)?$/.exec(tag)?.[1];
+  return hex && `sha256:${hex}`;
+}
+
+/** `taggedMs` is how long an unused image with a tag is kept. */
+export function planCollection(
+  maps: readonly ConfigMap[],
+  workloads: readonly Workload[],
+  nowMs: number,
+  taggedMs: number,
+): CollectionPlan {
+  const manifests = new Map<
+    string,
+    { readonly map: ConfigMap; readonly record: ManifestRecord; readonly tags: ConfigMap[] }
+  >();
+  const targets = new Map<string, string>();
+  for (const map of maps) {
+    const record = recordOf(map);
+    if (record?.kind === 'manifest')
+      manifests.set(keyOf(record.repository.path, record.digest), { map, record, tags: [] });
+  }
+  const orphanedTags: ConfigMap[] = [];
+  const used = new Set<string>();
+  for (const map of maps) {
+    const record = recordOf(map);
+    if (record?.kind !== 'tag') continue;
+    targets.set(keyOf(record.repository.path, record.tag), record.digest);
+    (manifests.get(keyOf(record.repository.path, record.digest))?.tags ?? orphanedTags).push(map);
+    const subject = subjectOf(record.tag);
+    if (subject && subject !== record.digest && manifests.has(keyOf(record.repository.path, subject)))
+      used.add(keyOf(record.repository.path, record.digest));
+  }
+  for (const { namespace, spec } of workloads) {
+    for (const { repository, reference } of imagesOf(spec).flatMap((image) => usedImage(namespace, image) ?? [])) {
+      used.add(
+        keyOf(
+          repository.path,
+          isDigest(reference) ? reference : (targets.get(keyOf(repository.path, reference)) ?? ''),
+        ),
+      );
+    }
+  }
+  // The entries of an index stay for as long as the index does.
+  for (const { record } of manifests.values())
+    for (const { digest } of record.manifests) used.add(keyOf(record.repository.path, digest));
+
+  const plan = { unused: [] as ConfigMap[], usedAgain: [] as ConfigMap[], expired: orphanedTags };
+  for (const [key, { map, tags }] of manifests) {
+    const sinceMs = Date.parse(map.metadata.annotations?.[UNUSED_SINCE] ?? '');
+    if (used.has(key)) plan.usedAgain.push(...(Number.isNaN(sinceMs) ? [] : [map]));
+    else if (Number.isNaN(sinceMs)) plan.unused.push(map);
+    else if (nowMs - sinceMs >= (tags.length > 0 ? taggedMs : UNTAGGED_MS)) plan.expired.push(...tags, map);
+  }
+  return plan;
+}

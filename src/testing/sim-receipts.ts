@@ -1,7 +1,0 @@
-/** Receipts of volume Leases in memory. A disk image is a copy of the map. */
-import type { Receipt, ReceiptStore } from '../node/volumes/replicated/receipts.js';
-
-export const memoryReceipts = (receipts = new Map<string, Receipt>()): ReceiptStore => ({
-  read: (volume) => Promise.resolve(receipts.get(volume)),
-  write: (volume, receipt) => Promise.resolve(void (receipt ? receipts.set(volume, receipt) : receipts.delete(volume))),
-});

@@ -1,0 +1,349 @@
+/**
+ * A machine on which the real replication code runs over a simulated disk, transport and API connection. Its container
+ * and its guard outlive the agent, as the real ones do. A clone is a second machine of the same name.
+ */
+import { serviceUnavailable, timeout } from '../../src/api/errors.js';
+import { NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
+import type { Node, PersistentVolume } from '../../src/api/types/core-v1.js';
+import type { Cancel, Clock } from '../../src/base/clock.js';
+import type { Logger } from '../../src/base/log.js';
+import { noMetrics } from '../../src/base/metrics.js';
+import type { Random } from '../../src/base/random.js';
+import type { Client } from '../../src/client/client.js';
+import { Informer } from '../../src/client/informer.js';
+import { PoolError } from '../../src/node/volumes/pool/volume-pool.js';
+import { createReplication, type Replication } from '../../src/node/volumes/replicated/replication.js';
+import { CopyTransport, transferHandlers } from '../../src/node/volumes/replicated/transfer.js';
+import type { NodeHandlers } from '../../src/client/node-calls/calls.js';
+import type { MemoryClient } from './memory-client.js';
+import type { PeerClock, SimClock } from './sim-clock.js';
+import { SimIntegrity } from './sim-integrity.js';
+import { SimNodeCalls } from './sim-node-calls.js';
+import { memoryReceipts } from './sim-receipts.js';
+import { simReplicaPool } from './sim-replica-pool.js';
+import { DiskImage, SimSnapshotDisk, sizeOfStream, written, type Content } from './sim-snapshot-disk.js';
+
+export const SIM_VOLUME = 'data';
+
+/** The rest of the cluster, as a machine meets it. */
+export interface VolumeWorld {
+  readonly clock: SimClock;
+  readonly random: Random;
+  readonly api: MemoryClient;
+  /** The pod's volumes in the order of mounting: {@link SIM_VOLUME}, and perhaps a second. */
+  readonly volumeNames: readonly string[];
+  logOf(machine: VolumeMachine): Logger;
+  hasMajority(machine: VolumeMachine): boolean;
+  /** Whether its store has the newest state: it is in the majority, or there is none. */
+  isCurrent(machine: VolumeMachine): boolean;
+  /** The machine that answers under that name. */
+  route(from: VolumeMachine, to: string): VolumeMachine | undefined;
+  onApiWrite(machine: VolumeMachine, object: unknown): void;
+  onEvent(machine: VolumeMachine, reason: string): void;
+  onStart(machine: VolumeMachine, content: Content): void;
+  /** Its container was frozen or killed. */
+  onFenced(machine: VolumeMachine, how: 'frozen' | 'killed'): void;
+  onThawed(machine: VolumeMachine): void;
+  onReceived(content: Content): void;
+  onRestore(machine: VolumeMachine, content: Content): Content;
+  onLost(machine: VolumeMachine, content: Content, how: string): void;
+}
+
+interface Agent extends Replication {
+  readonly clock: PeerClock;
+  readonly integrity: SimIntegrity;
+  readonly handlers: NodeHandlers;
+}
+
+/** A guard looks once a second. */
+const GUARD_MS = 1_000;
+/** The longest that an engine takes to start a container. */
+const START_MS = 2_000;
+
+export class VolumeMachine {
+  agent: Agent | undefined;
+  isOn = false;
+  isCutOff = false;
+  isReadOnly = false;
+  /** Writes to the pool do not end. */
+  isHung = false;
+  /** The pool cannot be mounted. */
+  isUnreadable = false;
+  /** The pool has no room for copies. */
+  isCrowded = false;
+  /** What the machine last heard from the cluster. */
+  wantsPod = false;
+  peers: readonly string[] = [];
+  /** Since when a container has the volume. */
+  runsSinceMs: number | undefined;
+  /** These volumes are read-only, and a container that has one is frozen. */
+  private readonly sealed = new Set<string>();
+  private readonly deadlines = new Map<string, Cancel>();
+  private isPodHere = false;
+  private isStarting = false;
+  private bootedMs = 0;
+  private bootId = '';
+
+  constructor(
+    private readonly world: VolumeWorld,
+    readonly name: string,
+    public image: DiskImage,
+    readonly label = name,
+  ) {}
+
+  /** The agent runs and is not frozen. */
+  get isAwake(): boolean {
+    return this.agent?.clock.frozenForMs === 0;
+  }
+
+  get canWrite(): boolean {
+    return this.runsSinceMs !== undefined && !this.isFrozen && !this.hasPoolFault && this.image.volume !== undefined;
+  }
+
+  get hasPoolFault(): boolean {
+    return this.isReadOnly || this.isHung || this.isUnreadable;
+  }
+
+  private get isFrozen(): boolean {
+    return this.sealed.size > 0;
+  }
+
+  imageOf(volume: string): DiskImage {
+    return volume === SIM_VOLUME ? this.image : (this.image.second ??= new DiskImage());
+  }
+
+  get isPaused(): boolean {
+    return this.isFrozen && this.runsSinceMs !== undefined;
+  }
+
+  boot(): void {
+    this.isOn = true;
+    this.bootedMs = this.world.clock.monotonicMs();
+    this.bootId = `${this.label}-${this.world.random.int(2 ** 30)}`;
+  }
+
+  /** A power failure loses the receipts, which are not synced. */
+  switchOff(isClean: boolean): void {
+    this.killAgent();
+    for (const cancel of this.deadlines.values()) cancel();
+    this.isOn = this.isPodHere = this.wantsPod = this.isReadOnly = this.isHung = false;
+    this.runsSinceMs = undefined;
+    if (!isClean) this.image.receipts.clear();
+  }
+
+  killAgent(): void {
+    this.agent?.clock.halt();
+    this.agent = undefined;
+    this.isStarting = false;
+  }
+
+  startAgent(): void {
+    if (this.agent || !this.isOn) return;
+    const { world, image } = this;
+    const { random } = world;
+    const clock = world.clock.skewed(random.int(200_000) - 100_000);
+    const base = { clock, random, log: world.logOf(this), metrics: noMetrics, client: this.connect(clock) };
+    const nodes = new Informer<Node>(base, NODES);
+    const volumes = new Informer<PersistentVolume>(base, PERSISTENTVOLUMES);
+    const pause = async () => {
+      await clock.sleep(this.delayMs());
+      while (this.isHung) await clock.sleep(1_000);
+    };
+    const disk = this.openPool(pause);
+    const integrity = new SimIntegrity(clock, (volume) =>
+      this.imageOf(volume).isRotten ? ['volume', 'snapshot'] : [],
+    );
+    const replication = createReplication(
+      {
+        ...base,
+        nodes,
+        volumes,
+        disk,
+        transport: new CopyTransport(this.calls(clock)),
+        guard: {
+          hold: (volume, ms) => Promise.resolve(this.hold(volume, ms)),
+          ensureDeadline: (volume, ms) =>
+            Promise.resolve(this.deadlines.has(volume) || this.sealed.has(volume) ? undefined : this.hold(volume, ms)),
+          pause: (volume) => Promise.resolve(this.freeze(volume)),
+          paused: () => Promise.resolve(this.isPaused ? [...this.sealed] : []),
+          end: (volume) => pause().then(() => this.kill(volume)),
+          release: (volume) => Promise.resolve(this.deadlines.get(volume)?.()),
+        },
+        receipts: memoryReceipts(image.receipts),
+        instance: { id: this.bootId, uptimeMs: () => world.clock.monotonicMs() - this.bootedMs },
+        hasMajority: () => world.hasMajority(this),
+        registeredPeers: () => this.peers,
+        events: { event: (_object, _type, reason) => world.onEvent(this, reason), flush: () => Promise.resolve() },
+        used: () => Promise.resolve(this.isPodHere ? [world.volumeNames] : []),
+        claims: { get: () => undefined },
+        integrity,
+        killWriters: (volume) => Promise.resolve(this.kill(volume)),
+      },
+      this.name,
+    );
+    const handlers = transferHandlers(
+      {
+        list: (volume) => disk.list(volume),
+        read: (volume, number) => disk.send(volume, number, undefined, new AbortController().signal),
+        receive: (volume, number, content, _, set) =>
+          this.isCrowded
+            ? Promise.reject(new PoolError('ERR_POOL_FULL', 'no room'))
+            : replication.replica.receive(volume, number, content, () => Promise.resolve(undefined), set),
+        clone: () => Promise.reject(new Error('a simulated disk has no clones')),
+      },
+      clock,
+    );
+    this.agent = { ...replication, clock, integrity, handlers };
+    for (const service of [...replication.services, nodes, volumes]) void service.start();
+  }
+
+  private openPool(pause: () => Promise<void>) {
+    const { world } = this;
+    const isReadOnly = () => this.isReadOnly;
+    const open = (volume: string) =>
+      new SimSnapshotDisk({
+        image: this.imageOf(volume),
+        pause,
+        isReadOnly,
+        onReceived: (content) => volume === SIM_VOLUME && world.onReceived(content),
+        onRestore: (content) => {
+          this.sealed.delete(volume);
+          return volume === SIM_VOLUME ? world.onRestore(this, content) : content;
+        },
+        onLost: (content, how) => world.onLost(this, content, how),
+      });
+    const disks = new Map(world.volumeNames.map((volume) => [volume, open(volume)]));
+    const diskOf = (volume = SIM_VOLUME) => {
+      const disk = disks.get(volume);
+      if (!disk || this.isUnreadable) throw new PoolError('ERR_POOL', 'the pool cannot be mounted');
+      return disk;
+    };
+    return simReplicaPool({ diskOf, isReadOnly });
+  }
+
+  /** One second of the container and the kubelet. */
+  tick(): void {
+    const { agent, world } = this;
+    for (const image of this.canWrite ? world.volumeNames.map((name) => this.imageOf(name)) : [])
+      image.volume = written(image.volume, `${this.label}@${world.clock.monotonicMs()}`);
+    if (!agent || !this.isAwake || this.isStarting) return;
+    this.isPodHere = this.wantsPod;
+    if (!this.wantsPod) this.runsSinceMs = undefined;
+    else if (this.runsSinceMs === undefined) void this.startPod(agent);
+  }
+
+  private async startPod({ leases, clock }: Agent): Promise<void> {
+    this.isStarting = true;
+    let isAcquired = true;
+    for (const volume of this.world.volumeNames)
+      isAcquired &&= await leases.acquire(volume).then(
+        () => true,
+        () => false,
+      );
+    if (isAcquired) await clock.sleep(this.world.random.int(START_MS));
+    this.isStarting = false;
+    // A container that starts late finds a read-only volume, and ends.
+    if (
+      !isAcquired ||
+      this.isFrozen ||
+      !this.image.volume ||
+      this.world.volumeNames.some((name) => !this.imageOf(name).volume)
+    )
+      return;
+    this.runsSinceMs = this.world.clock.monotonicMs();
+    this.world.onStart(this, this.image.volume);
+  }
+
+  private hold(volume: string, ms: number): void {
+    this.deadlines.get(volume)?.();
+    const { isPaused } = this;
+    this.sealed.delete(volume);
+    if (isPaused && !this.isFrozen) this.world.onThawed(this);
+    if (ms === Infinity) this.deadlines.delete(volume);
+    else
+      this.deadlines.set(
+        volume,
+        this.world.clock.timer(ms + GUARD_MS, () => this.freeze(volume)),
+      );
+  }
+
+  private freeze(volume: string): void {
+    if (this.runsSinceMs !== undefined && !this.isFrozen) this.world.onFenced(this, 'frozen');
+    this.sealed.add(volume);
+  }
+
+  private kill(volume: string): void {
+    if (this.runsSinceMs !== undefined) this.world.onFenced(this, 'killed');
+    this.sealed.add(volume);
+    this.runsSinceMs = undefined;
+  }
+
+  /** Mostly short, so that much gets done; sometimes long, so that faults fall between two steps. */
+  private delayMs(): number {
+    const { random } = this.world;
+    return 1 + random.int(random.int(10) === 0 ? 900 : 30);
+  }
+
+  private calls(clock: Clock): SimNodeCalls {
+    return new SimNodeCalls({
+      clock,
+      caller: { user: `system:node:${this.name}` },
+      delayMs: () => this.delayMs(),
+      sizeOf: sizeOfStream,
+      connect: (to) => {
+        const other = this.world.route(this, to);
+        const agent = other?.agent;
+        const isOpen = () => other?.agent === agent && !other?.isCutOff && !this.isCutOff;
+        return agent && { handlers: agent.handlers, isOpen };
+      },
+    });
+  }
+
+  /**
+   * Requests need a majority, and their answers may be lost. Lists and watches come from the machine's own store, which
+   * may be behind.
+   */
+  private connect(clock: PeerClock): Client {
+    const { world } = this;
+    const { api, random } = world;
+    const caughtUp = async () => {
+      while (this.agent?.clock !== clock || !this.isAwake || !world.isCurrent(this)) await clock.sleep(500);
+    };
+    const ask = async <T>(request: () => Promise<T>): Promise<T> => {
+      await clock.sleep(this.delayMs());
+      if (!world.hasMajority(this)) {
+        await clock.sleep(random.int(3_000));
+        throw serviceUnavailable('no majority');
+      }
+      const answer = await request();
+      await clock.sleep(this.delayMs());
+      if (!world.hasMajority(this) || random.int(100) === 0) throw timeout('the answer was lost');
+      return answer;
+    };
+    const write = <T>(request: () => Promise<T>) =>
+      ask(async () => {
+        const object = await request();
+        world.onApiWrite(this, object);
+        return object;
+      });
+    return {
+      get: (...args) => ask(() => api.get(...args)),
+      list: (...args) =>
+        Promise.resolve()
+          .then(caughtUp)
+          .then(() => api.list(...args)),
+      async *watch(resource, options) {
+        for await (const event of api.watch(resource, options)) {
+          await caughtUp();
+          yield event as never;
+        }
+      },
+      create: (...args) => write(() => api.create(...args)),
+      update: (...args) => write(() => api.update(...args)),
+      updateStatus: (...args) => write(() => api.updateStatus(...args)),
+      patch: (...args) => write(() => api.patch(...args)),
+      delete: (...args) => ask(() => api.delete(...args)),
+      createSubresource: (...args) => ask(() => api.createSubresource(...args)),
+    };
+  }
+}

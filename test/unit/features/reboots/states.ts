@@ -1,0 +1,87 @@
+/** Small states of a cluster, for the pure parts of reboots. */
+import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
+import type { Node, Pod } from '../../../../src/api/types/core-v1.js';
+import type { ClusterState } from '../../../../src/features/reboots/cluster-state.js';
+import type { Round } from '../../../../src/features/reboots/record.js';
+
+export const NOW = Date.parse('2026-01-03T03:00:00Z');
+export const MINUTE = 60_000;
+
+const ready = (isReady: boolean) => ({ conditions: [{ type: 'Ready', status: isReady ? 'True' : 'False' }] });
+
+export const node = (name: string, { isReady = true, cordoned = false, annotations = {} } = {}): Node => ({
+  metadata: { name, labels: { 'kubernetes.io/hostname': name }, annotations, resourceVersion: '7' },
+  spec: cordoned ? { unschedulable: true } : {},
+  status: ready(isReady),
+});
+
+/** `owner` is `Kind/name`, or empty for a pod without a controller. */
+export function pod(
+  name: string,
+  nodeName: string,
+  owner: string,
+  { isReady = true, claim = '', ending = false } = {},
+): Pod {
+  const [kind = '', ownerName = ''] = owner.split('/');
+  const ownerReferences = owner ? [{ apiVersion: 'v1', kind, name: ownerName, uid: owner, controller: true }] : [];
+  const volumes = claim ? [{ name: 'v', persistentVolumeClaim: { claimName: claim } }] : [];
+  return {
+    metadata: { namespace: 'ns', name, uid: name, ownerReferences, ...(ending && { deletionTimestamp: 'soon' }) },
+    spec: { nodeName, containers: [], volumes },
+    status: ready(isReady),
+  };
+}
+
+/** The volume of the claim `ns/data`. It is not replicated if `copies` is absent. */
+export function volume(
+  writer: string,
+  { copies = '', behind = '', isHeld = true } = {},
+): ClusterState['volumes'][number] {
+  const term = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In' as const, values: [writer] }] };
+  return {
+    volume: {
+      metadata: { name: 'pv', annotations: copies ? { [COPIES]: copies, [BEHIND]: behind } : {} },
+      spec: {
+        csi: { driver: SKEIN_DRIVER, volumeHandle: 'pv' },
+        claimRef: { namespace: 'ns', name: 'data' },
+        nodeAffinity: { required: { nodeSelectorTerms: [term] } },
+      },
+    },
+    lease: { metadata: {}, spec: isHeld ? { holderIdentity: writer } : {} },
+  };
+}
+
+/** In `names`, a leading `-` marks an absent peer, and `w` is a witness. */
+export const peers = (names: string): ClusterState['peers'] =>
+  names
+    .split(' ')
+    .map((word) => ({ name: word.replace('-', ''), isWitness: word.endsWith('w'), isPresent: word[0] !== '-' }));
+
+export const replicas = (count: number) => ({ controllerOf: () => ({ metadata: {}, spec: { replicas: count } }) });
+
+export const cluster = (changes: Partial<ClusterState> = {}): ClusterState => ({
+  nowMs: NOW,
+  peers: peers('a b c'),
+  nodes: [node('a'), node('b'), node('c')],
+  pods: [],
+  volumes: [],
+  ...replicas(2),
+  ...changes,
+});
+
+export const round = (phase: Round['phase'], changes: Partial<Round> = {}): Round => ({
+  id: 'r',
+  startedMs: NOW,
+  automatic: false,
+  allowDowntime: false,
+  queue: [
+    { node: 'a', boot: 'a1' },
+    { node: 'b', boot: 'b1' },
+  ],
+  rebooted: [],
+  phase,
+  sinceMs: NOW,
+  waitingFor: [],
+  failures: [],
+  ...changes,
+});
