@@ -1,0 +1,64 @@
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+
+const STEPS = `ALL_STEPS=(one two)
+step_one() { :; }
+step_two() { eval "$TWO"; }`;
+
+describe('scripts/release-check, with two steps in a repository of its own', function () {
+  this.timeout(120_000);
+  let cwd: string;
+  const write = (path: string, text: string) => writeFileSync(join(cwd, path), text, { mode: 0o755 });
+  const git = (...args: string[]) => execFileSync('git', args, { cwd });
+
+  function commit(): void {
+    git('add', '.');
+    git('-c', 'user.name=a', '-c', 'user.email=a@example.org', 'commit', '-qm', 'change');
+  }
+
+  /** Returns the steps that ran, and the exit status. */
+  function check(args: string[], two = 'true') {
+    const env = { PATH: process.env['PATH'], TWO: two, SKEIN_RELEASE_CHECK_DIR: join(cwd, 'dist') };
+    const { stdout, status } = spawnSync('scripts/release-check', args, { cwd, env, encoding: 'utf8' });
+    return [...Array.from(stdout.matchAll(/^== (.*)/gm), ([, step]) => step), status];
+  }
+
+  beforeEach(() => {
+    cwd = mkdtempSync(join(tmpdir(), 'skein-release-check-'));
+    mkdirSync(join(cwd, 'docs/internals'), { recursive: true });
+    cpSync('scripts/release-check.d/results.mjs', join(cwd, 'scripts/release-check.d/results.mjs'));
+    write(
+      'scripts/release-check',
+      readFileSync('scripts/release-check', 'utf8').replace(/^ALL_STEPS=\([^)]*\)/m, STEPS),
+    );
+    for (const name of ['setup', 'release']) write(`scripts/${name}`, '#!/bin/sh\n');
+    write('.gitignore', 'dist\n');
+    git('init', '-q');
+    commit();
+  });
+
+  afterEach(() => rmSync(cwd, { recursive: true }));
+
+  it('resumes at what failed, and keeps its verdicts until the source changes', () => {
+    assert.deepEqual(check([], 'false'), ['one', 'two', 1]);
+    const page = readFileSync(join(cwd, 'docs/internals/release-check.md'), 'utf8');
+    assert.match(page, /\| one \| passed \| (\w{10}) \| \d+ \|.*\n\| two \| FAILED \| \1 /);
+    commit();
+    assert.deepEqual(check([]), ['two', 0]);
+    commit();
+    assert.deepEqual(check(['--verify']), [0]);
+    write('source', 'new');
+    commit();
+    assert.deepEqual(check(['--verify']), [1]);
+  });
+
+  it('counts neither a short run nor one during which the source changed', () => {
+    assert.deepEqual(check(['--short', 'one']), ['one', 0]);
+    assert.deepEqual(check([], 'touch source'), ['one', 'two', 0]);
+    rmSync(join(cwd, 'source'));
+    assert.deepEqual(check([]), ['two', 0]);
+  });
+});
