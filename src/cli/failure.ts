@@ -1,6 +1,7 @@
 /** What went wrong, in the one line that a user sees, worded as kubectl words it. */
 import { ApiError } from '../api/errors.js';
 import { isUnreachable, type UnreachableError } from '../client/http-connection.js';
+import { DeployError, ReportedError } from '../compose/deploy/environment.js';
 
 /** An anticipated failure; its message is shown as it is. */
 export class CliError extends Error {
@@ -36,6 +37,8 @@ export interface Failure {
 
 export function describeFailure(error: unknown): Failure {
   if (error instanceof CliError) return { text: `error: ${error.message}`, exitCode: error.exitCode };
+  if (error instanceof DeployError) return { text: `error: ${error.message}`, exitCode: 1 };
+  if (error instanceof ReportedError) return { text: '', exitCode: 1 };
   if (isUnreachable(error)) return { text: unreachableText(error), exitCode: 1 };
   if (error instanceof ApiError) return { text: apiText(error), exitCode: 1 };
   if (isBrokenStream(error)) return { text: 'error: the connection to the server broke', exitCode: 1 };

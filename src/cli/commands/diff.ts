@@ -2,7 +2,7 @@
 import { Option, type Command } from 'commander';
 import { addConnectionOptions, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { fieldLine, type ShownField } from '../printers/changes.js';
+import { fieldLine, type ShownField } from '../../base/field-changes.js';
 import { jsonText } from '../printers/documents.js';
 import { printable } from '../printers/printable.js';
 import { pastOf } from '../object-history.js';

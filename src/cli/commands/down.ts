@@ -4,17 +4,18 @@
  */
 import type { Command } from 'commander';
 import { identityOf } from '../../compose/translate/translate.js';
-import { isData } from '../compose/changes.js';
-import { lossesOf, refuseLosses } from '../compose/container-data.js';
-import { isInspection } from '../compose/inspection.js';
-import { readMachines, recordHomes } from '../compose/machines.js';
+import { isData } from '../../compose/deploy/changes.js';
+import { lossesOf, refuseLosses } from '../../compose/deploy/container-data.js';
+import { isInspection } from '../../compose/deploy/inspection.js';
+import { readMachines, recordHomes } from '../../compose/deploy/machines.js';
 import { isOneOff, openProject } from '../compose/operations/deployed.js';
-import { forgetVersions } from '../compose/operations/versions.js';
-import { isClaim, isWorkload } from '../compose/project-client.js';
+import { forgetVersions } from '../../compose/deploy/versions.js';
+import { isClaim, isWorkload } from '../../compose/deploy/project-client.js';
 import { addProjectOptions, timeoutOf, type ProjectFlags } from '../compose/project-flags.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { printable } from '../printers/printable.js';
+import { environmentOf } from '../compose/environment.js';
 
 interface Flags extends ProjectFlags {
   readonly volumes?: true;
@@ -45,7 +46,8 @@ async function down(flags: Flags, context: CliContext): Promise<void> {
     context.stderr.write(`The namespace ${namespace} has nothing of the project ${printable(name)}.\n`);
     return;
   }
-  if (!flags.volumes && !flags.discardContainerData) refuseLosses(await lossesOf(client, objects, [], context), 'down');
+  if (!flags.volumes && !flags.discardContainerData)
+    refuseLosses(await lossesOf(client, objects, [], environmentOf(context)), 'down');
   // The pods of an earlier release are the only record of where their host paths are.
   await recordHomes(client, await readMachines(client), []);
   const claims = objects.filter(isClaim);

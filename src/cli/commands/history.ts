@@ -3,7 +3,7 @@ import { Option, type Command } from 'commander';
 import { addConnectionOptions, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { columns } from '../printers/columns.js';
-import { fieldLine, type ShownField } from '../printers/changes.js';
+import { fieldLine, type ShownField } from '../../base/field-changes.js';
 import { jsonText } from '../printers/documents.js';
 import { pastOf } from '../object-history.js';
 

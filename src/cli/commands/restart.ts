@@ -3,18 +3,19 @@ import type { Command } from 'commander';
 import type { KubeObject } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { rfc3339Micro } from '../../base/clock.js';
-import { containersOf, serviceOf, templateOf } from '../compose/changes.js';
-import { lossesOf, refuseLosses } from '../compose/container-data.js';
-import { restorable } from '../compose/journal.js';
-import { dataPathsOf, tiedNodesOf } from '../compose/machines.js';
+import { containersOf, serviceOf, templateOf } from '../../compose/deploy/changes.js';
+import { lossesOf, refuseLosses } from '../../compose/deploy/container-data.js';
+import { restorable } from '../../compose/deploy/journal.js';
+import { dataPathsOf, tiedNodesOf } from '../../compose/deploy/machines.js';
 import { openProject } from '../compose/operations/deployed.js';
-import { ProgressJudge } from '../compose/progress.js';
-import { POLL_MS, type ProjectClient } from '../compose/project-client.js';
+import { ProgressJudge } from '../../compose/deploy/progress.js';
+import { POLL_MS, type ProjectClient } from '../../compose/deploy/project-client.js';
 import { addProjectOptions, timeoutOf, type ProjectFlags } from '../compose/project-flags.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
 import { printable } from '../printers/printable.js';
+import { environmentOf } from '../compose/environment.js';
 
 interface Flags extends ProjectFlags {
   readonly timeout: string;
@@ -54,7 +55,8 @@ async function restart(services: readonly string[], flags: Flags, context: CliCo
   const { client } = project;
   const workloads = (await project.workloads(services)).filter(({ kind }) => services.length > 0 || kind !== 'Job');
   await refuseMoves(client, workloads);
-  if (!flags.discardContainerData) refuseLosses(await lossesOf(client, workloads, [], context), 'restart');
+  if (!flags.discardContainerData)
+    refuseLosses(await lossesOf(client, workloads, [], environmentOf(context)), 'restart');
   const earlier = new Set((await client.pods()).map(({ metadata }) => metadata.uid));
   const annotations = { [RESTARTED_AT]: rfc3339Micro(context.clock.nowMs()) };
   const restarted: KubeObject[] = [];

@@ -3,21 +3,23 @@ import type { Command } from 'commander';
 import type { KubeObject } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Translation } from '../../compose/translate/translate.js';
-import { changesText, claimsOf, planChanges } from '../compose/changes.js';
-import { lossesOf, refuseLosses } from '../compose/container-data.js';
-import { missingClaims, rollOut, stateOf } from '../compose/deployment.js';
-import { refuseUnfinished } from '../compose/import/marks.js';
-import { inspectImages, planInspections } from '../compose/inspection.js';
-import { recordHomes } from '../compose/machines.js';
+import { changesText, claimsOf, planChanges } from '../../compose/deploy/changes.js';
+import { lossesOf, refuseLosses } from '../../compose/deploy/container-data.js';
+import { missingClaims, rollOut } from '../../compose/deploy/deployment.js';
+import { refuseUnfinished } from '../../compose/deploy/import-marks.js';
+import { inspectImages, planInspections } from '../../compose/deploy/inspection.js';
+import { recordHomes } from '../../compose/deploy/machines.js';
 import { openProject } from '../compose/operations/deployed.js';
-import { differs, staleHomes, translationOf, withoutRiskyJobs } from '../compose/operations/rollback-plan.js';
-import { isSameTemplate, readVersions, recordVersion, type Version } from '../compose/operations/versions.js';
-import { isWorkload, type ProjectClient } from '../compose/project-client.js';
+import { differs, staleHomes, translationOf, withoutRiskyJobs } from '../../compose/deploy/rollback-plan.js';
+import { isSameTemplate, readVersions, recordVersion, type Version } from '../../compose/deploy/versions.js';
+import { isWorkload, type ProjectClient } from '../../compose/deploy/project-client.js';
 import { addProjectOptions, repeated, timeoutOf, type ProjectFlags } from '../compose/project-flags.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError } from '../failure.js';
 import { printable } from '../printers/printable.js';
+import { observe } from '../../compose/deploy/observe.js';
+import { environmentOf } from '../compose/environment.js';
 
 interface Flags extends ProjectFlags {
   readonly timeout: string;
@@ -65,7 +67,7 @@ async function movedImages(
   context: CliContext,
 ): Promise<string[]> {
   const inspections = planInspections(translation, new Map(), pods, false);
-  const found = await inspectImages(client, inspections, new Map(), timeoutMs, context);
+  const found = await inspectImages(client, inspections, new Map(), timeoutMs, environmentOf(context));
   return inspections.flatMap(({ wish: { service, reference } }) => {
     const ran = version.services.find(({ imageIds }) => Object.hasOwn(imageIds, service))?.imageIds[service];
     const now = found.get(service)?.id;
@@ -77,7 +79,7 @@ async function movedImages(
 async function rollback(flags: Flags, context: CliContext): Promise<void> {
   const timeoutMs = timeoutOf(flags);
   const { client } = await openProject(flags, context);
-  const { existing, machines, claims } = await stateOf(client);
+  const { existing, machines, claims } = await observe(client);
   refuseUnfinished(claims);
   const { version: whole, isLast } = await chooseVersion(client, existing);
   const { rerun = [] } = flags;
@@ -98,7 +100,8 @@ async function rollback(flags: Flags, context: CliContext): Promise<void> {
   refuse([...deleted, ...staleHomes(translation, leaving, machines)]);
   if (!flags.dryRun) {
     refuse(await movedImages(client, { version, translation, pods: machines.pods }, timeoutMs, context));
-    if (!flags.discardContainerData) refuseLosses(await lossesOf(client, leaving, [], context), 'rollback');
+    if (!flags.discardContainerData)
+      refuseLosses(await lossesOf(client, leaving, [], environmentOf(context)), 'rollback');
   }
   context.stdout.write(changesText(changes, existing));
   for (const name of leftOut.map(printable))
@@ -109,9 +112,15 @@ async function rollback(flags: Flags, context: CliContext): Promise<void> {
   context.stdout.write('Data in volumes is not rolled back.\n');
   if (flags.dryRun) return;
   await recordHomes(client, machines, []);
-  await rollOut(client, { translation, changes, existing, timeoutMs }, machines.homes, { rollback: true }, context);
+  await rollOut(
+    client,
+    { translation, changes, existing, timeoutMs },
+    machines.homes,
+    { rollback: true },
+    environmentOf(context),
+  );
   await client.remove(changes.obsolete, timeoutMs);
-  await recordVersion(client, translation.services, context, isLast);
+  await recordVersion(client, translation.services, environmentOf(context), isLast);
   context.stdout.write(
     `Project ${printable(client.project)} is rolled back. Its files are unchanged, and the next skein up deploys them.\n`,
   );

@@ -11,7 +11,7 @@ import type { KubeObject } from '../../api/object.js';
 import { openProject, type DeployedProject } from '../compose/operations/deployed.js';
 import { OneOffSession } from '../compose/operations/one-off-session.js';
 import { setUp, type Setup } from '../compose/operations/one-off-setup.js';
-import { oneOffObjects, oneOffPod, withOverrides } from '../compose/operations/one-off.js';
+import { oneOffObjects, oneOffPod, withOverrides } from '../../compose/deploy/one-off.js';
 import { addProjectOptions, repeated, timeoutOf, variablesOf, type ProjectFlags } from '../compose/project-flags.js';
 import { explained, loadProject } from '../compose/project.js';
 import { addConnectionOptions } from '../connection.js';

@@ -11,14 +11,14 @@ import { recordedImages } from '../../compose/translate/images.js';
 import { objectName } from '../../compose/translate/names.js';
 import { objectsOf, translate, type TranslateOptions, type Translation } from '../../compose/translate/translate.js';
 import { Warnings } from '../../compose/warnings.js';
-import { changesText, planChanges, serviceOf } from '../compose/changes.js';
-import { heldServices, heldText, lossesOf, refuseLosses, withoutHeld } from '../compose/container-data.js';
-import { deployedImages, missingClaims, rollOut, stateOf } from '../compose/deployment.js';
-import { refuseUnfinished } from '../compose/import/marks.js';
-import { inspectImages, isReceiver, planInspections } from '../compose/inspection.js';
-import { recordHomes } from '../compose/machines.js';
-import { recordVersion } from '../compose/operations/versions.js';
-import { isWorkload, namespaceObject, ProjectClient } from '../compose/project-client.js';
+import { changesText, planChanges, serviceOf } from '../../compose/deploy/changes.js';
+import { heldServices, heldText, lossesOf, refuseLosses, withoutHeld } from '../../compose/deploy/container-data.js';
+import { deployedImages, missingClaims, rollOut } from '../../compose/deploy/deployment.js';
+import { refuseUnfinished } from '../../compose/deploy/import-marks.js';
+import { inspectImages, isReceiver, planInspections } from '../../compose/deploy/inspection.js';
+import { recordHomes } from '../../compose/deploy/machines.js';
+import { recordVersion } from '../../compose/deploy/versions.js';
+import { isWorkload, namespaceObject, ProjectClient } from '../../compose/deploy/project-client.js';
 import {
   addProjectOptions,
   diskFiles,
@@ -29,13 +29,16 @@ import {
   repeated,
   type ProjectFlags,
 } from '../compose/project.js';
-import { summaryOf } from '../compose/summary.js';
+import { summaryOf } from '../../compose/deploy/summary.js';
 import { addConnectionOptions, connect } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { parseDuration } from '../duration.js';
 import { CliError, UsageError } from '../failure.js';
 import { jsonText, yamlText } from '../printers/documents.js';
 import { printable } from '../printers/printable.js';
+import { observe } from '../../compose/deploy/observe.js';
+import { environmentOf } from '../compose/environment.js';
+import { unmetNeeds } from '../../compose/deploy/checks.js';
 
 interface Flags extends ProjectFlags {
   readonly dryRun?: 'client' | 'server';
@@ -101,7 +104,7 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
 
   const { client: http } = await connect(flags, context);
   const client = new ProjectClient(http, context.clock, project.name, namespace);
-  let state = await stateOf(client);
+  let state = await observe(client);
   // Before the pods of an import are deleted, because it may still be running.
   if (!flags.import) refuseUnfinished(state.claims);
   const draft = translated(state);
@@ -109,7 +112,8 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   let images = deployedImages(draft, state.existing);
   let knownImages = recordedImages(state.existing);
   if (!flags.dryRun) {
-    await checkDevices(client, draft);
+    const unmet = unmetNeeds(draft, state);
+    if (unmet.length > 0) throw new CliError(unmet.map(printable).join('\nerror: '));
     const data =
       flags.import &&
       new (await import('../compose/import/import.js')).Import({ client, context, project, flags, timeoutMs });
@@ -126,10 +130,10 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
       flags.pull === true,
     );
     if (state.machines.nodes?.length !== 0)
-      knownImages = await inspectImages(client, wanted, knownImages, timeoutMs, context);
+      knownImages = await inspectImages(client, wanted, knownImages, timeoutMs, environmentOf(context));
     await data?.run((claims) => translated({ ...state, claims, images, knownImages }), knownImages);
     // Builds and pulls take minutes.
-    state = await stateOf(client);
+    state = await observe(client);
   }
   const { existing, machines } = state;
   const whole = translated(
@@ -146,7 +150,7 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   const disabled = new Set([...project.disabled.keys(), ...held.map(({ service }) => service.name)].map(objectName));
   if (!flags.discardContainerData && !flags.dryRun) {
     const affected = existing.filter((object) => !disabled.has(serviceOf(object)));
-    refuseLosses(await lossesOf(client, affected, whole.services, context), 'up');
+    refuseLosses(await lossesOf(client, affected, whole.services, environmentOf(context)), 'up');
   }
   for (const name of await missingClaims(client, whole)) {
     const text = `the external volume ${name} is no claim in the namespace ${namespace}, so its services cannot start`;
@@ -164,9 +168,9 @@ async function up(flags: Flags, context: CliContext): Promise<void> {
   if (flags.dryRun) return;
   await recordHomes(client, machines, whole.homes);
   try {
-    await rollOut(client, { translation, changes, existing, timeoutMs }, machines.homes, flags, context);
+    await rollOut(client, { translation, changes, existing, timeoutMs }, machines.homes, flags, environmentOf(context));
     await client.remove(changes.obsolete, timeoutMs);
-    await recordVersion(client, translation.services, context);
+    await recordVersion(client, translation.services, environmentOf(context));
     await printSummary(client, whole, context);
   } finally {
     await printProblems(http, namespace, context);
@@ -177,15 +181,4 @@ async function printSummary(client: ProjectClient, whole: Translation, { stdout 
   stdout.write(`Project ${client.project} is up in the namespace ${client.namespace}.\n`);
   for (const line of summaryOf(whole, await client.running(), await client.pods()))
     stdout.write(`    ${printable(line)}\n`);
-}
-
-async function checkDevices(client: ProjectClient, { services }: Translation): Promise<void> {
-  const nodes = services.some(({ devices }) => devices.size > 0) ? await client.nodes() : undefined;
-  for (const { name, devices } of services) {
-    for (const [resource, advice] of devices) {
-      if (nodes?.every(({ status }) => !Number(status?.allocatable?.[resource]))) {
-        throw new CliError(printable(`${name} needs the device ${resource}, which no node offers: ${advice}`));
-      }
-    }
-  }
 }

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import type { Pod } from '../../../src/api/types/core-v1.js';
 import { containerRows } from '../../../src/cli/compose/operations/containers.js';
-import { oneOffObjects, oneOffPod } from '../../../src/cli/compose/operations/one-off.js';
-import { staleHomes, translationOf, withoutRiskyJobs } from '../../../src/cli/compose/operations/rollback-plan.js';
+import { oneOffObjects, oneOffPod } from '../../../src/compose/deploy/one-off.js';
+import { staleHomes, translationOf, withoutRiskyJobs } from '../../../src/compose/deploy/rollback-plan.js';
 import { LogPosition } from '../../../src/cli/compose/operations/service-logs.js';
 import { objectsOf } from '../../../src/compose/translate/translate.js';
 import { translated, type Json } from '../compose/project.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { formatMove, MOVE } from '../../../src/api/skein/rebalancing.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
-import { ProgressJudge } from '../../../src/cli/compose/progress.js';
+import { ProgressJudge } from '../../../src/compose/deploy/progress.js';
 import { annotated, NOW, workload } from '../features/rebalancing/objects.js';
 
 describe('the progress of a Compose service', () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { imageReportText, imageSettingsOf, parseImageReport } from '../../../src/api/skein/image-settings.js';
-import { isOutdatedClaim } from '../../../src/cli/compose/changes.js';
-import { heldServices, withoutHeld } from '../../../src/cli/compose/container-data.js';
-import { knownAfter, outcomeOf, planInspections } from '../../../src/cli/compose/inspection.js';
-import { byPreference } from '../../../src/cli/compose/machines.js';
+import { isOutdatedClaim } from '../../../src/compose/deploy/changes.js';
+import { heldServices, withoutHeld } from '../../../src/compose/deploy/container-data.js';
+import { knownAfter, outcomeOf, planInspections } from '../../../src/compose/deploy/inspection.js';
+import { byPreference } from '../../../src/compose/deploy/machines.js';
 import { recordedImages } from '../../../src/compose/translate/images.js';
 import { Warnings } from '../../../src/compose/warnings.js';
 import { imagesWith, translated, type Json } from './project.js';

@@ -17,18 +17,19 @@ import type { CliContext } from '../../context.js';
 import { execSocket } from '../../exec-socket.js';
 import { CliError, systemText } from '../../failure.js';
 import { printable } from '../../printers/printable.js';
-import { ClaimWatch } from '../claim-watch.js';
-import { isClaim, type ProjectClient } from '../project-client.js';
+import { ClaimWatch } from '../../../compose/deploy/claim-watch.js';
+import { isClaim, type ProjectClient } from '../../../compose/deploy/project-client.js';
 import { diskFiles } from '../project.js';
 import { exchange } from './channel.js';
 import { Docker, projectOf } from './docker.js';
 import { localImageWarnings, movedTagWarnings } from './images.js';
-import { COMPLETE, FAILED, refuseOtherData, withMark } from './marks.js';
+import { COMPLETE, FAILED, refuseOtherData, withMark } from '../../../compose/deploy/import-marks.js';
 import { planImport, writersText, type ClaimImport, type Part } from './plan.js';
 import { receiversFor, startReceivers, type Receiver } from './receivers.js';
 import { scan, type Scan } from './scan.js';
 import { amountText, leastBytes, refuseUnlessFits, sized } from './sizes.js';
 import { digestAt, isCopyOf, transfer, type Ask, type OnProgress } from './transfer.js';
+import { DeployError } from '../../../compose/deploy/environment.js';
 
 const PROGRESS_MS = 2_000;
 const AGAIN = 'No service was started. Run skein up --import again to go on.';
@@ -163,9 +164,13 @@ export class Import {
       await this.refuseChanged(jobs);
       for (const mark of [COMPLETE, undefined]) for (const job of jobs) await this.mark(job, mark);
     } catch (cause) {
-      throw new CliError(`${cause instanceof CliError ? cause.message : printable(systemText(cause))}\n${AGAIN}`, 1, {
-        cause,
-      });
+      throw new CliError(
+        `${cause instanceof CliError || cause instanceof DeployError ? cause.message : printable(systemText(cause))}\n${AGAIN}`,
+        1,
+        {
+          cause,
+        },
+      );
     } finally {
       // The next `up` or `down` deletes a pod that is left.
       for (const { pod } of receivers) {

@@ -15,7 +15,7 @@ import { DIRECTORY_ANNOTATION, objectName } from '../../../compose/translate/nam
 import type { Translation } from '../../../compose/translate/translate.js';
 import { CliError } from '../../failure.js';
 import { printable } from '../../printers/printable.js';
-import { containersOf, templateOf } from '../changes.js';
+import { containersOf, templateOf } from '../../../compose/deploy/changes.js';
 import {
   isOneOff,
   nameOf,

@@ -6,10 +6,10 @@ import { compareText } from '../../../base/text-order.js';
 import { recordedImages } from '../../../compose/translate/images.js';
 import { objectName, SERVICE_LABEL } from '../../../compose/translate/names.js';
 import { shortDuration } from '../../duration.js';
-import { containersOf, serviceOf } from '../changes.js';
-import { isInspection } from '../inspection.js';
-import { isStopped, rejectionText, statusesOf, waitingText } from '../progress.js';
-import { isWorkload } from '../project-client.js';
+import { containersOf, serviceOf } from '../../../compose/deploy/changes.js';
+import { isInspection } from '../../../compose/deploy/inspection.js';
+import { isStopped, rejectionText, statusesOf, waitingText } from '../../../compose/deploy/progress.js';
+import { isWorkload } from '../../../compose/deploy/project-client.js';
 import { inOrder } from './deployed.js';
 
 export const STATES = ['created', 'running', 'restarting', 'removing', 'exited', 'unknown'] as const;

@@ -16,9 +16,9 @@ import { connect } from '../../connection.js';
 import type { CliContext } from '../../context.js';
 import { CliError, UsageError } from '../../failure.js';
 import { printable } from '../../printers/printable.js';
-import { containersOf } from '../changes.js';
-import { statusesOf } from '../progress.js';
-import { isWorkload, ProjectClient } from '../project-client.js';
+import { containersOf } from '../../../compose/deploy/changes.js';
+import { statusesOf } from '../../../compose/deploy/progress.js';
+import { isWorkload, ProjectClient } from '../../../compose/deploy/project-client.js';
 import { namesProject, type ProjectFlags } from '../project-flags.js';
 import { loadProject, namespaceOf } from '../project.js';
 

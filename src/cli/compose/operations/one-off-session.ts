@@ -9,9 +9,9 @@ import { CliError } from '../../failure.js';
 import { printPaced } from '../../merged-logs.js';
 import { printable } from '../../printers/printable.js';
 import { RefusedCommand, runRemote } from '../../remote-command.js';
-import { ClaimWatch } from '../claim-watch.js';
-import { rejectionText, statusOf, STUCK, STUCK_MS, waitingText } from '../progress.js';
-import { isClaim, POLL_MS } from '../project-client.js';
+import { ClaimWatch } from '../../../compose/deploy/claim-watch.js';
+import { rejectionText, statusOf, STUCK, STUCK_MS, waitingText } from '../../../compose/deploy/progress.js';
+import { isClaim, POLL_MS } from '../../../compose/deploy/project-client.js';
 import type { DeployedProject } from './deployed.js';
 
 /** A start that takes less than this is not reported. */

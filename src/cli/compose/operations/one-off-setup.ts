@@ -19,16 +19,18 @@ import { Warnings } from '../../../compose/warnings.js';
 import type { CliContext } from '../../context.js';
 import { CliError } from '../../failure.js';
 import { printable } from '../../printers/printable.js';
-import { changesText, claimsOf, containersOf, planChanges, serviceOf } from '../changes.js';
-import { deployedImages, rollOut, stateOf } from '../deployment.js';
-import { refuseUnfinished } from '../import/marks.js';
-import { inspectImages, planInspections } from '../inspection.js';
-import { recordHomes } from '../machines.js';
-import { isWorkload } from '../project-client.js';
+import { changesText, claimsOf, containersOf, planChanges, serviceOf } from '../../../compose/deploy/changes.js';
+import { deployedImages, rollOut } from '../../../compose/deploy/deployment.js';
+import { refuseUnfinished } from '../../../compose/deploy/import-marks.js';
+import { inspectImages, planInspections } from '../../../compose/deploy/inspection.js';
+import { recordHomes } from '../../../compose/deploy/machines.js';
+import { isWorkload } from '../../../compose/deploy/project-client.js';
 import { diskFiles, explained, printWarnings } from '../project.js';
-import { predecessorsOf } from '../rollout.js';
+import { predecessorsOf } from '../../../compose/deploy/rollout.js';
 import type { DeployedProject } from './deployed.js';
-import { dependenciesOf, oneOffVolumes } from './one-off.js';
+import { dependenciesOf, oneOffVolumes } from '../../../compose/deploy/one-off.js';
+import { observe } from '../../../compose/deploy/observe.js';
+import { environmentOf } from '../environment.js';
 
 export interface SetupOptions {
   /** Whether to start the dependencies. */
@@ -45,7 +47,7 @@ export interface Setup {
   readonly claims: readonly ClaimPlan[];
 }
 
-type State = Awaited<ReturnType<typeof stateOf>>;
+type State = Awaited<ReturnType<typeof observe>>;
 
 /** The service, and those of its dependencies that have to be started. */
 function neededIn(translation: Translation, key: string, { existing }: State, withDependencies: boolean) {
@@ -82,7 +84,8 @@ async function translateWithImages(
   const services = neededIn(translated({ images }), key, state, deps).all;
   let knownImages = recordedImages(state.existing);
   const inspections = planInspections({ ...draft, services }, knownImages, state.machines.pods, false);
-  if (inspections.length > 0) knownImages = await inspectImages(client, inspections, knownImages, timeoutMs, context);
+  if (inspections.length > 0)
+    knownImages = await inspectImages(client, inspections, knownImages, timeoutMs, environmentOf(context));
   // The images of the other services are not read, which only a dry run tolerates.
   const isDryRun = wishes.every(({ service }) => knownImages.get(service)?.settings);
   return translated({ images, knownImages, isDryRun, dataNames: dataNames([], systemRandom) }, warn);
@@ -107,7 +110,7 @@ export async function setUp(
   context: CliContext,
 ): Promise<Setup> {
   const { client } = deployed;
-  const state = await stateOf(client);
+  const state = await observe(client);
   const { existing, machines } = state;
   refuseUnfinished(state.claims);
   const found: Parameters<Warn>[] = [];
@@ -150,7 +153,7 @@ export async function setUp(
     const changes = await planChanges(client, part, existing, { disabled, scratch: client.namespace });
     context.stdout.write(changesText(changes, existing));
     const plan = { translation: part, changes, existing, timeoutMs: options.timeoutMs };
-    await rollOut(client, plan, machines.homes, { rollback: false }, context);
+    await rollOut(client, plan, machines.homes, { rollback: false }, environmentOf(context));
   }
   return { translation, service, claims };
 }

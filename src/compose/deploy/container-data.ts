@@ -5,15 +5,14 @@
  */
 import type { KubeObject } from '../../api/object.js';
 import type { Container, Pod } from '../../api/types/core-v1.js';
-import { recordedImages } from '../../compose/translate/images.js';
-import { IMAGES_ANNOTATION, objectName } from '../../compose/translate/names.js';
-import type { ServicePlan, Translation } from '../../compose/translate/translate.js';
-import type { CliContext } from '../context.js';
-import { CliError } from '../failure.js';
-import { printable } from '../printers/printable.js';
+import { recordedImages } from '../translate/images.js';
+import { IMAGES_ANNOTATION, objectName } from '../translate/names.js';
+import type { ServicePlan, Translation } from '../translate/translate.js';
+import { printable } from '../../base/printable.js';
 import { containersOf, serviceOf, templateOf } from './changes.js';
 import { inspectImages, inspectionSpec, type Inspection } from './inspection.js';
 import { isWorkload, type ProjectClient } from './project-client.js';
+import { DeployError, type Environment } from './environment.js';
 
 /** A machine that is down never answers. */
 const READING_MS = 60_000;
@@ -118,7 +117,7 @@ export async function lossesOf(
   client: ProjectClient,
   objects: readonly KubeObject[],
   successors: readonly ServicePlan[],
-  context: CliContext,
+  environment: Environment,
 ): Promise<Loss[]> {
   const running = (await client.pods()).filter(({ status }) => status?.phase === 'Running');
   const leaving = objects.filter(isWorkload).flatMap((workload) => {
@@ -135,7 +134,7 @@ export async function lossesOf(
     const wish = { service: `${own.name}-${at}`, reference, pull: 'missing' } as const;
     return { wish, isPulled: false, specs, isOptional: true };
   });
-  const known = await inspectImages(client, inspections, new Map(), READING_MS, context);
+  const known = await inspectImages(client, inspections, new Map(), READING_MS, environment);
   return leaving.flatMap(({ workload, own }, at): Loss[] => {
     const volumes = known.get(`${own.name}-${at}`)?.settings?.Volumes;
     const anonymous = anonymousPaths(workload, own);
@@ -153,5 +152,5 @@ export function refuseLosses(losses: readonly Loss[], command: string): void {
       (paths ? 'Save' : 'The image could not be read: try again when its machine is up and upgraded. Or save') +
       ` that data, and run skein ${command} --discard-container-data`,
   );
-  if (lines.length > 0) throw new CliError(lines.map(printable).join('\nerror: '));
+  if (lines.length > 0) throw new DeployError(lines.map(printable).join('\nerror: '));
 }

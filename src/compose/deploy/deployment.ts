@@ -1,20 +1,14 @@
 /** The steps that all commands share which deploy services of a project: `up`, `run` and `rollback`. */
 import type { KubeObject } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
-import { objectName } from '../../compose/translate/names.js';
-import type { Home } from '../../compose/translate/options.js';
-import type { Translation } from '../../compose/translate/translate.js';
-import type { CliContext } from '../context.js';
-import { describeFailure, SilentExit } from '../failure.js';
+import { objectName } from '../translate/names.js';
+import type { Home } from '../translate/options.js';
+import type { Translation } from '../translate/translate.js';
 import { claimsOf, containersOf } from './changes.js';
-import { readMachines, restoreHomes } from './machines.js';
-import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
+import { restoreHomes } from './machines.js';
+import { isWorkload, type ProjectClient } from './project-client.js';
 import { Rollout, type RolloutPlan } from './rollout.js';
-
-export async function stateOf(client: ProjectClient) {
-  const [existing, machines] = [await client.objects(), await readMachines(client)];
-  return { existing, machines, claims: existing.filter(isClaim) };
-}
+import { ReportedError, type Environment } from './environment.js';
 
 /** A dry run builds nothing, so it assumes that the built images are those that run. */
 export function deployedImages({ builds }: Translation, existing: readonly KubeObject[]): Map<string, string> {
@@ -44,25 +38,25 @@ export async function rollOut(
   plan: RolloutPlan,
   earlierHomes: readonly Home[],
   { rollback }: { readonly rollback: boolean },
-  context: CliContext,
+  environment: Environment,
 ): Promise<void> {
-  const rollout = new Rollout(client, context, plan);
+  const rollout = new Rollout(client, environment, plan);
   try {
     await rollout.run();
   } catch (error) {
-    context.stderr.write(`${describeFailure(error).text}\n`);
+    environment.report.failure(error);
     if (!rollback || !plan.existing.some(isWorkload) || plan.changes.changed.size === 0) {
-      context.stderr.write(`The project is left as it is; see skein get pods -n ${client.namespace}.\n`);
+      environment.report.warning(`The project is left as it is; see skein get pods -n ${client.namespace}.\n`);
     } else {
-      context.stdout.write('Rolling back.\n');
+      environment.report.progress('Rolling back.\n');
       await restoreHomes(client, earlierHomes);
       const isHealthy = await rollout.rollBack();
-      context.stderr.write(
+      environment.report.warning(
         isHealthy
           ? 'The update was rolled back.\n'
           : 'The update was rolled back, but the earlier version is not healthy either.\n',
       );
     }
-    throw new SilentExit(1);
+    throw new ReportedError();
   }
 }

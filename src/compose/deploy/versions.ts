@@ -5,30 +5,23 @@
  */
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
-import type { KubeObject } from '../../../api/object.js';
-import { CLUSTER_REGISTRY } from '../../../api/registry/names.js';
-import type { Pod, Secret } from '../../../api/types/core-v1.js';
-import { rfc3339 } from '../../../base/clock.js';
-import { groupBy } from '../../../base/group-by.js';
-import { errorText } from '../../../base/log.js';
-import { safeSuffix, systemRandom } from '../../../base/random.js';
-import { sameJson } from '../../../base/same-json.js';
-import { compareText } from '../../../base/text-order.js';
-import { recordedImages } from '../../../compose/translate/images.js';
-import {
-  objectName,
-  PROJECT_ANNOTATION,
-  PROJECT_LABEL,
-  shortHash,
-  VERSION_ANNOTATION,
-} from '../../../compose/translate/names.js';
-import { identityOf, type ServicePlan } from '../../../compose/translate/translate.js';
-import type { CliContext } from '../../context.js';
-import { CliError } from '../../failure.js';
-import { printable } from '../../printers/printable.js';
-import { containersOf, serviceOf, templateOf } from '../changes.js';
-import { statusesOf } from '../progress.js';
-import { isWorkload, type ProjectClient } from '../project-client.js';
+import type { KubeObject } from '../../api/object.js';
+import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
+import type { Pod, Secret } from '../../api/types/core-v1.js';
+import { rfc3339 } from '../../base/clock.js';
+import { groupBy } from '../../base/group-by.js';
+import { errorText } from '../../base/log.js';
+import { safeSuffix, type Random } from '../../base/random.js';
+import { sameJson } from '../../base/same-json.js';
+import { compareText } from '../../base/text-order.js';
+import { recordedImages } from '../translate/images.js';
+import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL, shortHash, VERSION_ANNOTATION } from '../translate/names.js';
+import { identityOf, type ServicePlan } from '../translate/translate.js';
+import { printable } from '../../base/printable.js';
+import { containersOf, serviceOf, templateOf } from './changes.js';
+import { statusesOf } from './progress.js';
+import { isWorkload, type ProjectClient } from './project-client.js';
+import { DeployError, type Environment } from './environment.js';
 
 /** The project's own label would make every `up`, also that of an earlier release, delete the record. */
 const RECORD_LABEL = 'compose.skein.dev/version-of';
@@ -130,7 +123,7 @@ export async function readVersions(client: ProjectClient): Promise<Version[]> {
     .map((stored) => {
       const version = decoded(stored, client.project);
       if (version) return version;
-      throw new CliError(printable(`the record in the Secret ${stored.parts[0]?.metadata.name} is damaged`));
+      throw new DeployError(printable(`the record in the Secret ${stored.parts[0]?.metadata.name} is damaged`));
     });
 }
 
@@ -192,13 +185,13 @@ function imageHolder({ services }: Version, { metadata: { name = '', uid = '' } 
   };
 }
 
-async function write(client: ProjectClient, version: Version, number: number): Promise<void> {
+async function write(client: ProjectClient, version: Version, number: number, random: Random): Promise<void> {
   const text = JSON.stringify(version);
   const bytes = gzipSync(text);
   const count = Math.ceil(bytes.length / PART_BYTES);
-  if (count > MAX_PARTS || Buffer.byteLength(text) > MAX_BYTES) throw new CliError('the project is too large');
+  if (count > MAX_PARTS || Buffer.byteLength(text) > MAX_BYTES) throw new DeployError('the project is too large');
   const project = objectName(client.project);
-  const prefix = `${project}.version.${number}.${safeSuffix(systemRandom, 5)}`;
+  const prefix = `${project}.version.${number}.${safeSuffix(random, 5)}`;
   const marks = { labels: { [RECORD_LABEL]: project }, annotations: { [PROJECT_ANNOTATION]: client.project } };
   for (let index = 0; index < count; index++) {
     const part = bytes.subarray(index * PART_BYTES, (index + 1) * PART_BYTES).toString('base64');
@@ -217,7 +210,7 @@ async function write(client: ProjectClient, version: Version, number: number): P
 export async function recordVersion(
   client: ProjectClient,
   deployed: readonly Deployed[],
-  { clock, stderr }: CliContext,
+  { clock, random, report }: Environment,
   replacesLast = false,
 ): Promise<void> {
   try {
@@ -226,10 +219,10 @@ export async function recordVersion(
     const last = stored[0] && decoded(stored[0], client.project);
     const version = await versionOf(client, deployed, last);
     if (last && isSameVersion(version, last)) return;
-    await write(client, { ...version, time: rfc3339(clock.nowMs()) }, (stored[0]?.number ?? 0) + 1);
+    await write(client, { ...version, time: rfc3339(clock.nowMs()) }, (stored[0]?.number ?? 0) + 1, random);
     const kept = stored.slice(replacesLast || !last ? 1 : 0).slice(0, last ? KEPT_VERSIONS - 1 : 0);
     for (const secret of secrets) if (!kept.some(({ parts }) => parts.includes(secret))) await client.discard(secret);
   } catch (error) {
-    stderr.write(`Warning: this version could not be recorded for skein rollback: ${printable(errorText(error))}\n`);
+    report.warning(`Warning: this version could not be recorded for skein rollback: ${printable(errorText(error))}\n`);
   }
 }

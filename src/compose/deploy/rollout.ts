@@ -4,17 +4,16 @@
  */
 import type { KubeObject } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
-import type { Condition } from '../../compose/translate/dependencies.js';
-import { identityOf, type ServicePlan, type Translation } from '../../compose/translate/translate.js';
-import type { CliContext } from '../context.js';
-import { CliError } from '../failure.js';
-import { printable } from '../printers/printable.js';
+import type { Condition } from '../translate/dependencies.js';
+import { identityOf, type ServicePlan, type Translation } from '../translate/translate.js';
+import { printable } from '../../base/printable.js';
 import { containersOf, hasFailed, isData, isOutdatedClaim, serviceOf, templateOf, type Changes } from './changes.js';
 import { ClaimWatch } from './claim-watch.js';
 import { Journal } from './journal.js';
 import { trimExtensions } from './one-off-policies.js';
 import { isStopped, ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
 import { isClaim, isWorkload, POLL_MS, type ProjectClient } from './project-client.js';
+import { DeployError, type Environment } from './environment.js';
 
 const SATISFIED: Readonly<Record<Condition, readonly Stage[]>> = {
   service_started: ['started', 'healthy', 'done'],
@@ -81,17 +80,17 @@ export class Rollout {
 
   constructor(
     private readonly client: ProjectClient,
-    private readonly context: CliContext,
+    private readonly environment: Environment,
     private readonly plan: RolloutPlan,
   ) {
     this.journal = new Journal(client, plan.timeoutMs);
-    this.claims = new ClaimWatch(client, context.clock, plan.timeoutMs, (name, text) => this.say(name, text));
+    this.claims = new ClaimWatch(client, environment.clock, plan.timeoutMs, (name, text) => this.say(name, text));
   }
 
   /** Throws when a service fails or the time is up. */
   async run(): Promise<void> {
     const { translation, changes, timeoutMs } = this.plan;
-    const { clock } = this.context;
+    const { clock } = this.environment;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const staying = this.plan.existing.filter(
       (one) => !changes.obsolete.includes(one) && !changes.changed.has(identityOf(one)),
@@ -131,7 +130,7 @@ export class Rollout {
 
   /** Resolves with whether the earlier workloads are healthy again. */
   async rollBack(): Promise<boolean> {
-    const { clock } = this.context;
+    const { clock } = this.environment;
     let isHealthy = true;
     await trimExtensions(this.client, this.plan.existing);
     await this.journal.undo(async (workload) => {
@@ -193,7 +192,7 @@ export class Rollout {
       if (successor && this.judges.has(successor.name)) await this.apply([successor.workload]);
     }
     if (!change && workload.kind === 'Job')
-      this.context.stderr.write(`Warning: ${service.name} has not changed, so it is not run again\n`);
+      this.environment.report.warning(`Warning: ${service.name} has not changed, so it is not run again\n`);
     // As in Docker, `up` restarts a service that has stopped.
     const stopped = change
       ? []
@@ -212,13 +211,13 @@ export class Rollout {
       if (this.awaitedBy(service).length > 0) this.say(name, `waiting for ${this.awaitedBy(service).join(', ')}`);
       return;
     }
-    if (!live) throw new CliError(`${name}: ${identityOf(workload)} was deleted by somebody else`);
+    if (!live) throw new DeployError(`${name}: ${identityOf(workload)} was deleted by somebody else`);
     if (this.finished.has(name)) return;
-    const progress = judge.judge(live, pods, this.context.clock.monotonicMs());
+    const progress = judge.judge(live, pods, this.environment.clock.monotonicMs());
     if (progress.stage === 'failed') throw await this.failure(name, live, progress);
     if (progress.stage === 'finished') {
       this.finished.add(name);
-      this.context.stderr.write(
+      this.environment.report.warning(
         `Warning: ${name} exited with 0 and is scaled to 0; set restart: "no" to run it exactly once\n`,
       );
       await this.client.apply({ ...workload, spec: { ...(workload.spec as object), replicas: 0 } });
@@ -232,7 +231,7 @@ export class Rollout {
    * nothing to wait for.
    */
   private async checkAddresses(objects: readonly KubeObject[]): Promise<boolean> {
-    const nowMs = this.context.clock.monotonicMs();
+    const nowMs = this.environment.clock.monotonicMs();
     let isSettled = true;
     for (const { metadata } of objects.filter(
       (one) => lacksAddress(one) && this.plan.changes.changed.has(identityOf(one)),
@@ -244,13 +243,13 @@ export class Rollout {
       const refusal =
         nowMs - sinceMs > ADDRESS_MS &&
         (await this.client.warnings()).find(({ involvedObject }) => involvedObject.uid === uid);
-      if (refusal) throw new CliError(`service/${name} got no address: ${printable(refusal.message ?? '')}`);
+      if (refusal) throw new DeployError(`service/${name} got no address: ${printable(refusal.message ?? '')}`);
     }
     return isSettled;
   }
 
   /** The failure includes the cluster's and the container's messages, because a rollback is about to delete the pod. */
-  private async failure(name: string, workload: KubeObject, { text, pod }: Progress): Promise<CliError> {
+  private async failure(name: string, workload: KubeObject, { text, pod }: Progress): Promise<DeployError> {
     const claims = storageOf(workload);
     const events = (await this.client.warnings())
       .filter(({ involvedObject: { kind, name: of = '' } }) =>
@@ -271,11 +270,11 @@ export class Rollout {
         .filter(Boolean)
         .map((line) => `| ${line}`),
     ];
-    return new CliError([`${name}: ${text}`, ...lines].map(printable).join('\n    '));
+    return new DeployError([`${name}: ${text}`, ...lines].map(printable).join('\n    '));
   }
 
   private say(name: string, text: string): void {
-    if (this.said.get(name) !== text) this.context.stdout.write(`${name}: ${printable(text)}\n`);
+    if (this.said.get(name) !== text) this.environment.report.progress(`${name}: ${printable(text)}\n`);
     this.said.set(name, text);
   }
 }

@@ -5,11 +5,11 @@
 import { annotationOf, POOL_BYTES } from '../../api/storage/claims.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { Clock } from '../../base/clock.js';
-import { isBlank, requestedBytes, type ClaimPlan } from '../../compose/translate/claims.js';
-import { sizeText } from '../../compose/translate/field.js';
-import { CliError } from '../failure.js';
-import { printable } from '../printers/printable.js';
+import { isBlank, requestedBytes, type ClaimPlan } from '../translate/claims.js';
+import { sizeText } from '../translate/field.js';
+import { printable } from '../../base/printable.js';
 import type { ProjectClient } from './project-client.js';
+import { DeployError } from './environment.js';
 
 /** Another machine may still make a volume that one has refused. */
 const REFUSED_MS = 8_000;
@@ -44,7 +44,7 @@ export class ClaimWatch {
       if (!live) return void (await this.client.apply(wanted));
       if (await this.replace(live, wanted)) return;
       if (!isBlank(live) || this.clock.monotonicMs() > deadlineMs)
-        throw new CliError(`the claim ${wanted.metadata.name} changed meanwhile; try again`);
+        throw new DeployError(`the claim ${wanted.metadata.name} changed meanwhile; try again`);
     }
   }
 
@@ -72,7 +72,7 @@ export class ClaimWatch {
       if (sinceMs === nowMs) this.say(`volume ${name}`, refusal.message ?? '');
       if (nowMs - sinceMs < REFUSED_MS) continue;
       const advice = 'set size or storage_class in its x-skein, or give --storage-class';
-      throw new CliError(printable(`${plan.origin} cannot be made: ${refusal.message}; ${advice}`));
+      throw new DeployError(printable(`${plan.origin} cannot be made: ${refusal.message}; ${advice}`));
     }
   }
 }

@@ -7,19 +7,18 @@ import { IMAGE_INSPECTED, INSPECT_IMAGE, parseImageReport, type ImageReport } fr
 import { isReady } from '../../api/readiness.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import type { Container, Pod, PodSpec } from '../../api/types/core-v1.js';
-import { safeSuffix, systemRandom } from '../../base/random.js';
+import { safeSuffix } from '../../base/random.js';
 import { sameJson } from '../../base/same-json.js';
-import { present } from '../../compose/translate/draft.js';
-import type { ImageWish } from '../../compose/translate/images.js';
-import { objectName, PROJECT_LABEL } from '../../compose/translate/names.js';
-import type { KnownImage } from '../../compose/translate/options.js';
-import type { Translation } from '../../compose/translate/translate.js';
-import type { CliContext } from '../context.js';
-import { CliError } from '../failure.js';
-import { printable } from '../printers/printable.js';
+import { present } from '../translate/draft.js';
+import type { ImageWish } from '../translate/images.js';
+import { objectName, PROJECT_LABEL } from '../translate/names.js';
+import type { KnownImage } from '../translate/options.js';
+import type { Translation } from '../translate/translate.js';
+import { printable } from '../../base/printable.js';
 import { containersOf, serviceOf, templateOf } from './changes.js';
 import { rejectionText } from './progress.js';
 import { POLL_MS, type ProjectClient } from './project-client.js';
+import { DeployError, type Environment } from './environment.js';
 
 /** A pod that an interrupted `up` left behind ends after this. The next inspection then deletes it. */
 const DEADLINE_SECONDS = 3_600;
@@ -149,7 +148,7 @@ export async function inspectImages(
   inspections: readonly Inspection[],
   before: ReadonlyMap<string, KnownImage>,
   timeoutMs: number,
-  { clock, stdout }: CliContext,
+  { clock, random, report }: Environment,
 ): Promise<Map<string, KnownImage>> {
   const known = new Map(before);
   const waiting = new Map<string, Inspection>();
@@ -159,9 +158,10 @@ export async function inspectImages(
   try {
     for (const inspection of inspections) {
       const { service, reference } = inspection.wish;
-      if (!inspection.isOptional) stdout.write(`${service}: pulling ${printable(reference.split('@', 1)[0] ?? '')}\n`);
+      if (!inspection.isOptional)
+        report.progress(`${service}: pulling ${printable(reference.split('@', 1)[0] ?? '')}\n`);
       for (const spec of inspection.specs) {
-        const name = `${objectName(service)}-pull-${safeSuffix(systemRandom, 5)}`;
+        const name = `${objectName(service)}-pull-${safeSuffix(random, 5)}`;
         const labels = { [PROJECT_LABEL]: objectName(client.project) };
         const metadata = { name, namespace: client.namespace, labels, annotations: { [INSPECT_IMAGE]: 'true' } };
         own.add(name);
@@ -181,7 +181,7 @@ export async function inspectImages(
         if (isPending && elapsedMs <= timeoutMs) continue;
         if ((isPending || outcome.type === 'failed') && !inspection.isOptional) {
           const text = outcome.type === 'failed' ? outcome.text : `timed out while ${reference} is being pulled`;
-          throw new CliError(`${service}: ${printable(text)}\nNothing was changed.`);
+          throw new DeployError(`${service}: ${printable(text)}\nNothing was changed.`);
         }
         if (outcome.type === 'read') known.set(service, knownAfter(inspection, outcome.report, before.get(service)));
         waiting.delete(name);

@@ -7,8 +7,8 @@ import type { KubeObject } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import { moveOf } from '../../api/skein/rebalancing.js';
 import type { Pod } from '../../api/types/core-v1.js';
-import { VERSION_ANNOTATION } from '../../compose/translate/names.js';
-import type { ServicePlan } from '../../compose/translate/translate.js';
+import { VERSION_ANNOTATION } from '../translate/names.js';
+import type { ServicePlan } from '../translate/translate.js';
 import { hasFailed, serviceOf, templateOf } from './changes.js';
 
 /** Each stage includes those before it. `finished`: a container that Docker would leave stopped has exited with 0. */

@@ -5,7 +5,7 @@
 import { isNotFound } from '../../api/errors.js';
 import type { KubeObject } from '../../api/object.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
-import { ONE_OFF_LABEL } from '../../compose/translate/names.js';
+import { ONE_OFF_LABEL } from '../translate/names.js';
 import { serviceOf } from './changes.js';
 import { unless, type ProjectClient } from './project-client.js';
 

@@ -8,10 +8,10 @@
  * | `complete` | all claims of the import are verified and replicated | replaces it if another is unfinished, else refuses | removes the mark |
  * | none | an ordinary claim | refuses, unless it has no volume yet | uses it |
  */
-import { IMPORT_MARK, importMarkOf } from '../../../api/storage/imports.js';
-import type { PersistentVolumeClaim } from '../../../api/types/core-v1.js';
-import { isBlank } from '../../../compose/translate/claims.js';
-import { CliError } from '../../failure.js';
+import { IMPORT_MARK, importMarkOf } from '../../api/storage/imports.js';
+import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { isBlank } from '../translate/claims.js';
+import { DeployError } from './environment.js';
 
 export const [COMPLETE, FAILED] = ['complete', 'failed'];
 
@@ -30,7 +30,7 @@ export function withMark(claim: PersistentVolumeClaim, mark: string | undefined)
 export function refuseUnfinished(claims: readonly PersistentVolumeClaim[]): void {
   if (!claims.some(isUnfinished)) return;
   const marked = claims.filter((claim) => importMarkOf(claim) !== undefined);
-  throw new CliError(
+  throw new DeployError(
     `the import into ${namesOf(marked).join(', ')} has not finished, so no service is started.\n` +
       `Finish it with skein up --import. To give it up, run ${deletion(marked)}.`,
   );
@@ -44,14 +44,14 @@ export function refuseOtherData(claims: readonly PersistentVolumeClaim[], target
     (one) => isTarget(one) && !isBlank(one) && !(isResumed && importMarkOf(one) !== undefined),
   );
   if (taken.length > 0) {
-    throw new CliError(
+    throw new DeployError(
       `these volumes exist already, and an import never overwrites one: ${namesOf(taken).join(', ')}.\n` +
         `To use them as they are, run skein up without --import. To delete their data first, run ${deletion(taken)}.`,
     );
   }
   const orphans = claims.filter((one) => !isTarget(one) && isUnfinished(one));
   if (orphans.length > 0) {
-    throw new CliError(
+    throw new DeployError(
       `an earlier import into ${namesOf(orphans).join(', ')} has not finished, and its source is gone or no longer used.\n` +
         `Bring the source back, or delete what was copied: run ${deletion(orphans)}.`,
     );

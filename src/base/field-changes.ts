@@ -1,5 +1,5 @@
 /** Changes of fields as lines of text. */
-import { stringifyJson } from '../../base/json.js';
+import { stringifyJson } from './json.js';
 
 /** A changed field as the history endpoint reports it. A value is absent if the field did not, or does not, exist. */
 export interface ShownField {

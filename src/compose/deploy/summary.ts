@@ -2,8 +2,8 @@
 import { LOCALHOST_PORTS } from '../../api/skein/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
-import { objectName, SERVICE_LABEL } from '../../compose/translate/names.js';
-import type { ServicePlan, Translation } from '../../compose/translate/translate.js';
+import { objectName, SERVICE_LABEL } from '../translate/names.js';
+import type { ServicePlan, Translation } from '../translate/translate.js';
 import { claimText, containersOf, serviceOf } from './changes.js';
 import { isClaim } from './project-client.js';
 

@@ -10,9 +10,9 @@ import type { Event, Node, PersistentVolumeClaim, Pod, Secret } from '../../api/
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
 import { isUnreachable } from '../../client/http-connection.js';
-import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../../compose/translate/names.js';
-import { CliError } from '../failure.js';
-import { printable } from '../printers/printable.js';
+import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL } from '../translate/names.js';
+import { printable } from '../../base/printable.js';
+import { DeployError } from './environment.js';
 
 const FIELD_MANAGER = 'skein-up';
 /** Long enough for the cluster to elect a new sequencer. */
@@ -62,7 +62,7 @@ export class ProjectClient {
     for (const { metadata } of objects) {
       const owner = metadata.annotations?.[PROJECT_ANNOTATION] ?? this.project;
       if (owner === this.project) continue;
-      throw new CliError(
+      throw new DeployError(
         printable(
           `the namespace ${this.namespace} has the project ${owner}, whose objects have the same names as those of ${this.project}; ` +
             'choose another name with -p or another namespace with -n',
@@ -216,7 +216,7 @@ export class ProjectClient {
     for (const object of objects) {
       while ((await this.find(object))?.metadata.uid === object.metadata.uid) {
         if (this.clock.monotonicMs() > deadlineMs)
-          throw new CliError(`timed out while ${object.kind} ${object.metadata.name} is being deleted`);
+          throw new DeployError(`timed out while ${object.kind} ${object.metadata.name} is being deleted`);
         await this.clock.sleep(POLL_MS);
       }
     }

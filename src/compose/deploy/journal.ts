@@ -1,6 +1,6 @@
 /** The writes of one `up`, and how to take them back. Claims, and so the data, are never taken back. */
 import type { KubeObject } from '../../api/object.js';
-import { identityOf } from '../../compose/translate/translate.js';
+import { identityOf } from '../translate/translate.js';
 import { isData, templateOf } from './changes.js';
 import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
 

@@ -4,14 +4,14 @@ import { sameJson } from '../../base/same-json.js';
 import { FILE_PART } from '../../api/skein/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import type { ConfigMap, Container, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
-import { isBlank, requestedBytes } from '../../compose/translate/claims.js';
-import { IMAGES_ANNOTATION, SERVICE_LABEL, VERSION_ANNOTATION } from '../../compose/translate/names.js';
-import { identityOf, objectsOf, type Translation } from '../../compose/translate/translate.js';
-import { CliError } from '../failure.js';
-import { fieldLine, type ShownField } from '../printers/changes.js';
-import { printable } from '../printers/printable.js';
-import { refuseUnfinished } from './import/marks.js';
+import { isBlank, requestedBytes } from '../translate/claims.js';
+import { IMAGES_ANNOTATION, SERVICE_LABEL, VERSION_ANNOTATION } from '../translate/names.js';
+import { identityOf, objectsOf, type Translation } from '../translate/translate.js';
+import { fieldLine, type ShownField } from '../../base/field-changes.js';
+import { printable } from '../../base/printable.js';
+import { refuseUnfinished } from './import-marks.js';
 import { isClaim, type ProjectClient } from './project-client.js';
+import { DeployError } from './environment.js';
 
 const MAX_FIELDS = 12;
 
@@ -83,9 +83,10 @@ export async function planChanges(
     const identity = identityOf(object);
     const live = left.get(identity);
     left.delete(identity);
-    if (live?.metadata.deletionTimestamp) throw new CliError(`${identity} is being deleted; try again when it is gone`);
+    if (live?.metadata.deletionTimestamp)
+      throw new DeployError(`${identity} is being deleted; try again when it is gone`);
     if (!live && (await client.find(object))) {
-      throw new CliError(
+      throw new DeployError(
         `${identity} exists in the namespace ${client.namespace} and is not part of this project; choose another with -n`,
       );
     }

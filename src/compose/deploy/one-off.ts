@@ -11,26 +11,20 @@ import {
   FILLED_VOLUMES,
   MAX_RESTARTS,
   RESTART,
-} from '../../../api/skein/docker-annotations.js';
-import type { KubeObject } from '../../../api/object.js';
-import type { Container, Pod, PodSpec, Volume, VolumeMount } from '../../../api/types/core-v1.js';
-import type { NetworkPolicy, NetworkPolicyPeer } from '../../../api/types/networking-v1.js';
-import type { Project } from '../../../compose/read/project.js';
-import { commandWords } from '../../../compose/read/short-forms.js';
-import { child, withEntries, withFields, without, type Tree } from '../../../compose/read/tree.js';
-import { pathBelow } from '../../../compose/translate/attach.js';
-import { HOSTNAME } from '../../../compose/translate/constraints.js';
-import { present } from '../../../compose/translate/draft.js';
-import {
-  objectName,
-  ONE_OFF_LABEL,
-  PROJECT_LABEL,
-  shortHash,
-  VERSION_ANNOTATION,
-} from '../../../compose/translate/names.js';
-import { identityOf, type ServicePlan, type Translation } from '../../../compose/translate/translate.js';
-import { anonymousClaimOf, REPLICA } from '../../../compose/translate/unnamed-volumes.js';
-import { containersOf, isData, serviceOf, templateOf } from '../changes.js';
+} from '../../api/skein/docker-annotations.js';
+import type { KubeObject } from '../../api/object.js';
+import type { Container, Pod, PodSpec, Volume, VolumeMount } from '../../api/types/core-v1.js';
+import type { NetworkPolicy, NetworkPolicyPeer } from '../../api/types/networking-v1.js';
+import type { Project } from '../read/project.js';
+import { commandWords } from '../read/short-forms.js';
+import { child, withEntries, withFields, without, type Tree } from '../read/tree.js';
+import { pathBelow } from '../translate/attach.js';
+import { HOSTNAME } from '../translate/constraints.js';
+import { present } from '../translate/draft.js';
+import { objectName, ONE_OFF_LABEL, PROJECT_LABEL, shortHash, VERSION_ANNOTATION } from '../translate/names.js';
+import { identityOf, type ServicePlan, type Translation } from '../translate/translate.js';
+import { anonymousClaimOf, REPLICA } from '../translate/unnamed-volumes.js';
+import { containersOf, isData, serviceOf, templateOf } from './changes.js';
 
 /** What the command line replaces in the service. */
 export interface Overrides {

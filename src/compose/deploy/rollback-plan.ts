@@ -1,15 +1,15 @@
 /** What a rollback deploys, and when it must refuse. Pure. */
-import type { KubeObject } from '../../../api/object.js';
-import type { Container } from '../../../api/types/core-v1.js';
-import { imageRecord, recordedImages } from '../../../compose/translate/images.js';
-import { IMAGES_ANNOTATION, objectName, shortHash, VERSION_ANNOTATION } from '../../../compose/translate/names.js';
-import type { Machines } from '../../../compose/translate/options.js';
-import { overlap } from '../../../compose/translate/placement.js';
-import { identityOf, type ServicePlan, type Translation } from '../../../compose/translate/translate.js';
-import { containersOf, hasFailed, serviceOf, templateOf, type Changes } from '../changes.js';
-import { dataPathsOf, homesOf, tiedNodesOf } from '../machines.js';
-import { isWorkload } from '../project-client.js';
-import { storageOf } from '../rollout.js';
+import type { KubeObject } from '../../api/object.js';
+import type { Container } from '../../api/types/core-v1.js';
+import { imageRecord, recordedImages } from '../translate/images.js';
+import { IMAGES_ANNOTATION, objectName, shortHash, VERSION_ANNOTATION } from '../translate/names.js';
+import type { Machines } from '../translate/options.js';
+import { overlap } from '../translate/placement.js';
+import { identityOf, type ServicePlan, type Translation } from '../translate/translate.js';
+import { containersOf, hasFailed, serviceOf, templateOf, type Changes } from './changes.js';
+import { dataPathsOf, homesOf, tiedNodesOf } from './machines.js';
+import { isWorkload } from './project-client.js';
+import { storageOf } from './rollout.js';
 import { isSameTemplate, type RecordedService, type Version } from './versions.js';
 
 /** The digest under which the registry of `image` has the image with this id, if the id says so. */

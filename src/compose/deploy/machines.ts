@@ -8,10 +8,10 @@ import type { ConfigMap, Node, Pod, PodSpec } from '../../api/types/core-v1.js';
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
 import { compareText } from '../../base/text-order.js';
-import { mayHoldData } from '../../compose/translate/binds.js';
-import { HOSTNAME } from '../../compose/translate/constraints.js';
-import { objectName, parseNote } from '../../compose/translate/names.js';
-import type { Home, Machines } from '../../compose/translate/options.js';
+import { mayHoldData } from '../translate/binds.js';
+import { HOSTNAME } from '../translate/constraints.js';
+import { objectName, parseNote } from '../translate/names.js';
+import type { Home, Machines } from '../translate/options.js';
 import { serviceOf } from './changes.js';
 import type { ProjectClient } from './project-client.js';
 

@@ -1,0 +1,27 @@
+/** What the deployment engine gets from the program that runs it, and how it fails. */
+import type { Clock } from '../../base/clock.js';
+import type { Random } from '../../base/random.js';
+
+/** Texts are whole lines with their line breaks, and the user's control characters are escaped. */
+export interface Report {
+  progress(text: string): void;
+  warning(text: string): void;
+  /** A failure that is shown at once, because taking the changes back takes time. */
+  failure(error: unknown): void;
+}
+
+export interface Environment {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly report: Report;
+}
+
+/** An anticipated failure; its message is shown as it is. */
+export class DeployError extends Error {
+  readonly code = 'ERR_DEPLOY';
+}
+
+/** A failure that has been given to {@link Report.failure}. */
+export class ReportedError extends Error {
+  readonly code = 'ERR_REPORTED';
+}
