@@ -50,6 +50,8 @@ export function createNodeNetworking(
     {
       nodeName,
       clusterDomain: config.clusterDomain,
+      clusterIp: dnsIp(settings.serviceCidr),
+      isRedirected: config.proxyMode === 'iptables',
       resolvers: () => resolver.settings.servers,
     },
   );

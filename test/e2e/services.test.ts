@@ -1,5 +1,7 @@
 /** Deployments and Services on three hosts, used through any peer. */
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
 import { useCluster } from './harness/cluster.js';
 import { run } from './harness/command.js';
 import { describeGets, HttpLoad } from './harness/http-load.js';
@@ -7,6 +9,7 @@ import { defaultKubectl } from './harness/kubectl.js';
 import { assertInTime } from './harness/timing.js';
 import { eventually } from '../support/eventually.js';
 
+const RESOLVER = fileURLToPath(new URL('./harness/resolver.mjs', import.meta.url));
 const HOSTS = [1, 2, 3];
 const APP = 'app%3Dweb';
 
@@ -61,6 +64,32 @@ describe('workloads on three hosts', function () {
         '10.96.0.10',
       ]);
       assert.match(lookup.stdout, new RegExp(`Address.*: ${ip.replaceAll('.', '\\.')}\\b`), lookup.stderr);
+    }
+  });
+
+  it("leaves port 53 to a resolver on the machine's network, and asks it for a stub domain", async () => {
+    const inSystem = (...line: string[]) => cluster.kubectlMust(1, ['-n', 'kube-system', ...line]);
+    await inSystem(
+      'create',
+      'configmap',
+      'kube-dns',
+      `--from-literal=stubDomains={"lan.test":["${cluster.lab.address(2)}"]}`,
+    );
+    const lookup = async (host: number, name: string, server: string) =>
+      (await cluster.lab.exec(host, ['busybox', 'nslookup', '-type=a', name, server])).stdout;
+    const bridge = await inSystem('get', 'endpointslice', 'kube-dns-h2', '-o', 'jsonpath={.endpoints[0].addresses[0]}');
+    const { program, args, env } = cluster.lab.commandOn(2, [process.execPath, RESOLVER, '192.0.2.7']);
+    const resolver = spawn(program, args, { env: { ...process.env, ...env }, stdio: ['pipe', 'ignore', 'inherit'] });
+    try {
+      for (const host of HOSTS) {
+        await eventually(`h${host} asks the resolver`, 30_000, async () =>
+          (await lookup(host, 'nas.lan.test', '10.96.0.10')).includes('192.0.2.7'),
+        );
+        // Where the queries of a node go while its own agent is down.
+        assert.match(await lookup(host, 'kubernetes.default.svc.cluster.local', bridge), /10\.96\.0\.1\b/);
+      }
+    } finally {
+      resolver.stdin.end();
     }
   });
 

@@ -12,7 +12,7 @@ export const NODE_FAULTS = {
   DNSUnavailable: [
     'critical',
     'serves no cluster DNS',
-    'Stop the program that has port 53 there, or bind it to one address (dnsmasq: `bind-interfaces`).',
+    'Stop the program that has that port there, or bind it to one address (dnsmasq: `bind-interfaces`).',
   ],
   DiskUnusable: [
     'critical',

@@ -5,6 +5,7 @@ import type { Features } from '../features/gates.js';
 import { dns1123Label } from '../names.js';
 import type { DeepReadonly, KubeObject } from '../object.js';
 import type { ResourceInfo } from '../schema/registry.js';
+import { dnsWarnings } from '../skein/dns-settings.js';
 import type { DaemonSet, Deployment, ReplicaSet, StatefulSet } from '../types/apps-v1.js';
 import type { CronJob, Job } from '../types/batch-v1.js';
 import type {
@@ -151,6 +152,7 @@ const WARNERS: Readonly<Record<string, Warner>> = {
   '/Service': of<Service>((service, _old, features) => serviceWarnings(service, features)),
   '/Endpoints': of(endpointsWarnings),
   '/Secret': of(secretWarnings),
+  '/ConfigMap': of(dnsWarnings),
   '/PersistentVolume': of(volume),
   '/PersistentVolumeClaim': of<PersistentVolumeClaim>((claim) => [
     ...classWarnings(claim),

@@ -6,6 +6,7 @@
  * zone's SOA, so that resolvers may remember them (RFC 2308).
  */
 import type { Answer } from 'dns-packet';
+import { parseAddress } from '../../base/ip-address.js';
 import { CLUSTERSET_DOMAIN } from '../../api/multicluster.js';
 import { RCODE, type Question, type Reply } from './message.js';
 import type { EndpointRecord, NamedPort, ServiceRecord, ZoneIndex } from './zone-index.js';
@@ -47,6 +48,12 @@ export function answer(question: Question, zone: ZoneIndex, options: ZoneOptions
   const found = find(labels, zone, options);
   if (!found) return negative(RCODE.NXDOMAIN, options);
   return positive(question, found, options);
+}
+
+/** Answers a name outside the zone with an address or another name. The zone's SOA does not cover it. */
+export function answerRewritten(question: Question, target: string, options: ZoneOptions): ZoneAnswer {
+  const found = parseAddress(target) ? { addresses: [target] } : { addresses: [], cname: target };
+  return { ...positive(question, found, options), authorities: [] };
 }
 
 /**

@@ -4,21 +4,22 @@
  * Until the Services are known, questions about the zone get SERVFAIL: saying "no such name" would be a lie that
  * resolvers remember.
  */
+import { KUBE_DNS, parseDnsSettings, rewriteOf, serversFor } from '../../api/skein/dns-settings.js';
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
-import { ENDPOINTSLICES, SERVICES } from '../../api/resource.js';
-import type { Service as KubeService } from '../../api/types/core-v1.js';
+import { CONFIGMAPS, ENDPOINTSLICES, SERVICES } from '../../api/resource.js';
+import type { ConfigMap, Service as KubeService } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import { decode, encode, type Answer } from 'dns-packet';
-import { answer, type ZoneAnswer, type ZoneOptions } from './answer.js';
+import { answer, answerRewritten, type ZoneAnswer, type ZoneOptions } from './answer.js';
 import { Forwarder, type Address } from './forwarder.js';
 import { Listener } from './listener.js';
-import { decodeQuery, encodeError, encodeReply, RCODE, type Query, type Reply } from './message.js';
+import { decodeQuery, encodeError, encodeReply, RCODE, type Query, type Question, type Reply } from './message.js';
 import { ZoneIndex } from './zone-index.js';
 
 export interface DnsDeps {
@@ -32,6 +33,8 @@ export interface DnsDeps {
 
 export interface DnsOptions {
   readonly addresses: readonly Address[];
+  /** Other addresses that lead to this server. */
+  readonly aliases?: readonly Address[];
   /**
    * The machine's resolvers as they are now, in order of preference. Those that are this server itself are left out.
    */
@@ -62,11 +65,13 @@ export class DnsServer implements Service {
   private readonly forwarder: Forwarder;
   private readonly services: Informer<KubeService>;
   private readonly slices: Informer<EndpointSlice>;
+  private readonly settingsMap: Informer<ConfigMap>;
+  private settings = parseDnsSettings();
   private readonly requests;
 
   constructor(
     private readonly deps: DnsDeps,
-    options: DnsOptions,
+    private readonly options: DnsOptions,
   ) {
     this.zoneOptions = {
       clusterDomain: (options.clusterDomain ?? 'cluster.local').toLowerCase().replace(/\.$/, ''),
@@ -74,10 +79,7 @@ export class DnsServer implements Service {
       maxAnswers: options.maxAnswers ?? 1_000,
       serverAddresses: options.addresses.map(({ ip }) => ip).filter((ip) => !isAny(ip)),
     };
-    const ours = ({ ip, port }: Address) =>
-      options.addresses.some((own) => own.port === port && (own.ip === ip || (isAny(own.ip) && ip.startsWith('127.'))));
     this.forwarder = new Forwarder(deps, {
-      upstream: () => options.upstream().filter((address) => !ours(address)),
       timeoutMs: options.upstreamTimeoutMs ?? 2_000,
       maxInFlight: options.maxForwarded ?? 1_000,
     });
@@ -91,6 +93,10 @@ export class DnsServer implements Service {
     );
     this.services = new Informer<KubeService>(deps, SERVICES);
     this.slices = new Informer<EndpointSlice>(deps, ENDPOINTSLICES);
+    this.settingsMap = new Informer<ConfigMap>(deps, CONFIGMAPS, {
+      namespace: KUBE_DNS.namespace,
+      fieldSelector: `metadata.name=${KUBE_DNS.name}`,
+    });
     this.requests = deps.metrics.counter('skein_dns_requests_total', 'DNS questions, by who answered and result', [
       'source',
       'rcode',
@@ -104,7 +110,7 @@ export class DnsServer implements Service {
 
   /** Resolves after the Services are known. */
   get synced(): Promise<void> {
-    return Promise.all([this.services.synced, this.slices.synced]).then(() => undefined);
+    return Promise.all([this.services.synced, this.slices.synced, this.settingsMap.synced]).then(() => undefined);
   }
 
   /** Rejects when an address cannot be listened on. */
@@ -123,6 +129,11 @@ export class DnsServer implements Service {
       onUpsert: (slice) => this.zone.setSlice(slice),
       onDelete: (slice) => this.zone.removeSlice(slice),
     });
+    this.settingsMap.addHandler({
+      onUpsert: ({ data }) => (this.settings = parseDnsSettings(data)),
+      onDelete: () => (this.settings = parseDnsSettings()),
+    });
+    await this.settingsMap.start();
     await this.services.start();
     await this.slices.start();
   }
@@ -132,6 +143,7 @@ export class DnsServer implements Service {
     await Promise.all(this.listeners.map((listener) => listener.close()));
     await this.slices.stop();
     await this.services.stop();
+    await this.settingsMap.stop();
   }
 
   private async respond(message: Buffer, transport: 'udp' | 'tcp'): Promise<Buffer | undefined> {
@@ -153,7 +165,7 @@ export class DnsServer implements Service {
   }
 
   private async answerQuery(query: Query, message: Buffer, transport: 'udp' | 'tcp') {
-    const reply = answer(query.question, this.zone, this.zoneOptions);
+    const reply = this.answerHere(query.question);
     if (!reply) return { source: 'upstream', reply: await this.forward(query, message, transport) };
     if (!this.services.hasSynced || !this.slices.hasSynced) {
       return { source: 'cluster', reply: encodeError(query, RCODE.SERVFAIL) };
@@ -162,9 +174,26 @@ export class DnsServer implements Service {
     return { source: 'cluster', reply: encodeReply(query, whole, transport) };
   }
 
+  private answerHere(question: Question): ZoneAnswer | undefined {
+    const reply = answer(question, this.zone, this.zoneOptions);
+    const target = reply ? undefined : rewriteOf(question.name, this.settings);
+    return target === undefined ? reply : answerRewritten(question, target, this.zoneOptions);
+  }
+
+  private serversFor(name: string): Address[] {
+    const { addresses, aliases = [], upstream } = this.options;
+    const isOurs = ({ ip, port }: Address) =>
+      [...addresses, ...aliases].some(
+        (own) => own.port === port && (own.ip === ip || (isAny(own.ip) && ip.startsWith('127.'))),
+      );
+    const chosen = serversFor(name, this.settings);
+    return (chosen.length > 0 ? chosen : upstream()).filter((server) => !isOurs(server));
+  }
+
   private async forward(query: Query, message: Buffer, transport: 'udp' | 'tcp'): Promise<Buffer> {
-    if (!this.forwarder.usable) return encodeError(query, RCODE.REFUSED);
-    return (await this.forwarder.ask(message, transport)) ?? encodeError(query, RCODE.SERVFAIL);
+    const servers = this.serversFor(query.question.name);
+    if (servers.length === 0) return encodeError(query, RCODE.REFUSED);
+    return (await this.forwarder.ask(servers, message, transport)) ?? encodeError(query, RCODE.SERVFAIL);
   }
 
   /**
@@ -172,16 +201,17 @@ export class DnsServer implements Service {
    * need it.
    */
   private async withAlias({ question }: Query, reply: ZoneAnswer, alias: string): Promise<Reply> {
-    const within = answer({ name: alias, type: question.type }, this.zone, this.zoneOptions);
+    const within = this.answerHere({ name: alias, type: question.type });
     if (within) return { ...reply, answers: [...reply.answers, ...within.answers] };
     const asked = encode({
       type: 'query',
       flags: 0x0100,
       questions: [{ name: alias, type: question.type === 'AAAA' ? 'AAAA' : 'A' }],
     });
-    const short = await this.forwarder.ask(asked, 'udp');
+    const servers = this.serversFor(alias);
+    const short = await this.forwarder.ask(servers, asked, 'udp');
     const isWhole = short !== undefined && ((short[2] ?? 0) & 0x02) === 0;
-    const resolved = isWhole ? short : await this.forwarder.ask(asked, 'tcp');
+    const resolved = isWhole ? short : await this.forwarder.ask(servers, asked, 'tcp');
     return { ...reply, answers: [...reply.answers, ...addressesIn(resolved, this.zoneOptions.maxAnswers)] };
   }
 

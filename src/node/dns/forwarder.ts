@@ -1,5 +1,5 @@
 /**
- * Hands questions about other zones to the machine's resolvers, as they came and over the same transport. Each question
+ * Hands questions about other zones to other resolvers, as they came and over the same transport. Each question
  * gets a socket (so a port) and an id of its own, which is what makes forged replies hard (RFC 5452). Bounded in number
  * and time.
  */
@@ -16,8 +16,6 @@ export interface Address {
 }
 
 export interface ForwarderOptions {
-  /** Asked again for each question. */
-  readonly upstream: () => readonly Address[];
   /** How long one resolver may take, in milliseconds. */
   readonly timeoutMs: number;
   /** Most questions under way; further ones are refused at once. */
@@ -33,19 +31,15 @@ export class Forwarder {
     private readonly options: ForwarderOptions,
   ) {}
 
-  get usable(): boolean {
-    return this.options.upstream().length > 0;
-  }
-
   /**
    * Queries the resolvers in turn and returns the first reply; undefined when none replies or too many queries are in
    * flight.
    */
-  async ask(query: Buffer, transport: 'udp' | 'tcp'): Promise<Buffer | undefined> {
+  async ask(servers: readonly Address[], query: Buffer, transport: 'udp' | 'tcp'): Promise<Buffer | undefined> {
     if (this.inFlight >= this.options.maxInFlight) return undefined;
     this.inFlight += 1;
     try {
-      for (const address of this.options.upstream()) {
+      for (const address of servers) {
         const reply = await this.askOne(query, transport, address);
         if (reply) return reply;
       }

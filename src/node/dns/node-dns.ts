@@ -3,6 +3,7 @@
  * `kube-system/kube-dns`. The Service's internal traffic policy is Local, so every pod asks the server of its own node
  * while that one answers.
  */
+import { AGENT_DNS_PORT, DNS_PORT } from '../../api/skein/dns-settings.js';
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
@@ -25,7 +26,6 @@ interface Deps {
   readonly heartbeat: Pick<AgentHeartbeat, 'begin' | 'end'>;
 }
 
-const PORT = 53;
 const NAMESPACE = 'kube-system';
 
 export class NodeDns implements Service {
@@ -39,6 +39,9 @@ export class NodeDns implements Service {
     private readonly options: {
       readonly nodeName: string;
       readonly clusterDomain: string;
+      readonly clusterIp: string;
+      /** The proxy redirects port 53 of the bridge's address. Other nodes and NetworkPolicies see only that port. */
+      readonly isRedirected: boolean;
       /** The machine's resolvers as they are now. */
       readonly resolvers: () => readonly string[];
     },
@@ -73,8 +76,9 @@ export class NodeDns implements Service {
     if (gateway === undefined) return;
     if (!this.server) {
       const server = new DnsServer(this.deps, {
-        addresses: [{ ip: gateway, port: PORT }],
-        upstream: () => this.options.resolvers().map((ip) => ({ ip, port: PORT })),
+        addresses: [{ ip: gateway, port: this.options.isRedirected ? AGENT_DNS_PORT : DNS_PORT }],
+        aliases: [gateway, this.options.clusterIp].map((ip) => ({ ip, port: DNS_PORT })),
+        upstream: () => this.options.resolvers().map((ip) => ({ ip, port: DNS_PORT })),
         clusterDomain: this.options.clusterDomain,
       });
       await server.start();
@@ -98,8 +102,8 @@ export class NodeDns implements Service {
       addressType: 'IPv4',
       endpoints: [{ addresses: [gateway], conditions: { ready: true, serving: true, terminating: false }, nodeName }],
       ports: [
-        { name: 'dns', port: PORT, protocol: 'UDP' },
-        { name: 'dns-tcp', port: PORT, protocol: 'TCP' },
+        { name: 'dns', port: DNS_PORT, protocol: 'UDP' },
+        { name: 'dns-tcp', port: DNS_PORT, protocol: 'TCP' },
       ],
     };
     try {

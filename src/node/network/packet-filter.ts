@@ -5,6 +5,7 @@
  * Docker and firewalls refuse what they do not know. Traffic of pods is forwarded (FORWARD); what they ask of this
  * machine itself, DNS above all, is delivered (INPUT).
  */
+import { AGENT_DNS_PORT, DNS_PORT } from '../../api/skein/dns-settings.js';
 import { hostNetwork, parseAddress, requireNetwork, type IpAddress, type IpNetwork } from '../../base/ip-address.js';
 import { ipt, iptablesComment, type Iptables } from '../../platform/host/network-languages.js';
 import { PROBE_PORTS, TUNNEL_PREFIX, type NetworkSettings } from './model.js';
@@ -89,8 +90,6 @@ export function neighboursIn(saved: string): Neighbour[] {
   });
 }
 
-const DNS_PORT = 53;
-
 function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
   const [clusterCidr, podCidr] = [requireNetwork(settings.clusterCidr), requireNetwork(pods)];
   const bridge = ipt.identifier(settings.bridge);
@@ -111,7 +110,7 @@ function chains(settings: FilterSettings, pods: string): readonly OwnChain[] {
         // Pods of nodes whose agent does not answer ask here.
         ...[ipt`udp`, ipt`tcp`].map(
           (protocol) =>
-            ipt`-A SKEIN-INPUT -s ${clusterCidr} -p ${protocol} -m ${protocol} --dport ${DNS_PORT} ${note} -j ACCEPT`,
+            ipt`-A SKEIN-INPUT -s ${clusterCidr} -p ${protocol} -m multiport --dports ${DNS_PORT},${AGENT_DNS_PORT} ${note} -j ACCEPT`,
         ),
         // Other nodes reach this one's servers through the tunnels.
         ipt`-A SKEIN-INPUT -i ${ipt.identifier(TUNNEL_PREFIX)}+ -p tcp -m multiport --dports ${asked} ${note} -j ACCEPT`,

@@ -5,6 +5,7 @@
  * Every value is parsed here, whatever the API has checked: stores hold objects from before a rule. What does not parse
  * is left out and reported.
  */
+import { isKubeDns } from '../../api/skein/dns-settings.js';
 import {
   ipFamilyOf,
   isPort,
@@ -66,6 +67,8 @@ export interface ServicePortState {
   readonly anyEndpoint: boolean;
   /** Where the local endpoint is this node's agent: agents elsewhere, for while it does not answer. */
   readonly fallbacks?: readonly EndpointState[];
+  /** The endpoint that is this node's DNS server, which listens on another port than it publishes. */
+  readonly ownDns?: EndpointState;
   /** The one of `cluster` that is this node's agent. It gets every connection while it answers, and none otherwise. */
   readonly ownAgent?: EndpointState;
   /** The Service asks for this port at 127.0.0.1, and has an endpoint on this node. */
@@ -234,7 +237,7 @@ export function servicePorts(
   const externalLocal = (external || (spec.externalIPs ?? []).length > 0) && spec.externalTrafficPolicy === 'Local';
   const isPublished = service.metadata.annotations?.[PUBLISHED_PORTS] === 'true';
   const wantsLocalhost = isPublished && service.metadata.annotations?.[LOCALHOST_PORTS] === 'true';
-  const byAgents = internalLocal && slices.some(({ metadata }) => metadata.labels?.[MANAGED_BY] === SERVED_BY_AGENTS);
+  const byAgents = internalLocal && slices.some(isOfAgent);
   const externalIps = addressesOf(spec.externalIPs ?? [], family, 'external IP', report);
   const { loadBalancerIps, sourceRanges } = loadBalancerOf(service, family, report);
   const affinitySeconds = affinitySecondsOf(service, report);
@@ -256,6 +259,9 @@ export function servicePorts(
     const here = candidates.filter((endpoint) => endpoint.local);
     const local =
       internalLocal || externalLocal ? choose(here) : isPublished ? cluster.filter((endpoint) => endpoint.local) : [];
+    const ownDns = isKubeDns(service.metadata)
+      ? candidatesOf(port, slices.filter(isOfAgent), nodeName, family, report).find((endpoint) => endpoint.local)
+      : undefined;
     return {
       name: port.name ? `${name}:${port.name}` : name,
       protocol: port.protocol ?? 'TCP',
@@ -272,6 +278,7 @@ export function servicePorts(
       local,
       anyEndpoint: cluster.length > 0 || local.length > 0,
       ...(wantsLocalhost && local.length > 0 ? { isOnLocalhost: true } : {}),
+      ...(ownDns ? { ownDns } : {}),
       ...(byAgents && local.length > 0 && cluster.length > local.length ? { fallbacks: neighbours(cluster) } : {}),
     };
   });
@@ -279,6 +286,8 @@ export function servicePorts(
   if (!first || internalLocal || service.metadata.annotations?.[ALL_PORTS] !== 'true') return listed;
   return [...listed, ...otherPorts(name, clusterIp, candidatesFor(first))];
 }
+
+const isOfAgent = ({ metadata }: EndpointSlice) => metadata.labels?.[MANAGED_BY] === SERVED_BY_AGENTS;
 
 /**
  * The rules for unlisted ports follow those of the listed ports, so they also take what these cannot serve while no pod

@@ -14,6 +14,7 @@
  * they did, the small set of common chains.
  */
 import { createHash } from 'node:crypto';
+import { AGENT_DNS_PORT } from '../../api/skein/dns-settings.js';
 import { hostNetwork, ipFamilyOf, requireNetwork, specialRangeOf, type IpAddress } from '../../base/ip-address.js';
 import { atOnce, type Steps } from '../../base/steps.js';
 import { ipt, iptablesComment as comment, type Iptables } from '../../platform/host/network-languages.js';
@@ -258,12 +259,13 @@ function endpointRules(port: ServicePortState, at: EndpointState): Iptables[] {
   const protocol = PROTOCOLS[port.protocol];
   const note = comment(port.name);
   const recent = port.affinitySeconds > 0 ? ipt` -m recent --name ${names(port).endpoint(at)} --set` : NOTHING;
+  const target = at.ip === port.ownDns?.ip ? AGENT_DNS_PORT : at.port;
   return [
     // Hairpin: a pod that reaches itself must see another source than its own.
     ipt`${note} -s ${hostNetwork(at.ip)} -j KUBE-MARK-MASQ`,
     at.port === ANY_PORT
       ? ipt`${note} -j DNAT --to-destination ${at.ip}`
-      : ipt`${note}${recent} -m ${protocol} -p ${protocol} -j DNAT --to-destination ${socket(at.ip, at.port)}`,
+      : ipt`${note}${recent} -m ${protocol} -p ${protocol} -j DNAT --to-destination ${socket(at.ip, target)}`,
   ];
 }
 
@@ -275,6 +277,13 @@ interface Common {
 function shareOf(port: ServicePortState): Share {
   const share: Share = { services: [], nodePorts: [], refused: [], refusedExternal: [], firewall: [] };
   renderClusterIp(port, share.services, share.refused);
+  if (port.ownDns) {
+    // For the queries of other nodes. It comes before host ports, which match every address of the machine.
+    const { ip } = port.ownDns;
+    share.services.push(
+      ipt`${comment(`${port.name} of this node`)} ${match(port.protocol, port.ownDns.port)} -d ${hostNetwork(ip)} -j DNAT --to-destination ${socket(ip, AGENT_DNS_PORT)}`,
+    );
+  }
   renderExternal(port, share.services, share.nodePorts, share.refusedExternal, share.firewall);
   return share;
 }

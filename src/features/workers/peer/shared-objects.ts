@@ -2,6 +2,7 @@
  * The objects that all workers get: what routing, Services, DNS and NetworkPolicies need, reduced to the fields that
  * they read. Each is encoded once for all workers.
  */
+import { KUBE_DNS } from '../../../api/skein/dns-settings.js';
 import { ADDRESS_HOLDERS } from '../../../api/skein/address-holders.js';
 import { IPV6_NAME, IPV6_NAMESPACE } from '../../../api/skein/cluster-ipv6.js';
 import { FENCED, FENCING_NAMESPACE } from '../../../api/federation/fencing.js';
@@ -126,6 +127,7 @@ function reducePod(object: KubeObject): object | undefined {
 }
 
 const isSharedMap = ({ metadata: { namespace, name } }: KubeObject) =>
+  (namespace === KUBE_DNS.namespace && name === KUBE_DNS.name) ||
   (namespace === IPV6_NAMESPACE && name === IPV6_NAME) ||
   (namespace === ADDRESS_HOLDERS.namespace && name === ADDRESS_HOLDERS.name);
 

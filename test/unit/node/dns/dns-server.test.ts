@@ -8,12 +8,13 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { ENDPOINTSLICES, SERVICES } from '../../../../src/api/resource.js';
+import { CONFIGMAPS, ENDPOINTSLICES, SERVICES } from '../../../../src/api/resource.js';
 import type { Service } from '../../../../src/api/types/core-v1.js';
 import type { Endpoint, EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
 import { DnsServer } from '../../../../src/node/dns/dns-server.js';
 import { FrameReader, framed } from '../../../../src/node/dns/tcp-frame.js';
 import { MemoryClient } from '../../../simulator/memory-client.js';
+import { eventually } from '../../../support/eventually.js';
 
 const deps = { clock: systemClock, log: silentLogger, metrics: noMetrics, random: seededRandom(7) };
 
@@ -151,6 +152,57 @@ describe('the DNS server', () => {
     decode(await udp(question(name, type))) as DecodedPacket & { rcode: string };
   const data = (answers: Answer[] | undefined) =>
     (answers ?? []).map((each) => ('data' in each ? each.data : undefined));
+
+  async function configure(settings: { rewrites?: object; stubDomains?: object; upstreamNameservers?: string[] }) {
+    const all = { ...settings, rewrites: { ...settings.rewrites, applied: '192.0.2.1' } };
+    const texts = Object.fromEntries(Object.entries(all).map(([key, value]) => [key, JSON.stringify(value)]));
+    await client.create(CONFIGMAPS, { metadata: { namespace: 'kube-system', name: 'kube-dns' }, data: texts });
+    await eventually(
+      'the settings apply',
+      5_000,
+      async () => data((await ask('applied', 'A')).answers)[0] === '192.0.2.1',
+    );
+    upstreamSeen = [];
+  }
+
+  it('asks only the servers of the longest stub domain, or else the chosen upstreams', async () => {
+    const refusing = clientSocket().bind(0, '127.0.0.1');
+    refusing.on('message', (message, from) =>
+      refusing.send(encode({ ...decode(message), type: 'response', flags: 3 }), from.port, from.address),
+    );
+    await once(refusing, 'listening');
+    const [knows, knowsNot] = [upstream, refusing].map((socket) => [`127.0.0.1:${socket.address().port}`]);
+    await configure({ stubDomains: { 'corp.test': knows, 'lab.corp.test': knowsNot }, upstreamNameservers: knowsNot! });
+    for (const name of ['A.Corp.test', 'corp.test']) assert.equal((await ask(name, 'A')).rcode, 'NOERROR');
+    for (const name of ['a.lab.corp.test', 'xcorp.test']) assert.equal((await ask(name, 'A')).rcode, 'NXDOMAIN');
+    assert.deepEqual(upstreamSeen, ['A.Corp.test', 'corp.test']);
+    await client.delete(CONFIGMAPS, 'kube-system', 'kube-dns');
+    await eventually(
+      "the machine's resolver is back",
+      5_000,
+      async () => (await ask('xcorp.test', 'A')).rcode === 'NOERROR',
+    );
+  });
+
+  it("rewrites names to Services, addresses and outside names, but not the cluster's own", async () => {
+    const web = 'web.shop.svc.cluster.local';
+    await configure({
+      rewrites: {
+        'shop.home.test': web,
+        '*.home.test': 'nas.home.test',
+        'tv.test': '192.0.2.7',
+        [web]: '192.0.2.8',
+        a: 'b',
+        b: 'a',
+      },
+    });
+    const found = async (name: string, type: RecordType = 'A') => data((await ask(name, type)).answers);
+    assert.deepEqual(await found('Shop.home.test'), [web, '10.96.0.5']);
+    assert.deepEqual(await found('x.y.home.test'), ['nas.home.test', '203.0.113.9']);
+    assert.deepEqual(await found('home.test'), ['203.0.113.9']);
+    assert.deepEqual([await found('tv.test'), await found('tv.test', 'AAAA')], [['192.0.2.7'], []]);
+    assert.deepEqual(await found('a'), ['b', 'a']);
+  });
 
   it('gives the cluster IP of a Service by family, whatever the case', async () => {
     const reply = await ask('WEB.shop.svc.Cluster.local', 'A');

@@ -132,8 +132,8 @@ route replace 10.244.3.0/24 via 10.244.3.0 dev skein.vxlan onlink proto 83`,
 -A SKEIN-VXLANOUT -d 198.51.100.3/32 -j DROP
 -A SKEIN-INPUT -i skein0 -p udp -m udp --dport 53 -m comment --comment "skein services for pods" -j ACCEPT
 -A SKEIN-INPUT -i skein0 -p tcp -m multiport --dports 53,6443,10250 -m comment --comment "skein services for pods" -j ACCEPT
--A SKEIN-INPUT -s 10.244.0.0/16 -p udp -m udp --dport 53 -m comment --comment "skein services for pods" -j ACCEPT
--A SKEIN-INPUT -s 10.244.0.0/16 -p tcp -m tcp --dport 53 -m comment --comment "skein services for pods" -j ACCEPT
+-A SKEIN-INPUT -s 10.244.0.0/16 -p udp -m multiport --dports 53,10053 -m comment --comment "skein services for pods" -j ACCEPT
+-A SKEIN-INPUT -s 10.244.0.0/16 -p tcp -m multiport --dports 53,10053 -m comment --comment "skein services for pods" -j ACCEPT
 -A SKEIN-INPUT -i skein-w+ -p tcp -m multiport --dports 53,6443,10250 -m comment --comment "skein services for pods" -j ACCEPT
 -A SKEIN-INPUT -s 10.244.0.0/16 -p udp -m udp --dport 7445:7448 -m comment --comment "skein probes" -j ACCEPT
 -A SKEIN-INPUT -p udp -m udp --dport 8472 -j SKEIN-VXLANIN
