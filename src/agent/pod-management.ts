@@ -8,6 +8,7 @@ import { NodeDevices } from '../node/devices/node-devices.js';
 import { parseOffer } from '../node/devices/offers.js';
 import { CDI_DIRECTORIES } from '../node/devices/settings.js';
 import { HttpPeerImages, peerLabel } from '../node/images/peer-images.js';
+import { kubeletViewOf } from '../node/volumes/mounts/kubelet-view.js';
 import { EndpointDrain } from '../node/kubelet/endpoint-drain.js';
 import type { MachineFacts } from '../platform/host/machine-facts.js';
 import { nodeOptionsOf } from '../node/kubelet/node-options.js';
@@ -67,6 +68,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
       managed: eviction.managed,
       refusal: (pod) => eviction.manager.refusal(pod),
       claims: volumes.claims,
+      view: runsPods(config) ? kubeletViewOf({ log: deps.log, command: launchedCommand }, config) : undefined,
       ...(settings.isWorker ? { watchedNode: () => nodes.get('', nodeName) } : {}),
       ...(devices ? { devices } : {}),
       ...(proxy.slices ? { endpointDrain: new EndpointDrain(deps.clock, proxy.slices) } : {}),

@@ -4,6 +4,7 @@ import { readFile, readlink } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import type { Command } from '../platform/host/command.js';
 import { ORIGINAL_STATE, COMMAND } from './layout.js';
+import { isViewMount } from '../node/volumes/mounts/kubelet-view.js';
 import { KUBELET_DIR, type OriginalState, type Footprint } from './footprint.js';
 
 /** What the agent's network and proxy set, and was otherwise before. */
@@ -53,7 +54,7 @@ export async function readFootprint(command: Command, dataDir: string): Promise<
           String.fromCodePoint(Number.parseInt(code, 8)),
         ),
       )
-      .filter((path) => path.startsWith(`${dataDir}/`)),
+      .filter((path) => path.startsWith(`${dataDir}/`) || isViewMount(path, dataDir)),
     commandLink,
     sysctls,
   };

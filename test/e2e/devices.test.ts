@@ -1,10 +1,11 @@
 /** Real containers get devices from the agent's settings, from a device plugin and from a DRA driver, by kubectl. */
 import assert from 'node:assert/strict';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Pod } from '../../src/api/types/core-v1.js';
 import { TestDevicePlugin, TestDraDriver } from '../unit/node/devices/plugins.js';
+import { unmountBelow } from '../../src/platform/host/mounts.js';
 import { useCluster } from './harness/cluster.js';
 import { eventually } from '../support/eventually.js';
 
@@ -83,6 +84,7 @@ describe('devices', function () {
     await plugin?.stop();
     await driver?.stop();
     await rm(CDI_FILE, { force: true });
+    if (kubeletDir) await unmountBelow(kubeletDir);
     if (kubeletDir) await rm(kubeletDir, { recursive: true, force: true });
   });
 
@@ -127,5 +129,55 @@ describe('devices', function () {
       async () => (await must('get', 'resourceclaims', '-o', 'name')) === '',
     );
     assert.equal(await idOf('plugged'), before);
+  });
+
+  it("share the kubelet's directory with a backup program, which finds every pod and its volumes there", async () => {
+    const apply = (input: string) => cluster.kubectlMust(1, ['apply', '-f', '-'], { input });
+    const mounting = (name: string, volumes: Record<string, object>) =>
+      JSON.stringify({
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata: { name },
+        spec: {
+          terminationGracePeriodSeconds: 1,
+          volumes: Object.entries(volumes).map(([volume, source]) => ({ name: volume, ...source })),
+          containers: [
+            {
+              name: 'c',
+              image: 'busybox:1.36',
+              command: ['sleep', '3600'],
+              volumeMounts: Object.keys(volumes).map((volume) => ({ name: volume, mountPath: `/${volume}` })),
+            },
+          ],
+        },
+      });
+    const pods = join(kubeletDir!, 'pods');
+    await apply(
+      'apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: {name: data}\nspec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 16Mi}}}',
+    );
+    const app = mounting('app', { data: { persistentVolumeClaim: { claimName: 'data' } }, scratch: { emptyDir: {} } });
+    await apply(app);
+    await runs('app');
+    await must('exec', 'app', '--', 'sh', '-c', 'echo kept >/data/f; echo brief >/scratch/f');
+    await apply(mounting('backup', { pods: { hostPath: { path: pods } } }));
+    await runs('backup');
+    const inBackup = (script: string) => must('exec', 'backup', '--', 'sh', '-c', script);
+    const running = await must(
+      'get',
+      'pods',
+      '--field-selector=status.phase=Running',
+      '-o',
+      'jsonpath={.items[*].metadata.uid}',
+    );
+    await inBackup(`cd /pods && ls -d ${running}`);
+    const volume = await must('get', 'pvc', 'data', '-o', 'jsonpath={.spec.volumeName}');
+    const uid = (await get('app')).metadata.uid!;
+    assert.equal(await inBackup(`cd /pods/${uid}/volumes && cat */${volume}/mount/f */scratch/f`), 'kept\nbrief\n');
+    await must('delete', 'pod', 'app', 'backup');
+    await eventually('the view is gone', 20_000, async () => !(await readdir(pods)).includes(uid));
+    await apply(app);
+    await runs('app');
+    assert.equal(await must('exec', 'app', '--', 'cat', '/data/f'), 'kept\n');
+    await must('delete', 'pod', 'app');
   });
 });

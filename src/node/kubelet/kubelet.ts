@@ -81,6 +81,7 @@ export interface KubeletDeps {
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
   /** Without it, pods' tokens are refreshed only when they are due. */
   readonly tokenKeys?: TokenKeys;
+  readonly view?: PodVolumesDeps['view'];
   /** Where pods' files are kept; on this machine's disk by default. */
   readonly files?: (sources: PodVolumesDeps) => PodFiles;
 }
@@ -159,6 +160,7 @@ export class Kubelet implements Service {
     const objects = objectSource(client);
     const sources = {
       objects,
+      view: deps.view,
       tokens: new ServiceAccountTokens(deps),
       operations: new StorageOperations(clock, deps.metrics ?? noMetrics),
       ...(deps.claims ? { claims: deps.claims } : {}),

@@ -36,7 +36,7 @@ export interface NodeDeps {
 }
 
 export interface NodeKubeletDeps
-  extends NodeDeps, Pick<KubeletDeps, 'claims' | 'devices' | 'endpointDrain' | 'files' | 'refusal'> {
+  extends NodeDeps, Pick<KubeletDeps, 'claims' | 'devices' | 'endpointDrain' | 'files' | 'refusal' | 'view'> {
   readonly runtime: Runtime;
   readonly machine: MachineFacts;
   /** All nodes; started by the caller. */

@@ -78,7 +78,11 @@ const GROUP = 4711;
     await assert.rejects(mount({ local: { path } }), /is not a directory/);
     await mkdir(path);
     await writeFile(join(path, 'rows'), '');
-    assert.deepEqual(await mount({ local: { path } }, { readOnly: true }), { path, readOnly: true });
+    assert.deepEqual(await mount({ local: { path } }, { readOnly: true }), {
+      path,
+      readOnly: true,
+      kubeletPath: 'kubernetes.io~local-volume/pv',
+    });
     assert.notEqual((await stat(join(path, 'rows'))).gid, GROUP);
     await mount({ local: { path } });
     assert.equal((await stat(join(path, 'rows'))).gid, GROUP);

@@ -40,6 +40,7 @@ import type { VolumePool } from '../pool/volume-pool.js';
 import type { ExclusiveVolumes } from './exclusive-volumes.js';
 import { applyFsGroup } from './ownership.js';
 import { shareWithContainers } from './selinux.js';
+import { pathSegment } from '../safe-paths.js';
 import { VolumeError } from '../volume-error.js';
 
 export interface MountedClaim {
@@ -47,6 +48,8 @@ export interface MountedClaim {
   readonly readOnly: boolean;
   /** A `hostPath` or NFS PersistentVolume: the agent changes no file or owner in it. */
   readonly isUnmanaged?: true;
+  /** Where a kubelet has this volume, below the pod's `volumes`; absent where a driver mounts it there itself. */
+  readonly kubeletPath?: string;
 }
 
 /** How the kubelet gets what is behind a claim. */
@@ -134,7 +137,12 @@ export class ClaimVolumes implements ClaimMounter {
     const security = pod.spec?.securityContext;
     if (bound.spec?.hostPath ?? bound.spec?.nfs) return { path, readOnly, isUnmanaged: true };
     if (!readOnly && security && !isSharedOverNfs(bound)) await applyFsGroup(path, security, join(directory, 'owned'));
-    return { path, readOnly };
+    const name = pathSegment('volume name', bound.metadata.name ?? '');
+    return {
+      path,
+      readOnly,
+      kubeletPath: bound.spec?.local ? `kubernetes.io~local-volume/${name}` : `kubernetes.io~csi/${name}/mount`,
+    };
   }
 
   async endedAtMs(pod: Pod): Promise<number> {

@@ -15,6 +15,7 @@ import { writePayload, writeWithMode } from './atomic-writer.js';
 import type { ClaimMounter } from '../claims/claim-volumes.js';
 import type { DownwardFacts } from './downward.js';
 import { hostPath } from './host-path.js';
+import type { KubeletView } from './kubelet-view.js';
 import type { ObjectSource } from './object-source.js';
 import { payloadOf } from './payloads.js';
 import { mountArguments, TMPFS_SOURCE, tmpfsSize } from '../mount-arguments.js';
@@ -31,6 +32,8 @@ export interface MountedVolume {
   readonly readOnly: boolean;
   /** The agent changes no file or owner in it. */
   readonly isUnmanaged?: true;
+  /** Where a kubelet has this volume, below the pod's `volumes`: see {@link KubeletView}. */
+  readonly kubeletPath?: string;
 }
 
 /** One `volumeMounts` entry with a `subPath`. */
@@ -50,6 +53,7 @@ export interface PodVolumesDeps {
   readonly tokens: TokenSource;
   /** What is behind claims; without it, volumes of claims cannot be had. */
   readonly claims?: ClaimMounter;
+  readonly view?: KubeletView | undefined;
   readonly operations?: StorageOperations;
 }
 
@@ -149,6 +153,10 @@ export class PodVolumes implements PodFiles {
       }
     }
     if (failure) throw failure;
+    const places = [...mounted.values()].flatMap(({ path, kubeletPath }) =>
+      kubeletPath ? [[kubeletPath, path] as const] : [],
+    );
+    await this.deps.view?.show(pod, new Map(places), () => this.known());
     return mounted;
   }
 
@@ -221,6 +229,7 @@ export class PodVolumes implements PodFiles {
   private async remove(uid: string, directory: string): Promise<void> {
     // First: a driver cannot take back a volume that is still mounted elsewhere.
     if (this.options.tmpfs) await unbindSubPaths(launchedCommand, this.podDirectory(uid));
+    await this.deps.view?.hide(uid);
     await this.deps.claims?.release(uid);
     await unmountBelow(directory);
     await removeTree(directory);
@@ -246,7 +255,7 @@ export class PodVolumes implements PodFiles {
     const group = pod.spec?.securityContext?.fsGroup;
     if (volume.emptyDir) {
       await this.emptyDirectory(path, volume.emptyDir, group);
-      return { path, readOnly: false };
+      return { path, readOnly: false, kubeletPath: `kubernetes.io~${PLUGIN.emptyDir}/${name}` };
     }
     const { objects, tokens } = this.deps;
     if (volume.projected && annotatedList(pod.metadata, COPIED_VOLUMES).includes(name)) {

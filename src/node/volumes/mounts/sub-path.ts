@@ -108,7 +108,8 @@ export function unbindSubPaths(command: Command, podDirectory: string): Promise<
   return unbind(command, join(podDirectory, SUB_PATHS), LEVELS);
 }
 
-async function unbind(command: Command, path: string, levels: number): Promise<void> {
+/** Unmounts all at and below `path`, and removes the empty mount points, which lie `levels` below it. */
+export async function unbind(command: Command, path: string, levels: number): Promise<void> {
   const points = await mountsBelow(path);
   // Unmounting below a shared mount would also unmount the same place in the volume itself.
   for (const point of new Set(points)) {
@@ -137,7 +138,7 @@ async function removePlaces(path: string, levels: number): Promise<void> {
   );
 }
 
-async function ignoring<T>(codes: readonly string[], work: Promise<T>): Promise<T | undefined> {
+export async function ignoring<T>(codes: readonly string[], work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
   } catch (error) {
