@@ -26,7 +26,7 @@ const fill = (file: string) => `command: [sh, -c, 'head -c 3000000 /dev/zero > $
 const sidecar = (name: string) =>
   `{name: ${name}, image: 'busybox:1.36', restartPolicy: Always, command: [sh, -c, 'trap "sleep 1; exit" TERM; while :; do sleep 0.1; done']}`;
 const PODS = [
-  pod('plain', '', REST),
+  pod('plain', '', REST).replace('labels:', `annotations: {skein.dev/ulimits: 'stack=-1:-1'}, labels:`),
   pod('confined', 'securityContext: {runAsGroup: 5, seccompProfile: {type: RuntimeDefault}}', REST),
   pod('strict', 'securityContext: {seccompProfile: {type: Localhost, localhostProfile: strict.json}}', REST),
   pod('named', 'hostname: one\n  subdomain: family\n  setHostnameAsFQDN: true', REST),
@@ -92,6 +92,17 @@ describe('pods on a node', function () {
     assert.deepEqual(await inside('confined', FACTS), ['Seccomp:\t2', '0', '5', 'confined', 'made']);
     assert.deepEqual(await inside('strict', FACTS), ['Seccomp:\t2', '0', '0', 'strict']);
     assert.deepEqual(await inside('named', 'hostname'), ['one.family.default.svc.cluster.local']);
+  });
+
+  it('have no limit where they ask for none, also in commands', async () => {
+    const limits = await inside('plain', `awk '/stack/ {print $4}' /proc/1/limits /proc/self/limits`);
+    // The CRI has no field for ulimits.
+    assert.deepEqual(
+      limits,
+      process.env['SKEIN_E2E_RUNTIME'] === 'cri'
+        ? await inside('named', `awk '/stack/ {print $4}' /proc/1/limits /proc/self/limits`)
+        : ['unlimited', 'unlimited'],
+    );
   });
 
   it('share their network and name with whoever is sent to look at them', async () => {

@@ -2,6 +2,7 @@
  * The requests and responses of containerd's API (version 1, since containerd 1.2). Numbers and names are those of its
  * interface; what is not used here is omitted.
  */
+import { stringifyJson } from '../../../base/json.js';
 import { MessageTable, type MessageFields } from '../../../api/protobuf/message-table.js';
 
 const MESSAGES = {
@@ -194,7 +195,7 @@ export interface Any {
 /** An object as containerd keeps those that it passes on as text. */
 export const jsonAny = (typeUrl: string, value: object): Any => ({
   typeUrl,
-  value: Buffer.from(JSON.stringify(value)),
+  value: Buffer.from(stringifyJson(value)),
 });
 
 export interface Descriptor {

@@ -11,6 +11,7 @@ import { jsonAny, METHODS, type Any } from './api.js';
 import { unlessGone, type ContainerdClient } from './client.js';
 import { mayWriteLog, type TrackedContainer } from './containers.js';
 import { FifoReader, makeFifos, openFifoWriter } from './fifos.js';
+import { rlimitValue } from './specification.js';
 import { followOutput } from './logs.js';
 
 const PROCESS_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
@@ -114,7 +115,9 @@ export class Commands {
   /** A program's settings, without its arguments. */
   private async processOf(id: string): Promise<Process> {
     const { container } = await this.client.call<{ container: { spec: Any } }>(METHODS.getContainer, { id });
-    return (JSON.parse(Buffer.from(container.spec.value).toString()) as { process: Process }).process;
+    const exact = (key: string, value: unknown) =>
+      (key === 'soft' || key === 'hard') && typeof value === 'number' ? rlimitValue(value) : value;
+    return (JSON.parse(Buffer.from(container.spec.value).toString(), exact) as { process: Process }).process;
   }
 
   /**

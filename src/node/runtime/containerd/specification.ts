@@ -372,8 +372,12 @@ export function sandboxSpecification(
   };
 }
 
-/** JSON numbers cannot hold RLIM_INFINITY, and nothing reaches the largest that they can. */
+/** Only this value will do: glibc gives each thread a stack of any other soft limit. */
+const RLIM_INFINITY = 2n ** 64n - 1n;
+
+/** Also takes the rounded number that `JSON.parse` makes of RLIM_INFINITY. */
+export const rlimitValue = (value: number): number | bigint => (value < 0 || value >= 2 ** 63 ? RLIM_INFINITY : value);
+
 function rlimitOf({ name, soft, hard }: Ulimit) {
-  const amount = (value: number) => (value < 0 ? Number.MAX_SAFE_INTEGER : value);
-  return { type: `RLIMIT_${name.toUpperCase()}`, soft: amount(soft), hard: amount(hard) };
+  return { type: `RLIMIT_${name.toUpperCase()}`, soft: rlimitValue(soft), hard: rlimitValue(hard) };
 }
