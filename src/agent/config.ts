@@ -11,7 +11,7 @@ import { parseCidr } from '../base/ipv4.js';
 import { DEFAULT_CLUSTER_CIDR } from '../cluster/joining/pod-range.js';
 import { isClusterPrefix } from '../api/skein/cluster-ipv6.js';
 import { parseRebootWindow } from '../api/skein/reboot-window.js';
-import { DEFAULT_REBOOT_COMMAND } from '../api/skein/reboots.js';
+import { DEFAULT_REBOOT_COMMAND, DEFAULT_REBOOT_FILE } from '../api/skein/reboots.js';
 import { canonicalNetwork } from '../node/ingress/emitter.js';
 import { parseOffer } from '../node/devices/offers.js';
 import { parseThresholds } from '../node/kubelet/eviction/thresholds.js';
@@ -425,7 +425,7 @@ export const agentConfigSchema = z.strictObject({
   rebootRequiredFile: z
     .string()
     .regex(/^\//, 'must be an absolute path')
-    .default('/var/run/reboot-required')
+    .default(DEFAULT_REBOOT_FILE)
     .describe('File by which an update asks for a reboot in that window'),
   rebootAllowDowntime: flag
     .default(false)

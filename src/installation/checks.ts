@@ -271,7 +271,9 @@ export async function readMachine(
   const [ufw, firewalld, networkd] = await Promise.all(['ufw', 'firewalld', 'systemd-networkd'].map(active));
   const ufwOn =
     ufw === true &&
-    (await command.run('ufw', ['status']).catch(() => undefined))?.stdout.includes('Status: active') === true;
+    (await command.run('env', ['LC_ALL=C', 'LANGUAGE=C', 'ufw', 'status']).catch(() => undefined))?.stdout.includes(
+      'Status: active',
+    ) === true;
   const problem = engine && (await iptablesProblem(command));
   const isRoot = process.getuid?.() === 0;
   return {

@@ -5,7 +5,7 @@
 import { dirname } from 'node:path';
 import type { Action } from './actions.js';
 import { ORIGINAL_STATE, COMMAND, CONFIG_DIR, HOME, NETWORKD, UNIT, UNIT_NAME } from './layout.js';
-import { STOP_ORDER } from './unit.js';
+import { OPTIONAL_DROP_INS, STOP_ORDER } from './unit.js';
 import { FIREWALLD_FILES, FIREWALLD_RELOAD } from '../node/network/firewalld.js';
 import { PROBE_RULE_PRIORITY, PROBE_TABLES, ROUTE_PROTOCOL } from '../node/network/model.js';
 
@@ -114,6 +114,7 @@ export function planServiceRemoval(
       { do: 'remove', path },
       { do: 'run', argv: ['rmdir', dirname(path)], unless: /not empty|No such file/ },
     ]),
+    ...OPTIONAL_DROP_INS.map(({ path }) => ({ do: 'remove', path }) as const),
     { do: 'remove', path: NETWORKD },
     ...(before?.networkdDir === false
       ? [{ do: 'run', argv: ['rmdir', '/etc/systemd/networkd.conf.d'], unless: /not empty|No such file/ } as const]

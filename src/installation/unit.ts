@@ -58,9 +58,25 @@ export const STOP_ORDER = [
   dropIn(
     UNIT_NAME,
     'the agent needs these to stop its pods.',
-    'After=remote-fs.target nfs-server.service dbus.service',
+    'After=remote-fs.target nfs-server.service dbus.service tailscaled.service',
   ),
   ...['docker', 'skein', 'cri-containerd', 'crio'].map((runtime) =>
     dropIn(`${runtime}-.scope`, 'at a shutdown, containers run until the agent has stopped.', `Before=${UNIT_NAME}`),
   ),
+];
+
+/** Drop-ins that the agent writes at its start, on machines that have the folder `where`. */
+export const OPTIONAL_DROP_INS = [
+  // Ubuntu's needrestart would restart the agent after library updates, on all machines and outside any window.
+  {
+    where: '/etc/needrestart/conf.d',
+    path: '/etc/needrestart/conf.d/skein.conf',
+    text: '# Written by skein: `skein upgrade` and reboots restart the agent.\n$nrconf{override_rc}{qr(^skein\\.service$)} = 0;\n1;\n',
+  },
+  // In /run, so that it does not order the boot: wg-quick waits forever for DNS, which a pod may serve.
+  {
+    ...dropIn('wg-quick@.service', 'the agent may need this VPN for its final copies.', `Before=${UNIT_NAME}`),
+    where: '/etc/wireguard',
+    path: '/run/systemd/system/wg-quick@.service.d/skein-shutdown.conf',
+  },
 ];

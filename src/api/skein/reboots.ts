@@ -21,6 +21,7 @@ export const REBOOT_CORDON = 'skein.dev/reboot-cordon';
 export const REBOOT_BOOT = 'skein.dev/reboot-boot';
 
 export const DEFAULT_REBOOT_COMMAND = 'systemctl reboot';
+export const DEFAULT_REBOOT_FILE = '/var/run/reboot-required';
 
 export type RebootPhase = 'waiting' | 'draining' | 'rebooting' | 'settling';
 export type RebootOutcome = 'done' | 'failed' | 'cancelled';

@@ -1,6 +1,6 @@
 /** The {@link Host} that this agent runs on. */
 import { readFile, stat } from 'node:fs/promises';
-import { DEFAULT_REBOOT_COMMAND } from '../../api/skein/reboots.js';
+import { DEFAULT_REBOOT_COMMAND, DEFAULT_REBOOT_FILE } from '../../api/skein/reboots.js';
 import type { Clock } from '../../base/clock.js';
 import { CommandError, type Command } from '../../platform/host/command.js';
 import type { MachineInstance } from '../../platform/host/machine-instance.js';
@@ -9,6 +9,8 @@ import type { Host } from './machine.js';
 
 /** The command may wait for the shutdown that it has started. */
 const COMMAND_TIMEOUT_MS = 15 * 60_000;
+
+const LOGIND = ['org.freedesktop.login1', '/org/freedesktop/login1', 'org.freedesktop.login1.Manager'];
 
 export interface HostSettings {
   readonly runtime: string;
@@ -22,6 +24,7 @@ export interface HostDeps {
   readonly instance: MachineInstance;
   /** The content of `/proc/self/cgroup`. */
   readonly cgroups: string;
+  readonly isDebianFamily: boolean;
 }
 
 export const readCgroups = (): Promise<string> => readFile('/proc/self/cgroup', 'utf8').catch(() => '');
@@ -35,12 +38,28 @@ function refusalOf(words: readonly string[], runtime: string, cgroups: string): 
   return isService ? undefined : `its agent is not the service that \`skein install\` creates, ${fix}`;
 }
 
-export function createHost({ clock, command, instance, cgroups }: HostDeps, settings: HostSettings): Host {
+export function createHost(
+  { clock, command, instance, cgroups, isDebianFamily }: HostDeps,
+  settings: HostSettings,
+): Host {
   const words = settings.rebootCommand.trim().split(/\s+/);
   const refusal = refusalOf(words, settings.runtime, cgroups);
   return {
     boot: instance.id,
     refusal,
+    unasked:
+      settings.rebootRequiredFile === DEFAULT_REBOOT_FILE && !isDebianFamily
+        ? `the updates of its distribution do not create ${DEFAULT_REBOOT_FILE}: set rebootRequiredFile`
+        : undefined,
+    async isInhibited() {
+      // Another command may be meant to override such locks. Without logind there are none.
+      if (words.join(' ') !== DEFAULT_REBOOT_COMMAND || refusal !== undefined) return false;
+      const asked = command.run('busctl', ['get-property', ...LOGIND, 'BlockInhibited'], { timeoutMs: 2_000 });
+      return asked.then(
+        ({ stdout }) => /\bshutdown\b/.test(stdout),
+        () => false,
+      );
+    },
     async needsReboot() {
       const file = await stat(settings.rebootRequiredFile).catch(() => undefined);
       // A file that survives a reboot would otherwise cause one after the other.

@@ -29,6 +29,10 @@ export interface Host {
   readonly refusal: string | undefined;
   /** Whether an update has asked for a reboot during this boot. */
   needsReboot(): Promise<boolean>;
+  /** Why updates will never ask for one. */
+  readonly unasked?: string | undefined;
+  /** Whether a program blocks shutdowns, as APT does while it installs packages. */
+  isInhibited?(): Promise<boolean>;
   /** Rejects if the command fails. */
   reboot(): Promise<void>;
 }
@@ -65,9 +69,9 @@ export class Machine implements Service {
   /** A machine without a window is started only to remove the condition that it reported while it had one. */
   start(): Promise<void> {
     const { clock, log, host } = this.deps;
-    if (this.settings.window && host.refusal !== undefined)
-      log.warn('the reboot window has no effect', { reason: host.refusal });
-    this.deps.faults?.set('RebootWindowIgnored', this.settings.window ? host.refusal : undefined);
+    const reason = this.settings.window && (host.refusal ?? host.unasked);
+    if (reason !== undefined) log.warn('the reboot window has no effect', { reason });
+    this.deps.faults?.set('RebootWindowIgnored', reason);
     const check = () =>
       void this.report().catch((error: unknown) => {
         log.debug('the need for a reboot was not reported', { error: errorText(error) });
@@ -99,7 +103,7 @@ export class Machine implements Service {
 
   private async state(): Promise<ResultOf<'reboot.state'>> {
     const { clock, host } = this.deps;
-    const isDue = this.isOpen() && (await host.needsReboot());
+    const isDue = this.isOpen() && (await host.needsReboot()) && !(await host.isInhibited?.());
     return {
       boot: host.boot,
       nowMs: clock.nowMs(),
@@ -112,16 +116,20 @@ export class Machine implements Service {
   private async reboot({ boot, round, answeredMs }: ParametersOf<'reboot.start'>): Promise<object> {
     const { client, clock, log, host } = this.deps;
     if (boot !== host.boot) throw new NodeCallError(409, 'the machine has booted since the request');
+    const isInhibited = await host.isInhibited?.();
     // The right to `nodes/proxy` reaches this method, but cannot write the annotation.
     const node = await client.get<Node>(NODES, '', this.settings.nodeName);
     if (node.metadata.annotations?.[REBOOT_BOOT] !== boot) throw new NodeCallError(403, "it is not this node's turn");
     if (Math.abs(clock.nowMs() - answeredMs) > ANSWER_VALID_MS) throw new NodeCallError(409, 'the request has expired');
     if (this.attempt?.round === round) return {};
+    // The coordinator repeats its command until the machine reports an attempt.
+    if (isInhibited) throw new NodeCallError(409, 'a program blocks shutdowns: see `systemd-inhibit --list`');
     const attempt: NonNullable<Machine['attempt']> = (this.attempt = { round });
     log.info('rebooting this machine');
-    host.reboot().catch((error: unknown) => {
-      attempt.failure = errorText(error);
-      log.error('the reboot command failed', { error: attempt.failure });
+    host.reboot().catch(async (error: unknown) => {
+      log.error('the reboot command failed', { error: errorText(error) });
+      if (await host.isInhibited?.()) this.attempt = undefined;
+      else attempt.failure = errorText(error);
     });
     return {};
   }

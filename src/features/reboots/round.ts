@@ -175,7 +175,7 @@ function commanding(round: Round, node: string, { cluster, watchedMs }: Observed
   }
   if (hasWatched && elapsedMs >= LIMITS_MS.rebooting) {
     const cause = `Node ${node} has not rebooted within 15 minutes of its drain, and its agent knows of no command`;
-    const message = `${cause}. Check \`skein status\` and \`journalctl -u skein\`, and ${retry(node)}`;
+    const message = `${cause}. Check \`systemd-inhibit --list\`, \`skein status\` and \`journalctl -u skein\`, and ${retry(node)}`;
     return fail(round, { node, reason: 'NotRebooted', message }, nowMs);
   }
   return { round };

@@ -1,12 +1,13 @@
 /**
- * Keeps systemd's drop-ins for the shutdown in place. The agent does this itself, because `skein upgrade` replaces only
- * the program.
+ * Keeps the drop-ins that decide when the agent stops. The agent does this itself, because `skein upgrade` replaces
+ * only the program.
  */
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { Command } from '../../platform/host/command.js';
 import { applyAction } from '../../installation/actions.js';
 import { UNIT_NAME } from '../../installation/layout.js';
-import { STOP_ORDER } from '../../installation/unit.js';
+import { OPTIONAL_DROP_INS, STOP_ORDER } from '../../installation/unit.js';
 
 const textOf = (path: string) => readFile(path, 'utf8').catch(() => '');
 
@@ -15,7 +16,7 @@ export async function ensureStopOrder(command: Command): Promise<void> {
   const groups = (await textOf('/proc/self/cgroup')).split('\n');
   if (!groups.some((line) => line.endsWith(`/${UNIT_NAME}`))) return;
   let isChanged = false;
-  for (const { path, text } of STOP_ORDER) {
+  for (const { path, text } of [...STOP_ORDER, ...OPTIONAL_DROP_INS.filter(({ where }) => existsSync(where))]) {
     if ((await textOf(path)) === text) continue;
     await applyAction(command, { do: 'write', path, text, mode: 0o644 });
     isChanged = true;

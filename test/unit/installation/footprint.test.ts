@@ -104,6 +104,7 @@ COMMIT
     assert.ok(!removed({ commandLink: '/srv/other/skein' }, false).includes('remove /usr/local/bin/skein'));
     assert.ok(removed({}, false).includes('find /var/lib/kubelet -xdev -depth -type d -empty -delete'));
     assert.ok(removed({}, false).includes('remove /etc/systemd/system/docker-.scope.d/skein-shutdown.conf'));
+    assert.ok(removed({}, false).includes('remove /etc/needrestart/conf.d/skein.conf'));
     assert.ok(removed({}, false).includes('remove /etc/skein'));
     assert.ok(!removed({}, true).includes('remove /etc/skein'));
   });

@@ -29,7 +29,7 @@ function hostWith(settings: Partial<HostSettings> = {}, cgroups = SERVICE, code 
   };
   const instance = { id: 'boot1', uptimeMs: () => 60 * MINUTE };
   const all = { runtime: 'docker', rebootCommand: 'harmless now', rebootRequiredFile: '/nonexistent', ...settings };
-  return { ran, host: createHost({ clock, command: { run }, instance, cgroups }, all) };
+  return { ran, host: createHost({ clock, command: { run }, instance, cgroups, isDebianFamily: false }, all) };
 }
 
 describe("a machine's reboot command", () => {
@@ -68,6 +68,44 @@ describe("a machine's reboot command", () => {
     } finally {
       await rm(folder, { recursive: true });
     }
+  });
+
+  it('waits while a package update blocks shutdowns, also one that began just before the command', async () => {
+    let [blocked, commands] = ['shutdown:sleep', 0];
+    const run = (program: string) => {
+      if (program === 'busctl') return Promise.resolve({ code: 0, stdout: `s "${blocked}"\n`, stderr: '' });
+      if (++commands === 1) blocked = 'shutdown';
+      return Promise.resolve({ code: commands === 1 ? 1 : 0, stdout: '', stderr: '' });
+    };
+    const instance = { id: 'boot1', uptimeMs: () => Infinity };
+    const host = createHost(
+      { clock, command: { run }, instance, cgroups: SERVICE, isDebianFamily: true },
+      { runtime: 'docker', rebootCommand: DEFAULT_REBOOT_COMMAND, rebootRequiredFile: '/' },
+    );
+    const client = new MemoryClient({ clock, random: seededRandom(1) });
+    client.seed(NODES, { metadata: { name: 'a', annotations: { [REBOOT_BOOT]: 'boot1' } } });
+    const window = parseRebootWindow('00:00-24:00 UTC') as RebootWindow;
+    const { handlers } = new Machine(
+      { client, clock, log: silentLogger, host },
+      { nodeName: 'a', window, allowDowntime: false },
+    );
+    const state = async () => handlers['reboot.state']!({}, {} as never);
+    const start = async () =>
+      handlers['reboot.start']!({ boot: 'boot1', round: 'r', answeredMs: clock.nowMs() }, {} as never);
+    assert.equal((await state()).due, undefined);
+    await assert.rejects(start(), /blocks shutdowns/);
+    blocked = 'sleep';
+    assert.ok((await state()).due);
+    await start();
+    await eventually('the attempt is withdrawn', 5_000, async () => (await state()).attempt === undefined);
+    blocked = '';
+    await start();
+    assert.deepEqual([commands, (await state()).attempt], [2, { round: 'r' }]);
+  });
+
+  it('is known not to be asked for by the updates of other distributions', () => {
+    assert.match(hostWith({ rebootRequiredFile: '/var/run/reboot-required' }).host.unasked!, /set rebootRequiredFile/);
+    assert.equal(hostWith({ rebootRequiredFile: '/run/reboot-needed' }).host.unasked, undefined);
   });
 
   it('runs once, and only for this boot, in its turn, on a fresh request of a peer', async () => {
