@@ -4,6 +4,7 @@
  */
 import { Command, CommanderError } from 'commander';
 import { candidates } from './completion.js';
+import { withCommandFirst } from './compose/leading-flags.js';
 import type { CliContext } from './context.js';
 import { describeFailure, SilentExit, UsageError } from './failure.js';
 import { runKubectl } from './kubectl.js';
@@ -39,6 +40,10 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
     { name: 'ls', summary: 'List applications with their addresses', load: () => import('./commands/ls.js') },
     { name: 'ps', summary: 'List the containers of a Compose project', load: () => import('./commands/ps.js') },
     { name: 'run', summary: 'Run a one-off command for a Compose service', load: () => import('./commands/run.js') },
+    { name: 'pull', summary: 'Pull the images of Compose services', load: () => import('./commands/pull.js') },
+    { name: 'build', summary: 'Build the images of Compose services', load: () => import('./commands/build.js') },
+    { name: 'stop', summary: 'Stop Compose services', load: () => import('./commands/stop.js') },
+    { name: 'start', summary: 'Start stopped Compose services', load: () => import('./commands/start.js') },
     { name: 'restart', summary: 'Restart Compose services', load: () => import('./commands/restart.js') },
     {
       name: 'rollback',
@@ -176,7 +181,8 @@ const GROUPS: Readonly<Record<string, readonly Entry[]>> = {
 const HELP_WIDTH = 120;
 
 /** Runs one command line (without `node` and the script). Resolves with the exit code; prints what went wrong. */
-export async function run(args: readonly string[], context: CliContext): Promise<number> {
+export async function run(typed: readonly string[], context: CliContext): Promise<number> {
+  const args = withCommandFirst(typed);
   try {
     // kubectl where there is none; the same words do the same here.
     if (args[0] === 'kubectl') return await runKubectl(args.slice(1), context, run);

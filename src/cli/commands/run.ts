@@ -3,21 +3,19 @@ import { Option, type Command } from 'commander';
 import { PODS } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { safeSuffix, systemRandom } from '../../base/random.js';
-import type { Project } from '../../compose/read/project.js';
-import { child, itemsOf, textOf } from '../../compose/read/tree.js';
 import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
 import { objectName } from '../../compose/translate/names.js';
 import type { KubeObject } from '../../api/object.js';
-import { openProject, type DeployedProject } from '../compose/operations/deployed.js';
+import type { DeployedProject } from '../compose/operations/deployed.js';
 import { OneOffSession } from '../compose/operations/one-off-session.js';
-import { setUp, type Setup } from '../compose/operations/one-off-setup.js';
+import { setUp, type Setup } from '../../compose/deploy/one-off-setup.js';
 import { oneOffObjects, oneOffPod, withOverrides } from '../../compose/deploy/one-off.js';
 import { addProjectOptions, repeated, timeoutOf, variablesOf, type ProjectFlags } from '../compose/project-flags.js';
-import { explained, loadProject } from '../compose/project.js';
+import { explained, projectWith } from '../compose/project.js';
+import { openSession, sourceOf } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';
 import type { CliContext } from '../context.js';
-import { CliError, SilentExit, UsageError } from '../failure.js';
-import { printable } from '../printers/printable.js';
+import { SilentExit, UsageError } from '../failure.js';
 import { wantsTerminal } from '../remote-command.js';
 
 interface Flags extends ProjectFlags {
@@ -56,7 +54,6 @@ export function configure(command: Command, context: CliContext): void {
     .option('--entrypoint <command>', "Replace the image's entrypoint")
     .option('--no-deps', 'Do not start the services that it depends on')
     .option('--build', 'Build the image even if one is deployed')
-    .option('--profile <name>', 'Enable the services of a profile; repeatable', repeated)
     .option('--storage-class <name>', 'Storage class of new volumes', DEFAULT_STORAGE_CLASS)
     .option('--timeout <duration>', 'How long the container and its dependencies may take to start', '5m');
   addConnectionOptions(command).action((service: string, words: string[], flags: Flags) =>
@@ -64,27 +61,18 @@ export function configure(command: Command, context: CliContext): void {
   );
 }
 
-/** The project with the profiles of the service enabled. */
-function projectFor(key: string, flags: Flags, context: CliContext): Project {
-  const project = loadProject(flags, context, () => undefined);
-  if (child(child(project.model, 'services'), key)) return project;
-  const own = itemsOf(child(project.disabled.get(key), 'profiles'), 'profiles').map((one) => textOf(one, 'a profile'));
-  if (own.length === 0) throw new CliError(printable(`the project ${project.name} has no service ${key}`));
-  const enabled = flags.profile ?? (project.lookup('COMPOSE_PROFILES') ?? '').split(',').map((one) => one.trim());
-  return loadProject({ ...flags, profile: [...enabled, ...own] }, context, () => undefined);
-}
-
 async function run(key: string, command: readonly string[], flags: Flags, context: CliContext): Promise<void> {
-  const timeoutMs = timeoutOf(flags);
   if (flags.rm && flags.detach) throw new UsageError('--rm cannot be used with --detach; skein down deletes the pod');
   const isAttached = !flags.detach;
   const tty = isAttached && wantsTerminal(flags.tty, true, context);
   const overrides = { ...flags, command, variables: variablesOf(flags.env, context) };
-  const written = projectFor(key, flags, context);
+  const written = projectWith([key], flags, context);
   const project = explained(() => withOverrides(written, key, overrides));
-  const deployed = await openProject({ ...flags, projectName: project.name }, context);
   // Standard output belongs to the command.
-  const setup = await setUp(deployed, project, key, { ...flags, timeoutMs }, { ...context, stdout: context.stderr });
+  const quiet = { ...context, stdout: context.stderr };
+  const { deployed, session } = await openSession(flags, quiet, project);
+  const source = sourceOf(project, deployed, quiet, { storageClass: flags.storageClass });
+  const setup = await setUp(session, source, { ...flags, key });
   const name = `${objectName(key)}-run-${safeSuffix(systemRandom, 5)}`;
   const { items } = await deployed.http.list<Pod>(PODS, { namespace: deployed.client.namespace });
   const pod = oneOffPod(setup.service, { name, stdin: isAttached, tty, isAttached }, items);

@@ -1,5 +1,5 @@
 /** The flags that choose a Compose project. */
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { ownValue } from '../../base/own-value.js';
 import type { ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -31,10 +31,18 @@ export const addProjectOptions = (command: Command, forPods = false): Command =>
     )
     .option('--project-directory <dir>', "Where relative paths start (default: the first file's directory)")
     .option('--env-file <path>', 'File with variables for interpolation; repeatable (default: .env)', repeated)
+    .option('--profile <name>', 'Enable the services of a profile; repeatable', repeated)
     .option(
       '-n, --namespace <name>',
       `Namespace (default: ${forPods ? 'from the kubeconfig; for a service, ' : ''}the project name)`,
     );
+
+/** Accepts flags of Docker Compose that ask for what skein does anyway, or only change how progress looks. */
+export function ignoreFlags(command: Command, ...flags: string[]): void {
+  for (const flag of flags) command.addOption(new Option(flag).hideHelp());
+}
+
+export const stopTimeOption = (): Option => new Option('-t <seconds>').hideHelp();
 
 export const namesProject = ({ file, projectName, projectDirectory, envFile }: ProjectFlags): boolean =>
   (file ?? projectName ?? projectDirectory ?? envFile) !== undefined;

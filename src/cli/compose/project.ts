@@ -4,6 +4,7 @@ import { dns1123Label } from '../../api/names.js';
 import type { Files } from '../../compose/files.js';
 import { ComposeError, type Warn } from '../../compose/problems.js';
 import { readProject, type Project } from '../../compose/read/project.js';
+import { child, itemsOf, textOf } from '../../compose/read/tree.js';
 import { objectName } from '../../compose/translate/names.js';
 import type { Warnings } from '../../compose/warnings.js';
 import type { CliContext } from '../context.js';
@@ -78,4 +79,23 @@ export function namespaceOf({ namespace }: ProjectFlags, project: string): strin
     throw new UsageError("namespaces that begin with kube- are the cluster's own; choose another with -n or -p");
   }
   return namespace ?? objectName(project);
+}
+
+/** The project with the profiles of these services enabled. */
+export function projectWith(
+  keys: readonly string[],
+  flags: ProjectFlags,
+  context: CliContext,
+  warn: Warn = () => undefined,
+): Project {
+  const project = loadProject(flags, context, warn);
+  const profiles = keys.flatMap((key) => {
+    if (child(child(project.model, 'services'), key)) return [];
+    const own = itemsOf(child(project.disabled.get(key), 'profiles'), 'profiles');
+    if (own.length === 0) throw new CliError(printable(`the project ${project.name} has no service ${key}`));
+    return own.map((one) => textOf(one, 'a profile'));
+  });
+  if (profiles.length === 0) return project;
+  const enabled = flags.profile ?? (project.lookup('COMPOSE_PROFILES') ?? '').split(',').map((one) => one.trim());
+  return loadProject({ ...flags, profile: [...enabled, ...profiles] }, context, warn);
 }

@@ -5,12 +5,18 @@ import { FILE_PART } from '../../api/skein/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import type { ConfigMap, Container, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
 import { isBlank, requestedBytes } from '../translate/claims.js';
-import { IMAGES_ANNOTATION, SERVICE_LABEL, VERSION_ANNOTATION } from '../translate/names.js';
+import {
+  IMAGES_ANNOTATION,
+  ORIGIN_ANNOTATION,
+  REPLACED_JOB_ANNOTATION,
+  SERVICE_LABEL,
+  VERSION_ANNOTATION,
+} from '../translate/names.js';
 import { identityOf, objectsOf, type Translation } from '../translate/translate.js';
 import { fieldLine, type ShownField } from '../../base/field-changes.js';
 import { printable } from '../../base/printable.js';
 import { refuseUnfinished } from './import-marks.js';
-import { isClaim, type ProjectClient } from './project-client.js';
+import { isClaim, isRestored, type ProjectClient } from './project-client.js';
 import { DeployError } from './environment.js';
 
 const MAX_FIELDS = 12;
@@ -41,11 +47,34 @@ export function containersOf(workload: KubeObject | undefined): Container[] {
 export const claimsOf = (workload: KubeObject): string[] =>
   (templateOf(workload)?.spec?.volumes ?? []).flatMap((one) => one.persistentVolumeClaim?.claimName ?? []);
 
-export const hasFailed = ({ kind, status }: KubeObject): boolean =>
-  kind === 'Job' &&
-  ((status as { conditions?: { type: string; status: string }[] } | undefined)?.conditions ?? []).some(
-    (one) => one.type === 'Failed' && one.status === 'True',
-  );
+/** Claims and host paths that a workload writes to. */
+export function storageOf(workload: KubeObject | undefined): string[] {
+  const { volumes = [] } = (workload && templateOf(workload)?.spec) ?? {};
+  const mounts = containersOf(workload).flatMap(({ volumeMounts = [] }) => volumeMounts);
+  return volumes
+    .filter(({ name }) => mounts.some((mount) => mount.name === name && !mount.readOnly))
+    .flatMap(
+      ({ persistentVolumeClaim, hostPath, nfs }) =>
+        persistentVolumeClaim?.claimName ?? hostPath?.path ?? nfs?.path ?? [],
+    );
+}
+
+const isJobThat =
+  (type: string) =>
+  ({ kind, status }: KubeObject): boolean =>
+    kind === 'Job' &&
+    ((status as { conditions?: { type: string; status: string }[] } | undefined)?.conditions ?? []).some(
+      (one) => one.type === type && one.status === 'True',
+    );
+export const hasFailed = isJobThat('Failed');
+export const hasCompleted = isJobThat('Complete');
+export const hasFinished = (workload: KubeObject): boolean => hasFailed(workload) || hasCompleted(workload);
+
+/** Leaves out the notes of `up`, which are no change of the object. */
+export function settingsIn({ annotations = {} }: KubeObject['metadata']): Record<string, string> {
+  const { [ORIGIN_ANNOTATION]: _origin, [REPLACED_JOB_ANNOTATION]: _job, ...others } = annotations;
+  return others;
+}
 
 function differences(old: unknown, now: unknown, path: string): ShownField[] {
   if (sameJson(old, now)) return [];
@@ -68,24 +97,32 @@ export function isOutdatedClaim(wanted: KubeObject, live: KubeObject): boolean {
   return isClaim(wanted) && isClaim(live) && isBlank(live) && !sameJson(essence(wanted), essence(live));
 }
 
-/** `scratch` is where new objects are validated: the project's namespace, unless that does not exist yet. */
+interface Scope {
+  /** The services whose objects stay although the translation lacks them. */
+  readonly disabled: ReadonlySet<string>;
+  /** Where new objects are validated: the project's namespace, unless that does not exist yet. */
+  readonly scratch: string;
+  /** Objects of other services that are written too. */
+  readonly extra?: readonly KubeObject[];
+}
+
 export async function planChanges(
   client: ProjectClient,
   translation: Translation,
   existing: readonly KubeObject[],
-  { disabled, scratch }: { readonly disabled: ReadonlySet<string>; readonly scratch: string },
+  { disabled, scratch, extra = [] }: Scope,
 ): Promise<Changes> {
   // To apply a claim would remove the mark of its import.
   refuseUnfinished(existing.filter(isClaim));
   const left = new Map(existing.map((object) => [identityOf(object), object]));
   const changed = new Map<string, Change>();
-  for (const object of objectsOf(translation)) {
+  for (const object of [...objectsOf(translation), ...extra]) {
     const identity = identityOf(object);
-    const live = left.get(identity);
-    left.delete(identity);
+    const live = left.get(identity) ?? (await client.find(object));
+    const isOwn = left.delete(identity);
     if (live?.metadata.deletionTimestamp)
       throw new DeployError(`${identity} is being deleted; try again when it is gone`);
-    if (!live && (await client.find(object))) {
+    if (live && !isOwn && !isRestored(live)) {
       throw new DeployError(
         `${identity} exists in the namespace ${client.namespace} and is not part of this project; choose another with -n`,
       );
@@ -95,11 +132,11 @@ export async function planChanges(
       changed.set(identity, { wanted: object, live, fields: [] });
     } else if (!isData(object) && object.kind !== 'Job') {
       const compared = ({ metadata, spec }: KubeObject) => ({
-        metadata: { annotations: metadata.annotations ?? {} },
+        metadata: { annotations: settingsIn(metadata) },
         spec,
       });
       const fields = differences(compared(live), compared(await client.apply(object, true)), '');
-      if (fields.length > 0) changed.set(identity, { wanted: object, live, fields });
+      if (fields.length > 0 || !isOwn) changed.set(identity, { wanted: object, live, fields });
     }
   }
   return {
@@ -160,7 +197,11 @@ function details({ wanted, live, fields }: Change, objects: ReadonlyMap<string, 
 }
 
 /** ConfigMaps and Secrets appear as the variables and files of their workloads. */
-export function changesText({ changed, obsolete }: Changes, existing: readonly KubeObject[]): string {
+export function changesText(
+  { changed, obsolete }: Changes,
+  existing: readonly KubeObject[],
+  recreated: readonly KubeObject[] = [],
+): string {
   const objects = new Map(
     [...existing, ...Array.from(changed.values(), ({ wanted }) => wanted)].map((one) => [identityOf(one), one]),
   );
@@ -171,6 +212,7 @@ export function changesText({ changed, obsolete }: Changes, existing: readonly K
         `${change.live && change.fields.length > 0 ? 'update' : 'create'} ${identity}`,
         ...details(change, objects).map((line) => `    ${printable(line)}`),
       ]),
+    ...recreated.map((object) => `recreate ${identityOf(object)}`),
     ...obsolete.filter((object) => !isData(object)).map((object) => `delete ${identityOf(object)}`),
   ];
   return lines.length > 0 ? `${lines.join('\n')}\n` : 'No changes.\n';

@@ -8,11 +8,10 @@ import type { Container, Pod } from '../../api/types/core-v1.js';
 import { recordedImages } from '../translate/images.js';
 import { IMAGES_ANNOTATION, objectName } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
-import { printable } from '../../base/printable.js';
 import { containersOf, serviceOf, templateOf } from './changes.js';
 import { inspectImages, inspectionSpec, type Inspection } from './inspection.js';
 import { isWorkload, type ProjectClient } from './project-client.js';
-import { DeployError, type Environment } from './environment.js';
+import type { Environment } from './environment.js';
 
 /** A machine that is down never answers. */
 const READING_MS = 60_000;
@@ -145,12 +144,7 @@ export async function lossesOf(
   });
 }
 
-export function refuseLosses(losses: readonly Loss[], command: string): void {
-  const lines = losses.map(
-    ({ service, paths }) =>
-      `${service}: what it wrote to ${paths?.join(', ') ?? UNKNOWN_PATHS} is only in its container, which would be deleted. ` +
-      (paths ? 'Save' : 'The image could not be read: try again when its machine is up and upgraded. Or save') +
-      ` that data, and run skein ${command} --discard-container-data`,
-  );
-  if (lines.length > 0) throw new DeployError(lines.map(printable).join('\nerror: '));
-}
+export const lossText = ({ service, paths }: Loss, command: string): string =>
+  `${service}: what it wrote to ${paths?.join(', ') ?? UNKNOWN_PATHS} is only in its container, which would be deleted. ` +
+  (paths ? 'Save' : 'The image could not be read: try again when its machine is up and upgraded. Or save') +
+  ` that data, and run skein ${command} --discard-container-data`;

@@ -1,5 +1,6 @@
 /** What the deployment engine gets from the program that runs it, and how it fails. */
 import type { Clock } from '../../base/clock.js';
+import { printable } from '../../base/printable.js';
 import type { Random } from '../../base/random.js';
 
 /** Texts are whole lines with their line breaks, and the user's control characters are escaped. */
@@ -10,7 +11,15 @@ export interface Report {
   failure(error: unknown): void;
 }
 
+/** The process that runs a command. */
+export interface Owner {
+  readonly id: string;
+  /** True only if the process with this id is known to have ended. */
+  hasEnded(id: string): boolean;
+}
+
 export interface Environment {
+  readonly owner: Owner;
   readonly clock: Clock;
   readonly random: Random;
   readonly report: Report;
@@ -24,4 +33,8 @@ export class DeployError extends Error {
 /** A failure that has been given to {@link Report.failure}. */
 export class ReportedError extends Error {
   readonly code = 'ERR_REPORTED';
+}
+
+export function refuse(reasons: readonly string[]): void {
+  if (reasons.length > 0) throw new DeployError(`${reasons.map(printable).join('\nerror: ')}\nNothing was changed.`);
 }

@@ -17,7 +17,10 @@ export function restorable(live: KubeObject): KubeObject {
   if (kind !== 'Job') return object;
   // A Job's selector and its pods' labels name its uid.
   const template = templateOf(live);
-  const pods = { ...template, metadata: { ...template?.metadata, labels } };
+  const own = Object.entries(template?.metadata?.labels ?? {}).filter(
+    ([key]) => !/(^|\/)(controller-uid|job-name)$/.test(key),
+  );
+  const pods = { ...template, metadata: { ...template?.metadata, labels: Object.fromEntries(own) } };
   return { ...object, spec: { ...(spec as object), selector: undefined, template: pods } };
 }
 

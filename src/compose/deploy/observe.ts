@@ -1,14 +1,20 @@
 /** The first step of every command: all that it needs to know about the cluster. Nothing is written. */
 import type { KubeObject } from '../../api/object.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { printable } from '../../base/printable.js';
+import { objectName } from '../translate/names.js';
 import type { Machines } from '../translate/options.js';
+import type { Translation } from '../translate/translate.js';
+import { claimsOf, containersOf } from './changes.js';
+import { DeployError } from './environment.js';
 import { readMachines } from './machines.js';
-import { isClaim, type ProjectClient } from './project-client.js';
+import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
 
 /** The translation gets the fields that `TranslateOptions` has too. */
 export interface Observed {
   /** The project's objects, with its claims. */
   readonly existing: readonly KubeObject[];
+  /** Its claims, and restored ones that it may take over. */
   readonly claims: readonly PersistentVolumeClaim[];
   readonly machines: Machines;
 }
@@ -16,5 +22,32 @@ export interface Observed {
 export async function observe(client: ProjectClient): Promise<Observed> {
   const existing = await client.objects();
   const machines = await readMachines(client);
-  return { existing, machines, claims: existing.filter(isClaim) };
+  return { existing, machines, claims: [...existing.filter(isClaim), ...(await client.restoredClaims())] };
+}
+
+/** The claims that the services mount, and that neither exist nor will be created. */
+export async function missingClaims(client: ProjectClient, { services, claims }: Translation): Promise<string[]> {
+  const missing: string[] = [];
+  for (const name of new Set(services.flatMap(({ workload }) => claimsOf(workload)))) {
+    if (claims.some(({ object }) => object.metadata.name === name)) continue;
+    const claim = await client.find({ kind: 'PersistentVolumeClaim', metadata: { name } });
+    if (!claim || claim.metadata.deletionTimestamp) missing.push(name);
+  }
+  return missing;
+}
+
+/** The workloads of these services, or of all. Throws if one is not deployed. */
+export function workloadsNamed(
+  { project, namespace }: ProjectClient,
+  objects: readonly KubeObject[],
+  services: readonly string[],
+): KubeObject[] {
+  const all = objects.filter(isWorkload);
+  if (all.length === 0)
+    throw new DeployError(`the project ${printable(project)} is not up in the namespace ${namespace}`);
+  const [known, names] = [[...new Set(all.flatMap(containersOf).map(({ name }) => name))], services.map(objectName)];
+  const unknown = services.find((one) => !known.includes(objectName(one)));
+  if (unknown !== undefined)
+    throw new DeployError(printable(`the service ${unknown} is not deployed; these are: ${known.sort().join(', ')}`));
+  return all.filter((one) => names.length === 0 || containersOf(one).some(({ name }) => names.includes(name)));
 }

@@ -23,6 +23,8 @@ export interface Progress {
 
 export interface Expectation extends Pick<ServicePlan, 'mayFinish' | 'mustFinish' | 'unhealthySeconds'> {
   readonly maxRestarts: number;
+  /** The pods that were there before are being replaced, and do not count. */
+  readonly isRestart?: boolean;
   /** Restart counts of the pods that were there before, by uid. */
   readonly earlier: ReadonlyMap<string, number>;
 }
@@ -90,7 +92,10 @@ export class ProgressJudge {
   judge(workload: KubeObject, allPods: readonly Pod[], nowMs: number): Progress {
     const version = templateOf(workload)?.metadata?.annotations?.[VERSION_ANNOTATION];
     const ofService = allPods.filter(
-      (pod) => serviceOf(pod) === serviceOf(workload) && !pod.metadata.deletionTimestamp,
+      (pod) =>
+        serviceOf(pod) === serviceOf(workload) &&
+        !pod.metadata.deletionTimestamp &&
+        (!this.expected.isRestart || this.isNew(pod)),
     );
     const pods = ofService.filter(({ metadata }) => metadata.annotations?.[VERSION_ANNOTATION] === version);
     // The failure of a pod that rebalancing has added only ends that move.
@@ -98,7 +103,7 @@ export class ProgressJudge {
       const text = this.failureOf(pod, workload.kind === 'Job', nowMs);
       if (text !== undefined) return { stage: 'failed', text, pod };
     }
-    return workload.kind === 'Job' ? this.ofJob(workload, pods, nowMs) : this.ofReplicas(workload, pods);
+    return workload.kind === 'Job' ? this.ofJob(workload, pods, nowMs) : this.ofReplicas(workload, pods, nowMs);
   }
 
   private ofJob(job: KubeObject, pods: readonly Pod[], nowMs: number): Progress {
@@ -114,7 +119,7 @@ export class ProgressJudge {
     return { stage: isReady(pod) ? 'healthy' : 'started', text: 'running', pod };
   }
 
-  private ofReplicas({ kind, metadata, spec, status }: KubeObject, all: readonly Pod[]): Progress {
+  private ofReplicas({ kind, metadata, spec, status }: KubeObject, all: readonly Pod[], nowMs: number): Progress {
     const counts = (status ?? {}) as Readonly<Record<string, number | undefined>>;
     if ((counts['observedGeneration'] ?? 0) < (metadata.generation ?? 0)) return { stage: 'waiting', text: 'starting' };
     const pods = all.filter((pod) => pod.status?.phase !== 'Failed');
@@ -142,29 +147,28 @@ export class ProgressJudge {
     const pod = pods.find((one) => !isReady(one));
     return {
       stage: pods.some(hasStarted) ? 'started' : 'waiting',
-      text: `${text}, ${pod ? waitingText(pod) : 'starting'}`,
+      text: `${text}, ${pod ? this.delayOf(pod, nowMs) : 'starting'}`,
       pod,
     };
   }
 
   private failureOf(pod: Pod, isOfJob: boolean, nowMs: number): string | undefined {
-    const { earlier, maxRestarts, unhealthySeconds } = this.expected;
+    const { earlier, maxRestarts } = this.expected;
     if (pod.status?.phase === 'Failed') return this.isNew(pod) && !isOfJob ? exitText(pod) : undefined;
     const isUnwanted = exitOf(pod)?.exitCode !== 0 || pod.spec?.containers[0]?.startupProbe !== undefined;
     if (this.isNew(pod) && isStopped(pod) && isUnwanted) return exitText(pod);
     const restarts = restartsOf(pod) - (earlier.get(pod.metadata.uid ?? '') ?? 0);
     if (restarts >= maxRestarts && !isReady(pod)) return `${exitText(pod)}, and was restarted ${restarts} times`;
-    const { waiting, running } = statusOf(pod)?.state ?? {};
+    const { waiting } = statusOf(pod)?.state ?? {};
     if (STUCK.test(waiting?.reason ?? '') && this.lasted(pod, 'stuck', nowMs) >= STUCK_MS) return waitingText(pod);
-    if (isReady(pod)) this.firstSeenMs.delete(this.keyOf(pod, 'unready'));
-    else if (
-      running &&
-      unhealthySeconds !== undefined &&
-      this.lasted(pod, 'unready', nowMs) > unhealthySeconds * 1000
-    ) {
-      return `its health check did not pass within ${unhealthySeconds}s`;
-    }
     return undefined;
+  }
+
+  /** As in Docker, a container is not ended for being unhealthy: it may be migrating its data. */
+  private delayOf(pod: Pod, nowMs: number): string {
+    const { unhealthySeconds = Infinity } = this.expected;
+    const isLate = statusOf(pod)?.state?.running && this.lasted(pod, 'unready', nowMs) > unhealthySeconds * 1000;
+    return isLate ? `its health check did not pass within ${unhealthySeconds}s` : waitingText(pod);
   }
 
   private isNew({ metadata }: Pod): boolean {

@@ -33,6 +33,13 @@ const KINDS = [
 export const isWorkload = ({ kind }: KubeObject): boolean => WORKLOADS.some((one) => one.kind === kind);
 export const isClaim = (object: KubeObject): object is PersistentVolumeClaim => object.kind === 'PersistentVolumeClaim';
 
+/** A claim of no project that was made from the trash, a snapshot or a backup. Files that name it take it over. */
+export const isRestored = (object: KubeObject): boolean =>
+  isClaim(object) &&
+  (object.spec?.dataSourceRef ?? object.spec?.dataSource) !== undefined &&
+  !object.metadata.labels?.[PROJECT_LABEL] &&
+  !object.metadata.ownerReferences?.length;
+
 function resourceOf({ kind }: KubeObject): resources.ResourceRef {
   const resource = [...KINDS, resources.PODS, resources.REPLICASETS].find((one) => one.kind === kind);
   if (!resource) throw new Error(`a project has no objects of the kind ${kind}`);
@@ -48,8 +55,14 @@ export class ProjectClient {
     private readonly clock: Clock,
     readonly project: string,
     readonly namespace: string,
+    private readonly beforeWrite?: () => Promise<void>,
   ) {
     this.labelSelector = `${PROJECT_LABEL}=${objectName(project)}`;
+  }
+
+  /** The same client, except that every write waits for `beforeWrite`, and fails with it. */
+  guardedBy(beforeWrite: () => Promise<void>): ProjectClient {
+    return new ProjectClient(this.client, this.clock, this.project, this.namespace, beforeWrite);
   }
 
   /**
@@ -81,6 +94,12 @@ export class ProjectClient {
     return this.list<Pod>(resources.PODS);
   }
 
+  async restoredClaims(): Promise<PersistentVolumeClaim[]> {
+    const options = { namespace: this.namespace, labelSelector: `!${PROJECT_LABEL}` };
+    const list = () => this.client.list<PersistentVolumeClaim>(resources.PERSISTENTVOLUMECLAIMS, options);
+    return (await this.retried(list)).items.filter(isRestored);
+  }
+
   /** Secrets in the namespace, whoever made them. */
   async secrets(labelSelector: string): Promise<readonly Secret[]> {
     const options = { namespace: this.namespace, labelSelector };
@@ -96,7 +115,7 @@ export class ProjectClient {
   /** A merge patch. Its fields belong to another manager, so the next `up` keeps them. */
   patch(object: KubeObject, patch: object): Promise<KubeObject> {
     const { name = '' } = object.metadata;
-    return this.retried(() => this.client.patch(resourceOf(object), this.namespace, name, 'merge', patch));
+    return this.written(() => this.client.patch(resourceOf(object), this.namespace, name, 'merge', patch));
   }
 
   /** Undefined for a user who may not list them. */
@@ -149,7 +168,7 @@ export class ProjectClient {
 
   /** Server-side apply; resolves with the object as it is then, or would be. */
   apply(object: KubeObject, isDryRun = false): Promise<KubeObject> {
-    return this.retried(() =>
+    return this.written(() =>
       this.client.connection.json<KubeObject>({
         method: 'PATCH',
         path: pathOf(resourceOf(object), this.namespace, object.metadata.name),
@@ -182,9 +201,16 @@ export class ProjectClient {
 
   /** Undefined for a user who may not create such an object here. */
   create(object: KubeObject): Promise<KubeObject | undefined> {
-    const created = this.retried(() => this.client.create(resourceOf(object), object));
+    return this.createOrFind(object).catch(unless(isForbidden));
+  }
+
+  /** Resolves with the object that has the name then, whoever made it. */
+  createOrFind(object: KubeObject): Promise<KubeObject | undefined> {
+    const created = this.written(() => this.client.create(resourceOf(object), object));
     // An earlier try may have been carried out.
-    return created.catch((error: unknown) => (isAlreadyExists(error) ? this.find(object) : unless(isForbidden)(error)));
+    return created.catch((error: unknown) =>
+      isAlreadyExists(error) ? this.find(object) : Promise.reject(error as Error),
+    );
   }
 
   /** Does not wait, and gives a pod no time to stop. False if the object has changed since it was read. */
@@ -192,7 +218,7 @@ export class ProjectClient {
     const { name = '', uid = '', resourceVersion = '' } = object.metadata;
     const options = { preconditions: unlessChanged ? { uid, resourceVersion } : { uid }, gracePeriodSeconds: 0 };
     try {
-      await this.retried(() => this.client.delete(resourceOf(object), this.namespace, name, options));
+      await this.written(() => this.client.delete(resourceOf(object), this.namespace, name, options));
     } catch (error) {
       if (isConflict(error)) return false;
       if (!isNotFound(error)) throw error;
@@ -209,7 +235,7 @@ export class ProjectClient {
         preconditions: { uid },
         propagationPolicy: isWorkload(object) ? 'Foreground' : 'Background',
       } as const;
-      await this.retried(() => this.client.delete(resourceOf(object), this.namespace, name, options)).catch(
+      await this.written(() => this.client.delete(resourceOf(object), this.namespace, name, options)).catch(
         unless((error) => isNotFound(error) || isConflict(error)),
       );
     }
@@ -225,6 +251,13 @@ export class ProjectClient {
   private async list<T extends KubeObject>(kind: resources.ResourceRef): Promise<readonly T[]> {
     const { namespace, labelSelector } = this;
     return (await this.retried(() => this.client.list<T>(kind, { namespace, labelSelector }))).items;
+  }
+
+  private written<T>(request: () => Promise<T>): Promise<T> {
+    return this.retried(async () => {
+      await this.beforeWrite?.();
+      return request();
+    });
   }
 
   /** A server that never answered is an error at once; one that stops answering during a rollout is waited for. */

@@ -2,14 +2,20 @@
 import type { KubeObject } from '../../api/object.js';
 import type { Container } from '../../api/types/core-v1.js';
 import { imageRecord, recordedImages } from '../translate/images.js';
-import { IMAGES_ANNOTATION, objectName, shortHash, VERSION_ANNOTATION } from '../translate/names.js';
+import {
+  IMAGES_ANNOTATION,
+  objectName,
+  REPLACED_JOB_ANNOTATION,
+  shortHash,
+  VERSION_ANNOTATION,
+} from '../translate/names.js';
 import type { Machines } from '../translate/options.js';
 import { overlap } from '../translate/placement.js';
 import { identityOf, type ServicePlan, type Translation } from '../translate/translate.js';
-import { containersOf, hasFailed, serviceOf, templateOf, type Changes } from './changes.js';
+import { containersOf, hasFailed, serviceOf, storageOf, templateOf, type Changes } from './changes.js';
 import { dataPathsOf, homesOf, tiedNodesOf } from './machines.js';
+import { originOf } from './origins.js';
 import { isWorkload } from './project-client.js';
-import { storageOf } from './rollout.js';
 import { isSameTemplate, type RecordedService, type Version } from './versions.js';
 
 /** The digest under which the registry of `image` has the image with this id, if the id says so. */
@@ -78,20 +84,23 @@ function withoutJob(services: readonly RecordedService[], job: string): Recorded
 
 /**
  * Leaves out the Jobs that would run again and could overwrite data, unless `rerun` names them: those with writable
- * storage, and those that have left the project, as a one-time restore does. A later form of such a Job stays if it
- * has ended, because the next `up` would otherwise run it again.
+ * storage, and those that have left the project, as a one-time restore does. A later form of such a Job stays,
+ * because the next `up` would otherwise run it again. A Job that ran until an update ended it is a server, and returns.
  */
 export function withoutRiskyJobs(version: Version, existing: readonly KubeObject[], rerun: readonly string[]) {
   const liveOf = (job: KubeObject) => existing.filter((one) => isWorkload(one) && serviceOf(one) === serviceOf(job));
-  const jobs = version.services.filter(({ name, workload }) => {
+  const jobs = version.services.filter(({ name, workload, mustFinish }) => {
     const live = liveOf(workload);
     const hasRun = live.some((one) => identityOf(one) === identityOf(workload) && !hasFailed(one));
-    const isRisky = live.length === 0 || storageOf(workload).length > 0;
+    // Earlier releases did not note that they ended a Job, so one whose successor still runs counts.
+    const wasEndedBy = (one: KubeObject) =>
+      one.metadata.annotations?.[REPLACED_JOB_ANNOTATION] === workload.metadata.name ||
+      (!originOf(one) && Boolean((one.status as { active?: number } | undefined)?.active));
+    const isServer = !mustFinish && live.some(wasEndedBy);
+    const isRisky = !isServer && (live.length === 0 || storageOf(workload).length > 0);
     return workload.kind === 'Job' && !hasRun && isRisky && !rerun.includes(name);
   });
-  const hasEnded = ({ kind, status }: KubeObject) =>
-    kind === 'Job' && !(status as { active?: number } | undefined)?.active;
-  const kept = jobs.map(({ workload }) => liveOf(workload)).filter((live) => live.every(hasEnded));
+  const kept = jobs.map(({ workload }) => liveOf(workload));
   const leftOut = jobs.map(({ name }) => name);
   const services = leftOut.reduce<readonly RecordedService[]>(withoutJob, version.services);
   return { version: { ...version, services, others: [...version.others, ...kept.flat().map(serviceOf)] }, leftOut };

@@ -1,19 +1,21 @@
-/**
- * Carries out the changes of `up`: each service when those that it depends on are ready, until all are healthy or one
- * fails.
- */
+/** Carries out a plan: each step when those that it depends on are ready, until all are healthy or one fails. */
 import type { KubeObject } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
-import type { Condition } from '../translate/dependencies.js';
-import { identityOf, type ServicePlan, type Translation } from '../translate/translate.js';
 import { printable } from '../../base/printable.js';
-import { containersOf, hasFailed, isData, isOutdatedClaim, serviceOf, templateOf, type Changes } from './changes.js';
+import type { Condition } from '../translate/dependencies.js';
+import { identityOf } from '../translate/translate.js';
+import { serviceOf, storageOf } from './changes.js';
 import { ClaimWatch } from './claim-watch.js';
+import { DeployError } from './environment.js';
 import { Journal } from './journal.js';
+import { isSuspended } from './lifecycle-plan.js';
+import { recordHomes } from './machines.js';
+import type { Observed } from './observe.js';
 import { trimExtensions } from './one-off-policies.js';
-import { isStopped, ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
-import { isClaim, isWorkload, POLL_MS, type ProjectClient } from './project-client.js';
-import { DeployError, type Environment } from './environment.js';
+import { operationsOf, type Operation, type Plan, type Step } from './plan.js';
+import { ProgressJudge, restartsOf, statusOf, type Progress, type Stage } from './progress.js';
+import { isClaim, POLL_MS, type ProjectClient } from './project-client.js';
+import type { Session } from './session.js';
 
 const SATISFIED: Readonly<Record<Condition, readonly Stage[]>> = {
   service_started: ['started', 'healthy', 'done'],
@@ -24,47 +26,6 @@ const SATISFIED: Readonly<Record<Condition, readonly Stage[]>> = {
 const MAX_RESTARTS = { new: 5, updated: 2 };
 /** How long to wait for a load balancer to get its address. */
 const ADDRESS_MS = 10_000;
-
-export interface RolloutPlan {
-  readonly translation: Translation;
-  readonly changes: Changes;
-  readonly existing: readonly KubeObject[];
-  readonly timeoutMs: number;
-}
-
-/** Claims and host paths that a workload writes to. */
-export function storageOf(workload: KubeObject | undefined): string[] {
-  const { volumes = [] } = (workload && templateOf(workload)?.spec) ?? {};
-  const mounts = containersOf(workload).flatMap(({ volumeMounts = [] }) => volumeMounts);
-  return volumes
-    .filter(({ name }) => mounts.some((mount) => mount.name === name && !mount.readOnly))
-    .flatMap(
-      ({ persistentVolumeClaim, hostPath, nfs }) =>
-        persistentVolumeClaim?.claimName ?? hostPath?.path ?? nfs?.path ?? [],
-    );
-}
-
-/**
- * Workloads that must be gone before `workload` starts: the same service under another kind or name, and whatever hands
- * a volume over to it, as a renamed database does.
- */
-export function predecessorsOf(
-  workload: KubeObject,
-  { translation, changes, existing }: Omit<RolloutPlan, 'timeoutMs'>,
-): KubeObject[] {
-  const storage = storageOf(workload);
-  return existing.filter((other) => {
-    const hasEnded = other.kind === 'Job' && !(other.status as { active?: number } | undefined)?.active;
-    if (!isWorkload(other) || hasEnded || identityOf(other) === identityOf(workload)) return false;
-    const next = translation.services.find((one) => identityOf(one.workload) === identityOf(other))?.workload;
-    if (!next && !changes.obsolete.includes(other)) return false;
-    const handedOver = storageOf(other).filter((one) => !storageOf(next).includes(one));
-    // A service may join another's pod, or leave it.
-    const namesOf = (one: KubeObject | undefined) => containersOf(one).map(({ name }) => name);
-    const isMoving = namesOf(other).some((name) => namesOf(workload).includes(name) && !namesOf(next).includes(name));
-    return serviceOf(other) === serviceOf(workload) || isMoving || handedOver.some((one) => storage.includes(one));
-  });
-}
 
 const lacksAddress = (object: KubeObject) =>
   (object as Service).spec?.type === 'LoadBalancer' && !(object as Service).status?.loadBalancer?.ingress?.length;
@@ -77,48 +38,34 @@ export class Rollout {
   private readonly finished = new Set<string>();
   private readonly said = new Map<string, string>();
   private readonly unaddressedSinceMs = new Map<string, number>();
+  private readonly client: ProjectClient;
 
   constructor(
-    private readonly client: ProjectClient,
-    private readonly environment: Environment,
-    private readonly plan: RolloutPlan,
+    private readonly session: Session,
+    private readonly plan: Plan,
+    private readonly observed: Observed,
   ) {
-    this.journal = new Journal(client, plan.timeoutMs);
-    this.claims = new ClaimWatch(client, environment.clock, plan.timeoutMs, (name, text) => this.say(name, text));
+    const { client, clock, timeoutMs } = session;
+    this.client = client;
+    this.journal = new Journal(client, timeoutMs);
+    this.claims = new ClaimWatch(client, clock, timeoutMs, (name, text) => this.say(name, text));
   }
 
-  /** Throws when a service fails or the time is up. */
+  /** Runs the plan up to the end of its steps. Throws when a service fails or the time is up. */
   async run(): Promise<void> {
-    const { translation, changes, timeoutMs } = this.plan;
-    const { clock } = this.environment;
+    const { before, steps, claims } = this.plan;
+    const { clock, timeoutMs } = this.session;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
-    const staying = this.plan.existing.filter(
-      (one) => !changes.obsolete.includes(one) && !changes.changed.has(identityOf(one)),
-    );
-    await trimExtensions(this.client, [...staying, ...Array.from(changes.changed.values(), ({ wanted }) => wanted)]);
-    // Names must resolve before anything starts; a published port may pass from one service to another.
-    await this.journal.remove(
-      changes.obsolete.filter((one) => (one as Service).spec?.type === 'LoadBalancer' || one.kind === 'NetworkPolicy'),
-    );
-    const isEarly = (object: KubeObject) =>
-      isData(object) || object.kind === 'NetworkPolicy' || !changes.changed.get(identityOf(object))?.live;
-    await this.apply([
-      ...translation.claims.map(({ object }) => object),
-      ...translation.services.flatMap(({ objects }) => objects.filter(isEarly)),
-    ]);
+    await this.perform(before);
+    if (steps.length === 0) return;
     for (;;) {
-      for (const service of translation.services) {
-        if (this.judges.has(service.name) || this.awaitedBy(service).length > 0) continue;
-        await this.start(
-          service,
-          service.objects.filter((object) => !isEarly(object)),
-        );
-      }
+      for (const step of steps)
+        if (!this.judges.has(step.name) && this.awaitedBy(step).length === 0) await this.start(step);
       const [objects, pods] = await Promise.all([this.client.running(), this.client.pods()]);
-      await this.claims.check(translation.claims, objects.filter(isClaim));
-      for (const service of translation.services) await this.observe(service, objects, pods);
+      await this.claims.check(claims, objects.filter(isClaim));
+      for (const service of steps) await this.observe(service, objects, pods);
       const areAddressed = await this.checkAddresses(objects);
-      const late = translation.services.find(({ name }) => this.progress.get(name)?.stage !== 'done');
+      const late = steps.find(({ name }) => this.progress.get(name)?.stage !== 'done');
       if (!late && areAddressed) return;
       if (late && clock.monotonicMs() > deadlineMs) {
         const { text = 'starting', pod } = this.progress.get(late.name) ?? {};
@@ -130,10 +77,11 @@ export class Rollout {
 
   /** Resolves with whether the earlier workloads are healthy again. */
   async rollBack(): Promise<boolean> {
-    const { clock } = this.environment;
+    const { clock } = this.session;
     let isHealthy = true;
-    await trimExtensions(this.client, this.plan.existing);
+    await trimExtensions(this.client, this.observed.existing);
     await this.journal.undo(async (workload) => {
+      if (isSuspended(workload)) return;
       const expected = {
         mayFinish: false,
         mustFinish: false,
@@ -141,7 +89,7 @@ export class Rollout {
         maxRestarts: MAX_RESTARTS.updated,
       };
       const judge = new ProgressJudge({ ...expected, earlier: await this.restartCounts() });
-      const deadlineMs = clock.monotonicMs() + this.plan.timeoutMs;
+      const deadlineMs = clock.monotonicMs() + this.session.timeoutMs;
       for (;;) {
         const [live, pods] = await Promise.all([this.client.find(workload), this.client.pods()]);
         const { stage, text } = judge.judge(live ?? workload, pods, clock.monotonicMs());
@@ -155,7 +103,7 @@ export class Rollout {
     return isHealthy;
   }
 
-  private awaitedBy({ dependencies }: ServicePlan): string[] {
+  private awaitedBy({ dependencies }: Step): string[] {
     return dependencies
       .filter(
         ({ service, condition }) => !SATISFIED[condition].includes(this.progress.get(service)?.stage ?? 'waiting'),
@@ -163,17 +111,47 @@ export class Rollout {
       .map(({ service }) => service);
   }
 
-  private async apply(objects: readonly KubeObject[]): Promise<void> {
-    for (const object of objects) {
-      const change = this.plan.changes.changed.get(identityOf(object));
-      if (!change) continue;
-      if (isClaim(object) && change.live && isOutdatedClaim(object, change.live)) {
-        await this.claims.renew(object);
-        continue;
+  async perform(operations: readonly Operation[]): Promise<void> {
+    for (const operation of operations) await this.carryOut(operation);
+  }
+
+  private async carryOut(operation: Operation): Promise<unknown> {
+    const { client, report, timeoutMs } = this.session;
+    switch (operation.type) {
+      case 'apply':
+        return this.journal.apply(operation.object, operation.live);
+      case 'patch':
+        return client.patch(operation.object, operation.patch);
+      case 'remove':
+        return operation.isFinal ? client.remove(operation.objects, timeoutMs) : this.journal.remove(operation.objects);
+      case 'reapply': {
+        const hasBegun = this.plan.steps.some(
+          ({ name, workload }) => workload === operation.object && this.judges.has(name),
+        );
+        return hasBegun && client.apply(operation.object);
       }
-      const failedJob = change.live && hasFailed(change.live) ? change.live : undefined;
-      if (failedJob) await this.client.remove([failedJob], this.plan.timeoutMs);
-      await this.journal.apply(change.wanted, failedJob ? undefined : change.live);
+      case 'await-stop':
+        return this.untilStopped(operation.workloads.map(serviceOf));
+      case 'renew-claim':
+        return this.claims.renew(operation.object);
+      case 'record-homes':
+        return recordHomes(client, this.observed.machines, operation.homes);
+      case 'trim-extensions':
+        return trimExtensions(client, operation.objects);
+      case 'say':
+        return report.progress(`${printable(operation.text)}\n`);
+    }
+  }
+
+  private async untilStopped(services: readonly string[]): Promise<void> {
+    const { clock, timeoutMs } = this.session;
+    const isLeft = ({ metadata, status }: Pod) =>
+      metadata.deletionTimestamp !== undefined || !['Succeeded', 'Failed'].includes(status?.phase ?? '');
+    for (const deadlineMs = clock.monotonicMs() + timeoutMs; ; await clock.sleep(POLL_MS)) {
+      const pod = (await this.client.pods()).find((one) => services.includes(serviceOf(one)) && isLeft(one));
+      if (!pod) return;
+      if (clock.monotonicMs() > deadlineMs)
+        throw new DeployError(`timed out while the pod ${pod.metadata.name} is stopping`);
     }
   }
 
@@ -181,29 +159,17 @@ export class Rollout {
     return new Map((await this.client.pods()).map((pod) => [pod.metadata.uid ?? '', restartsOf(pod)]));
   }
 
-  private async start(service: ServicePlan, objects: readonly KubeObject[]): Promise<void> {
-    const { workload } = service;
-    const change = this.plan.changes.changed.get(identityOf(workload));
-    for (const other of change ? predecessorsOf(workload, this.plan) : []) {
-      this.say(service.name, `stopping ${identityOf(other)} first`);
-      const successor = this.plan.translation.services.find((one) => identityOf(one.workload) === identityOf(other));
-      await this.journal.remove([other]);
-      // A service whose turn has passed would not be created again otherwise.
-      if (successor && this.judges.has(successor.name)) await this.apply([successor.workload]);
-    }
-    if (!change && workload.kind === 'Job')
-      this.environment.report.warning(`Warning: ${service.name} has not changed, so it is not run again\n`);
-    // As in Docker, `up` restarts a service that has stopped.
-    const stopped = change
-      ? []
-      : (await this.client.pods()).filter((pod) => serviceOf(pod) === serviceOf(workload) && isStopped(pod));
-    await this.client.remove(stopped, this.plan.timeoutMs);
-    const maxRestarts = change && !change.live ? MAX_RESTARTS.new : MAX_RESTARTS.updated;
-    this.judges.set(service.name, new ProgressJudge({ ...service, maxRestarts, earlier: await this.restartCounts() }));
-    await this.apply([...objects, workload]);
+  private async start(step: Step): Promise<void> {
+    const maxRestarts = step.start === 'new' ? MAX_RESTARTS.new : MAX_RESTARTS.updated;
+    const earlier = await this.restartCounts();
+    await this.perform(step.operations);
+    this.judges.set(
+      step.name,
+      new ProgressJudge({ ...step, maxRestarts, earlier, isRestart: step.start === 'restarted' }),
+    );
   }
 
-  private async observe(service: ServicePlan, objects: readonly KubeObject[], pods: readonly Pod[]): Promise<void> {
+  private async observe(service: Step, objects: readonly KubeObject[], pods: readonly Pod[]): Promise<void> {
     const { name, workload } = service;
     const live = objects.find((one) => identityOf(one) === identityOf(workload));
     const judge = this.judges.get(name);
@@ -213,11 +179,12 @@ export class Rollout {
     }
     if (!live) throw new DeployError(`${name}: ${identityOf(workload)} was deleted by somebody else`);
     if (this.finished.has(name)) return;
-    const progress = judge.judge(live, pods, this.environment.clock.monotonicMs());
+    const progress = judge.judge(live, pods, this.session.clock.monotonicMs());
     if (progress.stage === 'failed') throw await this.failure(name, live, progress);
-    if (progress.stage === 'finished') {
-      this.finished.add(name);
-      this.environment.report.warning(
+    if (progress.stage === 'finished') this.finished.add(name);
+    // `start` and `restart` have the deployed workload, whose settings they keep.
+    if (progress.stage === 'finished' && !this.observed.existing.includes(workload)) {
+      this.session.report.warning(
         `Warning: ${name} exited with 0 and is scaled to 0; set restart: "no" to run it exactly once\n`,
       );
       await this.client.apply({ ...workload, spec: { ...(workload.spec as object), replicas: 0 } });
@@ -231,11 +198,10 @@ export class Rollout {
    * nothing to wait for.
    */
   private async checkAddresses(objects: readonly KubeObject[]): Promise<boolean> {
-    const nowMs = this.environment.clock.monotonicMs();
+    const nowMs = this.session.clock.monotonicMs();
+    const applied = operationsOf(this.plan).flatMap((one) => (one.type === 'apply' ? [identityOf(one.object)] : []));
     let isSettled = true;
-    for (const { metadata } of objects.filter(
-      (one) => lacksAddress(one) && this.plan.changes.changed.has(identityOf(one)),
-    )) {
+    for (const { metadata } of objects.filter((one) => lacksAddress(one) && applied.includes(identityOf(one)))) {
       const { uid = '', name } = metadata;
       const sinceMs = this.unaddressedSinceMs.get(uid) ?? nowMs;
       this.unaddressedSinceMs.set(uid, sinceMs);
@@ -274,7 +240,7 @@ export class Rollout {
   }
 
   private say(name: string, text: string): void {
-    if (this.said.get(name) !== text) this.environment.report.progress(`${name}: ${printable(text)}\n`);
+    if (this.said.get(name) !== text) this.session.report.progress(`${name}: ${printable(text)}\n`);
     this.said.set(name, text);
   }
 }

@@ -2,6 +2,7 @@
 import { LOCALHOST_PORTS } from '../../api/skein/docker-annotations.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
+import { DEFAULT_STORAGE_CLASS } from '../translate/claims.js';
 import { objectName, SERVICE_LABEL } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
 import { claimText, containersOf, serviceOf } from './changes.js';
@@ -62,6 +63,11 @@ export function summaryOf(translation: Translation, live: readonly KubeObject[],
   return [
     ...translation.services.flatMap((service) => addressesOf(service, live, pods)),
     ...volumesOf(translation, live),
+    ...(translation.claims.some(({ object }) => object.spec?.storageClassName === DEFAULT_STORAGE_CLASS)
+      ? [
+          'if a machine dies, its replicated volumes fail over to copies, and the last seconds of writes are lost, even synced ones',
+        ]
+      : []),
     ...(restarted.length > 0
       ? [`restarted after a failure, although Docker would need restart for that: ${restarted.join(', ')}`]
       : []),

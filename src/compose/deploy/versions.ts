@@ -18,7 +18,7 @@ import { recordedImages } from '../translate/images.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL, shortHash, VERSION_ANNOTATION } from '../translate/names.js';
 import { identityOf, type ServicePlan } from '../translate/translate.js';
 import { printable } from '../../base/printable.js';
-import { containersOf, serviceOf, templateOf } from './changes.js';
+import { containersOf, serviceOf, settingsIn, templateOf } from './changes.js';
 import { statusesOf } from './progress.js';
 import { isWorkload, type ProjectClient } from './project-client.js';
 import { DeployError, type Environment } from './environment.js';
@@ -162,8 +162,13 @@ export function isSameTemplate(a: KubeObject, b: KubeObject): boolean {
 }
 
 function isSameVersion(a: Omit<Version, 'time'>, b: Version): boolean {
+  // The name of a Job stands for its settings.
+  const compared = (one: KubeObject) =>
+    one.kind === 'Job' || { ...one, metadata: { ...one.metadata, annotations: settingsIn(one.metadata) } };
   const objectsIn = ({ services }: typeof a) =>
-    Object.fromEntries(services.flatMap((one) => [one.workload, ...one.objects]).map((one) => [identityOf(one), one]));
+    Object.fromEntries(
+      services.flatMap((one) => [one.workload, ...one.objects]).map((one) => [identityOf(one), compared(one)]),
+    );
   return sameJson(objectsIn(a), objectsIn(b)) && sameJson(a.others, b.others);
 }
 

@@ -10,6 +10,10 @@ export const VERSION_ANNOTATION = 'compose.skein.dev/version';
 
 /** On a workload: what `up` found out about the images of its services. */
 export const IMAGES_ANNOTATION = 'compose.skein.dev/images';
+/** On a workload or claim: what `up` notes about the files that it came from, as JSON. */
+export const ORIGIN_ANNOTATION = 'compose.skein.dev/origin';
+/** On a workload: the name of the service's earlier Job, which was still running when this replaced it. */
+export const REPLACED_JOB_ANNOTATION = 'compose.skein.dev/replaced-job';
 /** On a claim: the project directories below its own that are mounted from it, as a JSON list. */
 export const DIRECTORIES_ANNOTATION = 'compose.skein.dev/directories';
 /** On a claim: the project directory that it represents, such as `./data`. */

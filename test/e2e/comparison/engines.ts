@@ -80,7 +80,7 @@ export function skeinEngine(cluster: Cluster, ...upFlags: string[]): Engine {
   async function skein({ directory, env }: Place, command: string, ...flags: string[]): Promise<string> {
     const line = cluster.agent(1).skein(command, '--project-directory', directory, '--kubeconfig', cluster.kubeconfig);
     const { code, stdout, stderr } = await run(line.program, [...line.args, ...flags], {
-      env: { ...env, ...line.env },
+      env: { ...env, ...line.env, DOCKER_HOST: cluster.lab.dockerHost(1) },
       timeoutMs: TIMEOUT_MS,
     });
     assert.equal(code, 0, stdout + stderr);

@@ -37,6 +37,10 @@ Deploy applications:
   ls              List applications with their addresses
   ps              List the containers of a Compose project
   run             Run a one-off command for a Compose service
+  pull            Pull the images of Compose services
+  build           Build the images of Compose services
+  stop            Stop Compose services
+  start           Start stopped Compose services
   restart         Restart Compose services
   rollback        Return a Compose project to its previous version
   apply           Create or update objects from manifests
@@ -115,6 +119,7 @@ Options:
   --project-name <name>      Project name (default: name in the file, else the name of its directory)
   --project-directory <dir>  Where relative paths start (default: the first file's directory)
   --env-file <path>          File with variables for interpolation; repeatable (default: .env)
+  --profile <name>           Enable the services of a profile; repeatable
   -n, --namespace <name>     Namespace (default: from the kubeconfig; for a service, the project name)
   -c, --container <name>     Container name (default: the first)
   -l, --selector <labels>    All pods with these labels, merged by time

@@ -18,7 +18,8 @@ import { CliError, UsageError } from '../../failure.js';
 import { printable } from '../../printers/printable.js';
 import { containersOf } from '../../../compose/deploy/changes.js';
 import { statusesOf } from '../../../compose/deploy/progress.js';
-import { isWorkload, ProjectClient } from '../../../compose/deploy/project-client.js';
+import { workloadsNamed } from '../../../compose/deploy/observe.js';
+import { ProjectClient } from '../../../compose/deploy/project-client.js';
 import { namesProject, type ProjectFlags } from '../project-flags.js';
 import { loadProject, namespaceOf } from '../project.js';
 
@@ -40,15 +41,7 @@ export class DeployedProject {
 
   /** The workloads of these services, or of all. Throws if one is not deployed. */
   async workloads(services: readonly string[]): Promise<KubeObject[]> {
-    const { project, namespace } = this.client;
-    const all = (await this.client.running()).filter(isWorkload);
-    if (all.length === 0)
-      throw new CliError(`the project ${printable(project)} is not up in the namespace ${namespace}`);
-    const [known, names] = [containerNamesOf(all), services.map(objectName)];
-    const unknown = services.find((one) => !known.includes(objectName(one)));
-    if (unknown !== undefined)
-      throw new CliError(printable(`the service ${unknown} is not deployed; these are: ${known.sort().join(', ')}`));
-    return all.filter((one) => names.length === 0 || containersOf(one).some(({ name }) => names.includes(name)));
+    return workloadsNamed(this.client, await this.client.running(), services);
   }
 
   /** The replica with this number, counted from 1 in the order of `skein ps`; else the first that is ready. */

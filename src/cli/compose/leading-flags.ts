@@ -1,0 +1,24 @@
+/** Docker Compose takes the flags that choose a project before the command: `skein -f prod.yaml up`. */
+
+const COMMANDS = 'up down ps run restart rollback stop start pull build logs exec'.split(' ');
+/** `logs`, `exec` and `run` give the short flags other meanings. */
+const SHORT = new Map([
+  ['-f', '--file'],
+  ['-p', '--project-name'],
+  ['-n', '--namespace'],
+]);
+const LONG = [...SHORT.values(), '--project-directory', '--env-file', '--profile', '--kubeconfig', '--context'];
+
+/** Moves those flags behind the command, and drops a leading `compose`. Other command lines are returned unchanged. */
+export function withCommandFirst(args: readonly string[]): readonly string[] {
+  const rest = args.slice(args[0] === 'compose' ? 1 : 0);
+  const moved: string[] = [];
+  for (let word = rest.shift(); word !== undefined; word = rest.shift()) {
+    if (COMMANDS.includes(word)) return [word, ...moved, ...rest];
+    const [flag = '', ...parts] = word.split('=');
+    const name = SHORT.get(flag) ?? flag;
+    if (!LONG.includes(name)) break;
+    moved.push(`${name}=${parts.length > 0 ? parts.join('=') : rest.shift()}`);
+  }
+  return args;
+}

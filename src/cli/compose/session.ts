@@ -1,0 +1,62 @@
+/** Connects a command line to the deployment engine. */
+import type { Session } from '../../compose/deploy/session.js';
+import type { LifecycleRequest } from '../../compose/deploy/lifecycle.js';
+import type { Source } from '../../compose/deploy/resolve.js';
+import type { Project } from '../../compose/read/project.js';
+import { translate, type TranslateOptions } from '../../compose/translate/translate.js';
+import type { CliContext } from '../context.js';
+import { CliError } from '../failure.js';
+import { environmentOf } from './environment.js';
+import { openProject, type DeployedProject } from './operations/deployed.js';
+import { timeoutOf, type ProjectFlags } from './project-flags.js';
+import { diskFiles, explained, loadProject } from './project.js';
+
+export interface SessionFlags extends ProjectFlags {
+  readonly timeout: string;
+  /** Docker's time for a container to stop. */
+  readonly t?: string;
+}
+
+export async function openSession(flags: SessionFlags, context: CliContext, project?: Project) {
+  const timeoutMs = timeoutOf(flags);
+  if (flags.t !== undefined) context.stderr.write('Warning: -t has no effect; set stop_grace_period in the file\n');
+  const deployed = await openProject(project ? { ...flags, projectName: project.name } : flags, context);
+  const session: Session = { ...environmentOf(context), client: deployed.client, timeoutMs };
+  return { deployed, session };
+}
+
+/** `common` has the options that come from the command line. */
+export function sourceOf(
+  project: Project,
+  { http, client: { namespace } }: DeployedProject,
+  context: CliContext,
+  common: Partial<TranslateOptions> = {},
+): Source {
+  return {
+    project,
+    translate: (options, warn = () => undefined) =>
+      explained(() => translate(project, diskFiles, { namespace, ...common, ...options }, warn)),
+    build: async (builds) => (await import('./images.js')).buildImages(builds, http.connection, namespace, context),
+  };
+}
+
+/** With a name, a project can be operated although its files are missing or broken. */
+function filesOf(flags: ProjectFlags, context: CliContext): Project | undefined {
+  try {
+    return loadProject(flags, context, () => undefined);
+  } catch (error) {
+    if (flags.projectName === undefined || !(error instanceof CliError)) throw error;
+    if (flags.file) context.stderr.write(`Warning: ${error.message}\n`);
+    return undefined;
+  }
+}
+
+/** The action of `down`, `stop`, `start` or `restart`. */
+export const lifecycleAction =
+  (command: (session: Session, request: LifecycleRequest) => Promise<void>, context: CliContext) =>
+  async (services: string[], flags: SessionFlags): Promise<void> => {
+    const project = filesOf(flags, context);
+    const { deployed, session } = await openSession(flags, context, project);
+    const isByName = flags.projectName !== undefined && (flags.file ?? flags.projectDirectory) === undefined;
+    await command(session, { ...flags, services, isByName, source: project && sourceOf(project, deployed, context) });
+  };

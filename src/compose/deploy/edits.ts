@@ -1,0 +1,98 @@
+/**
+ * Whether the user has changed a service. A Job's name is a hash of its translation, which also changes with the
+ * release and the cluster, and must not decide whether it runs again. Pure.
+ */
+import type { KubeObject } from '../../api/object.js';
+import { FILE_PART } from '../../api/skein/docker-annotations.js';
+import type { ConfigMap, Container } from '../../api/types/core-v1.js';
+import { sameJson } from '../../base/same-json.js';
+import { mayHoldData } from '../translate/binds.js';
+import { recordedImages } from '../translate/images.js';
+import { objectName } from '../translate/names.js';
+import { identityOf, type ServicePlan } from '../translate/translate.js';
+import { containersOf, hasFailed, isData, serviceOf, templateOf } from './changes.js';
+import { restorable } from './journal.js';
+import { originOf, withOrigin } from './origins.js';
+
+export type Edit = 'definition' | 'image' | 'variables' | 'files';
+
+/** What one container gets from the user's files. Contents are in Base64, whichever kind of object has them. */
+function inputsOf(workload: KubeObject, container: Container, objects: readonly KubeObject[]) {
+  const dataOf = (kind: string, name: string | undefined) => {
+    const found = objects.find((one) => one.kind === kind && one.metadata.name === name) as ConfigMap | undefined;
+    const texts = Object.entries(found?.data ?? {}).map(
+      ([key, text]) => [key, kind === 'Secret' ? text : Buffer.from(text).toString('base64')] as const,
+    );
+    return new Map([...texts, ...Object.entries(found?.binaryData ?? {})]);
+  };
+  const files = new Map<string, string>();
+  const storage = new Map<string, string>();
+  for (const { name, mountPath, subPath } of container.volumeMounts ?? []) {
+    const volume = templateOf(workload)?.spec?.volumes?.find((one) => one.name === name);
+    if (volume?.persistentVolumeClaim) storage.set(`claim ${mountPath}`, volume.persistentVolumeClaim.claimName);
+    if (volume?.hostPath && mayHoldData(volume.hostPath.path)) storage.set(`path ${mountPath}`, volume.hostPath.path);
+    for (const { secret, configMap } of volume?.projected?.sources ?? []) {
+      const data = secret ? dataOf('Secret', secret.name) : dataOf('ConfigMap', configMap?.name);
+      for (const { key, path } of (secret ?? configMap)?.items ?? []) {
+        const file = subPath ? mountPath : `${mountPath}/${path.split(FILE_PART, 1)[0]}`;
+        // Releases differ in the files with which they keep empty directories.
+        if (data.get(key) && !/\/\.(git)?keep$/.test(file)) files.set(file, `${files.get(file) ?? ''}${data.get(key)}`);
+      }
+    }
+  }
+  const variables = Object.fromEntries(dataOf('Secret', container.envFrom?.[0]?.secretRef?.name));
+  const image = [...recordedImages([workload])].find(([key]) => objectName(key) === container.name)?.[1];
+  return { files: Object.fromEntries(files), storage, variables, image };
+}
+
+/** For a workload of an earlier release, `definition` covers only its command and the sources of its mounts. */
+export function editsOf(service: ServicePlan, live: KubeObject, existing: readonly KubeObject[]): Set<Edit> {
+  const edits = new Set<Edit>();
+  const noted = originOf(live)?.definition;
+  if (noted !== undefined && noted !== originOf(service.workload)?.definition) edits.add('definition');
+  for (const { service: key, reference } of service.images) {
+    const [was, is] = [live, service.workload].map((one) =>
+      containersOf(one).find(({ name }) => name === objectName(key)),
+    );
+    if (!was || !is) return edits.add('definition');
+    const [old, now] = [inputsOf(live, was, existing), inputsOf(service.workload, is, service.objects)];
+    const programOf = ({ command = [], args = [], workingDir = '' }: Container) => [command, args, workingDir];
+    const isRemounted = [...old.storage].some(([place, source]) => (now.storage.get(place) ?? source) !== source);
+    if (isRemounted || (noted === undefined && !sameJson(programOf(was), programOf(is)))) edits.add('definition');
+    const hasMoved = old.image && now.image && was.image !== is.image && old.image.id !== now.image.id;
+    if (hasMoved || (was.image !== reference && !was.image?.startsWith(`${reference}@`))) edits.add('image');
+    if (!sameJson(old.variables, now.variables)) edits.add('variables');
+    if (!sameJson(old.files, now.files)) edits.add('files');
+  }
+  return edits;
+}
+
+function dataNamesOf(workload: KubeObject): (string | undefined)[] {
+  const sources = (templateOf(workload)?.spec?.volumes ?? []).flatMap(({ projected }) => projected?.sources ?? []);
+  return [
+    ...containersOf(workload).flatMap(({ envFrom = [] }) => envFrom.map(({ secretRef }) => secretRef?.name)),
+    ...sources.map(({ secret, configMap }) => (secret ?? configMap)?.name),
+  ];
+}
+
+/** The service with the Job that is deployed, unless the user has changed it or it has failed. */
+export function withDeployedJob(service: ServicePlan, existing: readonly KubeObject[]): ServicePlan {
+  const { workload } = service;
+  if (workload.kind !== 'Job' || existing.some((one) => identityOf(one) === identityOf(workload))) return service;
+  const live = existing
+    .filter((one) => one.kind === 'Job' && serviceOf(one) === serviceOf(workload) && !one.metadata.deletionTimestamp)
+    .find((one) => !hasFailed(one) && editsOf(service, one, existing).size === 0);
+  const origin = originOf(workload);
+  if (!live || !origin) return service;
+  const data = existing
+    .filter((one) => isData(one) && dataNamesOf(live).includes(one.metadata.name))
+    .map(
+      (one) =>
+        service.objects.find((own) => identityOf(own) === identityOf(one)) ?? {
+          ...one,
+          metadata: restorable(one).metadata,
+        },
+    );
+  const objects = [...data, ...service.objects.filter((one) => !isData(one))];
+  return { ...service, workload: withOrigin(restorable(live), origin), objects };
+}

@@ -1,0 +1,50 @@
+/** The last two steps of every command: its plan is checked against the rules, and carried out. */
+import { printable } from '../../base/printable.js';
+import { lossesOf } from './container-data.js';
+import { refuse, ReportedError } from './environment.js';
+import { restoreHomes } from './machines.js';
+import type { Observed } from './observe.js';
+import { operationsOf, type Plan } from './plan.js';
+import { isWorkload } from './project-client.js';
+import { Rollout } from './rollout.js';
+import { endedBy, reasonsToStay, refusalsOf, type Intent } from './rules.js';
+import type { Session } from './session.js';
+
+/** Throws the refusals, or prints the warnings. A dry run reads no image, so it cannot tell what containers hold. */
+export async function check(session: Session, plan: Plan, observed: Observed, intent: Intent, isDryRun = false) {
+  const mayLose = isDryRun || intent.discardContainerData || intent.volumes;
+  const losses = mayLose ? [] : await lossesOf(session.client, endedBy(plan), intent.whole?.services ?? [], session);
+  refuse(refusalsOf(plan, { ...intent, observed, losses }));
+  for (const line of plan.warnings) session.report.warning(`${printable(line)}\n`);
+}
+
+/** Whether a plan that fails is taken back. */
+export type Undo = 'never' | 'if-safe' | 'always';
+
+export async function execute(session: Session, plan: Plan, observed: Observed, undo: Undo = 'never'): Promise<void> {
+  const { client, report } = session;
+  const rollout = new Rollout(session, plan, observed);
+  try {
+    await rollout.run();
+  } catch (error) {
+    if (plan.steps.length === 0) throw error;
+    report.failure(error);
+    const isUpdate = observed.existing.some(isWorkload) && operationsOf(plan).some(({ type }) => type === 'apply');
+    const reasons = isUpdate && undo === 'if-safe' ? reasonsToStay(plan, observed, await client.pods()) : [];
+    if (reasons.length > 0) {
+      const advice = 'Run skein up to go on, or skein rollback if the earlier version can read the data';
+      report.warning(`The update is not rolled back: ${printable(reasons.join('; '))}. ${advice}.\n`);
+    } else if (!isUpdate || undo === 'never') {
+      report.warning(`The project is left as it is; see skein get pods -n ${client.namespace}.\n`);
+    } else {
+      report.progress('Rolling back.\n');
+      await restoreHomes(client, observed.machines.homes);
+      const isHealthy = await rollout.rollBack();
+      report.warning(
+        `The update was rolled back${isHealthy ? '' : ', but the earlier version is not healthy either'}.\n`,
+      );
+    }
+    throw new ReportedError();
+  }
+  await rollout.perform(plan.after);
+}

@@ -1,0 +1,151 @@
+/** `down`, `stop`, `start` and `restart`. They need no files, and use them if they are there. */
+import type { KubeObject } from '../../api/object.js';
+import { rfc3339Micro } from '../../base/clock.js';
+import { errorText } from '../../base/log.js';
+import { printable } from '../../base/printable.js';
+import { ONE_OFF_LABEL } from '../translate/names.js';
+import { identityOf } from '../translate/translate.js';
+import { Warnings } from '../warnings.js';
+import { serviceOf } from './changes.js';
+import { planDown } from './down-plan.js';
+import { editsOf } from './edits.js';
+import type { Session } from './session.js';
+import { check, execute } from './execute.js';
+import { isInspection } from './inspection.js';
+import { planRestart, planStart, planStop, withDependencies } from './lifecycle-plan.js';
+import { withLock } from './lock.js';
+import { observe, workloadsNamed, type Observed } from './observe.js';
+import { originOf, withOrigins } from './origins.js';
+import { foreignWorkloads } from './orphans.js';
+import { removedBy } from './plan.js';
+import { isWorkload } from './project-client.js';
+import { deployedImages, type Source } from './resolve.js';
+import { deploy } from './up.js';
+import { forgetVersions } from './versions.js';
+
+export interface LifecycleRequest {
+  /** None means all. */
+  readonly services: readonly string[];
+  readonly source: Source | undefined;
+  /** The user gave only a name, so the files count only if the project was deployed from them. */
+  readonly isByName: boolean;
+  readonly discardContainerData?: boolean | undefined;
+  readonly volumes?: boolean | undefined;
+  readonly removeOrphans?: boolean | undefined;
+}
+
+const sourceOf = ({ source, isByName }: LifecycleRequest, { existing }: Observed) =>
+  !isByName || existing.some((one) => originOf(one)?.directory === source?.project.directory) ? source : undefined;
+
+export const down = (unlocked: Session, request: LifecycleRequest): Promise<void> =>
+  withLock(unlocked, 'down', async (session) => {
+    const { client, report } = session;
+    const observed = await observe(client);
+    const { existing, machines } = observed;
+    for (const pod of machines.pods.filter(isInspection)) await client.discard(pod);
+    if (existing.length === 0 && !machines.pods.some(({ metadata }) => metadata.labels?.[ONE_OFF_LABEL])) {
+      report.warning(`The namespace ${client.namespace} has nothing of the project ${printable(client.project)}.\n`);
+      return forgetVersions(client);
+    }
+    const named = request.services.length > 0 ? workloadsNamed(client, existing, request.services) : [];
+    const intent = { ...request, command: 'down', project: sourceOf(request, observed)?.project };
+    const plan = planDown(observed, { ...intent, named });
+    await check(session, plan, observed, intent);
+    await execute(session, plan, observed);
+    const removed = removedBy(plan);
+    if (existing.filter(isWorkload).every((one) => removed.includes(one))) await forgetVersions(client);
+  });
+
+async function select({ client }: Session, request: LifecycleRequest, command: string) {
+  const observed = await observe(client);
+  const source = sourceOf(request, observed);
+  const project = source?.project;
+  const created = ({ metadata }: KubeObject) => metadata.creationTimestamp ?? '';
+  // An `up` that did not finish may have left a service's earlier Job.
+  const all = workloadsNamed(client, observed.existing, request.services).filter(
+    (one, _, others) =>
+      one.kind !== 'Job' ||
+      !others.some((other) => serviceOf(other) === serviceOf(one) && created(other) > created(one)),
+  );
+  const named = request.services.length > 0 ? all : [];
+  const foreign = project && named.length === 0 ? foreignWorkloads(project, observed.existing) : [];
+  const selection = { workloads: all.filter((one) => !foreign.includes(one)), named, project };
+  return { observed, source, selection, intent: { ...request, command, rerun: named.map(serviceOf) } };
+}
+
+export const stop = (unlocked: Session, request: LifecycleRequest): Promise<void> =>
+  withLock(unlocked, 'stop', async (session) => {
+    const { observed, selection, intent } = await select(session, request, 'stop');
+    const plan = planStop(selection);
+    await check(session, plan, observed, intent);
+    await execute(session, plan, observed);
+  });
+
+export const start = (unlocked: Session, request: LifecycleRequest): Promise<void> =>
+  withLock(unlocked, 'start', async (session) => {
+    const { observed, selection, intent } = await select(session, request, 'start');
+    const workloads = withDependencies(selection.workloads, observed.existing.filter(isWorkload), selection.project);
+    const plan = planStart({ ...selection, workloads }, observed.machines.pods);
+    await check(session, plan, observed, intent);
+    await execute(session, plan, observed);
+  });
+
+/**
+ * In Docker a restarted container sees the mounted files as they are now, and no other edit. Returns the services of
+ * which only those have changed, and warns of the rest.
+ */
+function withNewFiles({ report }: Session, source: Source, observed: Observed, workloads: readonly KubeObject[]) {
+  const warn = (text: string) => report.warning(`Warning: ${printable(text)}\n`);
+  try {
+    const images = { ...deployedImages(source.translate(observed), observed.existing), isDryRun: true };
+    const whole = withOrigins(source.translate({ ...observed, ...images }), source.project);
+    const services = whole.services.filter((service) => {
+      const live = workloads.find((one) => serviceOf(one) === serviceOf(service.workload));
+      const edits = live && editsOf(service, live, observed.existing);
+      if (!live || !edits?.size) return false;
+      const isOwn =
+        originOf(live)?.directory === source.project.directory && identityOf(live) === identityOf(service.workload);
+      const [was, is] = [live, service.workload].map(({ spec }) => (spec as { replicas?: number }).replicas);
+      if (isOwn && was === is && edits.size === 1 && edits.has('files')) return true;
+      warn(
+        `${service.name} is restarted as it was deployed; skein up applies the changes to its ${[...edits].join(' and ')}`,
+      );
+      return false;
+    });
+    return { services, images };
+  } catch (error) {
+    warn(`changes in the files are not applied: ${errorText(error)}`);
+    return undefined;
+  }
+}
+
+export const restart = (unlocked: Session, request: LifecycleRequest): Promise<void> =>
+  withLock(unlocked, 'restart', async (session) => {
+    const { observed, source, selection, intent } = await select(session, request, 'restart');
+    const time = rfc3339Micro(session.clock.nowMs());
+    const plan = planRestart(selection, time);
+    await check(session, plan, observed, intent);
+    const edited =
+      source &&
+      withNewFiles(
+        session,
+        source,
+        observed,
+        plan.steps.map(({ workload }) => workload),
+      );
+    if (!source || !edited?.services.length) return execute(session, plan, observed);
+    const updated = edited.services.map(({ workload }) => serviceOf(workload));
+    const workloads = selection.workloads.filter((one) => !updated.includes(serviceOf(one)));
+    await execute(session, planRestart({ ...selection, workloads }, time), observed);
+    const services = edited.services.map(({ name }) => name);
+    const update = {
+      ...request,
+      services,
+      deps: false,
+      recreate: 'changed',
+      undo: 'if-safe',
+      warnings: new Warnings(),
+      keepsOthers: true,
+    } as const;
+    await deploy(session, source, update, await observe(session.client), edited.images);
+  });

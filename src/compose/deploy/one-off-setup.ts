@@ -1,0 +1,107 @@
+/**
+ * Provides what a one-off container needs, as `up` would: its image, its volumes, and the services that it depends on.
+ * Nothing that is deployed already is replaced.
+ */
+import { printable } from '../../base/printable.js';
+import type { Warn } from '../problems.js';
+import type { ClaimPlan } from '../translate/claims.js';
+import { dataNames } from '../translate/data-names.js';
+import { objectName } from '../translate/names.js';
+import type { ServicePlan, Translation } from '../translate/translate.js';
+import { Warnings } from '../warnings.js';
+import { changesText, planChanges, serviceOf } from './changes.js';
+import { DeployError } from './environment.js';
+import { check, execute } from './execute.js';
+import { refuseUnfinished } from './import-marks.js';
+import { isSuspended, planStart } from './lifecycle-plan.js';
+import { withLock } from './lock.js';
+import { observe, type Observed } from './observe.js';
+import { dependenciesOf, oneOffVolumes } from './one-off.js';
+import { withOrigins } from './origins.js';
+import { isWorkload } from './project-client.js';
+import { isAbout, partOf, resolveImages, type Images, type Source } from './resolve.js';
+import { planUpdate } from './update-plan.js';
+import type { Session } from './session.js';
+
+export interface SetupRequest {
+  readonly key: string;
+  /** Whether to start the dependencies. */
+  readonly deps: boolean;
+  readonly build?: boolean;
+}
+
+export interface Setup {
+  readonly translation: Translation;
+  readonly service: ServicePlan;
+  /** The claims that were created. */
+  readonly claims: readonly ClaimPlan[];
+}
+
+/** The service, and those of its dependencies that have to be started. */
+function neededIn(translation: Translation, { key, deps }: SetupRequest, { existing }: Observed) {
+  const service = translation.services.find(({ name }) => name === key);
+  // A pod of its own would bypass the other's network, which is often a VPN.
+  if (!service) throw new DeployError(printable(`${key} has the network of another service; use skein exec`));
+  const liveOf = ({ workload }: ServicePlan) =>
+    existing.filter((one) => isWorkload(one) && serviceOf(one) === serviceOf(workload));
+  const dependencies = deps ? dependenciesOf(service, translation) : [];
+  const absent = dependencies.filter((one) => liveOf(one).length === 0);
+  return { service, absent, all: [...absent, service], stopped: dependencies.flatMap(liveOf).filter(isSuspended) };
+}
+
+function lackOf({ random }: Session, source: Source, request: SetupRequest, observed: Observed, images: Images) {
+  refuseUnfinished(observed.claims);
+  const found: Parameters<Warn>[] = [];
+  const options = { ...observed, ...images, dataNames: dataNames([], random) };
+  const translation = withOrigins(
+    source.translate(options, (...warning) => void found.push(warning)),
+    source.project,
+  );
+  const { service, absent, all, stopped } = neededIn(translation, request, observed);
+  const started = partOf(translation, absent);
+  const own = oneOffVolumes(service)
+    .map(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName)
+    .filter((name) => !observed.claims.some(({ metadata }) => metadata.name === name));
+  const claims = translation.claims.filter(
+    (one) => started.claims.includes(one) || own.includes(one.object.metadata.name),
+  );
+  const isHoused = (name: string) =>
+    observed.machines.homes.some((home) => objectName(home.service) === objectName(name));
+  const homes = partOf(translation, all).homes.filter((home) => !isHoused(home.service));
+  const warnings = new Warnings();
+  for (const warning of found) if (isAbout(all, warning[2]?.key)) warnings.add(...warning);
+  const isComplete = [absent, claims, homes, stopped].every(({ length }) => length === 0);
+  return {
+    setup: { translation, service, claims },
+    part: { ...started, claims, homes },
+    stopped,
+    warnings,
+    isComplete,
+  };
+}
+
+/** Takes the lock only if something is missing, so that a command can be run while `up` waits for a service. */
+export async function setUp(unlocked: Session, source: Source, request: SetupRequest): Promise<Setup> {
+  const first = await observe(unlocked.client);
+  refuseUnfinished(first.claims);
+  const choose = (translation: Translation) => neededIn(translation, request, first).all;
+  choose(source.translate(first));
+  if (!(await unlocked.client.hasNamespace())) await unlocked.client.createNamespace();
+  const build = request.build ? 'always' : 'missing';
+  const images = await resolveImages(unlocked, source, first, { choose, build, pulls: () => false });
+  const lack = lackOf(unlocked, source, request, first, images);
+  if (lack.isComplete) return lack.setup;
+  return withLock(unlocked, 'run', async (session) => {
+    const { client, report } = session;
+    const observed = await observe(client);
+    const { setup, part, stopped, warnings } = lackOf(session, source, request, observed, images);
+    const disabled = new Set(observed.existing.map(serviceOf));
+    const changes = await planChanges(client, part, observed.existing, { disabled, scratch: client.namespace });
+    const plan = { ...planUpdate({ translation: part, changes }, observed), warnings: warnings.lines() };
+    await check(session, plan, observed, { command: 'run', project: source.project, whole: setup.translation });
+    if (changes.changed.size > 0) report.progress(changesText(changes, observed.existing));
+    await execute(session, planStart({ workloads: stopped, named: [] }, []), observed);
+    await execute(session, plan, observed);
+    return setup;
+  });
+}

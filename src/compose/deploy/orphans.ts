@@ -1,0 +1,40 @@
+/**
+ * Deployed services that the files do not have. Two directories of the same name are one project, so such a service is
+ * removed only if it came from this directory. Pure.
+ */
+import type { KubeObject } from '../../api/object.js';
+import type { Project } from '../read/project.js';
+import { child, textAt } from '../read/tree.js';
+import { objectName } from '../translate/names.js';
+import { claimsOf, serviceOf } from './changes.js';
+import { keysOf, originOf, servicesIn } from './origins.js';
+import { isWorkload } from './project-client.js';
+
+/** The named volumes of the files. */
+export function volumesIn({ model }: Project): { key: string; claim: string; isExternal: boolean }[] {
+  return keysOf(child(model, 'volumes')).map((key) => {
+    const volume = child(child(model, 'volumes'), key);
+    const isExternal =
+      child(volume, 'external') !== undefined && !/^(false|no?|off)$/i.test(textAt(volume, 'external'));
+    return { key, claim: objectName(textAt(volume, 'name') || key), isExternal };
+  });
+}
+
+export function foreignWorkloads(project: Project, existing: readonly KubeObject[]): KubeObject[] {
+  const [services, workloads] = [servicesIn(project), existing.filter(isWorkload)];
+  // Earlier releases noted no directory. Their project is another if it has data, and nothing in common with the files.
+  const earlier = workloads.filter((one) => !originOf(one));
+  const claims = earlier.flatMap(claimsOf);
+  const isAnother =
+    claims.length > 0 &&
+    !earlier.some((one) => services.has(serviceOf(one))) &&
+    !volumesIn(project).some(({ claim }) => claims.includes(claim));
+  return workloads.filter((one) => {
+    const origin = originOf(one);
+    return !services.has(serviceOf(one)) && (origin ? origin.directory !== project.directory : isAnother);
+  });
+}
+
+export const orphanText = (workload: KubeObject): string =>
+  `Warning: ${serviceOf(workload)} was deployed from ${originOf(workload)?.directory ?? 'other files'}, and is left alone. ` +
+  'Remove it with --remove-orphans, or give this project another name with -p';

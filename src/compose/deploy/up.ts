@@ -1,0 +1,265 @@
+/** `up`: observe, resolve the images, plan, and execute. A dry run ends after the plan. */
+import type { KubeObject } from '../../api/object.js';
+import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { rfc3339Micro } from '../../base/clock.js';
+import { printable } from '../../base/printable.js';
+import { generalDifferences } from '../general-differences.js';
+import { located, type Warn } from '../problems.js';
+import { child } from '../read/tree.js';
+import type { ClaimPlan } from '../translate/claims.js';
+import { dataNames } from '../translate/data-names.js';
+import { objectName, ORIGIN_ANNOTATION } from '../translate/names.js';
+import type { ServicePlan, Translation } from '../translate/translate.js';
+import type { Warnings } from '../warnings.js';
+import { changesText, containersOf, hasCompleted, planChanges, serviceOf } from './changes.js';
+import { unmetNeeds } from './checks.js';
+import { heldServices, heldText, withoutHeld } from './container-data.js';
+import { withDeployedJob } from './edits.js';
+import { refuse } from './environment.js';
+import { check, execute, type Undo } from './execute.js';
+import { refuseUnfinished } from './import-marks.js';
+import { isReceiver } from './inspection.js';
+import { isSuspended, planStart } from './lifecycle-plan.js';
+import { withLock } from './lock.js';
+import { missingClaims, observe, type Observed } from './observe.js';
+import { dependenciesOf } from './one-off.js';
+import { withOrigins, servicesIn, type Origin } from './origins.js';
+import { foreignWorkloads, orphanText, volumesIn } from './orphans.js';
+import { annotation, EMPTY_PLAN, type Plan } from './plan.js';
+import { isClaim, isWorkload } from './project-client.js';
+import { deployedImages, isAbout, partOf, resolveImages, servicesNamed, type Images, type Source } from './resolve.js';
+import { summaryOf } from './summary.js';
+import { planUpdate } from './update-plan.js';
+import { recordVersion } from './versions.js';
+import type { Session } from './session.js';
+
+/** On a workload: `pull` has found a newer image, which the next `up` deploys. */
+const PULLED = 'compose.skein.dev/pulled';
+
+export interface Importer {
+  /** The checks that need not wait for builds and pulls. */
+  prepare(draft: Translation): Promise<void>;
+  run(translated: (claims: PersistentVolumeClaim[]) => Translation, images: Images['knownImages']): Promise<void>;
+}
+
+export interface UpRequest {
+  /** None means all. */
+  readonly services: readonly string[];
+  readonly deps: boolean;
+  readonly recreate: 'changed' | 'always' | 'never';
+  readonly undo: Undo;
+  /** Those from reading the files; the translation adds its own. */
+  readonly warnings: Warnings;
+  readonly build?: boolean | undefined;
+  readonly pull?: boolean | undefined;
+  readonly removeOrphans?: boolean | undefined;
+  readonly discardContainerData?: boolean | undefined;
+  /** The NetworkPolicies of the other services are not updated either. */
+  readonly keepsOthers?: boolean;
+  readonly isDryRun?: boolean;
+  readonly importer?: ((session: Session) => Importer) | undefined;
+  /** Names what Docker on the user's machine has in place of these new claims. */
+  readonly dockerData?: (claims: readonly ClaimPlan[]) => Promise<string[]>;
+}
+
+const deployedAs = ({ workload }: ServicePlan, existing: readonly KubeObject[]) =>
+  existing.filter((one) => isWorkload(one) && serviceOf(one) === serviceOf(workload));
+
+export function neededIn(whole: Translation, { services, deps }: Pick<UpRequest, 'services' | 'deps'>): ServicePlan[] {
+  const named = servicesNamed(whole, services);
+  const implied = deps && services.length > 0 ? named.flatMap((one) => dependenciesOf(one, whole)) : [];
+  return whole.services.filter((one) => named.includes(one) || implied.includes(one));
+}
+
+const chosenIn = (whole: Translation, request: UpRequest, { existing }: Observed) =>
+  neededIn(whole, request).filter((one) => request.recreate !== 'never' || deployedAs(one, existing).length === 0);
+
+/** Which services are deployed, and which are left alone. Pure. */
+function scopeOf({ project }: Source, whole: Translation, request: UpRequest, observed: Observed) {
+  const { existing, machines } = observed;
+  const isRerun = (one: ServicePlan) => request.services.length > 0 && deployedAs(one, existing).some(hasCompleted);
+  const recreated = servicesNamed(whole, request.services)
+    .filter((one) => request.recreate === 'always' || isRerun(one))
+    .map(({ name }) => name);
+  const chosen = chosenIn(whole, request, observed).map((one) =>
+    recreated.includes(one.name) ? one : withDeployedJob(one, existing),
+  );
+  const part = partOf(whole, chosen);
+  const held = request.discardContainerData ? [] : heldServices(part, existing, machines.pods, request.isDryRun);
+  const translation = withoutHeld(part, held);
+  const others = whole.services.filter(({ name }) => !translation.services.some((one) => one.name === name));
+  const foreign = request.removeOrphans ? [] : foreignWorkloads(project, existing);
+  const written = servicesIn(project);
+  const orphans =
+    request.services.length > 0 && !request.removeOrphans
+      ? existing.map(serviceOf).filter((one) => !written.has(one))
+      : [];
+  const containers = [...foreign, ...others.map(({ workload }) => workload)].flatMap(containersOf);
+  const disabled = new Set([
+    ...Array.from(project.disabled.keys(), objectName),
+    ...containers.map(({ name }) => name),
+    ...orphans,
+  ]);
+  // The others must admit the services that are deployed now.
+  const policies = others
+    .filter((one) => !request.keepsOthers && deployedAs(one, existing).length > 0)
+    .flatMap(({ objects }) => objects.filter(({ kind }) => kind === 'NetworkPolicy'));
+  return { translation, held, recreated, foreign, disabled, policies };
+}
+
+async function warnOfVolumes(
+  { client }: Session,
+  { project }: Source,
+  request: UpRequest,
+  part: Translation,
+  { claims }: Observed,
+) {
+  const at = child(project.model, 'volumes')?.at ?? project.model.at;
+  const warn = (text: string) => request.warnings.add(at, text, { isAboutData: true });
+  for (const name of await missingClaims(client, part)) {
+    const text = `the external volume ${name} is no claim in the namespace ${client.namespace}, so its services cannot start`;
+    warn(`${text}; create that claim, or remove external`);
+  }
+  const added = part.claims.filter(
+    ({ object }) => !claims.some(({ metadata }) => metadata.name === object.metadata.name),
+  );
+  const left = added.length > 0 ? ((await request.dockerData?.(added)) ?? []) : [];
+  if (left.length === 0) return;
+  const names = added.map(({ object }) => object.metadata.name).join(' ');
+  const first = request.isDryRun ? '' : `skein down, skein delete pvc ${names} -n ${client.namespace}, and `;
+  warn(
+    `the new volumes start empty, although Docker has ${left.join(', ')}; to copy that data, run ${first}skein up --import`,
+  );
+}
+
+async function planUp(session: Session, source: Source, request: UpRequest, observed: Observed, images: Images) {
+  const { client, clock, random } = session;
+  const [{ project }, { existing }, { warnings }] = [source, observed, request];
+  const found: Parameters<Warn>[] = [];
+  const options = { ...observed, ...images, dataNames: dataNames(existing, random) };
+  const whole = withOrigins(
+    source.translate(options, (...warning) => void found.push(warning)),
+    project,
+  );
+  const chosen = chosenIn(whole, request, observed);
+  const unchosen = whole.services.filter((one) => !chosen.includes(one));
+  for (const warning of found) if (!isAbout(unchosen, warning[2]?.key)) warnings.add(...warning);
+  const { translation, held, recreated, foreign, disabled, policies } = scopeOf(source, whole, request, observed);
+  for (const one of held) {
+    const at = child(child(project.model, 'services'), one.service.name)?.at ?? project.model.at;
+    const key = `services.${one.service.name}`;
+    if (one.isChanged) refuse([located(at, `${key}: ${heldText(one)}`)]);
+    warnings.add(at, `${key}: ${heldText(one)}`, { key, isAboutData: true });
+  }
+  await warnOfVolumes(session, source, request, translation, observed);
+  const scratch = request.isDryRun && !(await client.hasNamespace()) ? 'default' : client.namespace;
+  const changes = await planChanges(client, translation, existing, { disabled, scratch, extra: policies });
+  const time = rfc3339Micro(clock.nowMs());
+  const update = planUpdate({ translation, changes, recreated: { services: recreated, time } }, observed);
+  const external = volumesIn(project).flatMap(({ claim, isExternal }) =>
+    existing.filter((one) => isExternal && isClaim(one) && one.metadata.name === claim),
+  );
+  const mark = JSON.stringify({ directory: project.directory, isExternal: true } satisfies Origin);
+  const staying = translation.services
+    .flatMap((one) => deployedAs(one, existing))
+    .filter((one) => !changes.obsolete.includes(one));
+  const stopped = neededIn(whole, request)
+    .flatMap((one) => (chosen.includes(one) ? [] : deployedAs(one, existing)))
+    .filter(isSuspended);
+  const plan: Plan = {
+    ...update,
+    before: [...external.flatMap((one) => annotation(one, ORIGIN_ANNOTATION, mark)), ...update.before],
+    steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...update.steps],
+    after: [...staying.flatMap((one) => annotation(one, PULLED, null)), ...update.after],
+    warnings: [...foreign.map(orphanText), ...update.warnings],
+  };
+  return { plan, whole, translation, changes, rerun: recreated };
+}
+
+/** Plans and executes with images that are resolved. The caller has the lock. Resolves with the whole translation. */
+export async function deploy(session: Session, source: Source, request: UpRequest, observed: Observed, images: Images) {
+  const { client, report } = session;
+  const { plan, whole, translation, changes, rerun } = await planUp(session, source, request, observed, images);
+  const intent = {
+    command: 'up',
+    project: source.project,
+    whole,
+    rerun,
+    discardContainerData: request.discardContainerData,
+  };
+  const general = observed.existing.some(isWorkload) ? [] : generalDifferences(whole);
+  const warnings = [...request.warnings.lines(), ...general, ...plan.warnings];
+  await check(session, { ...plan, warnings }, observed, intent, request.isDryRun);
+  const recreated = plan.steps.flatMap(({ start, workload }) => (start === 'restarted' ? [workload] : []));
+  report.progress(changesText(changes, observed.existing, recreated));
+  if (request.isDryRun) return whole;
+  await execute(session, plan, observed, request.undo);
+  await recordVersion(client, translation.services, session);
+  return whole;
+}
+
+export async function up(unlocked: Session, source: Source, request: UpRequest): Promise<void> {
+  // Nothing is created for files that cannot be deployed, not even the namespace.
+  const first = await observe(unlocked.client);
+  if (!request.importer) refuseUnfinished(first.claims);
+  const draft = source.translate(first);
+  if (request.isDryRun) {
+    await deploy(unlocked, source, request, first, { ...deployedImages(draft, first.existing), isDryRun: true });
+    return;
+  }
+  refuse(unmetNeeds(partOf(draft, chosenIn(draft, request, first)), first));
+  await request.importer?.(unlocked).prepare(draft);
+  if (!(await unlocked.client.hasNamespace())) await unlocked.client.createNamespace();
+  await withLock(unlocked, 'up', async (session) => {
+    const { client, report } = session;
+    const observed = await observe(client);
+    if (!request.importer) refuseUnfinished(observed.claims);
+    // An interrupted import has left these, and they hold its claims.
+    for (const pod of observed.machines.pods.filter(isReceiver)) await client.discard(pod);
+    const images = await resolveImages(session, source, observed, {
+      choose: (translation) => chosenIn(translation, request, observed),
+      build: request.build === false ? 'never' : 'always',
+      pulls: (one) =>
+        request.pull ?? deployedAs(one, observed.existing).some(({ metadata }) => metadata.annotations?.[PULLED]),
+    });
+    await request
+      .importer?.(session)
+      .run((claims) => source.translate({ ...observed, ...images, claims }), images.knownImages);
+    // Builds and pulls take minutes, in which pods move and Jobs end.
+    const whole = await deploy(session, source, request, await observe(client), images);
+    report.progress(`Project ${client.project} is up in the namespace ${client.namespace}.\n`);
+    for (const line of summaryOf(partOf(whole, neededIn(whole, request)), await client.running(), await client.pods()))
+      report.progress(`    ${printable(line)}\n`);
+  });
+}
+
+/** Pulls the images on the services' machines, and replaces no container. */
+export async function pull(unlocked: Session, source: Source, names: readonly string[]): Promise<void> {
+  if (!(await unlocked.client.hasNamespace())) await unlocked.client.createNamespace();
+  await withLock(unlocked, 'pull', async (session) => {
+    const observed = await observe(session.client);
+    const draft = source.translate(observed);
+    const isBuilt = (reference: string) =>
+      draft.builds.some(({ service }) =>
+        reference.endsWith(`/${session.client.namespace}/${objectName(service)}:latest`),
+      );
+    const services = servicesNamed(draft, names).map((one) => ({
+      ...one,
+      images: one.images.filter(({ reference }) => !isBuilt(reference)),
+    }));
+    const before = deployedImages(draft, observed.existing).knownImages;
+    const { knownImages } = await resolveImages(session, source, observed, {
+      choose: () => services,
+      build: 'never',
+      pulls: () => true,
+    });
+    const after = services
+      .filter(({ images }) => images.some(({ service }) => knownImages.get(service)?.id !== before.get(service)?.id))
+      .flatMap((one) => deployedAs(one, observed.existing))
+      .flatMap((one) => [
+        ...annotation(one, PULLED, 'true'),
+        { type: 'say', text: `${serviceOf(one)}: has a new image, which skein up deploys` } as const,
+      ]);
+    await execute(session, { ...EMPTY_PLAN, after }, observed);
+  });
+}
