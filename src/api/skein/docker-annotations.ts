@@ -13,6 +13,10 @@ export const ALL_PORTS = 'skein.dev/all-ports';
 export const DNS_ALIASES = 'skein.dev/dns-aliases';
 /** On a pod: `USER[:GROUP]` in place of the image's user; unlike `runAsUser` it may be a name. */
 export const IMAGE_USER = 'skein.dev/image-user';
+/** On a pod: further groups by their names in the image's `/etc/group`, separated by commas. */
+export const IMAGE_GROUPS = 'skein.dev/image-groups';
+export const MAX_IMAGE_GROUPS = 64;
+export const isGroupName = (text: string): boolean => /^[A-Za-z_][\w.$-]{0,63}$/.test(text);
 /**
  * On a pod: volumes that, while empty, get the image's files and owner at their mount path. `NAME:PATH` means one
  * mount.
@@ -55,7 +59,7 @@ export const AWAIT_ATTACH = 'skein.dev/await-attach';
 export const AWAIT_ATTACH_SECONDS = 30;
 
 /** Each of these may end in `.CONTAINER`, and is then for that container alone. */
-export const PER_CONTAINER = [IMAGE_USER, RESTART, MAX_RESTARTS, AWAITED_PORTS, STOP_SIGNAL, ULIMITS];
+export const PER_CONTAINER = [IMAGE_USER, IMAGE_GROUPS, RESTART, MAX_RESTARTS, AWAITED_PORTS, STOP_SIGNAL, ULIMITS];
 
 export const containerAnnotation = ({ annotations }: ObjectMeta, key: string, container: string): string | undefined =>
   annotations?.[`${key}.${container}`] ?? annotations?.[key];
@@ -73,6 +77,8 @@ export const MAX_AWAITED_PORTS = 16;
  * In a volume that is copied once, `FILE.skein-part-1` and so on are appended to `FILE`: an object holds only 1 MiB.
  */
 export const FILE_PART = '.skein-part-';
+/** In a volume that is copied once, a file of this name is not written: it stands for its directory, with that mode. */
+export const DIRECTORY_MARK = '.skein-directory';
 
 const SIGNALS =
   'HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS';

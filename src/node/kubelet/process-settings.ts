@@ -1,6 +1,9 @@
-/** The stop signal and resource limits that a pod's annotations give a container. */
+/** The stop signal, named groups and resource limits that a pod's annotations give a container. */
 import {
   containerAnnotation,
+  IMAGE_GROUPS,
+  isGroupName,
+  MAX_IMAGE_GROUPS,
   mayHaveUlimit,
   signalNumberOf,
   STOP_SIGNAL,
@@ -22,12 +25,29 @@ function ulimitOf(text: string, { securityContext }: Container): Ulimit {
   return { name, soft: Number(soft), hard: Number(hard) };
 }
 
+/** The policy `Strict` means that the image has no say in a container's groups. */
+function groupNamesOf({ metadata, spec }: Pod, { name }: Container): string[] | undefined {
+  if (spec?.securityContext?.supplementalGroupsPolicy === 'Strict') return undefined;
+  const names = containerAnnotation(metadata, IMAGE_GROUPS, name)?.split(',', MAX_IMAGE_GROUPS);
+  const wrong = names?.find((one) => !isGroupName(one));
+  if (wrong === undefined) return names;
+  throw new ContainerConfigError(`${IMAGE_GROUPS}: ${JSON.stringify(wrong.slice(0, 60))} is not a group's name`);
+}
+
 /** Throws {@link ContainerConfigError}. */
-export function processSettings({ metadata }: Pod, spec: Container): Pick<ContainerConfig, 'stopSignal' | 'ulimits'> {
-  const [signal, limits] = [STOP_SIGNAL, ULIMITS].map((key) => containerAnnotation(metadata, key, spec.name));
+export function processSettings(
+  pod: Pod,
+  spec: Container,
+): Pick<ContainerConfig, 'stopSignal' | 'ulimits' | 'groupNames'> {
+  const [signal, limits] = [STOP_SIGNAL, ULIMITS].map((key) => containerAnnotation(pod.metadata, key, spec.name));
   const stopSignal = signal === undefined ? undefined : signalNumberOf(signal);
   if (signal !== undefined && stopSignal === undefined)
     throw new ContainerConfigError(`${STOP_SIGNAL}: ${JSON.stringify(signal.slice(0, 60))} is not a signal`);
   const ulimits = limits?.split(',', ULIMIT_NAMES.length).map((text) => ulimitOf(text, spec));
-  return { ...(stopSignal === undefined ? {} : { stopSignal }), ...(ulimits && { ulimits }) };
+  const groupNames = groupNamesOf(pod, spec);
+  return {
+    ...(groupNames && { groupNames }),
+    ...(stopSignal === undefined ? {} : { stopSignal }),
+    ...(ulimits && { ulimits }),
+  };
 }

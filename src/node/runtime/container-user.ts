@@ -34,7 +34,7 @@ const rowOf = (rows: readonly string[][], wanted: string): string[] | undefined 
 export function resolveUser(
   files: { readonly passwd: string; readonly group: string },
   wanted: string,
-  groups: readonly number[],
+  groups: readonly (number | string)[],
   strict: boolean,
 ): ProcessUser {
   const [given = '', group = ''] = wanted.split(':');
@@ -42,15 +42,17 @@ export function resolveUser(
   const row = rowOf(rowsOf(files.passwd), user);
   if (!row && !isNumber(user)) throw cannot(`unable to find user ${user}: no matching entries in passwd file`);
   const known = rowsOf(files.group);
-  const groupRow = group === '' ? undefined : rowOf(known, group);
-  if (group !== '' && !groupRow && !isNumber(group)) {
-    throw cannot(`unable to find group ${group}: no matching entries in group file`);
-  }
-  const gid = idOf(group === '' ? (row?.[3] ?? '0') : (groupRow?.[2] ?? group));
+  const gidOf = (text: string) => {
+    const id = isNumber(text) ? text : rowOf(known, text)?.[2];
+    if (id === undefined) throw cannot(`unable to find group ${text}: no matching entries in group file`);
+    return idOf(id);
+  };
+  const gid = group === '' ? idOf(row?.[3] ?? '0') : gidOf(group);
+  const added = groups.map((one) => (typeof one === 'number' ? one : gidOf(one)));
   const name = strict ? undefined : row?.[0];
   const memberOf = name ? known.filter(([, , , members = '']) => members.split(',').includes(name)) : [];
   // The primary group is a supplementary one too, or a setgid program could shed it (CVE-2023-25173).
-  const additionalGids = [...new Set([gid, ...memberOf.map(([, , id = '']) => idOf(id)), ...groups])];
+  const additionalGids = [...new Set([gid, ...memberOf.map(([, , id = '']) => idOf(id)), ...added])];
   if (additionalGids.length > MAX_GROUPS) throw cannot(`user ${user} is in more than ${MAX_GROUPS} groups`);
   return { uid: idOf(row?.[2] ?? user), gid, additionalGids };
 }

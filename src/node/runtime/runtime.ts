@@ -144,6 +144,8 @@ export interface ContainerConfig {
   readonly resources: ContainerResources;
   readonly user: string | undefined;
   readonly groups: readonly number[];
+  /** Further groups, from the image's `/etc/group`. Docker and containerd only. */
+  readonly groupNames?: readonly string[];
   /** The user's groups in the image's `/etc/group` are left out. Needs {@link RuntimeFeatures.strictGroups}. */
   readonly strictGroups?: boolean;
   /** Nothing in `/proc` and `/sys` is hidden. Only in a user namespace. */

@@ -129,6 +129,12 @@ for (const kind of ['containerd', 'docker'] as const) {
       assert.deepEqual((await containerOf(strict)).user, { uid: 1000, gid: 1001, additionalGids: [1001, 60_000] });
     });
 
+    it('adds groups by their names in the image, and refuses one that it lacks', async () => {
+      const id = await run('named', { user: '7:8', groups: [9], groupNames: ['hidden'] });
+      assert.equal(await shell(runtime, id, 'id -G'), '8 9 50000');
+      await assert.rejects(run('unnamed', { groupNames: ['video'] }), /unable to find group video/i);
+    });
+
     it('counts the inodes that a container has written', async () => {
       const id = await run('writer');
       const before = (await runtime.diskUse(id, true))!;

@@ -372,8 +372,9 @@ export class Launcher {
     layers: string,
     rootfs: readonly FileSystemMount[],
     wanted: string,
-    { groups, strictGroups = false }: ContainerConfig,
+    { groups: ids, groupNames = [], strictGroups = false }: ContainerConfig,
   ): Promise<ProcessUser> {
+    const groups = [...ids, ...groupNames];
     const key = [layers, wanted, strictGroups, ...groups].join(' ');
     const known = this.users.get(key);
     if (known) return known;

@@ -24,7 +24,7 @@ async function readTable(layers: readonly string[], name: string): Promise<strin
 export async function findUser(
   mounts: readonly FileSystemMount[],
   wanted: string,
-  groups: readonly number[],
+  groups: readonly (number | string)[],
   strict = false,
 ): Promise<ProcessUser> {
   const layers = layersOf(mounts);

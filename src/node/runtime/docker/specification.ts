@@ -202,7 +202,7 @@ export function containerSpecification(
       ReadonlyRootfs: config.readOnlyRootfs,
       CapAdd: config.addCapabilities.map(capability),
       CapDrop: config.dropCapabilities.map(capability),
-      GroupAdd: config.groups.map(String),
+      GroupAdd: [...config.groups.map(String), ...(config.groupNames ?? [])],
       SecurityOpt: securityOptions(config),
       LogConfig: {
         Type: 'json-file',

@@ -4,7 +4,7 @@
  */
 import { chmod, chown, lstat, mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { FILE_PART } from '../../../api/skein/docker-annotations.js';
+import { DIRECTORY_MARK, FILE_PART } from '../../../api/skein/docker-annotations.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { writeWithMode, type FilePayload } from './atomic-writer.js';
 import { relativeSegments } from '../safe-paths.js';
@@ -39,8 +39,10 @@ export async function copyOnce(
     if (!segments?.length) throw new VolumeError(`invalid path: must be relative and not contain '..': ${name}`);
     const file = join(fresh, ...segments);
     await mkdir(dirname(file), { recursive: true, mode: 0o755 });
-    await writeWithMode(file, data, mode & 0o777);
-    for (let count = 1; count <= segments.length; count++) made.add(join(fresh, ...segments.slice(0, count)));
+    const isMark = segments.at(-1) === DIRECTORY_MARK;
+    await (isMark ? chmod(dirname(file), (mode & 0o777) | 0o700) : writeWithMode(file, data, mode & 0o777));
+    for (let count = segments.length - Number(isMark); count > 0; count--)
+      made.add(join(fresh, ...segments.slice(0, count)));
   }
   if (runAsUser !== undefined && process.geteuid?.() === 0)
     for (const one of made) await chown(one, runAsUser, runAsGroup);
