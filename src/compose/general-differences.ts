@@ -1,27 +1,71 @@
 /**
- * How pods differ from Docker's containers whatever the keys of a service say. `up` prints this when it deploys a
+ * How pods differ from Docker's containers, apart from what single keys cause. `up` prints this when it deploys a
  * project that is not running, and docs/reference/compose.md lists each difference.
  */
-import type { PodTemplateSpec, Volume } from '../api/types/core-v1.js';
-import type { Translation } from './translate/translate.js';
+import { annotatedList, COPIED_VOLUMES } from '../api/skein/docker-annotations.js';
+import type { Deployment } from '../api/types/apps-v1.js';
+import type { PodTemplateSpec } from '../api/types/core-v1.js';
+import { pathBelow } from './translate/attach.js';
+import type { ServicePlan, Translation } from './translate/translate.js';
 
-/** Only what applies to the project's kinds of mount. */
+const templateOf = ({ workload }: ServicePlan) => (workload.spec as { template: PodTemplateSpec }).template;
+
+function containersOf(service: ServicePlan) {
+  const { initContainers = [], containers = [] } = templateOf(service).spec ?? {};
+  return [...initContainers, ...containers];
+}
+
+function mountsOf(service: ServicePlan) {
+  const { metadata = {}, spec } = templateOf(service);
+  const copied = annotatedList(metadata, COPIED_VOLUMES);
+  return containersOf(service).flatMap(({ volumeMounts = [] }) =>
+    volumeMounts.map((mount) => ({
+      ...spec?.volumes?.find(({ name }) => name === mount.name),
+      ...mount,
+      isCopied: copied.includes(mount.name),
+      isUnnamed: service.unnamedPaths.includes(mount.mountPath),
+      isInner: volumeMounts.some(({ name, mountPath }) => name === mount.name && pathBelow(mountPath, mount.mountPath)),
+    })),
+  );
+}
+
+const losesFiles = (service: ServicePlan) =>
+  service.workload.kind !== 'Job' && containersOf(service).some((one) => !one.securityContext?.readOnlyRootFilesystem);
+
+/** Only what applies to the project. */
 export function generalDifferences({ services }: Translation): string[] {
-  const pods = services.map(({ workload }) => (workload.spec as { template: PodTemplateSpec }).template.spec);
-  const volumes = pods.flatMap((pod) => pod?.volumes ?? []);
-  const has = (kind: keyof Volume) => volumes.some((volume) => volume[kind] !== undefined);
+  const mounts = services.flatMap(mountsOf);
+  const singles = (strategy: string) =>
+    services
+      .filter(({ workload }) => {
+        const { spec } = workload as Deployment;
+        return spec?.replicas === 1 && spec.strategy?.type === strategy;
+      })
+      .map(({ name }) => name)
+      .join(', ');
+  const [rolled, recreated] = [singles('RollingUpdate'), singles('Recreate')];
   const differences: readonly (readonly [applies: boolean, text: string])[] = [
-    [true, 'a container that is restarted loses what it wrote outside its volumes'],
+    [services.some(losesFiles), 'a container that is restarted loses what it wrote outside its volumes'],
+    [rolled !== '', `an update runs two containers at once, unless update_config has order: stop-first: ${rolled}`],
+    [recreated !== '', `a second container may start while a machine is drained or cut off: ${recreated}`],
+    [mounts.some((one) => one.isUnnamed), 'anonymous volumes and VOLUMEs are used again after down'],
+    [mounts.some((one) => one.isUnnamed && one.isInner), 'a VOLUME inside another volume is part of that one'],
     [
-      services.some(({ unnamedPaths }) => unnamedPaths.length > 0),
-      'anonymous volumes and VOLUMEs are used again after down, and a VOLUME inside another volume is part of that one',
-    ],
-    [
-      has('persistentVolumeClaim') || has('projected'),
+      mounts.some((one) => !one.readOnly && (one.isCopied ? !one.subPath : one.persistentVolumeClaim)),
       'every user may write to a mounted directory that the image lacks',
     ],
-    [has('projected'), 'copied files belong to root; secrets and configs are read-only, with the mode 0444 by default'],
-    [has('emptyDir'), 'a tmpfs keeps its files when the container is restarted, and programs can be run from it'],
+    [
+      mounts.some((one) => one.isCopied),
+      'copied files belong to root or the numeric user, and do not follow later edits',
+    ],
+    [
+      mounts.some((one) => one.projected && !one.isCopied),
+      'secrets and configs are read-only, with the mode 0444 by default',
+    ],
+    [
+      mounts.some((one) => one.emptyDir?.medium),
+      'a tmpfs keeps its files when the container is restarted, and programs can be run from it',
+    ],
     [true, 'containers get no swap; without reservations, they yield first when CPU or memory is short'],
     [true, "containers see KUBERNETES_* variables, and the cluster's search domains with ndots:5"],
   ];

@@ -112,7 +112,7 @@ export function planInspections(
 
 export type Outcome =
   | { readonly type: 'waiting' | 'unscheduled' | 'unknown' }
-  | { readonly type: 'failed'; readonly text: string }
+  | { readonly type: 'failed'; readonly text: string; readonly isUnpulled?: boolean }
   | { readonly type: 'read'; readonly report: ImageReport };
 
 export function outcomeOf(pod: Pod): Outcome {
@@ -120,7 +120,8 @@ export function outcomeOf(pod: Pod): Outcome {
   const { reason = '', message = '' } = status?.state?.waiting ?? {};
   const report = reason === IMAGE_INSPECTED ? parseImageReport(message) : undefined;
   if (report) return { type: 'read', report };
-  if (/^(ErrImage|ImagePull|InvalidImageName)/.test(reason)) return { type: 'failed', text: `${reason}: ${message}` };
+  if (/^(ErrImage|ImagePull|InvalidImageName)/.test(reason))
+    return { type: 'failed', text: `${reason}: ${message}`, isUnpulled: reason !== 'InvalidImageName' };
   if (phase === 'Failed' && !status) return { type: 'failed', text: rejectionText(pod) };
   const wasRun = status?.state?.running ?? status?.state?.terminated;
   if (wasRun || /^(ImageInspected|CreateContainer|RunContainer)/.test(reason)) return { type: 'unknown' };
@@ -140,6 +141,16 @@ export function knownAfter(
   const isPinned = isSame && wish.pull !== 'always' ? before.isPinned : isPulled && report.id.includes('@');
   const settings = report.settings ?? (isSame ? before.settings : undefined);
   return { reference, isPinned, id: report.id, ...(settings && { settings }) };
+}
+
+/** Docker cannot say beforehand which images no registry has: its containerd store gives built ones digests too. */
+export function pushAdvice(outcome: Outcome, reference: string, namespace: string): string {
+  const isUnpulled = outcome.type === 'failed' && outcome.isUnpulled;
+  if (!isUnpulled || reference.startsWith(`${CLUSTER_REGISTRY}/`)) return '';
+  return (
+    '\nIf only your Docker has the image, give its service a build section, ' +
+    `or run skein image push ${printable(reference)} -n ${namespace} and use the name that this prints.`
+  );
 }
 
 /** Resolves with what is known of the images then. Throws if one cannot be pulled. */
@@ -181,7 +192,9 @@ export async function inspectImages(
         if (isPending && elapsedMs <= timeoutMs) continue;
         if ((isPending || outcome.type === 'failed') && !inspection.isOptional) {
           const text = outcome.type === 'failed' ? outcome.text : `timed out while ${reference} is being pulled`;
-          throw new DeployError(`${service}: ${printable(text)}\nNothing was changed.`);
+          throw new DeployError(
+            `${service}: ${printable(text)}${pushAdvice(outcome, reference, client.namespace)}\nNothing was changed.`,
+          );
         }
         if (outcome.type === 'read') known.set(service, knownAfter(inspection, outcome.report, before.get(service)));
         waiting.delete(name);

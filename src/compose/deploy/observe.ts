@@ -16,13 +16,15 @@ export interface Observed {
   readonly existing: readonly KubeObject[];
   /** Its claims, and restored ones that it may take over. */
   readonly claims: readonly PersistentVolumeClaim[];
+  readonly foreignClaims?: readonly PersistentVolumeClaim[] | undefined;
   readonly machines: Machines;
 }
 
 export async function observe(client: ProjectClient): Promise<Observed> {
   const existing = await client.objects();
   const machines = await readMachines(client);
-  return { existing, machines, claims: [...existing.filter(isClaim), ...(await client.restoredClaims())] };
+  const claims = [...existing.filter(isClaim), ...(await client.restoredClaims())];
+  return { existing, machines, claims, foreignClaims: await client.foreignClaims() };
 }
 
 /** The claims that the services mount, and that neither exist nor will be created. */

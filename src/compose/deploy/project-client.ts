@@ -126,6 +126,14 @@ export class ProjectClient {
     );
   }
 
+  /** The claims of the projects in other namespaces. Undefined for a user who may not list them. */
+  async foreignClaims(): Promise<readonly PersistentVolumeClaim[] | undefined> {
+    const list = () =>
+      this.client.list<PersistentVolumeClaim>(resources.PERSISTENTVOLUMECLAIMS, { labelSelector: PROJECT_LABEL });
+    const all = await this.retried(list).catch(unless(isForbidden));
+    return all?.items.filter(({ metadata }) => metadata.namespace !== this.namespace);
+  }
+
   async warnings(): Promise<readonly Event[]> {
     const options = { namespace: this.namespace, fieldSelector: 'type=Warning' };
     return (await this.retried(() => this.client.list<Event>(resources.EVENTS, options))).items;

@@ -130,7 +130,7 @@ function port(item: Tree, key: string, { budget }: Origin): Tree[] {
 }
 
 const mount: Rewrite = (item, key, origin) => {
-  const long = isEntries(item.value) ? item : shortMount(textOf(item, key), item.at);
+  const long = isEntries(item.value) ? item : shortMount(textOf(item, key), item.at, origin.warn);
   const [source, target] = [textAt(long, 'source'), textAt(long, 'target')];
   const clean = withFields(long, {
     target: target === '' ? undefined : posix.join(target, '.').replace(/(?<=.)\/$/, ''),
@@ -173,6 +173,7 @@ const service = fields({
   extends: (tree, key, origin) => fields({ file: path })(expanded(tree, 'service', key), key, origin),
   extra_hosts: extraHosts,
   healthcheck: fields({ test }),
+  label_file: (tree, key, origin) => eachItem(path)(listed(tree), key, origin),
   labels: pairs,
   networks: byName,
   ports: eachItem(port),

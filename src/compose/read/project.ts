@@ -23,7 +23,7 @@ export interface ProjectOptions {
 export interface Project {
   readonly name: string;
   readonly directory: string;
-  /** The model in long syntax. Its `services` are the enabled ones, with `env_file` folded into `environment`. */
+  /** The model in long syntax. Its `services` are the enabled ones, with `env_file` and `label_file` resolved. */
   readonly model: Tree;
   /** Services of profiles that are not enabled. */
   readonly disabled: Entries;
@@ -108,6 +108,34 @@ function withEnvFiles(service: Tree, lookup: Lookup, sources: Sources): Tree {
   ]);
 }
 
+/** Marks a service whose `label_file` is missing. The labels that it has may lack a proxy's password. */
+export const LACKS_LABELS = 'x-lacks-labels';
+
+/** Earlier releases ignored `label_file`, so a missing one is no error. */
+function withLabelFiles(service: Tree, sources: Sources): Tree {
+  const items = itemsOf(child(service, 'label_file'), 'label_file');
+  const files = items.map((item) => ({ path: textOf(item, 'label_file'), from: item.at }));
+  const [at, rest] = [items[0]?.at, without(service, 'label_file')];
+  if (!at) return rest;
+  const missing = files.find(({ path }) => !sources.isFile(path));
+  if (missing) {
+    sources.warn(missing.from, `${sources.shown(missing.path)} does not exist, so label_file has no effect`);
+    return withEntries(rest, [[LACKS_LABELS, { at, value: true }]]);
+  }
+  const read = Array.from(
+    sources.variables(files, () => undefined),
+    ([name, value]) => [name, { at, value }] as const,
+  );
+  const value = new Map<string, Tree>([...read, ...entriesOf(child(service, 'labels'), 'labels')]);
+  return withEntries(rest, [['labels', { at, value }]]);
+}
+
+/** Docker takes an empty string for these as no value, and `${NAME:-}` is the usual way to make one optional. */
+const OPTIONAL = ['hostname', 'ipc', 'network_mode', 'pid', 'platform', 'restart', 'stop_signal'];
+
+const withoutBlanks = (service: Tree): Tree =>
+  OPTIONAL.filter((key) => child(service, key)?.value === '').reduce((rest, key) => without(rest, key), service);
+
 export function readProject(options: ProjectOptions, files: Files, warn: Warn): Project {
   const sources = new Sources(files, options.cwd, warn);
   const { paths, directory, variables } = locate(options, sources);
@@ -126,7 +154,7 @@ export function readProject(options: ProjectOptions, files: Files, warn: Warn): 
   for (const [key, service] of entriesOf(child(model, 'services'), 'services')) {
     const own = itemsOf(child(service, 'profiles'), 'profiles').map((item) => textOf(item, 'a profile'));
     const isEnabled = own.length === 0 || profiles.includes('*') || own.some((one) => profiles.includes(one));
-    if (isEnabled) enabled.set(key, withEnvFiles(service, lookup, sources));
+    if (isEnabled) enabled.set(key, withLabelFiles(withEnvFiles(withoutBlanks(service), lookup, sources), sources));
     else disabled.set(key, service);
   }
   const services = { at: child(model, 'services')?.at ?? model.at, value: enabled };

@@ -77,7 +77,7 @@ const PROPAGATIONS = ['shared', 'slave', 'private', 'rshared', 'rslave', 'rpriva
 const WITHOUT_EFFECT = ['rw', 'cached', 'delegated', 'consistent'];
 
 /** `[SOURCE:]TARGET[:OPTIONS]` */
-export function shortMount(text: string, at: Place): Tree {
+export function shortMount(text: string, at: Place, warn: Warn): Tree {
   if (/^[A-Za-z]:(\\|\/[^:]*:\/)/.test(text))
     throw errorAt(at, `${quote(text)} is a Windows path; write it relative to the project`);
   const parts = text.split(':');
@@ -87,7 +87,10 @@ export function shortMount(text: string, at: Place): Tree {
   if (target === undefined) return mappingAt(at, { type: 'volume', target: source });
   const options = optionText?.split(',') ?? [];
   const unknown = options.find((one) => !['ro', 'z', 'Z', 'nocopy', ...PROPAGATIONS, ...WITHOUT_EFFECT].includes(one));
-  if (unknown !== undefined) throw errorAt(at, `the mount option ${quote(unknown)} is not known`);
+  if (unknown !== undefined) {
+    const access = options.includes('ro') ? '' : ', so the mount is writable';
+    warn(at, `the mount option ${quote(unknown)} is ignored, as in Docker Compose${access}`);
+  }
   const type = /^[./~]/.test(source) ? 'bind' : 'volume';
   const details =
     type === 'bind'

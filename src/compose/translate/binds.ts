@@ -4,12 +4,17 @@
  */
 import { posix } from 'node:path';
 import { COPIED_VOLUMES } from '../../api/skein/docker-annotations.js';
+import { isRecord } from '../../base/is-record.js';
 import { RELATIVE } from '../read/long-forms.js';
 import { attach, isMounted, pathBelow, type Placement } from './attach.js';
 import { present, type Context, type Draft } from './draft.js';
 import type { Field } from './field.js';
 import { DIRECTORY_ANNOTATION, objectName, shortHash } from './names.js';
-import { hasFiles, projectedFiles, readContent, readDirectory, type ProjectFile } from './project-files.js';
+import { projectedFiles, readContent, readDirectory, skeletonOf, type ProjectFile } from './project-files.js';
+import { warnOfSharedDirectory } from './sharing.js';
+
+/** Empty directories are made only while a service has fewer mounts than this, because each takes one. */
+const SPARE_MOUNTS = 40;
 
 /** Paths that every machine has, and that hold no user data. */
 const SYSTEM_PATH =
@@ -26,6 +31,8 @@ function hostMount(draft: Draft, mount: Field, path: string, placement: Placemen
   const mountPropagation =
     propagation === 'shared' ? 'Bidirectional' : propagation === 'slave' ? 'HostToContainer' : undefined;
   noteHostPath(draft, path, mount);
+  if (/^\/var\/lib\/docker\/volumes(\/|$)/.test(path))
+    mount.warnOfData("skein's volumes are not in Docker's directory, so a backup of it lacks their data");
   attach(draft, { hostPath: { path } }, { ...placement, ...present({ mountPropagation }) });
 }
 
@@ -126,7 +133,7 @@ export class ProjectDirectories {
     const kind = files.stat(path)?.kind;
     const isImported = kind === 'directory' && this.context.options.importsDirectories === true;
     if (isImported && (outer || this.written.has(path))) return outer ?? own;
-    if (kind !== undefined && (kind !== 'directory' || hasFiles(this.context, path))) return undefined;
+    if (kind !== undefined && (kind !== 'directory' || !skeletonOf(this.context, path))) return undefined;
     return outer ?? own;
   }
 }
@@ -136,6 +143,8 @@ const isPrivate = ({ path, mode }: ProjectFile) => (mode & 0o004) === 0 || /(^|\
 function copiedMount(draft: Draft, mount: Field, directories: ProjectDirectories, placement: Placement): void {
   const { context } = draft;
   const path = mount.get('source').required();
+  // The node labels the copy for its pod.
+  mount.get('bind').get('selinux').text();
   const facts = context.files.stat(path);
   const isFile = facts !== undefined && facts.kind !== 'directory';
   const name = posix.basename(path);
@@ -206,7 +215,42 @@ export function bindMount(draft: Draft, mount: Field, directories: ProjectDirect
         'to exchange files with this machine, mount a path outside the project',
     );
   }
+  warnOfSharedDirectory(context, mount, root, claimName);
   attachLocation(draft, directories.shown(root), location, placement, subPath ? undefined : options);
+}
+
+/** The kubelet makes the directory of a subPath, so a mount at an unused place creates it. */
+const asideOf = (mountPath: string): Placement => ({ mountPath: `/.skein/${shortHash(mountPath)}`, readOnly: true });
+
+function readableSkeleton(context: Context, path: string): string[] {
+  try {
+    return (context.files.stat(path)?.kind === 'directory' && skeletonOf(context, path)) || [];
+  } catch (error) {
+    // An imported directory often belongs to a container's user, and the volume has all that is in it.
+    if (isRecord(error) && error['code'] === 'EACCES') return [];
+    throw error;
+  }
+}
+
+/** Gives the volume of a project directory without files the empty directories of that one. */
+export function addEmptyDirectories(
+  draft: Draft,
+  mount: Field,
+  directories: ProjectDirectories,
+  placement: Placement,
+): void {
+  const path = mount.get('source').required();
+  const location = isOutside(draft.context, mount) ? undefined : directories.locate(path);
+  if (!location) return;
+  for (const leaf of readableSkeleton(draft.context, path)) {
+    const inner = directories.around(leaf);
+    if (inner?.claimName !== location.claimName) continue;
+    const aside = asideOf(posix.join(placement.mountPath, posix.relative(path, leaf)));
+    if (isMounted(draft, aside.mountPath)) continue;
+    if (Number(draft.container.volumeMounts?.length) >= SPARE_MOUNTS)
+      return mount.warn(`the volume lacks ${directories.shown(leaf)} and the empty directories after it`);
+    attachLocation(draft, directories.shown(inner.root), inner, aside);
+  }
 }
 
 /**
@@ -233,8 +277,7 @@ export function addInnerVolumes(
     mount.warnOfData(
       `${innerName} is a volume of its own, mounted over that place in ${outerName}; files cannot be renamed or hard-linked between the two`,
     );
-    // The kubelet makes the directory of a subPath, which a runtime cannot do in a read-only mount.
-    const aside = { mountPath: `/.skein/${shortHash(mountPath)}`, readOnly: true };
-    if (placement.readOnly) attachLocation(draft, outerName, outer, aside);
+    // A runtime cannot make a mount point in a read-only mount.
+    if (placement.readOnly) attachLocation(draft, outerName, outer, asideOf(mountPath));
   }
 }

@@ -19,6 +19,8 @@ export interface Context {
   readonly options: TranslateOptions;
   /** Bytes of project files that may still be put into objects. */
   readonly room: { bytes: number };
+  /** The tmpfs volumes that have been mounted so far. */
+  readonly memoryVolumes: Set<string>;
 }
 
 export class Draft {

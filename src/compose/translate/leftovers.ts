@@ -16,7 +16,7 @@ export const WITHOUT_EFFECT: readonly (readonly [why: string, prefix: string, ke
     'services.*',
     'pids_limit memswap_limit mem_swappiness oom_kill_disable oom_score_adj cpu_shares cpu_count cpu_percent cpu_period cpu_quota ' +
       'cpu_rt_period cpu_rt_runtime cpuset blkio_config cgroup cgroup_parent storage_opt isolation domainname mac_address userns_mode uts ' +
-      'device_cgroup_rules label_file',
+      'device_cgroup_rules',
   ],
   ['services of other projects are reached as SERVICE.NAMESPACE', 'services.*', 'external_links'],
   [TUNING, 'services.*.deploy', 'endpoint_mode rollback_config'],

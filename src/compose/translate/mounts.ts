@@ -3,12 +3,13 @@ import { posix } from 'node:path';
 import { COPIED_VOLUMES, FILLED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import { quote } from '../problems.js';
 import { attach, isMounted, type Placement, type Source } from './attach.js';
-import { addInnerVolumes, bindMount, noteHostPath, type ProjectDirectories } from './binds.js';
+import { addEmptyDirectories, addInnerVolumes, bindMount, noteHostPath, type ProjectDirectories } from './binds.js';
 import { donorsOf } from './dependencies.js';
 import { definitionOf, present, type Draft } from './draft.js';
 import { bytesOf, sizeText, type Field } from './field.js';
 import { objectName } from './names.js';
 import { needsParts, projectedFiles, readContent } from './project-files.js';
+import { warnOfSharedMemory, warnOfSharedVolume } from './sharing.js';
 import { addImageVolumes, attachAnonymous } from './unnamed-volumes.js';
 
 const memory = (bytes: number | undefined): Source => ({
@@ -18,14 +19,16 @@ const memory = (bytes: number | undefined): Source => ({
 const optionIn = (options: readonly string[], name: string) =>
   options.find((one) => one.startsWith(`${name}=`))?.slice(name.length + 1);
 
+const flagsOf = (options: Field) => (options.get('o').text() ?? '').split(',').filter((one) => one !== '');
+
 /** What the `local` driver mounts by its options. */
 function driverSource(draft: Draft, options: Field): Source {
   const [type, device] = [options.get('type').text(), options.get('device').required()];
-  const flags = (options.get('o').text() ?? '').split(',').filter((one) => one !== '');
-  const others = flags.filter((one) => !/^(bind$|rw$|addr=|size=)/.test(one));
+  const flags = flagsOf(options);
+  const others = flags.filter((one) => !/^(r?bind$|r[ow]$|defaults$|addr=|size=)/.test(one));
   if (others.length > 0) options.get('o').warn(`${others.join(',')} has no effect`);
   if (type === 'tmpfs') return memory(bytesOf(optionIn(flags, 'size') ?? ''));
-  if (flags.includes('bind') && device.startsWith('/')) {
+  if (flags.some((one) => /^r?bind$/.test(one)) && device.startsWith('/')) {
     noteHostPath(draft, device, options);
     return { hostPath: { path: device } };
   }
@@ -35,13 +38,12 @@ function driverSource(draft: Draft, options: Field): Source {
   throw options.error('only NFS, tmpfs and binds of absolute paths can be translated');
 }
 
-function namedSource(draft: Draft, reference: Field): Source {
-  const key = reference.required();
-  const volume = definitionOf(draft.context, 'volumes', key, reference);
+function namedSource(draft: Draft, key: string, volume: Field): Source {
   const claimName = objectName(volume.get('name').text() ?? key);
   if (volume.get('external').flag()) return { persistentVolumeClaim: { claimName } };
   volume.get('driver').choice('local');
   if (volume.get('driver_opts').isSet) return driverSource(draft, volume.get('driver_opts'));
+  warnOfSharedVolume(draft.context, key, volume);
   draft.context.claims.use(
     claimName,
     `the volume ${volume.get('name').text() ?? key}`,
@@ -59,7 +61,12 @@ function volumeMount(draft: Draft, mount: Field, placement: Placement): void {
     return;
   }
   const subPath = mount.get('volume').get('subpath').text();
-  const name = attach(draft, namedSource(draft, mount.get('source')), { ...placement, ...present({ subPath }) });
+  const key = mount.get('source').required();
+  const volume = definitionOf(draft.context, 'volumes', key, mount.get('source'));
+  const source = namedSource(draft, key, volume);
+  if (source.emptyDir) warnOfSharedMemory(draft, key, volume);
+  const readOnly = flagsOf(volume.get('driver_opts')).includes('ro') || undefined;
+  const name = attach(draft, source, { ...placement, ...present({ subPath, readOnly }) });
   if (isFilled) draft.annotate(FILLED_VOLUMES, name);
 }
 
@@ -136,9 +143,12 @@ export function addMounts(draft: Draft, directories: ProjectDirectories, drafts:
   for (const item of service.get('tmpfs').items()) {
     const [mountPath = '', text] = item.required().split(':');
     const options = text?.split(',') ?? [];
-    const others = options.filter((one) => !/^(size=|rw$|exec$|mode=1777$)/.test(one));
+    const others = options.filter((one) => !/^(size=|r[ow]$|exec$|mode=1777$)/.test(one));
     if (others.length > 0) item.warn(`${others.join(',')} has no effect`);
-    attach(draft, memory(bytesOf(optionIn(options, 'size') ?? '')), { mountPath });
+    attach(draft, memory(bytesOf(optionIn(options, 'size') ?? '')), {
+      mountPath,
+      ...(options.includes('ro') && { readOnly: true }),
+    });
   }
   const shared = service.get('shm_size').bytes();
   if (shared) attach(draft, memory(shared), { mountPath: '/dev/shm' });
@@ -151,4 +161,5 @@ export function addMounts(draft: Draft, directories: ProjectDirectories, drafts:
     if (donor) inherit(draft, donor, field);
   }
   addImageVolumes(draft);
+  for (const [mount, placement] of binds) addEmptyDirectories(draft, mount, directories, placement);
 }

@@ -41,6 +41,8 @@ export interface TranslateOptions {
   readonly knownImages?: ReadonlyMap<string, KnownImage> | undefined;
   /** Claims that the project already has in the cluster. */
   readonly claims?: readonly PersistentVolumeClaim[] | undefined;
+  /** The claims of other projects. Absent if they are unknown. */
+  readonly foreignClaims?: readonly PersistentVolumeClaim[] | undefined;
   /** If absent, no service is tied to a machine. */
   readonly machines?: Machines | undefined;
   /** If absent, ConfigMaps and Secrets are numbered, and mutable. */

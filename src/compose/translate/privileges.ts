@@ -1,7 +1,10 @@
 /** The user that a service runs as, and what it may use of its machine: capabilities, devices, CPU and memory. */
 import { posix } from 'node:path';
 import {
+  IMAGE_GROUPS,
   IMAGE_USER,
+  isGroupName,
+  MAX_IMAGE_GROUPS,
   mayHaveUlimit,
   signalNumberOf,
   STOP_SIGNAL,
@@ -24,6 +27,15 @@ function userOf(draft: Draft): SecurityContext {
   if (uid !== undefined) return { runAsUser: Number(uid), ...(gid === undefined ? {} : { runAsGroup: Number(gid) }) };
   draft.podAnnotations[IMAGE_USER] = user;
   return {};
+}
+
+/** Returns the groups that are numbers. As in Docker, a name is looked up in the image, not on the machine. */
+function addGroups(draft: Draft): number[] {
+  const field = draft.service.get('group_add');
+  const names = field.texts().filter(isGroupName);
+  if (names.length > MAX_IMAGE_GROUPS) throw field.error(`it has more than ${MAX_IMAGE_GROUPS} names`);
+  for (const name of names) draft.annotate(IMAGE_GROUPS, name);
+  return field.items().flatMap((group) => (isGroupName(group.text() ?? '') ? [] : (group.integer() ?? [])));
 }
 
 function securityOption(option: Field): SecurityContext {
@@ -58,10 +70,7 @@ export function addPrivileges(draft: Draft): void {
   for (const option of service.get('security_opt').items())
     Object.assign(container.securityContext, securityOption(option));
   const ofPod = present({
-    supplementalGroups: service
-      .get('group_add')
-      .items()
-      .flatMap((group) => group.integer() ?? []),
+    supplementalGroups: addGroups(draft),
     sysctls: service
       .get('sysctls')
       .entries()

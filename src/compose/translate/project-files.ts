@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { posix } from 'node:path';
 import { compareText } from '../../base/text-order.js';
-import { FILE_PART } from '../../api/skein/docker-annotations.js';
+import { DIRECTORY_MARK, FILE_PART } from '../../api/skein/docker-annotations.js';
 import type { KeyToPath, Volume, VolumeProjection } from '../../api/types/core-v1.js';
 import { MAX_DEPTH } from '../read/budget.js';
 import type { Context, Draft } from './draft.js';
@@ -34,8 +34,12 @@ export function readContent({ files, room }: Context, path: string, field: Field
   return content;
 }
 
-/** Whether {@link readDirectory} would find a file, or refuse the directory. */
-export function hasFiles({ files }: Context, directory: string): boolean {
+/**
+ * The innermost directories of a tree without files. Undefined if {@link readDirectory} would find a file, or refuse
+ * the directory.
+ */
+export function skeletonOf({ files }: Context, directory: string): string[] | undefined {
+  const leaves = new Set<string>();
   const root = `${files.stat(directory)?.realPath}/`;
   let entries = 0;
   const isFilled = (path: string, depth: number): boolean =>
@@ -45,13 +49,16 @@ export function hasFiles({ files }: Context, directory: string): boolean {
       if (++entries > MAX_ENTRIES) return true;
       const facts = files.stat(posix.join(path, name));
       if (!facts?.realPath.startsWith(root)) return false;
-      return facts.kind === 'file' || (facts.kind === 'directory' && isFilled(posix.join(path, name), depth + 1));
+      if (facts.kind !== 'directory') return facts.kind === 'file';
+      leaves.add(posix.join(path, name)).delete(path);
+      return isFilled(posix.join(path, name), depth + 1);
     });
-  return isFilled(directory, 0);
+  return isFilled(directory, 0) ? undefined : [...leaves].sort();
 }
 
 /**
  * The files below a directory, except the `skipped` paths. Symbolic links are followed as long as they stay inside it.
+ * A directory that is empty, or that every user may write to, has a {@link DIRECTORY_MARK}.
  */
 export function readDirectory(
   context: Context,
@@ -67,6 +74,7 @@ export function readDirectory(
     if (depth > MAX_DEPTH)
       throw field.error(`${directory} is nested deeper than ${MAX_DEPTH} levels, or its symbolic links form a cycle`);
     for (const name of files.list(posix.join(directory, below)).toSorted(compareText)) {
+      if (name === '.git') field.warn(`${posix.join(below, name)} is left out of the copy`);
       if (LEFT_OUT.has(name)) continue;
       if (++entries > MAX_ENTRIES) throw field.error(`${directory} has more than ${MAX_ENTRIES} files; ${TOO_MUCH}`);
       const [path, full] = [posix.join(below, name), posix.join(directory, below, name)];
@@ -74,8 +82,12 @@ export function readDirectory(
       const facts = files.stat(full);
       if (!facts?.realPath.startsWith(root) || facts.kind === 'other')
         field.warn(`${path} is left out: it is not a regular file inside the directory`);
-      else if (facts.kind === 'directory') walk(path, depth + 1);
-      else found.push({ path, content: readContent(context, full, field), mode: facts.mode });
+      else if (facts.kind === 'directory') {
+        const before = found.length;
+        walk(path, depth + 1);
+        if (found.length === before || facts.mode & 0o002)
+          found.push({ path: posix.join(path, DIRECTORY_MARK), content: Buffer.alloc(0), mode: facts.mode | 0o755 });
+      } else found.push({ path, content: readContent(context, full, field), mode: facts.mode });
     }
   };
   walk('', 0);

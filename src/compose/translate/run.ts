@@ -18,7 +18,7 @@ export interface Run {
 
 function restartOf(service: Field): { when: string | undefined; attempts: number | undefined } {
   const policy = service.get('deploy').get('restart_policy');
-  const condition = policy.get('condition').choice('none', 'on-failure', 'any');
+  const condition = policy.get('condition').choice('none', 'on-failure', 'any', 'no', 'always', 'unless-stopped');
   const written = service.get('restart').text();
   const [, when, count] = /^(no|false|always|unless-stopped|on-failure)(?::(\d{1,9}))?$/.exec(written ?? '') ?? [];
   if (written !== undefined && when === undefined)

@@ -207,7 +207,16 @@ export function translate(project: Project, files: Files, options: TranslateOpti
   const root = new Field(project.model, [], warn);
   const { namespace } = options;
   const claims = new Claims(options.storageClass ?? DEFAULT_STORAGE_CLASS, options.claims ?? []);
-  const context: Context = { project, root, files, namespace, claims, options, room: { bytes: MAX_PROJECT_BYTES } };
+  const context: Context = {
+    project,
+    root,
+    files,
+    namespace,
+    claims,
+    options,
+    room: { bytes: MAX_PROJECT_BYTES },
+    memoryVolumes: new Set(),
+  };
   const services = root.get('services').entries();
   if (services.length + project.disabled.size > MAX_SERVICES)
     throw root.get('services').error(`there are more than ${MAX_SERVICES}`);

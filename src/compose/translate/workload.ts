@@ -40,6 +40,15 @@ function mustStopFirst(draft: Draft): boolean {
   return true;
 }
 
+/**
+ * Without a port or a health check, nothing says when a new pod can take over, so an overlap gains nothing. Such a
+ * service is often a scheduler or a bot, which would do its work twice.
+ */
+const isSingleton = (draft: Draft) =>
+  draft.run.order === undefined &&
+  draft.run.replicas <= 1 &&
+  [draft, ...draft.guests].every(({ run, container }) => !run.isServer && !container.startupProbe);
+
 export function workloadOf(draft: Draft): Workload {
   const { service, pod, labels, name } = draft;
   const { mode, replicas, when, attempts, isJob, mustFinish } = draft.run;
@@ -94,14 +103,19 @@ export function workloadOf(draft: Draft): Workload {
     template,
   };
   const stopsFirst = mustStopFirst(draft);
-  const rollingUpdate = stopsFirst ? { maxSurge: 0, maxUnavailable: atOnce } : { maxSurge: atOnce, maxUnavailable: 0 };
+  const rollingUpdate =
+    stopsFirst || isSingleton(draft)
+      ? { maxSurge: 0, maxUnavailable: atOnce }
+      : { maxSurge: atOnce, maxUnavailable: 0 };
+  // Unlike a StatefulSet without a replicated volume, a Deployment leaves a machine that has died.
+  const strategy = isSingleton(draft) ? { type: 'Recreate' } : { type: 'RollingUpdate', rollingUpdate };
   // A Deployment replaces a deleted pod while that is still stopping; only a StatefulSet waits until it is gone.
   const [kind, spec] =
     mode === 'global'
       ? ['DaemonSet', { updateStrategy: { type: 'RollingUpdate', rollingUpdate } }]
       : stopsFirst
         ? ['StatefulSet', { replicas, serviceName: name, podManagementPolicy: 'Parallel' }]
-        : ['Deployment', { replicas, strategy: { type: 'RollingUpdate', rollingUpdate } }];
+        : ['Deployment', { replicas, strategy }];
   return {
     object: { apiVersion: 'apps/v1', kind, metadata: draft.metadata(name, notes), spec: { ...spec, ...common } },
     overlaps: kind !== 'StatefulSet' || replicas > 1,

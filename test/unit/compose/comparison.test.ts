@@ -18,7 +18,17 @@ const ROOT = join(COMPARISON, '../../..');
 /** These numbers may only go down. */
 const MOST = { differences: 18, keysNotRun: 35 };
 /** The reader resolves these before the translation. */
-const KEYS_OF_READER = ['include', 'project_directory', 'extends', 'service', 'env_file', 'required', 'format', 'path'];
+const KEYS_OF_READER = [
+  'include',
+  'project_directory',
+  'extends',
+  'service',
+  'env_file',
+  'label_file',
+  'required',
+  'format',
+  'path',
+];
 
 /** The keys of these mappings are the user's own names. */
 const NAMED =
