@@ -3,14 +3,21 @@
  * without files becomes a volume. Directories that contain each other do so in the containers too.
  */
 import { posix } from 'node:path';
-import { COPIED_VOLUMES } from '../../api/skein/docker-annotations.js';
+import { COPIED_VOLUMES, DIRECTORY_MARK } from '../../api/skein/docker-annotations.js';
 import { isRecord } from '../../base/is-record.js';
 import { RELATIVE } from '../read/long-forms.js';
 import { attach, isMounted, pathBelow, type Placement } from './attach.js';
 import { present, type Context, type Draft } from './draft.js';
 import type { Field } from './field.js';
 import { DIRECTORY_ANNOTATION, objectName, shortHash } from './names.js';
-import { projectedFiles, readContent, readDirectory, skeletonOf, type ProjectFile } from './project-files.js';
+import {
+  getsEmptyDirectories,
+  projectedFiles,
+  readContent,
+  readDirectory,
+  skeletonOf,
+  type ProjectFile,
+} from './project-files.js';
 import { warnOfSharedDirectory } from './sharing.js';
 
 /** Empty directories are made only while a service has fewer mounts than this, because each takes one. */
@@ -169,7 +176,11 @@ function copiedMount(draft: Draft, mount: Field, directories: ProjectDirectories
     mount.warnOfData(
       `${shown} is copied from this machine, and is not part of the volume ${directories.shown(outer.root)}`,
     );
-  const source = projectedFiles(draft, files, files.some(isPrivate));
+  const copied = getsEmptyDirectories(draft)
+    ? files
+    : files.filter((one) => posix.basename(one.path) !== DIRECTORY_MARK);
+  if (copied.length < files.length) mount.warn('the copy gets empty directories and their modes only after skein down');
+  const source = projectedFiles(draft, copied, files.some(isPrivate));
   draft.annotate(
     COPIED_VOLUMES,
     attach(draft, source, { ...placement, ...present({ subPath: isFile ? name : undefined }) }),
@@ -241,7 +252,7 @@ export function addEmptyDirectories(
 ): void {
   const path = mount.get('source').required();
   const location = isOutside(draft.context, mount) ? undefined : directories.locate(path);
-  if (!location) return;
+  if (!location || !getsEmptyDirectories(draft)) return;
   for (const leaf of readableSkeleton(draft.context, path)) {
     const inner = directories.around(leaf);
     if (inner?.claimName !== location.claimName) continue;

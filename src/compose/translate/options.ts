@@ -1,4 +1,5 @@
 /** The translation's inputs besides the project's files: the command line, and the cluster's state. */
+import type { KubeObject } from '../../api/object.js';
 import type { ImageReport } from '../../api/skein/image-settings.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import type { DataNames } from './data-names.js';
@@ -39,6 +40,8 @@ export interface TranslateOptions {
   readonly images?: ReadonlyMap<string, string> | undefined;
   /** The known images by service. A service that is missing gets a warning. */
   readonly knownImages?: ReadonlyMap<string, KnownImage> | undefined;
+  /** The project's objects in the cluster. */
+  readonly existing?: readonly KubeObject[] | undefined;
   /** Claims that the project already has in the cluster. */
   readonly claims?: readonly PersistentVolumeClaim[] | undefined;
   /** The claims of other projects. Absent if they are unknown. */

@@ -5,7 +5,8 @@ import type { KubeObject } from '../../api/object.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';
 import { imageRecord } from './images.js';
-import { IMAGES_ANNOTATION, shortHash, VERSION_ANNOTATION } from './names.js';
+import { EMPTY_DIRECTORIES_ANNOTATION, IMAGES_ANNOTATION, shortHash, VERSION_ANNOTATION } from './names.js';
+import { getsEmptyDirectories } from './project-files.js';
 
 export interface Workload {
   readonly object: KubeObject;
@@ -67,7 +68,11 @@ export function workloadOf(draft: Draft): Workload {
   const template = { metadata: { labels: { ...labels }, annotations: { ...annotations, ...version } }, spec: pod };
   const records = members.flatMap(({ key, image }) => (image ? [[key, imageRecord(image)] as const] : []));
   const images = { [IMAGES_ANNOTATION]: JSON.stringify(Object.fromEntries(records)) };
-  const notes = { ...annotationsOf(...members.map((one) => one.service.get('deploy').get('labels'))), ...images };
+  const notes = {
+    ...annotationsOf(...members.map((one) => one.service.get('deploy').get('labels'))),
+    ...images,
+    ...(getsEmptyDirectories(draft) && { [EMPTY_DIRECTORIES_ANNOTATION]: 'true' }),
+  };
   if (isJob) {
     pod.restartPolicy = 'Never';
     const backoffLimit = when === undefined || when === 'no' ? 0 : (attempts ?? 6);

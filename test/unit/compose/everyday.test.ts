@@ -89,6 +89,20 @@ describe('an everyday Compose file', () => {
       }
     });
 
+    it('leaves the pod of an earlier release as it is, at every up', () => {
+      const plain = translated(compose, { 'site/a': 'a' });
+      const after = (workload: Json) =>
+        translated(compose, { 'site/a': 'a', 'site/cache/.keep': '' }, { existing: [workload] });
+      const current = plain.workload('app');
+      const first = after({ ...current, metadata: { ...current.metadata, annotations: {} } });
+      assert.deepEqual(
+        [first.pod('app'), after(first.workload('app')).pod('app')],
+        [plain.pod('app'), plain.pod('app')],
+      );
+      assert.match(first.warnings.join(), /only after skein down/);
+      assert.notDeepEqual(after(current).pod('app'), plain.pod('app'));
+    });
+
     it('has them in a volume, with the same pod at the next up', () => {
       const files = { 'site/cache/.gitkeep': '', 'site/logs/web/.keep': '' };
       const { pod, container, all } = translated(compose, files);
