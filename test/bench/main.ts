@@ -12,6 +12,7 @@ import { link } from './link.js';
 import { ingresses } from './ingress.js';
 import { kubernetes } from './kubernetes.js';
 import { nodes } from './nodes.js';
+import { overload } from './overload.js';
 import { policies } from './policies.js';
 import { proxy } from './proxy.js';
 import { rebuild } from './rebuild.js';
@@ -55,6 +56,7 @@ const BENCHES: readonly Bench[] = [
   homeFailoverBench,
   workers,
   workerMemory,
+  overload,
 ];
 
 const HELP = `usage: scripts/bench [NAME…] [--out FILE] [--rounds N] [--seconds N]

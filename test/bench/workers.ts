@@ -3,27 +3,27 @@
  * cluster of that size costs it. The lab has no way out, since nodes probe the made-up addresses of the simulated ones.
  * `SKEIN_BENCH_WORKERS` and `SKEIN_BENCH_PODS` give the final size.
  */
-import { spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Agent } from '../e2e/harness/agent.js';
 import type { Api, Json } from '../e2e/harness/api.js';
 import { Cluster } from '../e2e/harness/cluster.js';
-import { commandLine, MAIN } from '../e2e/harness/program.js';
 import { eventually } from '../support/eventually.js';
 import { round, type Bench, type Context, type Figure } from './bench.js';
-import { compiled } from './compiled.js';
 import { cpuMsOf, usageOf } from './process-usage.js';
 import {
   figure,
+  hollowApp,
   LIMIT_MS,
   memoryOf,
   PEER_FLAGS,
   PODS,
   PODS_PER_DEPLOYMENT,
   PODS_PER_WORKER,
+  readyWorkers,
   REAL_PODS,
   SETTLE_MS,
+  startHollowWorkers,
   startPeers,
   startRealWorker,
   WORKERS,
@@ -59,14 +59,6 @@ const OBSERVE_MS = 60_000;
 
 const namespaceOf = (pod: number) => `load-${Math.floor(pod / PODS_PER_NAMESPACE)}`;
 
-function startHollowWorkers({ context, cluster, token }: Trial, hollow: string, from: number, to: number): void {
-  // Real workers have CPUs of their own, and take none from the peers.
-  const command = ['nice', '-n', '5', commandLine(MAIN)[0], hollow, token, String(from + 1), String(to - from)];
-  const { program, args, env } = cluster.lab.commandOn(1, command);
-  const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: ['ignore', 'ignore', 'inherit'] });
-  context.defer(() => Promise.resolve(child.kill('SIGKILL')));
-}
-
 /** Creates an object as a client would that tries again, and counts the attempts that failed. */
 async function create({ api, failures }: Trial, path: string, object: object): Promise<void> {
   await eventually(`POST ${path}`, LIMIT_MS, async () => {
@@ -84,15 +76,9 @@ async function deploy(trial: Trial, from: number, to: number, ready: () => numbe
     await eventually('earlier pods are ready', LIMIT_MS, () => done - ready() < STARTING_PODS);
     const [name, replicas, namespace] = [`app-${done}`, Math.min(PODS_PER_DEPLOYMENT, to - done), namespaceOf(done)];
     await create(trial, '/api/v1/namespaces', { metadata: { name: namespace } });
-    const labels = { app: name };
-    const containers = [{ name: 'app', image: 'app:1', command: ['sleep', '86400'] }];
-    const template = { metadata: { labels }, spec: { nodeSelector: { hollow: 'true' }, containers } };
-    await create(trial, `/apis/apps/v1/namespaces/${namespace}/deployments`, {
-      metadata: { name },
-      spec: { replicas, selector: { matchLabels: labels }, template },
-    });
-    const spec = { selector: labels, ports: [{ port: 80 }] };
-    await create(trial, `/api/v1/namespaces/${namespace}/services`, { metadata: { name }, spec });
+    const { deployment, service } = hollowApp(name, replicas);
+    await create(trial, `/apis/apps/v1/namespaces/${namespace}/deployments`, deployment);
+    await create(trial, `/api/v1/namespaces/${namespace}/services`, service);
   }
 }
 
@@ -126,9 +112,6 @@ async function awaitPeers(cluster: Cluster, peers: readonly Agent[]): Promise<vo
   }
 }
 
-const readyWorkers = async (api: Api): Promise<number> =>
-  (await api.get('/skein/v1/status')).workers.filter(({ ready }: Json) => ready).length;
-
 const readyPods = async (api: Api): Promise<number> =>
   (await api.list('/apis/apps/v1/deployments')).reduce((sum, { status }) => sum + (status.readyReplicas ?? 0), 0);
 
@@ -154,11 +137,11 @@ const meanMiBOf = async ({ peers }: Trial) =>
   (await Promise.all(peers.map(({ pid }) => usageOf(pid)))).reduce((sum, { rssMiB }) => sum + rssMiB, 0) / peers.length;
 
 /** Adds workers and then pods. Costs for each worker and pod are those of the added ones. */
-async function grow(trial: Trial, hollow: string, from: Size, to: Size): Promise<Figure[]> {
+async function grow(trial: Trial, from: Size, to: Size): Promise<Figure[]> {
   const { api } = trial;
   const [workers, pods] = [to.workers - from.workers, to.pods - from.pods];
   const mibBefore = await meanMiBOf(trial);
-  startHollowWorkers(trial, hollow, from.workers, to.workers);
+  await startHollowWorkers(trial.context, trial.cluster, trial.token, from.workers, to.workers);
   const joining = await costOf(trial, `${to.workers} workers join`, async () => (await readyWorkers(api)) > to.workers);
   const restMs = await restingCpuMs(trial);
   const mibJoined = await meanMiBOf(trial);
@@ -260,10 +243,9 @@ async function run(context: Context): Promise<Figure[]> {
   const alone = await memoryOf(worker);
   const switchAloneMs = await switchMs(cluster, worker, peers);
   await awaitPeers(cluster, peers);
-  const hollow = await compiled('hollow-workers');
   const figures: Figure[] = [];
   for (const [step, size] of SIZES.entries())
-    figures.push(...(await grow(trial, hollow, SIZES[step - 1] ?? { workers: 0, pods: 0 }, size)));
+    figures.push(...(await grow(trial, SIZES[step - 1] ?? { workers: 0, pods: 0 }, size)));
   const memory = await memoryOf(worker);
   return [
     ...figures,
