@@ -6,6 +6,7 @@ import { ServiceGroup } from '../base/lifecycle.js';
 import type { KindRegistry } from '../api/schema/registry.js';
 import type { Mesh } from '../cluster/mesh.js';
 import { InProcessClient } from '../control/apiserver/client.js';
+import { OverloadControl } from '../control/apiserver/fairness/overload.js';
 import { createApiPipeline, type ApiPipeline } from '../control/apiserver/pipeline.js';
 import { NodeProxy } from '../control/apiserver/proxy/node-proxy.js';
 import { MetricsApis } from '../control/apiserver/resourcemetrics/metrics-apis.js';
@@ -45,6 +46,7 @@ export interface ApiParts extends Store {
 export function createApi(base: AgentBase, config: AgentConfig, parts: ApiParts) {
   const { keyring, certificates, mesh, sites, replica, writes, registry, audit } = parts;
   const { clock, random, metrics } = base;
+  const rolesLagMs = () => mesh.membership.lagOf(Object.values(replica.view?.roles ?? {}).map(({ holder }) => holder));
   const pipeline = createApiPipeline(
     {
       ...base,
@@ -53,6 +55,7 @@ export function createApi(base: AgentBase, config: AgentConfig, parts: ApiParts)
       writes,
       clusterSecret: keyring.secrets,
       heartbeats: createNodeHeartbeats(mesh.membership, clock),
+      overload: new OverloadControl({ ...base, load: mesh.load, rolesLagMs }),
       endpointHost: (node, host) => sites.addresses.endpointHost(node, host),
     },
     { clusterDomain: config.clusterDomain },

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { diskProbe } from '../platform/host/disk-probe.js';
 import { CAPABILITIES } from '../api/capabilities.js';
+import { EventLoopLoad } from '../base/event-loop-load.js';
 import type { Service } from '../base/lifecycle.js';
 import { gossipedStateOf, unconnectedText, type Mesh } from '../cluster/mesh.js';
 import { meshAdmission, type MeshEnrolment } from '../cluster/joining/mesh-admission.js';
@@ -55,7 +56,8 @@ export function createMesh(
   for (const { id, addresses } of peers) {
     transport.addAddresses({ ...(id === undefined ? {} : { id: id as PeerId }), addresses });
   }
-  const membership = new Membership(base, transport, { pauseMs: () => heapPauseMs() });
+  const load = new EventLoopLoad();
+  const membership = new Membership(base, transport, { pauseMs: () => heapPauseMs(), load });
   membership.setAttributes({ ...own, address: address.current, [CAPABILITIES.exactIntegers]: true });
   const describe = (change: Partial<PeerAttributes>) => {
     const present = membership.members().find(({ id }) => id === transport.self.id)?.attributes;
@@ -95,6 +97,7 @@ export function createMesh(
     transport,
     membership,
     peerMesh,
+    load,
     tcpProbe,
     hasLink: () => address.hasLink,
     podAnswers: createPodAnswers(base.clock),

@@ -130,6 +130,7 @@ export async function connect(
     server,
     userAgent: `skein/${packageVersion()}`,
     onWarning: warnOnce(context),
+    overloadRetries: 10,
     ...overrides,
   };
   try {

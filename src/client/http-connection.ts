@@ -43,6 +43,8 @@ export interface HttpConnectionOptions {
    * turn.
    */
   readonly maxRequests?: number;
+  /** How often a request is sent again that flow control has refused; never by default. */
+  readonly overloadRetries?: number;
   readonly userAgent?: string;
   /** Gets the text of every `Warning:` header. */
   readonly onWarning?: (text: string) => void;
@@ -93,6 +95,9 @@ const DEFAULTS = {
 };
 /** An error answer is no longer than this in bytes; the rest is dropped. */
 const MAX_ERROR_BYTES = 1024 * 1024;
+
+/** What flow control asks for. */
+const RETRY_AFTER_MS = 1_000;
 
 const REASONS: Readonly<Record<number, StatusReason>> = {
   400: 'BadRequest',
@@ -259,12 +264,19 @@ export class HttpConnection {
   }
 
   /** Resolves with the answer once its headers are there and say success. */
-  private async send(call: HttpCall, signal: AbortSignal): Promise<IncomingMessage> {
+  private async send(call: HttpCall, signal: AbortSignal, retries = 0): Promise<IncomingMessage> {
     const response = await this.exchange(call, signal);
     for (const text of warningsOf(response)) this.options.onWarning?.(text);
     if ((response.statusCode ?? 0) < 400) return response;
     const body = await this.read(response, MAX_ERROR_BYTES, signal, true);
-    throw errorOf(response.statusCode ?? 500, body, call);
+    // Another 429, such as that of a disruption budget, is a Status and the caller's to handle.
+    const isOverloaded = response.statusCode === 429 && response.headers['content-type']?.startsWith('text/plain');
+    const isRepeatable = typeof call.body !== 'object' || call.body instanceof Uint8Array;
+    if (!isOverloaded || !isRepeatable || retries >= (this.options.overloadRetries ?? 0)) {
+      throw errorOf(response.statusCode ?? 500, body, call);
+    }
+    await this.deps.clock.sleep(RETRY_AFTER_MS, signal);
+    return this.send(call, signal, retries + 1);
   }
 
   private async exchange(call: HttpCall, signal: AbortSignal): Promise<IncomingMessage> {

@@ -1,4 +1,5 @@
 /** This peer's interface to the mesh, as its other components see it. */
+import type { EventLoopLoad } from '../base/event-loop-load.js';
 import type { Service } from '../base/lifecycle.js';
 import type { PodAnswers } from '../control/controllers/nodelifecycle/pod-readiness.js';
 import type { MeshSecret } from '../p2p/libp2p/identity.js';
@@ -27,6 +28,8 @@ export interface Mesh extends MeshView {
   readonly transport: Libp2pTransport;
   /** What the pod network and status use of it. */
   readonly peerMesh: PeerMesh;
+  /** Sampled and reported with each heartbeat. */
+  readonly load: EventLoopLoad;
   /** The services in start order: listeners start before senders. */
   readonly services: readonly Service[];
   /** Tells the others what is new about this peer. */

@@ -108,6 +108,7 @@ export function createPeerNetwork(
       return minorOf(member?.attributes['version']);
     },
     rttMs: (peer) => membership.shortestRttMs?.(peer as PeerId),
+    busyMs: (peer) => membership.busyMs?.(peer as PeerId) ?? 0,
     onChange: (listener) => membership.onChange(listener),
   };
 }

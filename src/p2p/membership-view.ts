@@ -32,6 +32,8 @@ export interface MembershipView {
    * The shortest recent round trip to a connected peer, in milliseconds; undefined until measured, and of older builds.
    */
   shortestRttMs?(id: PeerId): number | undefined;
+  /** How much later than usual an answer may come because that peer or this one is short of CPU, in milliseconds. */
+  busyMs?(id: PeerId): number;
   /** Called after every change of any member's liveness or attributes. */
   onChange(listener: () => void): () => void;
   /** Replaces what this peer spreads about itself. */

@@ -7,6 +7,7 @@
  */
 import { Packr } from 'msgpackr';
 import type { Cancel, Clock } from '../base/clock.js';
+import type { EventLoopLoad } from '../base/event-loop-load.js';
 import type { Service } from '../base/lifecycle.js';
 import type { Logger } from '../base/log.js';
 import { MAX_SLACK_MS, RoundTripTime } from './round-trip-time.js';
@@ -31,6 +32,8 @@ export interface MembershipOptions extends Partial<MembershipTiming> {
   readonly neighbours?: number;
   /** How long a healthy peer may pause at present. It counts like the delay of a long link, within the same limit. */
   readonly pauseMs?: () => number;
+  /** Sampled and reported with each heartbeat. Others wait longer for a peer that is short of CPU. */
+  readonly load?: EventLoopLoad;
 }
 
 /**
@@ -59,11 +62,12 @@ const WITNESS_ATTRIBUTES = ['address', 'version', 'observed', 'behindNat', 'join
 type Attributes = Readonly<Record<string, unknown>>;
 
 /**
- * On the wire: heartbeat `[0, version, attributes or null, timestamp, echo]`, request for attributes `[1]`, question
- * `[2, about]`, answer `[3, about, connected, heardAgoMs]`, request for a heartbeat `[4]`, verdict `[5, about]`.
+ * On the wire: heartbeat `[0, version, attributes or null, timestamp, echo, lagMs, pauseMs]`, request for attributes
+ * `[1]`, question `[2, about]`, answer `[3, about, connected, heardAgoMs]`, request for a heartbeat `[4]`, verdict
+ * `[5, about]`.
  */
 type Message =
-  | readonly [0, number, Attributes | null, number?, (number | null)?]
+  | readonly [0, number, Attributes | null, number?, (number | null)?, number?, number?]
   | readonly [1]
   | readonly [2, PeerId]
   | readonly [3, PeerId, boolean, number]
@@ -80,6 +84,9 @@ function trusted({ witness }: PeerInfo, said: Attributes): Attributes {
   return { ...Object.fromEntries(believed), witness: true, displaced: true };
 }
 
+/** Older builds report nothing. */
+const reportedMs = (value: unknown) => (typeof value === 'number' && value > 0 ? Math.min(value, MAX_SLACK_MS) : 0);
+
 export class Membership implements Service, MembershipView {
   readonly name = 'membership';
   private readonly packr = new Packr({ useRecords: false, variableMapSize: true });
@@ -90,6 +97,7 @@ export class Membership implements Service, MembershipView {
   private version: number;
   private readonly attributes = new Map<PeerId, { readonly version: number; readonly value: Attributes }>();
   private readonly delays = new Map<PeerId, RoundTripTime>();
+  private readonly loads = new Map<string, { readonly lagMs: number; readonly pauseMs: number }>();
   private readonly listeners = new Set<() => void>();
   private watched: ReadonlySet<PeerId> = new Set();
   private watchAll = true;
@@ -137,6 +145,7 @@ export class Membership implements Service, MembershipView {
         },
         onDisconnected: (peer) => {
           this.delays.delete(peer.id);
+          this.loads.delete(peer.id);
           this.feed({ type: 'disconnected', id: peer.id });
         },
         onRefused: (peer) => this.feed({ type: 'refused', id: peer.id }),
@@ -190,6 +199,16 @@ export class Membership implements Service, MembershipView {
     return this.delays.get(id)?.floorMs;
   }
 
+  /** The largest lag of an event loop that one of these peers reported in its last heartbeat. */
+  lagOf(ids: readonly string[]): number {
+    // The heartbeats of unwatched peers are too rare.
+    return Math.max(0, ...ids.map((id) => (this.watches(id as PeerId) ? (this.loads.get(id)?.lagMs ?? 0) : 0)));
+  }
+
+  busyMs(id: PeerId): number {
+    return Math.max(reportedMs(this.options.load?.pauseMs), this.loads.get(id)?.pauseMs ?? 0);
+  }
+
   onChange(listener: () => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
@@ -221,6 +240,8 @@ export class Membership implements Service, MembershipView {
   }
 
   private beat(): void {
+    const nowMs = this.deps.clock.monotonicMs();
+    this.options.load?.sample(nowMs - this.beatMs, nowMs);
     this.pauseMs = Math.min(MAX_SLACK_MS, this.options.pauseMs?.() ?? 0);
     const toAll = ++this.beats % UNWATCHED_EVERY === 0;
     for (const peer of this.transport.peers()) if (toAll || this.watches(peer.id)) this.heartbeat(peer.id, null);
@@ -256,7 +277,9 @@ export class Membership implements Service, MembershipView {
 
   private heartbeat(to: PeerId, attributes: Attributes | null): void {
     const nowMs = this.deps.clock.monotonicMs();
-    this.send(to, [0, this.version, attributes, nowMs, this.delays.get(to)?.echo(nowMs) ?? null]);
+    const { load } = this.options;
+    const beat = [0, this.version, attributes, nowMs, this.delays.get(to)?.echo(nowMs) ?? null] as const;
+    this.send(to, load ? [...beat, load.lagMs, reportedMs(load.pauseMs)] : beat);
   }
 
   private send(to: PeerId, message: Message): void {
@@ -266,8 +289,12 @@ export class Membership implements Service, MembershipView {
   private receive(from: PeerId, bytes: Uint8Array): void {
     const message = this.packr.unpack(bytes) as Message;
     const delay = this.delays.get(from);
-    if (message[0] === 0) delay?.received(message[3], message[4], this.deps.clock.monotonicMs());
-    const slackMs = this.pauseMs > 0 ? Math.max(this.pauseMs, delay?.slackMs ?? 0) : delay?.slackMs;
+    if (message[0] === 0 && delay) {
+      this.loads.set(from, { lagMs: reportedMs(message[5]), pauseMs: reportedMs(message[6]) });
+      delay.received(message[3], message[4], this.deps.clock.monotonicMs(), this.busyMs(from) > 0);
+    }
+    const pauseMs = Math.max(this.pauseMs, this.busyMs(from));
+    const slackMs = pauseMs > 0 ? Math.max(pauseMs, delay?.slackMs ?? 0) : delay?.slackMs;
     this.feed({ type: 'heard', id: from, slackMs });
     switch (message[0]) {
       case 0:

@@ -37,12 +37,16 @@ export class RoundTripTime {
     return this.offsetMs === undefined ? null : nowMs + this.offsetMs;
   }
 
-  /** Takes the timestamps of a heartbeat. Older builds send none. */
-  received(sentMs: unknown, echoMs: unknown, nowMs: number): void {
+  /**
+   * Takes the timestamps of a heartbeat. Older builds send none. `isBusy`: one side is short of CPU, which must not
+   * make the link look long, because the sequencer would move.
+   */
+  received(sentMs: unknown, echoMs: unknown, nowMs: number, isBusy = false): void {
     if (typeof sentMs === 'number' && Number.isFinite(sentMs)) this.offsetMs = sentMs - nowMs;
     if (typeof echoMs !== 'number') return;
     const sampleMs = nowMs - echoMs;
     if (!(sampleMs >= 0 && sampleMs <= MAX_SAMPLE_MS)) return;
+    if (isBusy && sampleMs > (this.floorMs ?? Infinity)) return;
     if (this.recent.push(sampleMs) > WINDOW) this.recent.shift();
     this.floorMs = Math.min(...this.recent);
     if (this.rttMs === undefined) {

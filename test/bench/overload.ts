@@ -21,12 +21,12 @@ const CASES = [
   { name: 'three times the requests', requests: 3, cores: CORES },
   { name: 'a third of the CPU', requests: 1, cores: CORES / 3 },
 ] as const;
-const WORKERS = 50;
+const WORKERS = 30;
 const STEADY_PODS = 100;
 const SCALED_PODS = 300;
 const SCALE_EVERY_MS = 20_000;
 const CONFIG_MAPS = 200;
-const CAPACITY_SECONDS = 8;
+const CAPACITY_SECONDS = 5;
 const SETUP_MS = 180_000;
 const RECOVERY_MS = 90_000;
 /** Half of the requests are this user's. The others are the administrator's, whom no priority level limits. */

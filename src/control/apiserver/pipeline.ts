@@ -36,6 +36,7 @@ import { InProcessClient } from './client.js';
 import { createKindObserver } from './customresources/kind-observer.js';
 import { WebhookConversions } from './customresources/webhook-conversions.js';
 import { DEFAULT_FAIRNESS, Fairness } from './fairness/fairness.js';
+import type { OverloadControl } from './fairness/overload.js';
 import type { ApiServerDeps } from './http/server.js';
 import type { ResolverDeps } from './proxy/service-resolver.js';
 import type { NodeHeartbeats } from './reads/node-leases.js';
@@ -105,6 +106,7 @@ export interface ApiPipelineDeps {
   readonly clusterSecret: SecretSource;
   readonly heartbeats?: NodeHeartbeats;
   readonly endpointHost?: ResolverDeps['endpointHost'];
+  readonly overload?: OverloadControl;
 }
 
 export interface ApiPipelineOptions {
@@ -129,14 +131,14 @@ export interface ApiPipeline {
   readonly server: Omit<ApiServerDeps, 'health' | 'metricsText' | 'nodes' | 'resourceMetrics' | 'audit' | 'extension'>;
   /** Keeps kinds and indexes current: to be started when the store has, before requests are served. */
   readonly followers: Service;
-  /** The store, or another view of it, with admission webhooks in front of its writes. */
+  /** The store, or another view of it, for components: their writes pass webhooks and overload control. */
   admitting(store: ObjectStore): ObjectStore;
 }
 
 export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOptions = {}): ApiPipeline {
   const { clock, random, log, metrics, registry, store, writes } = deps;
   const conversions = new WebhookConversions({ random, webhooks: { post: (call) => webhooks.client.post(call) } });
-  const { heartbeats } = deps;
+  const { heartbeats, overload } = deps;
   const reads = new ObjectReads({ store, clock, conversions, ...(heartbeats ? { heartbeats } : {}) });
   const lookups = {
     get: (group: string, resource: string, namespace: string, name: string) =>
@@ -183,10 +185,10 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
     frontProxy,
     fresh: () => reads.fresh(undefined),
   });
-  const admitting = webhooks.stage.wrap(store);
+  const admitting = (view: ObjectStore) => webhooks.stage.wrap(overload?.paced(view) ?? view);
   const indexes = [aggregation.followed, ...fairness.followed(), ...followed, ...webhooks.followed, ...writes.followed];
   const client = new InProcessClient({
-    store: admitting,
+    store: admitting(store),
     reads,
     random,
     serviceAccounts,
@@ -209,13 +211,14 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
       random,
       log,
       registry,
-      store: admitting,
+      store: webhooks.stage.wrap(store),
       reads,
       admission: webhooks.stage,
       authenticator,
       serviceAccounts,
       authorizer,
       fairness,
+      overload,
       aggregation,
     },
     followers: new ServiceGroup(
@@ -225,9 +228,10 @@ export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOpt
         new ResourceObserver('apiserver-indexes', store, indexes, log),
         webhooks.client,
         aggregation,
+        ...(overload ? [overload] : []),
       ],
       log,
     ),
-    admitting: (view) => webhooks.stage.wrap(view),
+    admitting,
   };
 }

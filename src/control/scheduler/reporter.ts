@@ -16,7 +16,7 @@ import type { Random } from '../../base/random.js';
 import { OVER_BUDGET } from '../../api/skein/namespace-budget.js';
 import type { Event, Pod } from '../../api/types/core-v1.js';
 import { EVENTS, PODS } from '../../api/resource.js';
-import { isNamespaceTerminating, isNotFound } from '../../api/errors.js';
+import { ApiError, isNamespaceTerminating, isNotFound } from '../../api/errors.js';
 import type { Client } from '../../client/client.js';
 import { EventGathering, LAST_EVENTS_MS } from '../../client/event-gathering.js';
 
@@ -244,6 +244,8 @@ export class Reporter {
       } catch (error) {
         // The pod may well be gone by now, or go with its namespace; a scheduler that was deposed may write nothing.
         if (isNotFound(error) || isNamespaceTerminating(error) || this.stopped) continue;
+        // An overloaded peer logs once that it drops Events.
+        if (error instanceof ApiError && error.code === 429) continue;
         this.deps.log.warn('scheduling report not written', { error: errorText(error) });
       }
     }

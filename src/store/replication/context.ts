@@ -38,6 +38,8 @@ export interface PeerNetwork {
   declinesRoles?(peer: string): boolean;
   /** The round-trip time to a peer in milliseconds; undefined while it is not known. */
   rttMs?(peer: string): number | undefined;
+  /** How much later than usual an answer may come because that peer or this one is short of CPU, in milliseconds. */
+  busyMs?(peer: string): number;
   onChange(listener: () => void): () => void;
 }
 
@@ -143,6 +145,7 @@ export interface ReplicaContext {
   isStopped(peer: string): boolean;
   declinesRoles?(peer: string): boolean;
   rttMs?(peer: string): number | undefined;
+  busyMs?(peer: string): number;
   /** What a merge overrode, once. */
   onMerge(report: MergeReport): void;
 }

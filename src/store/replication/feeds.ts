@@ -157,7 +157,9 @@ export class Feeds {
     const now = this.context.clock.monotonicMs();
     const { head } = this.context.state;
     for (const [peer, progress] of this.members) {
-      if (now - progress.heardMs < this.context.options.probeMs || (!all && this.hasAll(progress))) continue;
+      // A probe sends the whole window again, which would put a busy member further behind.
+      const waitMs = this.context.options.probeMs + (this.context.busyMs?.(peer) ?? 0);
+      if (now - progress.heardMs < waitMs || (!all && this.hasAll(progress))) continue;
       progress.heardMs = now;
       this.sendView(peer);
       if (!progress.match) {

@@ -125,6 +125,7 @@ export class Replica implements Service, ObjectStore {
       isStopped: (peer) => network.isStopped?.(peer) ?? false,
       declinesRoles: (peer) => network.declinesRoles?.(peer) ?? false,
       rttMs: (peer) => network.rttMs?.(peer),
+      busyMs: (peer) => network.busyMs?.(peer) ?? 0,
       onMerge: (report) => this.listeners.forEach((listener) => listener.onMerge?.(report)),
     };
     const electionState = new ElectionState(context, settings.mayFound, {

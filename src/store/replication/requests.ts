@@ -210,7 +210,8 @@ export class Requests {
   private isDue({ sentTo, sentMs }: Pending | Read): boolean {
     const { answering } = this.locate;
     if (!sentTo || !answering || !sameEpoch(sentTo, answering)) return true;
-    return this.context.clock.monotonicMs() - sentMs >= this.context.options.resendMs;
+    const waitMs = this.context.options.resendMs + (this.context.busyMs?.(answering.leader) ?? 0);
+    return this.context.clock.monotonicMs() - sentMs >= waitMs;
   }
 
   private dispatch(entry: Pending): void {

@@ -13,6 +13,7 @@ import { NAMESPACES } from '../../../src/api/resource.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import type { InProcessClient } from '../../../src/control/apiserver/client.js';
 import { DEFAULT_FAIRNESS, Fairness } from '../../../src/control/apiserver/fairness/fairness.js';
+import type { OverloadControl } from '../../../src/control/apiserver/fairness/overload.js';
 import type { PathExtension } from '../../../src/control/apiserver/http/routes.js';
 import { ApiServer, type ApiServerOptions } from '../../../src/control/apiserver/http/server.js';
 import { createApiPipeline, createWritePipeline, type ApiPipeline } from '../../../src/control/apiserver/pipeline.js';
@@ -111,6 +112,7 @@ export async function startCluster(
     readonly extension?: PathExtension | ((pipeline: ApiPipeline) => PathExtension);
     /** Seats of all priority levels together. */
     readonly seats?: number;
+    readonly overload?: OverloadControl;
   } = {},
 ): Promise<TestCluster> {
   const { clock = systemClock } = options;
@@ -140,6 +142,7 @@ export async function startCluster(
   const server = new ApiServer(
     {
       ...pipeline.server,
+      overload: options.overload,
       ...(extension ? { extension } : {}),
       ...(options.seats ? { fairness: new Fairness(clock, { ...DEFAULT_FAIRNESS, seats: options.seats }) } : {}),
       ...(options.spawnFront ? { spawnFront: options.spawnFront } : {}),

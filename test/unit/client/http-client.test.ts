@@ -59,6 +59,17 @@ describe('HttpClient over HTTPS', () => {
     response.writeHead(status, { 'Content-Type': 'application/json' }).end(JSON.stringify(body));
   const bodyOf = async (request: IncomingMessage) => Buffer.concat(await request.toArray()).toString();
 
+  it('repeats a request that flow control has refused, but not one that a disruption budget has', async () => {
+    let count = 0;
+    handler = (_request, response) =>
+      ++count === 1
+        ? response.writeHead(429, { 'Content-Type': 'text/plain; charset=utf-8' }).end('Too many requests')
+        : answer(response, { kind: 'Status', message: 'the budget' }, 429);
+    const evicting = connect({ overloadRetries: 5 }).createSubresource(PODS, 'default', 'a', 'eviction', {});
+    await assert.rejects(evicting, { code: 429, message: 'the budget' });
+    assert.equal(count, 2);
+  });
+
   it('keeps requests beyond its limit waiting, and fails them when it is closed', async () => {
     const arrived: ServerResponse[] = [];
     handler = (_request, response) => arrived.push(response);

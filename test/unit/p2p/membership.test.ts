@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import { EventLoopLoad } from '../../../src/base/event-loop-load.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { heapPauseMs } from '../../../src/platform/host/heap-pauses.js';
 import { Membership, type MembershipOptions } from '../../../src/p2p/membership.js';
 import type { Liveness } from '../../../src/p2p/membership-view.js';
+import { RoundTripTime } from '../../../src/p2p/round-trip-time.js';
 import type { PeerId, Transport } from '../../../src/p2p/transport.js';
 import { SimClock, type PeerClock } from '../../simulator/sim-clock.js';
 import { SimNetwork, type SimNetworkOptions } from '../../simulator/sim-network.js';
@@ -12,7 +14,7 @@ const id = (index: number) => `p${String(index).padStart(2, '0')}` as PeerId;
 
 async function cluster(
   count: number,
-  options: MembershipOptions = {},
+  options: MembershipOptions | ((index: number) => MembershipOptions) = {},
   net: Partial<SimNetworkOptions> = {},
   apart: readonly (readonly [number, number])[] = [],
 ) {
@@ -24,7 +26,7 @@ async function cluster(
   const add = async (index: number) => {
     const own = clock.skewed(index * 1000);
     const transport = network.transport({ id: id(index), name: `n${index}`, addresses: [] });
-    const membership = new Membership({ clock: own, log: silentLogger }, transport, options);
+    const membership = new Membership({ clock: own, log: silentLogger }, transport, typeof options === 'function' ? options(index) : options);
     const seen = new Map<PeerId, Liveness>();
     membership.onChange(() => {
       for (const m of membership.members()) {
@@ -89,6 +91,39 @@ describe('Membership', () => {
     const { untilSeen, crash } = await cluster(3, { pauseMs: () => 2_000 });
     crash(0, false);
     assert.ok((await untilSeen(0, 'dead')) <= 600, 'a killed process');
+  });
+
+  it('waits longer for a peer that has reported an overload, but only for that one and for a while', async () => {
+    for (const [crashed, afterMs, leastMs, mostMs] of [
+      [0, 1_000, 2_800, 4_000],
+      [1, 1_000, 500, 1_500],
+      [0, 11_000, 500, 1_500],
+    ] as const) {
+      const load = new EventLoopLoad();
+      const { clock, untilSeen, crash } = await cluster(3, (index) => (index === 0 ? { load } : {}));
+      load.noteOverload();
+      await clock.run(afterMs);
+      crash(crashed, true);
+      const tookMs = await untilSeen(crashed, 'dead', [2]);
+      assert.ok(tookMs > leastMs && tookMs <= mostMs, `${crashed} after ${afterMs} ms: ${tookMs} ms`);
+    }
+  });
+
+  it('expects pauses after repeated lag, and not after a single stop', () => {
+    const load = new EventLoopLoad();
+    load.sample(5_000, 5_000);
+    assert.equal(load.pauseMs, 0);
+    for (let count = 1; count <= 5; count++) load.sample(400, 5_000 + count * 650);
+    assert.ok(load.pauseMs > 1_500);
+    load.sample(0, 30_000);
+    assert.equal(load.pauseMs, 0);
+  });
+
+  it('does not take a busy peer for a distant one', () => {
+    const link = new RoundTripTime();
+    link.received(0, 0, 1);
+    for (let count = 0; count < 100; count++) link.received(0, 0, 200, true);
+    assert.equal(link.floorMs, 1);
   });
 
   it('declares nobody dead on a healthy network', async () => {

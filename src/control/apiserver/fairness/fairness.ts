@@ -24,6 +24,8 @@ export interface FairnessOptions {
 export const DEFAULT_FAIRNESS: FairnessOptions = Object.freeze({ seats: 600, queueWaitMs: 15_000 });
 
 export interface Admitted {
+  /** The name of the priority level. */
+  readonly level: string;
   readonly flowSchemaUid: string;
   readonly priorityLevelUid: string;
   readonly release: Release;
@@ -94,7 +96,7 @@ export class Fairness {
     const flow = this.flows.find((candidate) => flowMatches(candidate, asked));
     const level = this.levels.get(flow?.spec?.priorityLevelConfiguration.name ?? '') ?? this.levels.get('catch-all');
     const [flowSchemaUid, priorityLevelUid] = [flow?.metadata.uid ?? '', level?.uid ?? ''];
-    const admitted = (release: Release): Admitted => ({ flowSchemaUid, priorityLevelUid, release });
+    const admitted = (release: Release): Admitted => ({ level: level?.name ?? 'catch-all', flowSchemaUid, priorityLevelUid, release });
     if (!flow || !level || level.exempt) return admitted(() => undefined);
     const width = widthIn(level.limits, wanted);
     const free = level.tryTake(width);

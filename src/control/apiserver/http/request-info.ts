@@ -127,3 +127,10 @@ export function checkTimeout({ pathname, searchParams }: URL): void {
   if (CONNECTED.has(parseResourcePath(pathname)?.subresource ?? '')) return;
   throw badRequest('invalid timeout specified in the request URL');
 }
+
+/** Whether a kubelet or a pod answers the request. */
+export function isNodeBound({ group, resource, subresource }: ResourcePath, verb: ApiVerb): boolean {
+    if (group !== '') return false;
+    return verb === 'connect' || (verb === 'get' && resource === 'pods' && subresource === 'log');
+  }
+
