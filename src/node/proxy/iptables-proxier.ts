@@ -14,7 +14,8 @@ import type { Owner, ProxyState } from './model.js';
 import type { Proxier } from './proxier.js';
 import { Rejections } from './rejections.js';
 import type { AgentHeartbeat } from './agent-heartbeat.js';
-import { fullTransactions, partialTransactions, ruleSteps, type RenderOptions, type Rules } from './render.js';
+import { ruleSteps, type RenderOptions, type Rules } from './render.js';
+import { fullTransactions, partialTransactions } from './transactions.js';
 
 export interface IptablesProxierDeps {
   readonly command: Command;

@@ -7,7 +7,8 @@ import { isDeepStrictEqual } from 'node:util';
 import type { CommandResult } from '../../platform/host/command.js';
 import { complaintOf, findRejected } from '../../platform/host/rejected-input.js';
 import { serviceKeyOfPort, type Owner, type ProxyState } from './model.js';
-import { END_OF_TRIAL, trialTransaction, type RenderOptions } from './render.js';
+import type { RenderOptions } from './render.js';
+import { END_OF_TRIAL, trialTransaction } from './transactions.js';
 
 type Parts = { -readonly [Field in keyof Required<ProxyState>]: NonNullable<ProxyState[Field]>[number][] };
 

@@ -22,7 +22,7 @@ import { renderTable } from '../../../src/node/policy/nftables.js';
 import { nodeAddressesOf } from '../../../src/node/policy/node-addresses.js';
 import { PodDirectory } from '../../../src/node/policy/pod-directory.js';
 import { NO_RESERVATIONS } from '../../../src/node/proxy/claims.js';
-import { render } from '../../../src/node/proxy/render.js';
+import { render } from '../../../src/node/proxy/transactions.js';
 import { StateTracker } from '../../../src/node/proxy/tracker.js';
 import { TwoNodes } from '../network/lab.js';
 import * as objects from './network-objects.js';

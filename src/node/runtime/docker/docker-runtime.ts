@@ -17,7 +17,6 @@ import { systemCommand, type Command } from '../../../platform/host/command.js';
 import { RuntimeError } from '../runtime.js';
 import type {
   CgroupLimits,
-  Container,
   ContainerConfig,
   ExecOptions,
   Image,
@@ -42,14 +41,8 @@ import { DockerImages } from './images.js';
 import { InspectionCache } from './inspection-cache.js';
 import { Inventory } from './inventory.js';
 import { containerName, DEFAULT_SCOPE, LABEL, podOf } from './labels.js';
-import {
-  containerOf,
-  isSandbox,
-  joinOf,
-  sandboxOf,
-  type InspectedContainer,
-  type ListedContainer,
-} from './observation.js';
+import { Listing, type Observed } from './listing.js';
+import { joinOf, sandboxOf } from './observation.js';
 import { SingleContainerPods } from './single-container-pods.js';
 import { enableGroupKill } from '../oom.js';
 import { lowestOomScore, mayRaiseLimits } from '../oom-score.js';
@@ -96,8 +89,6 @@ export interface DockerRuntimeDependencies {
   readonly command?: Command;
 }
 
-type Observed = { readonly sandboxes: readonly Sandbox[]; readonly containers: readonly Container[] };
-
 export class DockerRuntime implements Runtime {
   readonly name = 'docker';
   private readonly engine: DockerEngine;
@@ -111,6 +102,7 @@ export class DockerRuntime implements Runtime {
   private readonly containers: EngineContainers;
   private readonly resolvConfs: ResolvConfFiles;
   private readonly lone: SingleContainerPods;
+  private readonly listing: Listing;
   private readonly podCgroups: PodCgroups;
   private readonly staging: StagedMounts;
   private readonly imageVolumes: ImageVolumes;
@@ -150,6 +142,8 @@ export class DockerRuntime implements Runtime {
       { ...deps, containers, inspections, images, network, started },
       options.stateDirectory,
     );
+    const { scope, engine, inventory, lone, users } = this;
+    this.listing = new Listing({ log: deps.log, scope, engine, inspections, inventory, lone, network, users });
   }
 
   async version(): Promise<string> {
@@ -179,7 +173,7 @@ export class DockerRuntime implements Runtime {
     await this.images.ensurePause(this.architecture);
     const { remapsUsers, seLinux } = this.engineFeatures;
     await this.lone.start(this.architecture, !remapsUsers && !seLinux);
-    const seen = await this.inspect(undefined);
+    const seen = await this.listing.inspect(undefined);
     const files = seen.map(({ Config }) => Config.Labels[LABEL.resolvConf] ?? '');
     await this.resolvConfs.sweep(new Set([...files, ...this.lone.resolvConfPaths]));
     await this.lone.sweep(seen);
@@ -207,11 +201,11 @@ export class DockerRuntime implements Runtime {
   }
 
   list(): Promise<Observed> {
-    return this.observe(undefined);
+    return this.listing.observe(undefined);
   }
 
   listPod(uid: string): Promise<Observed> {
-    return this.observe(uid);
+    return this.listing.observe(uid);
   }
 
   async runSandbox(config: SandboxConfig): Promise<Sandbox> {
@@ -387,48 +381,6 @@ export class DockerRuntime implements Runtime {
     return this.images.save(reference);
   }
 
-  /** Everything, or what there is of one pod. */
-  private async inspect(uid: string | undefined): Promise<InspectedContainer[]> {
-    if (uid === undefined) return this.inspections.of(await this.inventory.learn(() => this.listed()), true);
-    const known = this.inventory.of(uid);
-    return known ? this.inspections.named(known) : this.inspections.of(await this.listed(uid), false);
-  }
-
-  private listed(uid?: string): Promise<ListedContainer[]> {
-    const label = [`${LABEL.scope}=${this.scope}`, ...(uid === undefined ? [] : [`${LABEL.podUid}=${uid}`])];
-    return this.engine.call((docker, cancellable) =>
-      docker.listContainers({ all: true, filters: { label }, ...cancellable }),
-    );
-  }
-
-  private async observe(uid: string | undefined): Promise<Observed> {
-    const seen = await this.inspect(uid);
-    const sandboxes = seen.filter((one) => isSandbox(one.Config.Labels));
-    const containers = seen.filter((one) => !isSandbox(one.Config.Labels));
-    const [lone] = await Promise.all([
-      this.lone.list(containers, uid),
-      ...sandboxes.map((one) => this.learnAddresses(one)),
-    ]);
-    return {
-      sandboxes: [...sandboxes.map((one) => sandboxOf(one, this.network.of(one.Id))), ...lone],
-      containers: containers.map((one) => ({
-        ...containerOf(one, this.lone.failureOf(one)),
-        user: this.users.get(one.Id),
-      })),
-    };
-  }
-
-  /** Attaches a running sandbox that an earlier life of the agent made. A failure is tried again by the next list. */
-  private async learnAddresses(seen: InspectedContainer): Promise<void> {
-    const wanted = this.network.managed && seen.HostConfig.NetworkMode !== 'host' && seen.State.Status === 'running';
-    if (!wanted || this.network.of(seen.Id)) return;
-    try {
-      await this.network.attach(seen.Id, seen.State.Pid);
-    } catch (error) {
-      this.deps.log.warn('sandbox has no network', { sandbox: seen.Id, error: errorText(error) });
-    }
-  }
-
   private async attachNetwork(id: string, pid: number): Promise<void> {
     try {
       await this.network.attach(id, pid);
@@ -504,7 +456,7 @@ export class DockerRuntime implements Runtime {
     try {
       this.engineFeatures = await readFeatures(this.engine);
       this.directory = undefined;
-      await this.inspect(undefined);
+      await this.listing.inspect(undefined);
     } catch (error) {
       this.deps.log.debug("failed to read the engine's settings", { error: errorText(error) });
     }

@@ -3,7 +3,7 @@ import type { Command, CommandResult } from '../../../../src/platform/host/comma
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { IptablesProxier } from '../../../../src/node/proxy/iptables-proxier.js';
-import { CHAINS_PER_TRANSACTION } from '../../../../src/node/proxy/render.js';
+import { CHAINS_PER_TRANSACTION } from '../../../../src/node/proxy/transactions.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
 import { endpoint, servicePort, stateOf } from './states.js';
 

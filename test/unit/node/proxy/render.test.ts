@@ -1,13 +1,7 @@
 import assert from 'node:assert/strict';
 import type { ServicePortState } from '../../../../src/node/proxy/model.js';
-import {
-  chainName,
-  partialTransactions,
-  render,
-  renderRules,
-  type RenderOptions,
-  type Rules,
-} from '../../../../src/node/proxy/render.js';
+import { chainName, renderRules, type RenderOptions, type Rules } from '../../../../src/node/proxy/render.js';
+import { partialTransactions, render } from '../../../../src/node/proxy/transactions.js';
 import { endpoint, servicePort, type Plain } from './states.js';
 
 const options: RenderOptions = {
