@@ -158,7 +158,8 @@ class BackgroundRecorder implements EventRecorder {
         return;
       } catch (error) {
         // An overloaded server is asked again only for a warning.
-        const final = error instanceof ApiError && (error.code === 429 ? events.last.type === 'Normal' : error.code < 500);
+        const final =
+          error instanceof ApiError && (error.code === 429 ? events.last.type === 'Normal' : error.code < 500);
         if (final || attempt === WRITE_ATTEMPTS) {
           this.deps.log.debug('event not written', { reason: events.last.reason, error: errorText(error) });
           return;

@@ -187,7 +187,9 @@ async function run(context: Context): Promise<Figure[]> {
   await capacityOf(trial);
   await limitAll(cluster, CORES);
   const capacity = await capacityOf(trial);
-  const figures: Figure[] = [{ ...figure(`capacity with ${CORES} cores each`, round(capacity), '/s'), better: 'higher' }];
+  const figures: Figure[] = [
+    { ...figure(`capacity with ${CORES} cores each`, round(capacity), '/s'), better: 'higher' },
+  ];
   for (const one of CASES) {
     context.log(`${one.name}, at a capacity of ${round(capacity)}/s`);
     for (const row of await overloadOnce(trial, capacity, one)) {

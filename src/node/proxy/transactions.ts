@@ -151,4 +151,3 @@ export function* partialTransactions(before: Rules, after: Rules): Generator<str
   }
   yield write('filter', filter, []);
 }
-

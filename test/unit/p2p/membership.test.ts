@@ -26,7 +26,11 @@ async function cluster(
   const add = async (index: number) => {
     const own = clock.skewed(index * 1000);
     const transport = network.transport({ id: id(index), name: `n${index}`, addresses: [] });
-    const membership = new Membership({ clock: own, log: silentLogger }, transport, typeof options === 'function' ? options(index) : options);
+    const membership = new Membership(
+      { clock: own, log: silentLogger },
+      transport,
+      typeof options === 'function' ? options(index) : options,
+    );
     const seen = new Map<PeerId, Liveness>();
     membership.onChange(() => {
       for (const m of membership.members()) {

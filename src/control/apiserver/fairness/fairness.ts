@@ -96,7 +96,12 @@ export class Fairness {
     const flow = this.flows.find((candidate) => flowMatches(candidate, asked));
     const level = this.levels.get(flow?.spec?.priorityLevelConfiguration.name ?? '') ?? this.levels.get('catch-all');
     const [flowSchemaUid, priorityLevelUid] = [flow?.metadata.uid ?? '', level?.uid ?? ''];
-    const admitted = (release: Release): Admitted => ({ level: level?.name ?? 'catch-all', flowSchemaUid, priorityLevelUid, release });
+    const admitted = (release: Release): Admitted => ({
+      level: level?.name ?? 'catch-all',
+      flowSchemaUid,
+      priorityLevelUid,
+      release,
+    });
     if (!flow || !level || level.exempt) return admitted(() => undefined);
     const width = widthIn(level.limits, wanted);
     const free = level.tryTake(width);

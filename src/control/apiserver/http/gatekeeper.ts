@@ -105,8 +105,7 @@ export class Gatekeeper {
   }
 
   private async authenticate(request: ApiRequest, route: Route | undefined): Promise<UserInfo> {
-    if (this.insecureUser && !request.headers.authorization)
-      return this.insecureUser;
+    if (this.insecureUser && !request.headers.authorization) return this.insecureUser;
     const { certificate } = connectionOf(request);
     if (certificate?.expiresMs !== undefined) {
       this.requests?.certificate(certificate.expiresMs - this.deps.clock.nowMs());

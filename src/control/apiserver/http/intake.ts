@@ -80,7 +80,12 @@ export class Intake {
   }
 
   /** The body counts against its sender's address until it has been used. */
-  async withAnonymousBody(request: ApiRequest, response: ApiResponse, route: Route, use: (body: Buffer) => Promise<void>): Promise<void> {
+  async withAnonymousBody(
+    request: ApiRequest,
+    response: ApiResponse,
+    route: Route,
+    use: (body: Buffer) => Promise<void>,
+  ): Promise<void> {
     const limits = this.routeBodyLimits(route);
     const reservation = this.bodies.forAddress(connectionOf(request).remoteAddress);
     try {
@@ -105,7 +110,11 @@ export class Intake {
   }
 
   /** Waits for the server to have time for this request. */
-  private async seat(response: ApiResponse, { target, attributes }: Routed, body: Buffer | undefined): Promise<Release> {
+  private async seat(
+    response: ApiResponse,
+    { target, attributes }: Routed,
+    body: Buffer | undefined,
+  ): Promise<Release> {
     const { fairness, overload } = this.deps;
     if (!fairness) return () => undefined;
     const gone = () => {
@@ -137,5 +146,4 @@ export class Intake {
     const { path } = target;
     return listWidth(this.reads.sizes.of(path, path.namespace === '' ? undefined : path.namespace));
   }
-
 }

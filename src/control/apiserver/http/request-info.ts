@@ -130,7 +130,6 @@ export function checkTimeout({ pathname, searchParams }: URL): void {
 
 /** Whether a kubelet or a pod answers the request. */
 export function isNodeBound({ group, resource, subresource }: ResourcePath, verb: ApiVerb): boolean {
-    if (group !== '') return false;
-    return verb === 'connect' || (verb === 'get' && resource === 'pods' && subresource === 'log');
-  }
-
+  if (group !== '') return false;
+  return verb === 'connect' || (verb === 'get' && resource === 'pods' && subresource === 'log');
+}

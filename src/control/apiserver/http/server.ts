@@ -121,7 +121,7 @@ export class ApiServer implements Service {
 
   constructor(
     private readonly deps: ApiServerDeps,
-    private readonly options: ApiServerOptions,
+    options: ApiServerOptions,
   ) {
     // Every watch listens to it.
     setMaxListeners(0, this.stopping.signal);

@@ -58,7 +58,8 @@ export class Listing {
 
   /** Attaches a running sandbox that an earlier life of the agent made. A failure is tried again by the next list. */
   private async learnAddresses(seen: InspectedContainer): Promise<void> {
-    const wanted = this.deps.network.managed && seen.HostConfig.NetworkMode !== 'host' && seen.State.Status === 'running';
+    const wanted =
+      this.deps.network.managed && seen.HostConfig.NetworkMode !== 'host' && seen.State.Status === 'running';
     if (!wanted || this.deps.network.of(seen.Id)) return;
     try {
       await this.deps.network.attach(seen.Id, seen.State.Pid);
@@ -66,5 +67,4 @@ export class Listing {
       this.deps.log.warn('sandbox has no network', { sandbox: seen.Id, error: errorText(error) });
     }
   }
-
 }

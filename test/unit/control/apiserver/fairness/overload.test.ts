@@ -3,7 +3,13 @@ import { EventLoopLoad } from '../../../../../src/base/event-loop-load.js';
 import { silentLogger } from '../../../../../src/base/log.js';
 import { noMetrics } from '../../../../../src/base/metrics.js';
 import type { Release } from '../../../../../src/control/apiserver/fairness/level.js';
-import { EVENT_PATIENCE_MS, OverloadControl, PATIENCE_MS, REVIEW_MS, SIZES } from '../../../../../src/control/apiserver/fairness/overload.js';
+import {
+  EVENT_PATIENCE_MS,
+  OverloadControl,
+  PATIENCE_MS,
+  REVIEW_MS,
+  SIZES,
+} from '../../../../../src/control/apiserver/fairness/overload.js';
 import { COUNTED_REVIEWS } from '../../../../../src/control/apiserver/fairness/window.js';
 import type { ObjectStore } from '../../../../../src/store/object-store.js';
 import { ManualClock, settle } from '../../../../simulator/manual-clock.js';
@@ -16,7 +22,13 @@ async function peer(lagMs = { own: 500, roles: 0 }) {
   const clock = new ManualClock();
   const load = new EventLoopLoad();
   clock.interval(REVIEW_MS, () => load.sample(lagMs.own, clock.monotonicMs()));
-  const control = new OverloadControl({ clock, log: silentLogger, metrics: noMetrics, load, rolesLagMs: () => lagMs.roles });
+  const control = new OverloadControl({
+    clock,
+    log: silentLogger,
+    metrics: noMetrics,
+    load,
+    rolesLagMs: () => lagMs.roles,
+  });
   await control.start();
   await clock.advance(4 * REVIEW_MS);
   const [started, refused, running]: [string[], string[], Release[]] = [[], [], []];
@@ -47,7 +59,10 @@ describe('OverloadControl', () => {
     assert.equal(load.pauseMs, 0);
   });
 
-  for (const [where, lagMs] of Object.entries({ here: { own: 500, roles: 0 }, 'at the sequencer': { own: 0, roles: 500 } })) {
+  for (const [where, lagMs] of Object.entries({
+    here: { own: 500, roles: 0 },
+    'at the sequencer': { own: 0, roles: 500 },
+  })) {
     it(`starts little and refuses the rest when the event loop is late ${where}, and recovers`, async () => {
       const { clock, load, ask, finish, started, refused } = await peer(lagMs);
       await ask('admin', 1_000);
