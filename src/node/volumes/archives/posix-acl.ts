@@ -14,13 +14,17 @@ const TAGS = new Map<string, readonly number[]>([
   ['other', [32]],
 ]);
 const NO_ID = 0xffffffff;
+/** Twice the entries that fit into an extended attribute, to leave room for comments. */
+const MAX_LINES = 16_384;
 
 /** Undefined for an ACL without entries. The value is a Latin-1 string. */
 export function aclValue(text: string, idOf: IdOf): string | undefined {
-  const lines = text.split(/[\n,]/).map((line) => (line.split('#')[0] ?? '').trim());
+  const all = text.split(/[\n,]/, MAX_LINES + 1);
+  if (all.length > MAX_LINES) throw new ArchiveError(`an ACL has more than ${MAX_LINES} lines`);
+  const lines = all.map((line) => (line.split('#', 1)[0] ?? '').trim());
   const entries = lines.filter(Boolean).map((line) => {
     // star and libarchive add the number as a fourth field.
-    const [kind = '', name = '', rights = '', number = name] = line.split(':');
+    const [kind = '', name = '', rights = '', number = name] = line.split(':', 4);
     const tag = TAGS.get(kind)?.[Number(name !== '')];
     const named = () => (/^\d{1,10}$/.test(number) ? Number(number) : idOf(kind === 'user' ? kind : 'group', name));
     const id = name === '' ? NO_ID : named();

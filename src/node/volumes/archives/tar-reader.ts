@@ -1,6 +1,7 @@
 /**
  * Parses a tar archive that may be hostile: ustar, pax, and GNU tar's long names, sparse files and extended attributes
- * (POSIX's pax(1), and "Tar Internals" in the manual of GNU tar). Memory is bounded whatever the archive says.
+ * (POSIX's pax(1), and "Tar Internals" in the manual of GNU tar). Whatever the archive says, memory is bounded, and so
+ * is the work between two reads.
  *
  * Names are Latin-1 strings with one character for each byte, because a file name need not be UTF-8.
  */
@@ -38,6 +39,12 @@ export const MAX_PIECE_BYTES = 256 * 1024;
 const BLOCK = 512;
 const MAX_HEADER_BYTES = 16 * 2 ** 20;
 const MAX_EXTENTS = 4 * 2 ** 20;
+/** Linux lists 64 KiB of attribute names, which is fewer than 10,000. libarchive writes two records for each. */
+const MAX_RECORDS = 20_000;
+/** An attribute's name has 255 bytes, each of which may be escaped. */
+const MAX_KEY_BYTES = 1_024;
+/** Archivers write an empty extent only for a hole at either end of a file. */
+const MAX_EMPTY_EXTENTS = 1_024;
 const MAX_OFFSET = 2n ** 63n - 1n;
 const MAX_ID = 2n ** 32n - 2n;
 const TYPES = new Map<string, TarEntry['type']>([
@@ -95,10 +102,12 @@ function checkSum(block: Buffer): void {
 
 /** Each record is `LENGTH KEY=VALUE\n`. */
 function addRecords(body: Buffer, records: Map<string, string>): void {
-  for (let at = 0; at < body.length;) {
+  for (let [at, count] = [0, records.size]; at < body.length; count++) {
+    if (count >= MAX_RECORDS) throw new ArchiveError(`a file has more than ${MAX_RECORDS} attributes`);
     const [space, equals] = [body.indexOf(' ', at), body.indexOf('=', at)];
     const end = at + Number(decimal(body.toString('latin1', at, Math.max(space, at))));
     if (equals < space || equals >= end || body[end - 1] !== 0x0a) throw malformed('a pax record is damaged');
+    if (equals - space > MAX_KEY_BYTES) throw malformed('the name of an attribute is too long');
     records.set(body.toString('latin1', space + 1, equals), body.toString('latin1', equals + 1, end - 1));
     at = end;
   }
@@ -142,10 +151,12 @@ function entryOf(block: Buffer, records: ReadonlyMap<string, string>, stored: bi
 /** Where a file's data belongs: offsets and lengths in turn. */
 class Extents {
   private numbers = new BigInt64Array(8);
+  private empty = 0;
   count = 0;
 
   add(value: bigint): void {
     if (this.count === 2 * MAX_EXTENTS) throw new ArchiveError(`a sparse file has more than ${MAX_EXTENTS} extents`);
+    if (value === 0n && ++this.empty > MAX_EMPTY_EXTENTS) throw malformed('a sparse file has too many empty extents');
     if (this.count === this.numbers.length) {
       const larger = new BigInt64Array(2 * this.count);
       larger.set(this.numbers);

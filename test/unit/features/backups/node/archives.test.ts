@@ -15,6 +15,7 @@ import { ArchiveError } from '../../../../../src/node/volumes/archives/archive-e
 import { copyToSave } from '../../../../../src/node/volumes/archives/final-copy.js';
 import { FINAL_SNAPSHOT, INCOMPLETE, LINEAGE } from '../../../../../src/node/volumes/replicated/lease-plan.js';
 import { checkedArchive, UnpackPlan } from '../../../../../src/node/volumes/archives/unpack-plan.js';
+import { cpuMsOf, times } from '../../../fuzz/growth.js';
 
 const SCALE = Number(process.env['SKEIN_FUZZ_SCALE'] ?? 1);
 const check = (...chunks: Buffer[]) => buffer(checkedArchive(Readable.from(chunks)));
@@ -72,6 +73,45 @@ describe('the archive of a volume', () => {
   it('may have paths of up to 64 KiB', async () => {
     await check(await archiveWith(`${'d/'.repeat(32_000)}file`));
     await assert.rejects(check(await archiveWith(`${'d/'.repeat(33_000)}file`)), /is longer than 65536 bytes/);
+  });
+
+  describe('with large attributes', function () {
+    this.timeout(60_000);
+    const BYTES = 15 * 2 ** 20;
+    const filled = (text: string) => text.repeat(BYTES / text.length);
+    const record = (text: string) => `${String(text.length + 10).padStart(8, '0')} ${text}\n`;
+    const acl = (text: string) => record(`SCHILY.acl.access=${text}`);
+
+    async function withHeader(records: string, content = ''): Promise<Buffer> {
+      const tar = pack();
+      tar.entry({ name: 'header' }, records);
+      tar.entry({ name: 'file' }, content);
+      tar.finalize();
+      const archive = (await buffer(tar)).fill('x', 156, 157);
+      repairChecksums(archive.subarray(0, 512));
+      return archive;
+    }
+
+    it('is accepted if Linux can store them', async () => {
+      await check(await withHeader(acl(times(8_191, (i) => `user:${i}:r--\n`).join(''))));
+      await check(await withHeader(times(9_000, (i) => record(`SCHILY.xattr.user.${i}=v`)).join('')));
+    });
+
+    const cases = {
+      'entries of an ACL': () => withHeader(acl(filled('user:1:r,'))),
+      'empty lines of an ACL': () => withHeader(acl(filled(','))),
+      'fields of an ACL entry': () => withHeader(acl(filled(':'))),
+      attributes: () => withHeader(filled(record('SCHILY.xattr.user.a='))),
+      'escapes in a name': () => withHeader(record(`SCHILY.xattr.${filled('%25')}=v`)),
+      'empty extents': () => withHeader(record('GNU.sparse.realsize=1'), `${BYTES / 4}\n${filled('0\n')}`),
+    };
+    for (const [name, make] of Object.entries(cases)) {
+      it(`is refused at once for 15 MiB of ${name}`, async () => {
+        const archive = await make();
+        const ms = await cpuMsOf(() => assert.rejects(check(archive), ArchiveError));
+        assert.ok(ms < 500, `${ms} ms of CPU time`);
+      });
+    }
   });
 
   it('is refused or stays inside its directory, however it is damaged', async function () {
