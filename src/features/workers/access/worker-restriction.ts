@@ -1,19 +1,19 @@
 /**
  * WorkerRestriction: what a worker may change beyond NodeRestriction's rules, and what it may not although a kubelet
- * may. The authorizer has decided which existing objects are its own; this decides about new objects and about fields.
+ * may. The authorizer has decided which existing objects are its own; `writable-fields.ts` lists the fields, and this
+ * decides about their values and about new objects.
  */
 import { asksForProvider, CLOUD_PROVIDER, INTERNAL_IPS } from '../../../api/cloud-nodes.js';
 import { forbidden } from '../../../api/errors.js';
-import { FENCING_NAMESPACE, PERMIT_REQUEST, permitLeaseName, PERMITS } from '../../../api/federation/fencing.js';
-import { MAINTENANCE } from '../../../api/skein/maintenance.js';
+import { FENCING_NAMESPACE, permitLeaseName } from '../../../api/federation/fencing.js';
+import { MAINTENANCE, maintenanceOf } from '../../../api/skein/maintenance.js';
 import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
-import { LAN_ANNOTATION, LAN_NETWORKS_ANNOTATION } from '../../../api/skein/node-lans.js';
+import { LAN_NETWORKS_ANNOTATION } from '../../../api/skein/node-lans.js';
 import type { KubeObject } from '../../../api/object.js';
 import {
   ANNOTATION,
   BEHIND,
   capacityOf,
-  claimNamesOf,
   COPIES,
   DATA_FINALIZER,
   isReservedFor,
@@ -25,23 +25,22 @@ import { semanticEqual } from '../../../api/strategy/equality.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import {
-  CA_ANNOTATION,
   isInPodRange,
-  MESH_ANNOTATION,
   JOINING_GROUP,
   workerIdOf,
   PROTECTED_PREFIX,
   WORKER_ID,
   WORKER_KUBELET,
   workerOf,
-  type WorkerName,
 } from '../../../api/workers/nodes.js';
 import { nodeNameOf } from '../../../security/authz/node/node-identity.js';
 import { homesOfVolume, provisionerOf, volumeOfLease } from './assignments.js';
 import type { AdmissionAttributes, AdmissionLookups, AdmissionPlugin } from '../../../security/admission/admission.js';
+import { checkEvent, hasOrMounts } from './worker-events.js';
+import { isTarget, unlistedChange, type Target } from './writable-fields.js';
 
 /** Why the write is refused; undefined if it is not. */
-type Check = (attributes: AdmissionAttributes, worker: WorkerName, lookups: AdmissionLookups) => string | undefined;
+type Check = (attributes: AdmissionAttributes, node: string, lookups: AdmissionLookups) => string | undefined;
 
 const HOSTNAME_LABEL = 'kubernetes.io/hostname';
 
@@ -50,27 +49,32 @@ function changedKeys(next: object = {}, old: object = {}): string[] {
   return [...new Set([...now.keys(), ...before.keys()])].filter((key) => !semanticEqual(now.get(key), before.get(key)));
 }
 
-interface Changeable {
-  readonly labels?: readonly string[];
-  readonly annotations?: readonly string[];
-  readonly spec?: readonly string[];
-  readonly finalizers?: boolean;
+/** Every worker gets the labels and addresses of all nodes, and peers compare the lists of a volume's homes. */
+const MAX_NODE_ENTRIES = 1_000;
+const MAX_HOMES = 100;
+
+/** Refuses a write that makes one of the lists longer than `max`. */
+function checkLengths<T extends KubeObject>(
+  { object, oldObject }: AdmissionAttributes,
+  max: number,
+  listsOf: (object: T) => readonly (readonly unknown[] | undefined)[],
+): string | undefined {
+  const before = oldObject ? listsOf(oldObject as T) : [];
+  const grows = listsOf(object as T).some((list = [], i) => list.length > Math.max(max, before[i]?.length ?? 0));
+  return grows ? `may not write a list of more than ${max} entries` : undefined;
 }
 
-/** Finalizers may only be removed. */
-function onlyChanges({ object, oldObject }: AdmissionAttributes, may: Changeable): string | undefined {
-  if (!object || !oldObject) return undefined;
-  const [next, old] = [object.metadata, oldObject.metadata];
-  const specOf = (one: KubeObject) => (one as { spec?: object }).spec;
-  const isReleased = may.finalizers === true && (next.finalizers ?? []).every((one) => old.finalizers?.includes(one));
-  const [field] = [
-    ...changedKeys(next.labels, old.labels).filter((key) => !may.labels?.includes(key)),
-    ...changedKeys(next.annotations, old.annotations).filter((key) => !may.annotations?.includes(key)),
-    ...changedKeys(specOf(object), specOf(oldObject)).filter((key) => !may.spec?.includes(key)),
-    ...(semanticEqual(next.ownerReferences, old.ownerReferences) ? [] : ['ownerReferences']),
-    ...(isReleased || semanticEqual(next.finalizers, old.finalizers) ? [] : ['finalizers']),
-  ];
-  return field === undefined ? undefined : `may not change ${field}`;
+const checkHomes = (attributes: AdmissionAttributes) =>
+  checkLengths(attributes, MAX_HOMES, ({ metadata }) =>
+    [COPIES, BEHIND, HOLDERS].map((key) => metadata.annotations?.[key]?.split(',')),
+  );
+
+/** An object takes its partition policy from its owner, and can hold up that owner's deletion. */
+function checkOwner({ object, oldObject }: AdmissionAttributes, kind: string, name: string): string | undefined {
+  const owners = object?.metadata.ownerReferences ?? [];
+  const isOwn = owners.every((one) => one.apiVersion === 'v1' && one.kind === kind && one.name === name);
+  if (isOwn || semanticEqual(owners, oldObject?.metadata.ownerReferences)) return undefined;
+  return `may only name ${kind} ${name} as the owner`;
 }
 
 /**
@@ -86,34 +90,20 @@ function protectedChange({ object, oldObject }: AdmissionAttributes): string | u
 }
 
 const SKEIN_KEY = /^(?:[^/]*\.)?skein\.dev\//;
-/**
- * The annotations that a worker reports about itself. skein's other labels and annotations are written by peers, which
- * act on them.
- */
-const OWN_ANNOTATIONS = new Set([
-  MESH_ANNOTATION,
-  CA_ANNOTATION,
-  LAN_ANNOTATION,
-  LAN_NETWORKS_ANNOTATION,
-  CLOUD_PROVIDER,
-  INTERNAL_IPS,
-  MAINTENANCE,
-]);
 
-const checkNode: Check = ({ object, oldObject }, { name }, lookups) => {
-  const [next, old] = [object as Node | undefined, oldObject as Node | undefined];
+const checkNode: Check = (attributes, name, lookups) => {
+  const [next, old] = [attributes.object as Node | undefined, attributes.oldObject as Node | undefined];
   if (!next) return undefined;
-  const [reserved] = [
-    ...changedKeys(next.metadata.labels, old?.metadata.labels),
-    ...changedKeys(next.metadata.annotations, old?.metadata.annotations).filter((key) => !OWN_ANNOTATIONS.has(key)),
-  ].filter((key) => SKEIN_KEY.test(key));
+  const reserved = changedKeys(next.metadata.labels, old?.metadata.labels).find((key) => SKEIN_KEY.test(key));
   if (reserved !== undefined) return `may not change ${reserved}`;
   // Volumes are tied to their machine by this label.
   const hostname = next.metadata.labels?.[HOSTNAME_LABEL];
   if (hostname !== name && hostname !== old?.metadata.labels?.[HOSTNAME_LABEL])
     return `may not change ${HOSTNAME_LABEL}`;
-  // A finalizer would keep it registered after its removal.
-  if (!semanticEqual(next.metadata.finalizers, old?.metadata.finalizers)) return 'may not change finalizers';
+  // Alerts trust the marks of reboots and upgrades, which only peers and administrators set.
+  const mark = next.metadata.annotations?.[MAINTENANCE];
+  if (mark && mark !== old?.metadata.annotations?.[MAINTENANCE] && maintenanceOf(next)?.reason !== 'shutdown')
+    return `may only set ${MAINTENANCE} for a shutdown`;
   // The first such node hands the cluster's load balancers to the provider.
   if (
     old &&
@@ -122,15 +112,19 @@ const checkNode: Check = ({ object, oldObject }, { name }, lookups) => {
     !(lookups.list('', 'nodes') as readonly Node[]).some(asksForProvider)
   )
     return `may not be the first to set ${CLOUD_PROVIDER}: an administrator can annotate its Node`;
-  const may = old ? ['providerID'] : ['providerID', 'taints'];
-  const field = changedKeys(next.spec, old?.spec).find((key) => !may.includes(key));
-  return field === undefined ? undefined : `may not change spec.${field}`;
+  return checkLengths<Node>(attributes, MAX_NODE_ENTRIES, ({ metadata, spec, status }) => [
+    Object.keys(metadata.labels ?? {}),
+    ...[LAN_NETWORKS_ANNOTATION, INTERNAL_IPS].map((key) => metadata.annotations?.[key]?.split(',')),
+    spec?.taints,
+    status?.addresses,
+    status?.conditions,
+  ]);
 };
 
 /**
  * NetworkPolicies know a pod by its address. Pods of a runtime without a pod network have addresses of no node's range.
  */
-const checkPodStatus: Check = ({ object, oldObject }, { name }, lookups) => {
+const checkPodStatus: Check = ({ object, oldObject }, name, lookups) => {
   const addressesOf = ({ status }: Pod) => [status?.podIP ?? [], ...(status?.podIPs ?? []).map(({ ip }) => ip)].flat();
   const own = lookups.get('', 'nodes', '', name) as Node | undefined;
   const before = addressesOf(oldObject as Pod);
@@ -139,19 +133,6 @@ const checkPodStatus: Check = ({ object, oldObject }, { name }, lookups) => {
     .find((ip) => (lookups.list('', 'nodes') as readonly Node[]).some((node) => isInPodRange(node, ip)));
   return foreign === undefined ? undefined : `may not give a pod the address ${foreign}, which is another node's`;
 };
-
-const VOLUME_FIELDS = new Set([
-  'accessModes',
-  'capacity',
-  'claimRef',
-  'csi',
-  'mountOptions',
-  'nodeAffinity',
-  'persistentVolumeReclaimPolicy',
-  'storageClassName',
-  'volumeMode',
-]);
-const CSI_FIELDS = new Set(['driver', 'volumeHandle', 'volumeAttributes']);
 
 /** The capacity bounds the copies that other machines take from a worker. */
 function checkCapacity({ object, oldObject }: AdmissionAttributes, lookups: AdmissionLookups): string | undefined {
@@ -172,11 +153,11 @@ function checkReports(volume: PersistentVolume, before: PersistentVolume, node: 
   return other === undefined ? undefined : `may not report for node ${other}`;
 }
 
-const checkVolume: Check = (attributes, { name: node }, lookups) => {
+const checkVolume: Check = (attributes, node, lookups) => {
   const { operation, object, oldObject } = attributes;
   if (operation === 'UPDATE')
     return (
-      onlyChanges(attributes, { annotations: [COPIES, BEHIND, HOLDERS], spec: ['capacity'], finalizers: true }) ??
+      checkHomes(attributes) ??
       checkReports(object as PersistentVolume, oldObject as PersistentVolume, node) ??
       checkCapacity(attributes, lookups)
     );
@@ -201,66 +182,32 @@ const checkVolume: Check = (attributes, { name: node }, lookups) => {
     storageClass?.provisioner === SKEIN_DRIVER &&
     semanticEqual(spec.mountOptions, storageClass.mountOptions) &&
     homesOfVolume(volume).join() === node &&
-    Object.keys(spec).every((field) => VOLUME_FIELDS.has(field)) &&
-    Object.keys(spec.csi).every((field) => CSI_FIELDS.has(field)) &&
     metadata.finalizers?.includes(DATA_FINALIZER) === true;
   if (!isAsked || !isOwn) return 'may only create the volume of a claim that was assigned to it';
-  const blank = { metadata: { finalizers: metadata.finalizers }, spec } as KubeObject;
-  return (
-    onlyChanges({ ...attributes, oldObject: blank }, { annotations: [ANNOTATION.provisionedBy, COPIES] }) ??
-    checkCapacity(attributes, lookups)
-  );
+  return checkHomes(attributes) ?? checkCapacity(attributes, lookups);
 };
 
 /** A worker hands a claim back when it has no room. */
-const checkClaim: Check = (attributes, { name }) => {
+const checkClaim: Check = (attributes, name) => {
   const isHandedBack =
     provisionerOf(attributes.oldObject as PersistentVolumeClaim) === name &&
     attributes.object?.metadata.annotations?.[ANNOTATION.selectedNode] === undefined;
-  if (!isHandedBack) return 'may only hand back a claim that was assigned to it';
-  return onlyChanges(attributes, { annotations: [ANNOTATION.selectedNode] });
+  return isHandedBack ? undefined : 'may only hand back a claim that was assigned to it';
 };
 
-function usesVolume(node: string, volume: PersistentVolume, lookups: AdmissionLookups): boolean {
-  const { namespace = '', name = '' } = volume.spec?.claimRef ?? {};
-  const claim = lookups.get('', 'persistentvolumeclaims', namespace, name) as PersistentVolumeClaim | undefined;
-  if (!claim || !isReservedFor(volume, claim)) return false;
-  const pods = lookups.list('', 'pods', namespace) as readonly Pod[];
-  return pods.some((pod) => pod.spec?.nodeName === node && claimNamesOf(pod).includes(name));
-}
-
-const isPermitLease = ({ namespace, object }: AdmissionAttributes, node: string) =>
-  namespace === FENCING_NAMESPACE && object?.metadata.name === permitLeaseName(node);
-
-const checkLease: Check = (attributes, { name: node }, lookups) => {
+const checkVolumeLease: Check = (attributes, node, lookups) => {
   const { operation, namespace, object, oldObject } = attributes;
-  if (isPermitLease(attributes, node)) {
-    const may = { labels: [PERMITS], annotations: [PERMIT_REQUEST], spec: ['holderIdentity'] };
-    return onlyChanges({ ...attributes, oldObject: oldObject ?? { metadata: {} } }, may);
-  }
-  const name = volumeOfLease(namespace, object?.metadata.name);
-  // NodeRestriction decides about all others.
-  if (name === undefined) return undefined;
-  // Controllers find other Leases of this namespace by their labels.
-  const [label] = changedKeys(object?.metadata.labels, oldObject?.metadata.labels);
-  if (label !== undefined) return `may not change ${label}`;
-  // Others decide how the store treats the Lease. A release removes them all.
-  const notes = object?.metadata.annotations ?? {};
-  const note = changedKeys(notes, oldObject?.metadata.annotations).find(
-    (key) => Object.hasOwn(notes, key) && !key.startsWith(`${SKEIN_DRIVER}/`),
-  );
-  if (note !== undefined) return `may not change ${note}`;
+  const name = volumeOfLease(namespace, attributes.name) ?? '';
   const holder = (object as Lease).spec?.holderIdentity;
   if (holder && holder !== node && holder !== (oldObject as Lease | undefined)?.spec?.holderIdentity)
     return 'may not give a volume to another node';
-  if (operation !== 'CREATE') return undefined;
   const volume = lookups.get('', 'persistentvolumes', '', name) as PersistentVolume | undefined;
-  const isOwn = volume && (homesOfVolume(volume).includes(node) || usesVolume(node, volume, lookups));
-  return isOwn ? undefined : 'may only take the write lease of a volume that it has or mounts';
+  if (operation === 'CREATE' && !(volume && hasOrMounts(node, volume, lookups)))
+    return 'may only take the write lease of a volume that it has or mounts';
+  return checkOwner(attributes, 'PersistentVolume', name);
 };
 
-const checkSnapshot: Check = (attributes) => {
-  if (attributes.subresource === '') return onlyChanges(attributes, { annotations: [COPIES], finalizers: true });
+const checkSnapshotStatus: Check = (attributes) => {
   // Another handle would make a restore of this snapshot read a different snapshot's data.
   const handleOf = (one: KubeObject | undefined) =>
     (one as { status?: { snapshotHandle?: string } }).status?.snapshotHandle;
@@ -269,32 +216,51 @@ const checkSnapshot: Check = (attributes) => {
   return isOwn ? undefined : 'may not change status.snapshotHandle';
 };
 
-const CHECKS: ReadonlyMap<string, Check> = new Map([
-  ['/nodes/', checkNode],
-  ['/nodes/status', checkNode],
-  ['/pods/status', checkPodStatus],
-  ['/persistentvolumes/', checkVolume],
-  ['/persistentvolumeclaims/', checkClaim],
-  ['coordination.k8s.io/leases/', checkLease],
-  ['snapshot.storage.k8s.io/volumesnapshotcontents/', checkSnapshot],
-  ['snapshot.storage.k8s.io/volumesnapshotcontents/status', checkSnapshot],
-]);
+const checkOwnedByNode: Check = (attributes, node) => checkOwner(attributes, 'Node', node);
+
+const CHECKS: Readonly<Partial<Record<Target, Check>>> = {
+  nodes: checkNode,
+  'nodes/status': checkNode,
+  'pods/status': checkPodStatus,
+  events: checkEvent,
+  'node Lease': checkOwnedByNode,
+  'volume Lease': checkVolumeLease,
+  persistentvolumes: checkVolume,
+  persistentvolumeclaims: checkClaim,
+  'volumesnapshotcontents.snapshot.storage.k8s.io': checkHomes,
+  'volumesnapshotcontents/status.snapshot.storage.k8s.io': checkSnapshotStatus,
+  'csinodes.storage.k8s.io': checkOwnedByNode,
+};
+
+function targetOf({ group, resource, subresource, namespace, name }: AdmissionAttributes, node: string): string {
+  const path = `${resource}${subresource && `/${subresource}`}${group && `.${group}`}`;
+  if (path !== 'leases.coordination.k8s.io') return path;
+  if (namespace === FENCING_NAMESPACE && name === permitLeaseName(node)) return 'permit Lease';
+  // NodeRestriction refuses any other Lease than the node's own.
+  return volumeOfLease(namespace, name) === undefined ? 'node Lease' : 'volume Lease';
+}
+
+const checkWrite: Check = (attributes, node, lookups) => {
+  const { operation, object, oldObject, isReinvocation } = attributes;
+  const target = targetOf(attributes, node);
+  if (!isTarget(target)) return `may not write ${target}`;
+  // The worker's own fields were checked before the webhooks added theirs.
+  const unlisted = isReinvocation ? undefined : unlistedChange(target, operation, object, oldObject);
+  return unlisted ?? CHECKS[target]?.(attributes, node, lookups);
+};
 
 /** Writes that NodeRestriction would refuse, and leaves to this plugin. */
 export function isLeftToWorkerRestriction(attributes: AdmissionAttributes): boolean {
-  const { user, operation, resource, subresource, namespace, object } = attributes;
-  const worker = workerOf(user);
-  if (!worker) return false;
-  if (resource === 'leases')
-    return isPermitLease(attributes, worker.name) || volumeOfLease(namespace, object?.metadata.name) !== undefined;
-  return resource === 'persistentvolumeclaims' && subresource === '' && operation === 'UPDATE';
+  const worker = workerOf(attributes.user);
+  const left: readonly string[] = ['permit Lease', 'volume Lease', 'persistentvolumeclaims'] satisfies Target[];
+  return worker !== undefined && left.includes(targetOf(attributes, worker.name));
 }
 
 export const workerRestriction: AdmissionPlugin = {
   name: 'WorkerRestriction',
   handles: ({ user }) => nodeNameOf(user) !== undefined,
   admit(attributes, lookups) {
-    const { user, group, resource, subresource, operation, object } = attributes;
+    const { user, group, resource, operation, object } = attributes;
     const worker = workerOf(user);
     const isNode = group === '' && resource === 'nodes';
     const isJoin = worker !== undefined && isNode && operation === 'CREATE' && user.groups.includes(JOINING_GROUP);
@@ -307,8 +273,7 @@ export const workerRestriction: AdmissionPlugin = {
       delete object.metadata.annotations?.[WORKER_ID];
     }
     const problem =
-      (isNode ? protectedChange(attributes) : undefined) ??
-      (worker && CHECKS.get(`${group}/${resource}/${subresource}`)?.(attributes, worker, lookups));
+      (isNode ? protectedChange(attributes) : undefined) ?? (worker && checkWrite(attributes, worker.name, lookups));
     if (problem !== undefined)
       throw forbidden(attributes, attributes.name, `node ${JSON.stringify(nodeNameOf(user))} ${problem}`);
     if (!isJoin || !object) return;

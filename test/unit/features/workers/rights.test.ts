@@ -3,6 +3,9 @@ import { sign } from 'node:crypto';
 import { isForbidden } from '../../../../src/api/errors.js';
 import { FENCED, PERMIT_ANSWER, PERMIT_REQUEST, PERMITS } from '../../../../src/api/federation/fencing.js';
 import {
+  CONFIGMAPS,
+  CSINODES,
+  EVENTS,
   LEASES,
   NODES,
   PERSISTENTVOLUMECLAIMS,
@@ -10,9 +13,9 @@ import {
   PODS,
   STORAGECLASSES,
 } from '../../../../src/api/resource.js';
-import { ANNOTATION, COPIES, DATA_FINALIZER, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
+import { ANNOTATION, COPIES, DATA_FINALIZER, POOL_BYTES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
 import type { Lease } from '../../../../src/api/types/coordination-v1.js';
-import type { Node, PersistentVolume } from '../../../../src/api/types/core-v1.js';
+import type { Event, Node, PersistentVolume } from '../../../../src/api/types/core-v1.js';
 import {
   COPIES_LABEL,
   INGRESS_LABEL,
@@ -24,7 +27,11 @@ import {
 } from '../../../../src/api/workers/nodes.js';
 import type { WorkerName } from '../../../../src/api/workers/nodes.js';
 import { workerRightFor } from '../../../../src/api/node-calls/routes.js';
+import { createEventRecorder, nodeReference } from '../../../../src/client/event-recorder.js';
 import { newWorkerKey, publicKeyOf } from '../../../../src/features/workers/machine/identity.js';
+import { ensureNodeLease } from '../../../../src/node/kubelet/node-lease.js';
+import type { CsiDriver } from '../../../../src/node/volumes/csi/driver-registry.js';
+import { publishDrivers } from '../../../../src/node/volumes/csi/node-object.js';
 import { registry } from '../../control/apiserver/setup.js';
 import { clusterWithWorkers, mounting, type WorkerCluster } from './setup.js';
 
@@ -161,6 +168,7 @@ describe('a worker', () => {
   it('changes on its Node nothing that others trust', async () => {
     const patch = (change: object) => cluster.as(cluster.w1).patch(NODES, '', 'w1', 'merge', change);
     await patch({ metadata: { labels: { disk: 'ssd' } } });
+    await patch({ metadata: { annotations: { 'skein.dev/maintenance': 'shutdown until 2030-01-01T00:00:00Z' } } });
     const changes = [
       { metadata: { labels: { [INGRESS_LABEL]: 'true' } } },
       { metadata: { labels: { 'skein.dev/kubelet': null } } },
@@ -170,6 +178,8 @@ describe('a worker', () => {
       { metadata: { finalizers: ['example.com/stay'] } },
       { metadata: { annotations: { 'skein.dev/holds-volumes': 'true' } } },
       { spec: { unschedulable: true } },
+      { metadata: { annotations: { 'skein.dev/maintenance': 'reboot until 2030-01-01T00:00:00Z' } } },
+      { metadata: { labels: Object.fromEntries(Array.from({ length: 1_001 }, (_, i) => [`l${i}`, ''])) } },
     ];
     for (const change of changes) await assert.rejects(patch(change), isForbidden, JSON.stringify(change));
   });
@@ -244,6 +254,85 @@ describe('a worker', () => {
       const rebound = { spec: { claimRef: { namespace: 'other' } } };
       await assert.rejects(own.patch(PERSISTENTVOLUMES, '', name, 'merge', rebound), isForbidden);
       await assert.rejects(own.delete(PERSISTENTVOLUMES, '', name), isForbidden);
+    });
+
+    it('hands it back with the size of its pool', async () => {
+      const annotations = { [ANNOTATION.selectedNode]: null, [POOL_BYTES]: '1000' };
+      await cluster
+        .as(cluster.w1)
+        .patch(PERSISTENTVOLUMECLAIMS, 'default', 'data', 'merge', { metadata: { annotations } });
+    });
+
+    it('adds no annotation, finalizer or owner to any of its objects, and writes no other kind', async () => {
+      const own = cluster.as(cluster.w1);
+      await cluster.runPod('a', 'w1');
+      await own.create(PERSISTENTVOLUMES, volume);
+      await ensureNodeLease(own, cluster.clock, await cluster.client.get<Node>(NODES, '', 'w1'));
+      await publishDrivers(own, 'w1', [{ name: 'a.b', nodeId: '1', topology: {}, maxVolumes: 0 } as CsiDriver]);
+      for (const lease of [`volume-${name}`, 'fence-w1'])
+        await own.create(LEASES, { metadata: { namespace: 'kube-system', name: lease } });
+      const objects = [
+        [NODES, '', 'w1', ''],
+        [NODES, '', 'w1', 'status'],
+        [PODS, 'default', 'a', 'status'],
+        [PERSISTENTVOLUMES, '', name, ''],
+        [PERSISTENTVOLUMECLAIMS, 'default', 'data', 'status'],
+        [CSINODES, '', 'w1', ''],
+        [LEASES, 'kube-node-lease', 'w1', ''],
+        [LEASES, 'kube-system', 'fence-w1', ''],
+        [LEASES, 'kube-system', `volume-${name}`, ''],
+      ] as const;
+      const changes = [
+        { annotations: { 'skein.dev/partition': 'replicate' } },
+        { annotations: { 'example.com/new': '' } },
+        { finalizers: ['example.com/stay'] },
+        { ownerReferences: [{ apiVersion: 'apps/v1', kind: 'Deployment', name: 'd', uid: 'd', controller: true }] },
+      ];
+      for (const [kind, namespace, key, subresource] of objects) {
+        const read = async () => (await cluster.client.get(kind, namespace, key)).metadata;
+        const before = await read();
+        // The API ignores some changes of metadata through `status`.
+        for (const metadata of changes)
+          await own
+            .patch(kind, namespace, key, 'merge', { metadata }, { subresource })
+            .catch((error: unknown) => assert.ok(isForbidden(error), String(error)));
+        assert.deepEqual(await read(), before);
+      }
+      await assert.rejects(own.create(CONFIGMAPS, { metadata: { namespace: 'default', name: 'c' } }), isForbidden);
+    });
+
+    it("writes Events about its own Node, pods and claims, and changes nobody else's", async () => {
+      const [own, other] = [cluster.as(cluster.w1), cluster.as(cluster.w2)];
+      await cluster.runPod('a', 'w1');
+      await own.create(PERSISTENTVOLUMES, volume);
+      const bound = { metadata: { annotations: { [ANNOTATION.bindCompleted]: 'yes' } }, spec: { volumeName: name } };
+      await cluster.client.patch(PERSISTENTVOLUMECLAIMS, 'default', 'data', 'merge', bound);
+      const about = (kind: string, subject: string, reason = 'VolumeFailedOver') => ({
+        metadata: { namespace: 'default', name: subject },
+        involvedObject: { kind, name: subject, ...(kind === 'Node' ? {} : { namespace: 'default' }) },
+        reason,
+      });
+      for (const event of [about('Node', 'w1'), about('Pod', 'a'), about('PersistentVolumeClaim', 'data')]) {
+        await assert.rejects(other.create(EVENTS, event), /its own Node, pods and volumes/);
+        await assert.rejects(own.create<Event>(EVENTS, { ...event, source: { host: 'peer' } }), /whose source it is/);
+        await own.create(EVENTS, event);
+        const patch = (client: typeof own, change: object) =>
+          client.patch(EVENTS, 'default', event.metadata.name, 'merge', change);
+        await patch(own, { count: 2, message: 'again' });
+        await assert.rejects(patch(other, { message: 'all is well' }), /whose source it is/);
+        await assert.rejects(patch(own, { involvedObject: { name: 'w2' } }), /may not change involvedObject/);
+      }
+      for (const event of [about('Protection', 'p', 'FailedOver'), about('Service', 's', 'Quarantined')])
+        await assert.rejects(own.create(EVENTS, event), isForbidden);
+      const newApi = { ...EVENTS, group: 'events.k8s.io' };
+      await assert.rejects(other.patch(newApi, 'default', 'w1', 'merge', { deprecatedCount: 2 }), isForbidden);
+      const recorder = createEventRecorder({ ...cluster, client: other }, { component: 'kubelet', host: 'w2' });
+      for (const _ of [1, 2]) {
+        recorder.event(nodeReference('w2'), 'Warning', 'Recorded', 'twice');
+        await recorder.flush();
+      }
+      const { items } = await cluster.client.list<Event>(EVENTS);
+      assert.equal(items.find(({ reason }) => reason === 'Recorded')?.count, 2);
     });
 
     it('makes it no larger than the claim asks', async () => {
