@@ -4,6 +4,7 @@
  * Events about nodes and Protections are in the namespace `default`, where users may be able to forge them. They
  * therefore have a group of their own.
  */
+import { groupBy } from '../../base/group-by.js';
 import { EVENTS } from '../resource.js';
 import type { Event } from '../types/core-v1.js';
 import { keyOf, MINUTE_MS, problem, timeOf, type Problem, type World } from './problem.js';
@@ -39,6 +40,7 @@ const RECURRING = new Set([
   'VolumePoolErrors',
 ]);
 
+const MAX_OF_NODE_AND_RULE = 5;
 /** A notice waits this long, so that the failure of a machine that caused it is known. */
 const NOTICE_MS = 10_000;
 /** The image collector repeats its Event every five minutes while the disk stays above its threshold. */
@@ -65,7 +67,18 @@ const isOwnWarning = ({ type, metadata, involvedObject }: Partial<Event>) =>
 
 export const warningsIn = ({ list }: World): Event[] => list<Event>(EVENTS).filter(isOwnWarning);
 
-export function eventProblems(world: World): Problem[] {
+/** A node gets only its newest notices, so that its Events cannot crowd out those of the others. */
+export const eventProblems = (world: World): Problem[] =>
+  [...groupBy(allNotices(world), ({ about }) => (about.kind === 'Node' ? about.name : undefined))].flatMap(
+    ([node, own]) =>
+      node === undefined
+        ? own
+        : [...groupBy(own, ({ rule }) => rule).values()].flatMap((same) =>
+            same.toSorted((a, b) => (b.sinceMs ?? 0) - (a.sinceMs ?? 0)).slice(0, MAX_OF_NODE_AND_RULE),
+          ),
+  );
+
+function allNotices(world: World): Problem[] {
   const { nowMs } = world;
   return warningsIn(world).flatMap((event) => {
     const { reason = '', message = '', count = 1, metadata, involvedObject } = event;

@@ -29,12 +29,14 @@ export interface Seen {
 
 const MAX_NAMED_PODS = 20;
 
-/** Leaves out Events that are about nothing, or that claim to be about a pod or claim of another namespace. */
-function credible({ warnings, pods, claims = [] }: Seen): Event[] {
-  const namespaces = new Map([...pods, ...claims].map(({ metadata }) => [metadata.uid, metadata.namespace]));
-  return warnings.filter(({ metadata, involvedObject }: Partial<Event>) => {
-    const namespace = involvedObject?.uid === undefined ? undefined : namespaces.get(involvedObject.uid);
-    return !!involvedObject && (namespace === undefined || namespace === metadata?.namespace);
+/** Leaves out Events that are about nothing, or that have the uid of another object than the one that they name. */
+function credible({ warnings, pods, services, claims = [] }: Seen): Event[] {
+  const names = new Map<string | undefined, string>();
+  for (const [kind, objects] of Object.entries({ Pod: pods, Service: services, PersistentVolumeClaim: claims }))
+    for (const object of objects) names.set(object.metadata.uid, `${kind}/${keyOf(object)}`);
+  return warnings.filter(({ metadata, involvedObject: about }: Partial<Event>) => {
+    const name = about?.uid === undefined ? undefined : names.get(about.uid);
+    return !!about && (name === undefined || name === `${about.kind}/${metadata?.namespace}/${about.name}`);
   });
 }
 

@@ -4,6 +4,7 @@
  */
 import { readyCondition } from '../readiness.js';
 import type { Node } from '../types/core-v1.js';
+import { isWorkerNode } from '../workers/nodes.js';
 
 export const MAINTENANCE = 'skein.dev/maintenance';
 
@@ -34,6 +35,10 @@ export function inMaintenance(node: Node, now: number): boolean {
   const left = (maintenanceOf(node)?.until ?? now) - now;
   return left > 0 && left <= MAX_MAINTENANCE_MS;
 }
+
+/** Whether a worker may have set the mark itself. Such a mark must not decide anything about other machines. */
+export const isMarkedByWorker = (node: Node): boolean =>
+  isWorkerNode(node) && maintenanceOf(node)?.reason === 'shutdown';
 
 /** The message of a Node's `Ready` condition during its shutdown, as in Kubernetes. */
 export const SHUTTING_DOWN = 'node is shutting down';

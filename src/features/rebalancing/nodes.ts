@@ -1,5 +1,5 @@
 /** Which nodes take part in rebalancing, and when the whole cluster must be left alone. */
-import { inMaintenance } from '../../api/skein/maintenance.js';
+import { inMaintenance, isMarkedByWorker } from '../../api/skein/maintenance.js';
 import { isReady, readyCondition } from '../../api/readiness.js';
 import type { Node } from '../../api/types/core-v1.js';
 
@@ -11,7 +11,7 @@ export const isAvailable = (node: Node | undefined): boolean =>
 
 /** Returns why no pod may move now. An absent peer may be dead or behind a partition: nobody can tell which. */
 export function pauseOf(nodes: readonly Node[], absentPeers: readonly string[], nowMs: number): string | undefined {
-  const away = nodes.find((node) => inMaintenance(node, nowMs));
+  const away = nodes.find((node) => inMaintenance(node, nowMs) && !isMarkedByWorker(node));
   if (away) return `the node ${away.metadata.name} is in maintenance`;
   return absentPeers.length > 0 ? `the peer ${absentPeers[0]} is down or cut off` : undefined;
 }

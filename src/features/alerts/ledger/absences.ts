@@ -1,7 +1,8 @@
 /** Follows the nodes that are away, and decides which problems are effects of that. Pure. */
-import { inMaintenance } from '../../../api/skein/maintenance.js';
+import { inMaintenance, isMarkedByWorker, MAX_MAINTENANCE_MS } from '../../../api/skein/maintenance.js';
 import { workloadOf } from '../../../api/problems/owner.js';
 import type { Node } from '../../../api/types/core-v1.js';
+import { isWorkerNode } from '../../../api/workers/nodes.js';
 import { groupBy } from '../../../base/group-by.js';
 import { MAJORITY_LOST, NODE_DOWN } from '../../../api/problems/machines.js';
 import type { Placements } from '../../../api/problems/placements.js';
@@ -22,16 +23,28 @@ export interface Whereabouts {
   readonly placements: readonly Placements[];
 }
 
+/**
+ * A worker's own mark explains only the problems of its pods and volumes, so its absence has no namespaces. It counts
+ * for an hour, however often the worker renews it or removes it in between.
+ */
 export function followAbsences(before: readonly Absence[], seen: Whereabouts, nowMs: number): Absence[] {
-  const marked = new Set(seen.nodes.filter((node) => inMaintenance(node, nowMs)).map(({ metadata }) => metadata.name));
-  const down = seen.problems.filter(({ rule }) => rule === NODE_DOWN).map(({ about }) => about.name);
-  const away = new Set([...down, ...marked].filter((name) => name !== undefined));
   const known = new Map(before.map((absence) => [absence.node, absence]));
+  const namesOf = (holds: (node: Node) => boolean) =>
+    seen.nodes.filter(holds).map(({ metadata }) => metadata.name ?? '');
+  const [workers, selfMarked] = [new Set(namesOf(isWorkerNode)), new Set(namesOf(isMarkedByWorker))];
+  const isOverdue = (node: string) =>
+    selfMarked.has(node) && elapsedMs(known.get(node)?.sinceMs ?? nowMs, nowMs) >= MAX_MAINTENANCE_MS;
+  const marked = new Set(namesOf((node) => inMaintenance(node, nowMs)).filter((node) => !isOverdue(node)));
+  const down = seen.problems.filter(({ rule }) => rule === NODE_DOWN).map(({ about }) => about.name);
+  const away = new Set([...down, ...marked]);
   let contents: ReturnType<typeof contentsOf> | undefined;
   const present = [...away].map((node): Absence => {
     const [last, isPlanned] = [known.get(node), marked.has(node)];
-    if (last && last.backMs === undefined) return { ...last, isPlanned };
-    return { node, sinceMs: nowMs, isPlanned, ...(contents ??= contentsOf(seen.placements))(node) };
+    const confined = isPlanned && selfMarked.has(node) && { namespaces: [] };
+    if (last && last.backMs === undefined) return { ...last, isPlanned, ...confined };
+    const resumed = workers.has(node) && last?.namespaces.length === 0 && { sinceMs: last.sinceMs, namespaces: [] };
+    contents ??= contentsOf(seen.placements);
+    return { node, sinceMs: nowMs, isPlanned, ...contents(node), ...confined, ...resumed };
   });
   const returned = before
     .filter(({ node, backMs = nowMs }) => !away.has(node) && elapsedMs(backMs, nowMs) < AFTER_MS.warning)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { CONFIGMAPS, EVENTS, PERSISTENTVOLUMES, PODS, SERVICES } from '../../../../src/api/resource.js';
+import { CONFIGMAPS, EVENTS, NODES, PERSISTENTVOLUMES, PODS, SERVICES } from '../../../../src/api/resource.js';
+import { formatMaintenance, MAINTENANCE } from '../../../../src/api/skein/maintenance.js';
 import { COPIES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
 import type { ConfigMap } from '../../../../src/api/types/core-v1.js';
 import { CRASHING, HOUR_MS, MINUTE_MS, RUNNING, Stage, UNREADY, UNSCHEDULED } from './stage.js';
@@ -150,6 +151,47 @@ describe('the grouping of alerts', function () {
     stage.node('c', { ready: 'Unknown' });
     assert.deepEqual(await stage.pass(10 * MINUTE_MS), [['firing NodeDown c']]);
     assert.deepEqual(await stage.pass(70_000), [['firing NodeDown b', 'firing NodeDown c']]);
+  });
+
+  describe('with a worker that marks itself as away', () => {
+    function mark(isMarked: boolean): void {
+      const text = formatMaintenance({ reason: 'shutdown', until: stage.clock.nowMs() + 30 * MINUTE_MS });
+      const annotations = isMarked ? { [MAINTENANCE]: text } : {};
+      stage.add(NODES, '', 'w', {
+        metadata: { name: 'w', labels: { 'skein.dev/kubelet': 'worker' }, annotations },
+        status: { conditions: [{ type: 'Ready', status: isMarked ? 'False' : 'True' }] },
+      });
+    }
+
+    it('reports what fails on other machines', async () => {
+      stage.pod('shop', 'cache-0', 'w', CRASHING);
+      mark(true);
+      assert.deepEqual(await stage.pass(5 * MINUTE_MS), []);
+      stage.pod('shop', 'web-0', 'a', CRASHING);
+      assert.deepEqual(await stage.pass(2 * MINUTE_MS), [['firing WorkloadProblem web']]);
+    });
+
+    it('reports the worker after an hour, although it keeps setting new marks', async () => {
+      for (let i = 0; i < 7; i++) {
+        assert.deepEqual(stage.received, []);
+        mark(false);
+        await stage.pass(20_000);
+        mark(true);
+        await stage.pass(9 * MINUTE_MS);
+      }
+      assert.match(stage.last['summary'] ?? '', /Node w is not ready/);
+    });
+  });
+
+  it("lets no node's Events crowd out or reword those about others", async () => {
+    stage.pod('blog', 'own-0', 'a', UNREADY);
+    const { uid } = stage.store.list('', 'pods', 'blog')[0]?.metadata ?? {};
+    stage.event('blog', { kind: 'Pod', namespace: 'blog', name: 'gone', uid }, 'Unhealthy', 'forged');
+    for (let i = 0; i < 150; i++) stage.event('default', { kind: 'Node', name: 'b' }, 'VolumePoolErrors');
+    stage.event('default', { kind: 'Node', name: 'c' }, 'VolumePoolErrors');
+    const got = (await stage.pass(10 * MINUTE_MS)).flat();
+    assert.ok(got.includes('firing VolumePoolErrors c') && got.includes('firing WorkloadProblem own'), String(got));
+    assert.doesNotMatch(JSON.stringify(stage.received), /forged/);
   });
 
   it('is silent about many workloads that start slowly at once', async () => {
