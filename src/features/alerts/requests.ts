@@ -1,7 +1,7 @@
 /** Answers `skein alerts list` and `skein alerts test`. */
 import type { AlertsStatus, TestResult } from '../../api/alerts/objects.js';
 import { ApiError } from '../../api/errors.js';
-import { attempt } from './delivery/courier.js';
+import { attempt } from './delivery/notifier.js';
 import { testMessage } from './delivery/message.js';
 import { networkTransport } from './delivery/transport.js';
 import type { AlertsDeps } from './feature.js';

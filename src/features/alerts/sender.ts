@@ -11,13 +11,13 @@ import { isTakenBack, type Cancel } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import type { Client } from '../../client/client.js';
 import { worldOf } from '../../cluster/problems.js';
-import { Courier } from './delivery/courier.js';
+import { Notifier } from './delivery/notifier.js';
 import { messageOf } from './delivery/message.js';
 import { networkTransport } from './delivery/transport.js';
 import type { AlertsDeps } from './feature.js';
 import { advance, type Advanced } from './ledger/advance.js';
 import { dueBatches } from './ledger/due.js';
-import { EMPTY_LEDGER, markTold, mergeLedgers } from './ledger/ledger.js';
+import { EMPTY_LEDGER, markNotified, mergeLedgers } from './ledger/ledger.js';
 import { ledgerIn, recordOf, unread, versionOf, type Versions } from './ledger/record.js';
 import { configuredIn, type Configured } from './receivers.js';
 import { placementsOf, type Placements } from '../../api/problems/placements.js';
@@ -27,7 +27,7 @@ import { receiverSecrets, recordBy } from './stored.js';
 export const CHECK_MS = 10_000;
 
 export class Sender {
-  private readonly couriers = new Map<string, { readonly version: string; readonly courier: Courier }>();
+  private readonly notifiers = new Map<string, { readonly version: string; readonly notifier: Notifier }>();
   private configured: readonly Configured[] = [];
   private ledger = EMPTY_LEDGER;
   private details: Advanced['details'] = new Map();
@@ -50,8 +50,8 @@ export class Sender {
       this.configure();
       this.readRecords();
       this.evaluate();
-      // The heartbeat is among the couriers, so it stops when the checks fail.
-      for (const { courier } of this.couriers.values()) courier.dispatch();
+      // The heartbeat is among the notifiers, so it stops when the checks fail.
+      for (const { notifier } of this.notifiers.values()) notifier.dispatch();
       void this.save();
     } catch (error) {
       this.deps.log.error('failed to check for alerts', { error: errorText(error) });
@@ -62,26 +62,26 @@ export class Sender {
   stop(): void {
     this.isStopped = true;
     this.cancel?.();
-    for (const { courier } of this.couriers.values()) courier.stop();
+    for (const { notifier } of this.notifiers.values()) notifier.stop();
   }
 
   private configure(): void {
     const { clock, transport = networkTransport } = this.deps;
     this.configured = configuredIn(receiverSecrets(this.deps.replica));
-    for (const [id, { version, courier }] of this.couriers) {
+    for (const [id, { version, notifier }] of this.notifiers) {
       if (this.configured.some((one) => one.id === id && one.version === version && one.receiver)) continue;
-      courier.stop();
-      this.couriers.delete(id);
+      notifier.stop();
+      this.notifiers.delete(id);
     }
     for (const { id, version, receiver } of this.configured) {
-      if (!receiver || this.couriers.has(id)) continue;
-      const courier = new Courier({ ...this.deps, transport }, receiver, {
+      if (!receiver || this.notifiers.has(id)) continue;
+      const notifier = new Notifier({ ...this.deps, transport }, receiver, {
         due: () => dueBatches(this.ledger, id, clock.nowMs()),
         messageOf: (batch) => messageOf(batch, this.details, this.deps),
-        onDelivered: (batch) => void (this.ledger = markTold(this.ledger, id, batch, clock.nowMs())),
+        onDelivered: (batch) => void (this.ledger = markNotified(this.ledger, id, batch, clock.nowMs())),
         onAttempted: () => void this.save(),
       });
-      this.couriers.set(id, { version, courier });
+      this.notifiers.set(id, { version, notifier });
     }
   }
 
@@ -143,7 +143,7 @@ export class Sender {
     const { client, replica, nodeName } = this.deps;
     const { ledger, includes = {} } = this;
     const failures = this.configured.flatMap(({ id, invalid }) => {
-      const failure = invalid ?? this.couriers.get(id)?.courier.failure;
+      const failure = invalid ?? this.notifiers.get(id)?.notifier.failure;
       return failure ? [[id, failure] as const] : [];
     });
     const stored = recordBy(replica, nodeName);

@@ -6,7 +6,7 @@ import { oneLine } from '../../../api/problems/text.js';
 import { Causes, followAbsences, type Whereabouts } from './absences.js';
 import { admit } from './admission.js';
 import { LONG_PAUSE_MS } from './due.js';
-import { elapsedMs, hasFired, type Absence, type Alert, type Ledger, type Told } from './ledger.js';
+import { elapsedMs, hasFired, type Absence, type Alert, type Ledger, type Notified } from './ledger.js';
 
 /** A pending problem that returns within this time continues its wait, so that one that comes and goes is sent. */
 const FORGET_MS = 5 * MINUTE_MS;
@@ -83,7 +83,7 @@ function seen(last: Alert | undefined, problem: Problem, counts: boolean, nowMs:
   const resumedMs = last?.countFromMs === undefined ? nowMs : last.countFromMs + pausedMs;
   // A warning that becomes critical is news once, and then stays critical.
   const isWorse = last?.severity === 'warning' && severity === 'critical' && counts;
-  const told = Object.entries(last?.told ?? {}).map(([id, was]): [string, Told] => [
+  const told = Object.entries(last?.told ?? {}).map(([id, was]): [string, Notified] => [
     id,
     isWorse || last?.edition !== edition ? { ...was, state: 'nothing' } : was,
   ]);

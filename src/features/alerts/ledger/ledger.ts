@@ -12,7 +12,7 @@
 import { isTakenBack } from '../../../base/clock.js';
 import type { Problem } from '../../../api/problems/problem.js';
 
-export interface Told {
+export interface Notified {
   /** `nothing`: the receiver existed while the alert fired, and is owed a message. */
   readonly state: 'nothing' | 'firing' | 'resolved';
   readonly atMs: number;
@@ -32,7 +32,7 @@ export interface Alert extends Pick<Problem, 'key' | 'group' | 'rule' | 'about' 
   /** The notice is among the effects of a machine, and has no message of its own. */
   readonly isFolded?: boolean | undefined;
   /** By the id of the receiver. */
-  readonly told: Readonly<Record<string, Told>>;
+  readonly told: Readonly<Record<string, Notified>>;
 }
 
 /** A node that is away, or has recently returned. */
@@ -62,13 +62,13 @@ export const hasFired = ({ firedMs }: Alert): boolean => firedMs !== undefined;
 export const occurrenceOf = ({ key, sinceMs }: Alert): string => `${sinceMs}/${key}`;
 
 /** Records that a receiver has accepted a message. The alerts may have ended since it was made. */
-export function markTold(
+export function markNotified(
   ledger: Ledger,
   receiver: string,
   { firing, resolved }: { readonly firing: readonly Alert[]; readonly resolved: readonly Alert[] },
   atMs: number,
 ): Ledger {
-  const states = new Map<string, Told['state']>([
+  const states = new Map<string, Notified['state']>([
     ...firing.map((alert) => [occurrenceOf(alert), 'firing'] as const),
     ...resolved.map((alert) => [occurrenceOf(alert), 'resolved'] as const),
   ]);
@@ -81,17 +81,17 @@ export function markTold(
 
 /** Joins the ledgers of two sides of a partition. Where they disagree, a message is sent again. */
 export function mergeLedgers(own: Ledger, other: Ledger): Ledger {
-  const ended = union([...own.ended, ...other.ended], occurrenceOf, withTold);
+  const ended = union([...own.ended, ...other.ended], occurrenceOf, withNotified);
   const open = union(
     [...own.open, ...other.open],
     ({ key }) => key,
-    (a, b) => (hasFired(a) || !hasFired(b) ? withTold(a, b) : withTold(b, a)),
+    (a, b) => (hasFired(a) || !hasFired(b) ? withNotified(a, b) : withNotified(b, a)),
   );
-  const endedByKey = union(ended, ({ key }) => key, withTold);
+  const endedByKey = union(ended, ({ key }) => key, withNotified);
   const ends = new Map(endedByKey.map(({ key, told }) => [key, told]));
   // One side may have reported the end of what the other still sees.
   const stillOpen = open.map((alert): Alert => {
-    const told = Object.entries(alert.told).map(([receiver, last]): [string, Told] => {
+    const told = Object.entries(alert.told).map(([receiver, last]): [string, Notified] => {
       const end = ends.get(alert.key)?.[receiver];
       return [receiver, end?.state === 'resolved' && end.atMs > last.atMs ? { ...last, state: 'nothing' } : last];
     });
@@ -106,7 +106,7 @@ export function mergeLedgers(own: Ledger, other: Ledger): Ledger {
 }
 
 /** Returns `alert` with the later of what each receiver was told. */
-function withTold(alert: Alert, other: Alert): Alert {
+function withNotified(alert: Alert, other: Alert): Alert {
   const told = { ...other.told };
   for (const [receiver, last] of Object.entries(alert.told))
     if (last.atMs >= (told[receiver]?.atMs ?? 0)) told[receiver] = last;

@@ -2,7 +2,12 @@ import assert from 'node:assert/strict';
 import { dueBatches } from '../../../../src/features/alerts/ledger/due.js';
 import { once } from 'node:events';
 import { DeliveryError } from '../../../../src/features/alerts/delivery/failure.js';
-import { EMPTY_LEDGER, mergeLedgers, type Alert, type Told } from '../../../../src/features/alerts/ledger/ledger.js';
+import {
+  EMPTY_LEDGER,
+  mergeLedgers,
+  type Alert,
+  type Notified,
+} from '../../../../src/features/alerts/ledger/ledger.js';
 import { alertsStatus } from '../../../../src/features/alerts/requests.js';
 import { alertWarnings } from '../../../../src/features/alerts/stored.js';
 import { RECEIVER_TYPE } from '../../../../src/api/alerts/objects.js';
@@ -158,7 +163,7 @@ describe('the delivery of alerts', function () {
 
   it('says again what still fires after a merge, if the other side has reported its end', () => {
     const about = { kind: 'Node', namespace: '', name: 'c' };
-    const alert = (hook: Told): Alert => {
+    const alert = (hook: Notified): Alert => {
       const common = { key: 'k', group: 'machines', rule: 'NodeDown', about, title: 't' };
       return { ...common, severity: 'critical', sinceMs: 1, firedMs: 2, told: { hook } };
     };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { attempt, TIMEOUT_MS } from '../../../../src/features/alerts/delivery/courier.js';
+import { attempt, TIMEOUT_MS } from '../../../../src/features/alerts/delivery/notifier.js';
 import { testMessage } from '../../../../src/features/alerts/delivery/message.js';
 import { networkTransport } from '../../../../src/features/alerts/delivery/transport.js';
 import { parseReceiver } from '../../../../src/api/alerts/receiver.js';

@@ -77,7 +77,7 @@ interface Lane {
   failed: readonly string[];
 }
 
-export class Courier {
+export class Notifier {
   private readonly lanes = new Map<string, Lane>();
   private readonly stopped = new AbortController();
   /** The time at which the whole burst of each lane is available again. */
