@@ -40,8 +40,6 @@ export interface Tracer {
   begin(name: string, options: RootOptions): Span | undefined;
 }
 
-export const noTracer: Tracer = { begin: () => undefined };
-
 const current = new AsyncLocalStorage<Span>();
 
 /** Does the work as part of a span. */

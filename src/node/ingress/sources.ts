@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Service as Running } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
-import { atOnce, type Steps } from '../../base/steps.js';
+import { type Steps } from '../../base/steps.js';
 import { GATEWAY_ADDRESSES, ownAddress } from '../../api/gateway/addresses.js';
 import { attach, ourGateways, type GatewayObjects } from '../../api/gateway/attachment.js';
 import {
@@ -244,10 +244,7 @@ export class RoutingSources implements Running {
 }
 
 /** Merges the tables into one in which no namespace exceeds its limits or takes another's hosts. */
-export const mergeTables = (ingresses: RoutingTable, gateways: RoutingTable): RoutingTable =>
-  atOnce(mergeSteps(ingresses, gateways));
-
-function mergeSteps(ingresses: RoutingTable, gateways: RoutingTable): Steps<RoutingTable> {
+export function mergeSteps(ingresses: RoutingTable, gateways: RoutingTable): Steps<RoutingTable> {
   const ports = new Map([...gateways.ports, ...ingresses.ports].map((one) => [one.port, one]));
   return isolateNamespaces(
     applyNamespaceLimits({

@@ -99,9 +99,6 @@ export class PolicyCompiler {
   }
 }
 
-/** The table of a world, computed from nothing. */
-export const compileOnce = (world: PolicyWorld): PolicyTable => atOnce(new PolicyCompiler().steps(world, [])).table;
-
 /** The inputs of the namespaces that have both policies and pods on this node. */
 function inputsOf(
   { node, policies: all, pods: directory }: PolicyWorld,

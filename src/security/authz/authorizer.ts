@@ -100,11 +100,6 @@ export const publicPathsAuthorizer: Authorizer = {
   authorize: ({ path, verb }) => (path !== undefined && verb === 'get' && PUBLIC_PATHS.has(path) ? ALLOW : NO_OPINION),
 };
 
-/**
- * The authorizer of a server without any policy: administrators may do everything, everybody may ask for its health.
- */
-export const baseAuthorizer: Authorizer = authorizerChain([groupAuthorizer([MASTERS_GROUP]), publicPathsAuthorizer]);
-
 /** Upstream's text after `is forbidden: ` (or the whole text for other paths). */
 export function refusalText(attributes: AuthorizationAttributes, reason: string): string {
   const { user, verb, group, resource, subresource, namespace, path } = attributes;

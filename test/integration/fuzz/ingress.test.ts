@@ -14,13 +14,14 @@ import type { Gateway, GRPCRoute, HTTPRoute, TLSRoute } from '../../../src/api/t
 import type { Ingress } from '../../../src/api/types/networking-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
+import { atOnce } from '../../../src/base/steps.js';
 import { launchedCommand } from '../../../src/platform/host/launcher.js';
 import { Applier } from '../../../src/node/ingress/applier.js';
 import type { Configuration } from '../../../src/node/ingress/configuration.js';
 import { gatewayRoutes } from '../../../src/node/ingress/from-gateways.js';
 import { routesOf } from '../../../src/node/ingress/from-ingresses.js';
 import { Haproxy } from '../../../src/node/ingress/haproxy.js';
-import { mergeTables } from '../../../src/node/ingress/sources.js';
+import { mergeSteps } from '../../../src/node/ingress/sources.js';
 import { makeCertificate, type Certificate } from '../ingress/harness.js';
 import * as objects from './ingress-objects.js';
 
@@ -43,6 +44,8 @@ const VICTIM: Ingress = {
     ],
   },
 };
+
+const mergeTables = (...tables: Parameters<typeof mergeSteps>) => atOnce(mergeSteps(...tables));
 
 describe('fuzzing of Ingresses, routes and Secrets', function () {
   this.timeout(120_000 * Math.max(1, SCALE));

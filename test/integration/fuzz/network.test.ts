@@ -9,6 +9,7 @@ import type { Namespace, Node, Pod, Service } from '../../../src/api/types/core-
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { NetworkPolicy } from '../../../src/api/types/networking-v1.js';
 import { inNetwork, requireAddress, requireNetwork } from '../../../src/base/ip-address.js';
+import { atOnce } from '../../../src/base/steps.js';
 import { resolvConf } from '../../../src/platform/host/resolver-files.js';
 import type { Lister } from '../../../src/client/informer.js';
 import { runOrThrow, systemCommand } from '../../../src/platform/host/command.js';
@@ -16,7 +17,7 @@ import { dnsOf, domainOf, hostnameOf, hostsFile } from '../../../src/node/kubele
 import { Kernel } from '../../../src/node/network/kernel.js';
 import { peerOf } from '../../../src/node/network/peers.js';
 import { planNetwork } from '../../../src/node/network/plan.js';
-import { compileOnce } from '../../../src/node/policy/compiler.js';
+import { PolicyCompiler } from '../../../src/node/policy/compiler.js';
 import { FaultyPolicies } from '../../../src/node/policy/faulty-policies.js';
 import { renderTable } from '../../../src/node/policy/nftables.js';
 import { nodeAddressesOf } from '../../../src/node/policy/node-addresses.js';
@@ -109,7 +110,8 @@ describe('fuzzing of network configuration', function () {
       const faulty = new FaultyPolicies();
       const policies = sample<NetworkPolicy>(objects.policy, seed, 20).map((one) => faulty.enforceable(one));
       const nodeAddresses = sample<Node>(objects.node, seed, 5).flatMap(nodeAddressesOf);
-      const text = renderTable(compileOnce({ node: 'here', policies, namespaces, pods, nodeAddresses }));
+      const steps = new PolicyCompiler().steps({ node: 'here', policies, namespaces, pods, nodeAddresses }, []);
+      const text = renderTable(atOnce(steps).table);
       await accepted(seed, text, 'nft', '-c', '-f', '-');
       allowances += text.split('return\n').length - 1;
     }

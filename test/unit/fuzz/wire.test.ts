@@ -12,7 +12,7 @@ import { SYSTEM_USER } from '../../../src/control/apiserver/writes/executor.js';
 import { servePortForward } from '../../../src/node/kubelet/streaming/port-forward.js';
 import { serveRemoteCommand } from '../../../src/node/kubelet/streaming/remote-command.js';
 import { Authenticator } from '../../../src/security/authn/authenticator.js';
-import { baseAuthorizer } from '../../../src/security/authz/authorizer.js';
+import { baseAuthorizer } from '../../support/base-authorizer.js';
 import { registry, setUp } from '../control/apiserver/setup.js';
 import { fuzzAsync, mutated } from './fuzz.js';
 import { SpdyClient } from '../node/kubelet/streaming/spdy-client.js';

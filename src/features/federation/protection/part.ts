@@ -10,25 +10,8 @@ import {
 import { Informer } from '../../../client/informer.js';
 import type { FederationEnvironment, FederationPart } from '../part.js';
 import { protectionController } from './controller.js';
-import type { ClaimSource, ProtectedData } from './data.js';
+import type { ProtectedData } from './data.js';
 import { ProtectionHandlers } from './handlers.js';
-
-/** The implementation for a cluster that copies neither volumes nor images. */
-export const objectsOnly: ProtectedData = {
-  offer(_scope, claims) {
-    const uncopied: ClaimSource = { type: 'uncopied', why: 'this cluster does not copy volumes' };
-    return Promise.resolve(
-      new Map(
-        claims.map(({ metadata, spec }) => [metadata.name ?? '', spec?.volumeName ? uncopied : { type: 'unbound' }]),
-      ),
-    );
-  },
-  follow: () => Promise.resolve(new Map()),
-  promote: () => Promise.resolve(undefined),
-  demote: () => Promise.resolve(undefined),
-  prefetch: () => Promise.resolve([]),
-  release: () => Promise.resolve(undefined),
-};
 
 function warningsOf(protection: Protection): string[] {
   const { metadata, status } = protection;

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { createServer, request, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { baseAuthorizer } from '../../../support/base-authorizer.js';
 import { freePort } from '../../../support/ports.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemClock } from '../../../../src/base/clock.js';
@@ -12,7 +13,6 @@ import { NodeProxy } from '../../../../src/control/apiserver/proxy/node-proxy.js
 import { MAX_COLLECTION_PIECE } from '../../../../src/control/apiserver/writes/delete.js';
 import { SYSTEM_USER } from '../../../../src/control/apiserver/writes/executor.js';
 import { Authenticator } from '../../../../src/security/authn/authenticator.js';
-import { baseAuthorizer } from '../../../../src/security/authz/authorizer.js';
 import { registry, setUp } from './setup.js';
 
 interface Listed {

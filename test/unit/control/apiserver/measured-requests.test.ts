@@ -6,8 +6,8 @@ import type { RootOptions, Span, Tracer } from '../../../../src/base/tracing.js'
 import { ApiServer } from '../../../../src/control/apiserver/http/server.js';
 import { SYSTEM_USER } from '../../../../src/control/apiserver/writes/executor.js';
 import { PrometheusMetrics } from '../../../../src/platform/observability/metrics.js';
-import { baseAuthorizer } from '../../../../src/security/authz/authorizer.js';
 import { Authenticator } from '../../../../src/security/authn/authenticator.js';
+import { baseAuthorizer } from '../../../support/base-authorizer.js';
 import { registry, setUp } from './setup.js';
 
 describe('what requests tell of themselves', () => {

@@ -14,8 +14,8 @@ import { HtmlLinks, movedLink } from '../../../../src/control/apiserver/proxy/ht
 import { NodeProxy } from '../../../../src/control/apiserver/proxy/node-proxy.js';
 import { SYSTEM_USER } from '../../../../src/control/apiserver/writes/executor.js';
 import { Authenticator } from '../../../../src/security/authn/authenticator.js';
-import { baseAuthorizer } from '../../../../src/security/authz/authorizer.js';
 import { ClusterCa } from '../../../../src/security/ca/authority.js';
+import { baseAuthorizer } from '../../../support/base-authorizer.js';
 import { registry, setUp } from './setup.js';
 
 const SOURCE = { prefix: '/api/v1/namespaces/default/pods/p/proxy', hosts: ['10.0.0.1:80', 'cluster:6443'] };

@@ -13,7 +13,7 @@ import { ApiServer } from '../../../../src/control/apiserver/http/server.js';
 import { NodeProxy } from '../../../../src/control/apiserver/proxy/node-proxy.js';
 import { SYSTEM_USER } from '../../../../src/control/apiserver/writes/executor.js';
 import { Authenticator } from '../../../../src/security/authn/authenticator.js';
-import { baseAuthorizer } from '../../../../src/security/authz/authorizer.js';
+import { baseAuthorizer } from '../../../support/base-authorizer.js';
 import { registry, setUp } from './setup.js';
 
 const BEARER = 'base64url.bearer.authorization.k8s.io.';

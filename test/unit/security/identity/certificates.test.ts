@@ -14,12 +14,12 @@ import { ApiServer } from '../../../../src/control/apiserver/http/server.js';
 import { KubeletServer } from '../../../../src/node/kubelet/server/kubelet-server.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import { Authenticator } from '../../../../src/security/authn/authenticator.js';
-import { baseAuthorizer } from '../../../../src/security/authz/authorizer.js';
 import { ClusterCa } from '../../../../src/security/ca/authority.js';
 import { foundCluster } from '../../../../src/security/ca/founding.js';
 import { loadIdentity, saveIdentity } from '../../../../src/security/ca/identity-store.js';
 import { peerIn } from '../../../../src/security/ca/peer-uri.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
+import { baseAuthorizer } from '../../../support/base-authorizer.js';
 import { registry, setUp } from '../../control/apiserver/setup.js';
 
 const HOUR_MS = 3_600_000;

@@ -11,7 +11,7 @@ import { Fairness } from '../../../../../src/control/apiserver/fairness/fairness
 import { ApiServer, type ApiServerDeps } from '../../../../../src/control/apiserver/http/server.js';
 import { SYSTEM_USER } from '../../../../../src/control/apiserver/writes/executor.js';
 import { Authenticator } from '../../../../../src/security/authn/authenticator.js';
-import { baseAuthorizer } from '../../../../../src/security/authz/authorizer.js';
+import { baseAuthorizer } from '../../../../support/base-authorizer.js';
 import { eventually } from '../../../../support/eventually.js';
 import { registry, setUp } from '../setup.js';
 
