@@ -6,6 +6,7 @@ import { agentProblems, tableProblems } from './agent.mjs';
 import { commentProblems } from './comments.mjs';
 import { checkErasure } from './erasure.mjs';
 import { checkRegexes } from './regexes.mjs';
+import { tenantProblems } from './tenants.mjs';
 
 let failed = false;
 
@@ -69,6 +70,16 @@ function seamProblems(file) {
     );
 }
 
+/** Scripts start tests as programs, and only unit tests import scripts. */
+function harnessProblems() {
+  const importing = (folder, ...paths) =>
+    spawnSync('git', ['grep', '--untracked', '-nE', `(from|import)[ (]*'(\\.\\./)+${folder}/`, '--', ...paths], {
+      encoding: 'utf8',
+    }).stdout;
+  return (importing('test', 'scripts') + importing('scripts', 'test', ':!test/unit')).split('\n').filter(Boolean);
+}
+
+report('scripts and the test harness do not import each other', harnessProblems());
 report('imports', [...tableProblems(rules), ...sources.flatMap(importProblems)]);
 const wiring = sources.filter((file) => file.startsWith('src/agent/'));
 report('src/agent only wires', agentProblems(new Map(wiring.map((file) => [file, readFileSync(file, 'utf8')]))));
@@ -77,6 +88,10 @@ report('only the trash erases volume data', checkErasure(sources));
 report(
   'comments',
   files.flatMap((file) => commentProblems(file, readFileSync(file, 'utf8'))),
+);
+report(
+  'features work on one namespace at a time',
+  sources.flatMap((file) => tenantProblems(file, readFileSync(file, 'utf8'))),
 );
 report('regular expressions are linear', checkRegexes(sources));
 process.exit(failed ? 1 : 0);

@@ -22,8 +22,8 @@ export type PeerFeatures = ReturnType<typeof createFeatures>;
 
 /** `onFailure` ends the agent. */
 export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) {
-  const { base, nodeDeps, config, identity, keyring, certificates, mesh, replica, api, sites, directory } = peer;
-  const { gate, disk, request, peerServers, isCurrent } = peer;
+  const { supervised: base, nodeDeps, config, identity, keyring, certificates, mesh, replica, api, sites } = peer;
+  const { directory, gate, disk, request, peerServers, isCurrent } = peer;
   const { client, reads, serviceAccounts } = api;
   const { nodeName, clusterId } = identity;
   const { dataDir } = config;
@@ -61,7 +61,7 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   const shutdown = createShutdown(base, { mesh, replica });
   const reboots = createReboots({ ...base, replica, calls: servers.calls });
   const warnings = (): PeerWarnings[] => [...coreWarnings(peer), ...all.warnings()];
-  const problems = problemLister(base.clock, replica, () => [
+  const problems = problemLister(base, replica, () => [
     ...diskProblems(mesh.membership.members()),
     ...peerProblems([...warnings(), memberWarnings(replica, mesh)]),
   ]);

@@ -3,6 +3,7 @@ import { NODE_FAULTS } from '../api/problems/node-faults.js';
 import { named, problem, type Problem, type World } from '../api/problems/problem.js';
 import { allRules, type Rule } from '../api/problems/rules.js';
 import type { Clock } from '../base/clock.js';
+import { TenantWork, type TenantWorkDeps } from '../client/tenant-work.js';
 import type { Member } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
 import type { Replica } from '../store/replication/replica.js';
@@ -16,14 +17,20 @@ const REUSE_FACTOR = 20;
 const MAX_REUSE_MS = 10_000;
 
 /** Returns a function that lists the problems, the worst first. Nothing is computed until it is called. */
-export function problemLister(clock: Clock, store: ProblemStore, local?: Rule): () => readonly Problem[] {
+export function problemLister(
+  deps: TenantWorkDeps & { readonly clock: Clock },
+  store: ProblemStore,
+  local?: Rule,
+): () => readonly Problem[] {
+  const { clock } = deps;
+  const tenants = new TenantWork(deps, 'problems');
   const rules = allRules(local);
   let last: readonly Problem[] = [];
   let untilMs = -Infinity;
   return () => {
     const beganMs = clock.monotonicMs();
     if (beganMs < untilMs) return last;
-    last = rules(worldOf(store, clock.nowMs()));
+    last = rules({ ...worldOf(store, clock.nowMs()), tenants });
     const endedMs = clock.monotonicMs();
     untilMs = endedMs + Math.min((endedMs - beganMs) * REUSE_FACTOR, MAX_REUSE_MS);
     return last;

@@ -147,7 +147,7 @@ export class RebootWorld {
       return life && agent && isOpen() ? { handlers: agent.handlers, isOpen } : undefined;
     };
     const calls = new SimNodeCalls({ clock, caller: {}, delayMs: () => this.callDelayMs(), connect });
-    const deps = { clock, random, replica, calls };
+    const deps = { clock, random, log, replica, calls };
     this.agents.set(id, { deps, handlers });
     return {
       services: { beforeNode: machine },

@@ -57,7 +57,7 @@ describe('alerts of whole agents', function () {
         createAlerts(
           {
             ...parts,
-            problems: problemLister(parts.clock, parts.replica),
+            problems: problemLister(parts, parts.replica),
             nodeName: parts.id,
             fresh: () => Promise.resolve(),
             clusterId: 'simulated',

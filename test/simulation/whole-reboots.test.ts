@@ -1,8 +1,10 @@
 /** Rounds of reboots on whole simulated agents, with the real scheduler, controllers and Eviction API. */
 import assert from 'node:assert/strict';
+import { machineProblems } from '../../src/api/problems/machines.js';
 import { inMaintenance } from '../../src/api/skein/maintenance.js';
 import { REBOOT_FAILED } from '../../src/api/skein/reboots.js';
-import { PODDISRUPTIONBUDGETS } from '../../src/api/resource.js';
+import { DEPLOYMENTS, PODDISRUPTIONBUDGETS } from '../../src/api/resource.js';
+import { worldOf } from '../../src/cluster/problems.js';
 import { RebootWorld } from './reboot-world.js';
 
 describe('a round of reboots', function () {
@@ -46,6 +48,22 @@ describe('a round of reboots', function () {
     await sim.until(world.cancel());
     await world.runUntil('it is gone', 20_000, () => world.pods().length === 1);
     assert.deepEqual([world.pods(), world.cordoned(), world.rebooted], [pods, [], []]);
+  });
+
+  it('reports a pod that holds back a window, until the machine has its turn', async () => {
+    const { sim } = world;
+    const { id: nodeName, replica } = sim.peers[1] ?? assert.fail();
+    const blocked = () => machineProblems(worldOf(replica, 0)).filter(({ rule }) => rule === 'NodeRebootBlocked');
+    await world.deploy('pinned', 0);
+    const spec = { replicas: 1, template: { spec: { nodeName } } };
+    await sim.until(world.client.patch(DEPLOYMENTS, 'default', 'pinned', 'merge', { spec }));
+    world.needing.add(nodeName);
+    await world.runUntil('it is a problem', 90_000, () => blocked().length > 0);
+    assert.match(blocked()[0]?.cause ?? '', /pod default\/pinned-\S+ can run on no other node/);
+    assert.ok(!blocked()[0]?.isSilent);
+    await sim.until(world.client.delete(DEPLOYMENTS, 'default', 'pinned'));
+    await world.runUntil('the window reboots it', 30_000, () => world.rebooted.length > 0);
+    assert.deepEqual(blocked(), []);
   });
 
   it('gives up a drain that a budget blocks, and lets no window start a round until that is dismissed', async () => {

@@ -49,11 +49,13 @@ export function canMove(pod: Pod, { nodes, volumes, template }: Surroundings): M
   if (!isReplaceable(pod)) return { ok: false, reason: 'NoController' };
   if (template?.spec?.nodeName) return { ok: false, reason: 'NoNode' };
   const mayRun = mayRunOn(pod);
+  // A pod can name one claim any number of times.
+  const distinct = [...new Set(volumes)];
   let reason: 'NoNode' | 'NoData' = 'NoNode';
   for (const node of nodes) {
     if (node.metadata.name === pod.spec?.nodeName || node.spec?.unschedulable || !isReady(node) || !mayRun(node))
       continue;
-    if (volumes.every((volume) => followsTo(volume, node))) return { ok: true };
+    if (distinct.every((volume) => followsTo(volume, node))) return { ok: true };
     reason = 'NoData';
   }
   return { ok: false, reason };

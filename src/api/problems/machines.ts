@@ -1,6 +1,7 @@
 /** The problems of nodes and witnesses, and the loss of the majority. Pure. */
 import { releaseOf, UNNAMED_RELEASE } from '../features/version.js';
 import { NODES } from '../resource.js';
+import { REBOOT_BLOCKED } from '../skein/reboots.js';
 import type { Node } from '../types/core-v1.js';
 import { conditionTypeOf, NODE_FAULTS, type ConditionRule } from './node-faults.js';
 import { CLUSTER, keyOf, named, problem, subjectOf, timeOf, type Problem, type World } from './problem.js';
@@ -17,6 +18,10 @@ const CONDITIONS = new Map<string, ConditionRule>([
   ['DiskPressure', ['critical', 'has disk pressure', 'Remove what is not needed from its disks.']],
   ['PIDPressure', ['critical', 'has PID pressure', 'Look for a pod that keeps forking.']],
   ['RebootFailed', ['critical', 'could not be rebooted', 'Remove the cause, then run `skein reboot` for it again.']],
+  [
+    REBOOT_BLOCKED,
+    ['warning', 'is not rebooted in its window', 'Remove the cause, or run `skein reboot --allow-downtime` for it.'],
+  ],
   ['skein.dev/StoreDamaged', ['critical', 'found its store damaged', 'Check its disk.']],
   ...Object.entries(NODE_FAULTS).map(([fault, rule]) => [conditionTypeOf(fault), rule] as const),
 ]);

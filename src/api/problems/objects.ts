@@ -31,12 +31,14 @@ const MAX_NAMED_PODS = 20;
 
 /** Leaves out Events that are about nothing, or that have the uid of another object than the one that they name. */
 function credible({ warnings, pods, services, claims = [] }: Seen): Event[] {
-  const names = new Map<string | undefined, string>();
+  const known = new Map<string | undefined, Subject>();
   for (const [kind, objects] of Object.entries({ Pod: pods, Service: services, PersistentVolumeClaim: claims }))
-    for (const object of objects) names.set(object.metadata.uid, `${kind}/${keyOf(object)}`);
+    for (const object of objects) known.set(object.metadata.uid, subjectOf(kind, object));
   return warnings.filter(({ metadata, involvedObject: about }: Partial<Event>) => {
-    const name = about?.uid === undefined ? undefined : names.get(about.uid);
-    return !!about && (name === undefined || name === `${about.kind}/${metadata?.namespace}/${about.name}`);
+    const real = about?.uid === undefined ? undefined : known.get(about.uid);
+    if (!about || !real) return !!about;
+    const { kind = real.kind, name = real.name } = about;
+    return kind === real.kind && name === real.name && metadata?.namespace === real.namespace;
   });
 }
 

@@ -60,10 +60,16 @@ const MAX_PER_RULE = 20;
 
 export const warningTexts = (all: readonly PeerWarnings[]): string[] => all.flatMap((one) => Object.values(one).flat());
 
+/** This cause is a node's own report, after `node NAME:`. It must not stand in for the alert about another node. */
+const ownKey = (rule: keyof typeof RULES, cause: string) =>
+  rule === 'ShutdownUnsafe' && { key: `${rule}/${cause.slice(0, cause.indexOf(':'))}` };
+
 export const peerProblems = (all: readonly PeerWarnings[]): Problem[] =>
   (Object.keys(RULES) as (keyof typeof RULES)[]).flatMap((rule) =>
     all
       .flatMap((one) => one[rule] ?? [])
       .slice(0, MAX_PER_RULE)
-      .map((cause) => problem({ severity: 'warning', ...RULES[rule], rule, about: CLUSTER, cause })),
+      .map((cause) =>
+        problem({ severity: 'warning', ...RULES[rule], rule, about: CLUSTER, cause, ...ownKey(rule, cause) }),
+      ),
   );

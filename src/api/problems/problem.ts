@@ -20,6 +20,8 @@ export interface ProblemList {
 export interface World {
   readonly nowMs: number;
   readonly list: <T extends KubeObject>(resource: ResourceRef, namespace?: string) => readonly T[];
+  /** Runs the check of one namespace, and returns undefined if that fails or is suspended. */
+  readonly tenants?: { run(namespace: string, check: () => Problem[]): Problem[] | undefined };
   /** The registered peers that are not in this part of the cluster. */
   readonly missing: readonly { readonly name: string; readonly witness?: boolean }[];
   /** Undefined while there is no sequencer. */

@@ -1,32 +1,63 @@
 /** The problems of the cluster's workloads, Services and claims, with the nodes that they depend on. Pure. */
+import { groupBy } from '../../base/group-by.js';
 import { POOLS_NAME, POOLS_NAMESPACE } from '../skein/address-holders.js';
-import { controllerOf } from '../object.js';
+import { controllerOf, type KubeObject } from '../object.js';
 import { CONFIGMAPS, DEPLOYMENTS, JOBS, PERSISTENTVOLUMECLAIMS, SERVICES } from '../resource.js';
-import type { Pod } from '../types/core-v1.js';
+import type { Deployment } from '../types/apps-v1.js';
+import type { Job } from '../types/batch-v1.js';
+import type { PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
 import { warningsIn } from './events.js';
 import { objectProblems, type Seen } from './objects.js';
 import { nodesOfPod, placementsOf } from './placements.js';
-import { MINUTE_MS, timeOf, type Problem, type World } from './problem.js';
+import { MINUTE_MS, named, problem, timeOf, type Problem, type World } from './problem.js';
 
 /** A pod may wait this long for a node, a volume or its readiness before that counts toward an alert. */
 const START_MS = 5 * MINUTE_MS;
 
+const unchecked = (namespace: string) =>
+  problem({
+    rule: 'RuleFailed',
+    about: named('Namespace', namespace),
+    group: `workloads/${namespace}`,
+    severity: 'critical',
+    summary: 'cannot be checked',
+    cause: 'The check of its objects failed, or took too long.',
+    remedy: "This is a bug in skein: please report it with the agent's log. Until then, its problems are not shown.",
+  });
+
 export function workloadProblems(world: World): Problem[] {
-  const { list, nowMs } = world;
+  const { list, nowMs, tenants } = world;
   const placements = placementsOf(world);
-  const seen: Seen = {
-    // A failed pod stays after its controller has replaced it. A Job that gives up has a problem of its own.
-    pods: placements.pods.filter((pod) => pod.status?.phase !== 'Failed' || controllerOf(pod) === undefined),
-    deployments: list(DEPLOYMENTS),
-    jobs: list(JOBS),
-    services: list(SERVICES),
-    claims: list(PERSISTENTVOLUMECLAIMS),
-    warnings: warningsIn(world),
-    hasAddressPools: list(CONFIGMAPS, POOLS_NAMESPACE).some(({ metadata }) => metadata.name === POOLS_NAME),
-  };
+  const namespaces = new Set<string>();
+  function split<T extends KubeObject>(objects: readonly T[]) {
+    const groups = groupBy(objects, ({ metadata }) => metadata.namespace ?? '');
+    for (const namespace of groups.keys()) namespaces.add(namespace);
+    return (namespace: string) => groups.get(namespace) ?? [];
+  }
+  const [pods, warnings] = [split(placements.pods), split(warningsIn(world))];
+  const [deployments, jobs] = [split(list<Deployment>(DEPLOYMENTS)), split(list<Job>(JOBS))];
+  const services = split(list<Service>(SERVICES));
+  const claims = split(list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS));
+  const hasAddressPools = list(CONFIGMAPS, POOLS_NAMESPACE).some(({ metadata }) => metadata.name === POOLS_NAME);
   const isNew = ({ metadata }: Pod) => nowMs - (timeOf(metadata.creationTimestamp) ?? 0) < START_MS;
-  return objectProblems(seen, nowMs, (pods, isWait) => ({
-    isEarly: isWait && pods.every(isNew),
-    dependsOn: pods.map((pod) => nodesOfPod(pod, isWait, placements)),
-  }));
+
+  function check(namespace: string): Problem[] {
+    const seen: Seen = {
+      // A failed pod stays after its controller has replaced it. A Job that gives up has a problem of its own.
+      pods: pods(namespace).filter((pod) => pod.status?.phase !== 'Failed' || controllerOf(pod) === undefined),
+      deployments: deployments(namespace),
+      jobs: jobs(namespace),
+      services: services(namespace),
+      claims: claims(namespace),
+      warnings: warnings(namespace),
+      hasAddressPools,
+    };
+    return objectProblems(seen, nowMs, (affected, isWait) => ({
+      isEarly: isWait && affected.every(isNew),
+      dependsOn: affected.map((pod) => nodesOfPod(pod, isWait, placements)),
+    }));
+  }
+  return [...namespaces]
+    .flatMap((name) => (tenants ? (tenants.run(name, () => check(name)) ?? [unchecked(name)]) : check(name)))
+    .sort((a, b) => (b.sinceMs ?? 0) - (a.sinceMs ?? 0));
 }

@@ -5,6 +5,8 @@ export const REBOOTS_PATH = '/skein/v1/reboots';
 
 /** The Node condition that reports a failed reboot. The node's next successful reboot or a cancellation removes it. */
 export const REBOOT_FAILED = 'RebootFailed';
+/** The Node condition that says what kept its last open window from rebooting it. */
+export const REBOOT_BLOCKED = 'RebootBlocked';
 /** The Node condition by which a machine with a reboot window reports that its operating system needs a reboot. */
 export const REBOOT_REQUIRED = 'RebootRequired';
 export const requiresReboot = ({ status }: Node): boolean =>

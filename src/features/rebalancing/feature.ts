@@ -29,7 +29,7 @@ export function createRebalancing(
     services: newCluster ? { beforeNode: firstSetting(deps, newCluster.configured) } : {},
     controller: (shared) => rebalancingController(shared, absentPeers, load),
     routes: rebalancingRoutes(async () =>
-      (await import('./status.js')).rebalancingStatus(replica, absentPeers(), clock.nowMs()),
+      (await import('./status.js')).rebalancingStatus(deps, replica, absentPeers(), clock.nowMs()),
     ),
   };
 }

@@ -8,8 +8,10 @@ import { moveOf } from '../../api/skein/rebalancing.js';
 import type { Deployment, ReplicaSet } from '../../api/types/apps-v1.js';
 import type { Namespace, Node, Pod } from '../../api/types/core-v1.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
+import { groupBy } from '../../base/group-by.js';
 import { errorText } from '../../base/log.js';
 import type { Lister } from '../../client/informer.js';
+import { TenantWork, type Sealed, type SealedInformer, type TenantWorkDeps } from '../../client/tenant-work.js';
 import type { SharedDeps } from '../../control/controllers/deps.js';
 import { BY_CONTROLLER } from '../../control/controllers/informer-set.js';
 import { WhatIf } from '../../control/scheduler/what-if.js';
@@ -30,14 +32,16 @@ const TURN_MS = 12 * 60_000;
 const MAX_QUESTIONS = 100;
 /** How many pods or workloads are read before the event loop gets a turn. */
 const SLICE = 500;
+/** How many moves of one namespace are followed in a pass. A user can mark any number of pods, and marks expire. */
+const MAX_FOLLOWED = 20;
 
 export interface RebalancerView {
   readonly nodes: Lister<Node>;
-  readonly pods: Lister<Pod>;
-  readonly replicaSets: Lister<ReplicaSet>;
-  readonly deployments: Lister<Deployment>;
+  readonly pods: SealedInformer<Pod>;
+  readonly replicaSets: SealedInformer<ReplicaSet>;
+  readonly deployments: SealedInformer<Deployment>;
   readonly namespaces: Lister<Namespace>;
-  readonly policies: Lister<NetworkPolicy>;
+  readonly policies: SealedInformer<NetworkPolicy>;
   /** The keys of the pods whose move is in the phase `starting`. */
   readonly starting: ReadonlySet<string>;
   readonly isOn: () => boolean;
@@ -46,6 +50,7 @@ export interface RebalancerView {
 
 export class Rebalancer {
   private readonly moves: Moves;
+  private readonly tenants: TenantWork;
   private readonly settled = new SettledNodes();
   /** When each workload was last considered, by the uid of its ReplicaSet and the monotonic clock. */
   private askedMs = new Map<string | undefined, number>();
@@ -58,10 +63,11 @@ export class Rebalancer {
   private turn: { readonly keys: ReadonlySet<string>; readonly untilMs: number };
 
   constructor(
-    private readonly deps: Pick<SharedDeps, 'client' | 'clock' | 'log' | 'majority' | 'events'>,
+    private readonly deps: Pick<SharedDeps, 'client' | 'clock' | 'log' | 'majority' | 'events'> & TenantWorkDeps,
     private readonly view: RebalancerView,
   ) {
     this.moves = new Moves(deps);
+    this.tenants = new TenantWork(deps, 'rebalancing');
     this.turn = this.turnOf(view.starting);
   }
 
@@ -98,7 +104,8 @@ export class Rebalancer {
     const { pods, nodes, starting } = this.view;
     let isMoving = false;
     const pause = this.pause();
-    for (const key of Array.from(starting)) {
+    const byNamespace = groupBy(starting, (key) => splitKey(key).namespace);
+    for (const key of [...byNamespace.values()].flatMap((keys) => keys.slice(-MAX_FOLLOWED))) {
       const { namespace, name } = splitKey(key);
       const pod = pods.get(namespace, name);
       const mark = pod && moveOf(pod);
@@ -106,8 +113,12 @@ export class Rebalancer {
       const node = pod.spec?.nodeName ?? '';
       const interruption =
         pause ?? (isAvailable(nodes.get('', node)) ? undefined : `the node ${node} is not available`);
-      const progress = { pod, mark, workload: this.workloadOf(pod), interruption, nowMs: this.deps.clock.nowMs() };
-      const step = nextStep(progress);
+      const next = this.tenants.run(namespace, () => {
+        const progress = { pod, mark, workload: this.workloadOf(pod), interruption, nowMs: this.deps.clock.nowMs() };
+        return { progress, step: nextStep(progress) };
+      });
+      if (!next) continue;
+      const { progress, step } = next;
       const hasTurn = this.turn.keys.has(key) && this.deps.clock.monotonicMs() < this.turn.untilMs;
       isMoving ||= hasTurn && step.type !== 'release' && step.type !== 'delete';
       if (step.type === 'finish') this.askedMs.delete(progress.workload?.replicaSet.metadata.uid);
@@ -138,22 +149,29 @@ export class Rebalancer {
   private async survey(signal: AbortSignal): Promise<void> {
     const { clock } = this.deps;
     const { nodes, pods, namespaces, policies } = this.view;
-    const snapshot = { nodes: nodes.list(), pods: pods.list(), namespaces: namespaces.list() };
+    const snapshot = { nodes: nodes.list(), pods: pods.all(), namespaces: namespaces.list() };
     const topology = new Topology(snapshot.nodes, this.targets);
-    const due = await this.due(snapshot, topology, signal);
+    const due = await this.due(snapshot.pods, topology, signal);
     if (due.length === 0) return;
-    const scheduler = new WhatIf({ ...snapshot, policies: policies.list() });
-    for (const [i, pod] of snapshot.pods.entries()) {
-      if (i % SLICE === 0) await clock.sleep(0, signal);
-      scheduler.add(pod);
-    }
+    const { results: known } = this.tenants.scan({ own: policies.all() }, ({ own }) => own);
+    const scheduler = new WhatIf({ ...snapshot, policies: known });
+    let added = 0;
+    await this.tenants.forEach({ own: snapshot.pods }, signal, async ({ own }) => {
+      for (const pod of own) {
+        if (added++ % SLICE === 0) await clock.sleep(0, signal);
+        scheduler.add(pod);
+      }
+    });
     for (const { workload, movable } of due) {
       await clock.sleep(0, signal);
-      // The workload may have changed since the snapshot.
-      const current = movable[0] && this.workloadOf(movable[0]);
-      const uneven = current && assess(current, topology, clock.nowMs());
-      this.askedMs.set(workload.replicaSet.metadata.uid, clock.monotonicMs());
-      const move = uneven && planMove(uneven, scheduler);
+      const { uid, namespace = '' } = workload.replicaSet.metadata;
+      this.askedMs.set(uid, clock.monotonicMs());
+      const move = this.tenants.run(namespace, () => {
+        // The workload may have changed since the snapshot.
+        const current = movable[0] && this.workloadOf(movable[0]);
+        const uneven = current && assess(current, topology, clock.nowMs());
+        return uneven && planMove(uneven, scheduler);
+      });
       if (!move || !isAvailable(nodes.get('', move.to)) || this.pause() !== undefined) continue;
       const created = await this.moves.begin(move, scheduler);
       if (!created) continue;
@@ -163,24 +181,23 @@ export class Rebalancer {
   }
 
   /** Returns the workloads to ask the scheduler about, the one that has waited longest first. */
-  private async due(
-    snapshot: { pods: Pod[]; namespaces: Namespace[] },
-    topology: Topology,
-    signal: AbortSignal,
-  ): Promise<Uneven[]> {
+  private async due(pods: Sealed<Pod>, topology: Topology, signal: AbortSignal): Promise<Uneven[]> {
     const { clock } = this.deps;
-    const { deployments, replicaSets } = this.view;
+    const { deployments, replicaSets, namespaces } = this.view;
     const nowMs = clock.nowMs();
-    const workloads = workloadsOf({ ...snapshot, deployments: deployments.list(), replicaSets: replicaSets.list() });
+    const uids = new Set<string | undefined>();
     const uneven: Uneven[] = [];
-    for (const [i, workload] of workloads.entries()) {
-      if (i % SLICE === 0) await clock.sleep(0, signal);
-      const one = assess(workload, topology, nowMs);
-      if (one && one.movable.length > 0) uneven.push(one);
-    }
+    const lists = { pods, deployments: deployments.all(), replicaSets: replicaSets.all() };
+    await this.tenants.forEach(lists, signal, async (own, name) => {
+      for (const workload of workloadsOf({ ...own, namespaces: [namespaces.get('', name) ?? []].flat() })) {
+        if (uids.size % SLICE === 0) await clock.sleep(0, signal);
+        uids.add(workload.replicaSet.metadata.uid);
+        const one = assess(workload, topology, nowMs);
+        if (one && one.movable.length > 0) uneven.push(one);
+      }
+    });
     const uidOf = ({ workload }: Uneven) => workload.replicaSet.metadata.uid;
     // A workload that rests keeps its place at the end of the line.
-    const uids = new Set(workloads.map(({ replicaSet }) => replicaSet.metadata.uid));
     this.askedMs = new Map([...this.askedMs].filter(([uid]) => uids.has(uid)));
     const askedMs = (one: Uneven) => this.askedMs.get(uidOf(one)) ?? -SETTLE_MS;
     return uneven

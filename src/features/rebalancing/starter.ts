@@ -12,6 +12,7 @@ import type { ConfigMap, Namespace, Node, Pod } from '../../api/types/core-v1.js
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import type { Service } from '../../base/lifecycle.js';
 import { Controller } from '../../client/controller.js';
+import { sealedInformer } from '../../client/tenant-work.js';
 import type { SharedDeps } from '../../control/controllers/deps.js';
 import { wokenByMajority } from '../../control/controllers/majority.js';
 import type { Rebalancer } from './rebalancer.js';
@@ -30,14 +31,14 @@ export function rebalancingController(
   absentPeers: () => readonly string[],
   load: LoadRebalancer,
 ): Service {
-  const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
+  const maps = sealedInformer(deps.informers.of<ConfigMap>(CONFIGMAPS));
   const informers = {
     nodes: deps.informers.of<Node>(NODES),
-    pods: deps.informers.of<Pod>(PODS),
-    replicaSets: deps.informers.of<ReplicaSet>(REPLICASETS),
-    deployments: deps.informers.of<Deployment>(DEPLOYMENTS),
+    pods: sealedInformer(deps.informers.of<Pod>(PODS)),
+    replicaSets: sealedInformer(deps.informers.of<ReplicaSet>(REPLICASETS)),
+    deployments: sealedInformer(deps.informers.of<Deployment>(DEPLOYMENTS)),
     namespaces: deps.informers.of<Namespace>(NAMESPACES),
-    policies: deps.informers.of<NetworkPolicy>(NETWORKPOLICIES),
+    policies: sealedInformer(deps.informers.of<NetworkPolicy>(NETWORKPOLICIES)),
   };
   const starting = new Set<string>();
   const isOn = () => isSwitchedOn(maps.get(SWITCH_NAMESPACE, SWITCH_NAME));

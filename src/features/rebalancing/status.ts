@@ -8,7 +8,10 @@ import {
 } from '../../api/skein/rebalancing.js';
 import type { KubeObject } from '../../api/object.js';
 import { CONFIGMAPS, DEPLOYMENTS, NAMESPACES, NODES, PODS, REPLICASETS, type ResourceRef } from '../../api/resource.js';
-import type { ConfigMap, Node } from '../../api/types/core-v1.js';
+import type { Deployment, ReplicaSet } from '../../api/types/apps-v1.js';
+import type { ConfigMap, Namespace, Node, Pod } from '../../api/types/core-v1.js';
+import { groupBy } from '../../base/group-by.js';
+import { sealed, TenantWork, type TenantWorkDeps } from '../../client/tenant-work.js';
 import type { ObjectReader } from '../../store/object-store.js';
 import { isAvailable, pauseOf } from './nodes.js';
 import { assess, type Uneven } from './plan.js';
@@ -24,19 +27,23 @@ function stateOf({ workload: { pods }, obstacle }: Uneven): string {
 }
 
 export function rebalancingStatus(
+  deps: TenantWorkDeps,
   store: Pick<ObjectReader, 'get' | 'list'>,
   absentPeers: readonly string[],
   nowMs: number,
 ): RebalancingStatus {
-  const list = <T extends KubeObject>({ group, resource }: ResourceRef) => store.list(group, resource) as readonly T[];
-  const nodes = list<Node>(NODES);
+  const nodes = store.list(NODES.group, NODES.resource) as readonly Node[];
   const topology = new Topology(nodes, new Set(nodes.filter(isAvailable).map(({ metadata }) => metadata.name ?? '')));
-  const uneven = workloadsOf({
-    namespaces: list(NAMESPACES),
-    deployments: list(DEPLOYMENTS),
-    replicaSets: list(REPLICASETS),
-    pods: list(PODS),
-  }).flatMap((workload) => assess(workload, topology, nowMs) ?? []);
+  const all = <T extends KubeObject>({ group, resource }: ResourceRef) => sealed<T>(store.list(group, resource));
+  const lists = {
+    deployments: all<Deployment>(DEPLOYMENTS),
+    replicaSets: all<ReplicaSet>(REPLICASETS),
+    pods: all<Pod>(PODS),
+  };
+  const named = groupBy(store.list('', NAMESPACES.resource) as readonly Namespace[], ({ metadata }) => metadata.name);
+  const { results: uneven } = new TenantWork(deps, 'rebalancing').scan(lists, (own, name) =>
+    workloadsOf({ ...own, namespaces: named.get(name) ?? [] }).flatMap((one) => assess(one, topology, nowMs) ?? []),
+  );
   const paused = pauseOf(nodes, absentPeers, nowMs);
   const key = { group: '', resource: CONFIGMAPS.resource, namespace: SWITCH_NAMESPACE, name: SWITCH_NAME };
   return {

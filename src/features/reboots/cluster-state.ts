@@ -3,6 +3,8 @@ import { controllerOf, type KubeObject } from '../../api/object.js';
 import { writeLeaseName } from '../../api/storage/claims.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, Pod } from '../../api/types/core-v1.js';
+import type { Clock } from '../../base/clock.js';
+import { sealed, TenantWork, type Scan, type TenantWorkDeps } from '../../client/tenant-work.js';
 import type { ObjectReader } from '../../store/object-store.js';
 import type { Replica } from '../../store/replication/replica.js';
 
@@ -18,8 +20,8 @@ export interface ClusterState {
   /** The registered peers. */
   readonly peers: readonly Voter[];
   readonly nodes: readonly Node[];
-  /** The pods that have not ended. */
-  readonly pods: readonly Pod[];
+  /** Calls `work` for each namespace, with its pods that have not ended. */
+  readonly scanPods: <R>(work: (pods: readonly Pod[], namespace: string) => readonly R[]) => Scan<R>;
   readonly volumes: readonly { readonly volume: PersistentVolume; readonly lease: Lease | undefined }[];
   /** Returns the controller of an object, if it is of a built-in kind that replaces pods. */
   readonly controllerOf: (object: KubeObject) => KubeObject | undefined;
@@ -42,7 +44,17 @@ export const nodeNamed = ({ nodes }: Pick<ClusterState, 'nodes'>, name: string):
 export const replicasOf = (cluster: ClusterState, pod: Pod): number | undefined =>
   (cluster.controllerOf(pod)?.spec as { readonly replicas?: number } | undefined)?.replicas;
 
-export function readClusterState(replica: ReplicaView, nowMs: number): ClusterState {
+const hasNotEnded = ({ status }: Pod) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed';
+
+export interface ClusterStateDeps extends TenantWorkDeps {
+  readonly clock: Clock;
+  readonly replica: ReplicaView;
+}
+
+export function readClusterState(deps: ClusterStateDeps): ClusterState {
+  const { replica, clock } = deps;
+  const tenants = new TenantWork(deps, 'reboots');
+  const lists = { pods: sealed<Pod>(replica.list('', 'pods')) };
   const voters = replica.view?.voters ?? [];
   const leaseOf = (volume: PersistentVolume) => {
     const name = writeLeaseName(nameOf(volume));
@@ -50,16 +62,14 @@ export function readClusterState(replica: ReplicaView, nowMs: number): ClusterSt
       Lease | undefined;
   };
   return {
-    nowMs,
+    nowMs: clock.nowMs(),
     peers: (replica.registry?.peers ?? []).map(({ id, name, witness }) => ({
       name,
       isWitness: witness === true,
       isPresent: voters.includes(id),
     })),
     nodes: replica.list('', 'nodes') as readonly Node[],
-    pods: (replica.list('', 'pods') as readonly Pod[]).filter(
-      ({ status }) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed',
-    ),
+    scanPods: (work) => tenants.scan(lists, ({ pods }, namespace) => work(pods.filter(hasNotEnded), namespace)),
     volumes: (replica.list('', 'persistentvolumes') as readonly PersistentVolume[]).map((volume) => ({
       volume,
       lease: leaseOf(volume),

@@ -9,6 +9,7 @@ import { ApiError, isConflict, isNotFound } from '../../api/errors.js';
 import { keyOf } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import { NODES, PODS } from '../../api/resource.js';
+import { REBOOT_BLOCKED } from '../../api/skein/reboots.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 import { errorText } from '../../base/log.js';
 import { uuid } from '../../base/random.js';
@@ -18,22 +19,23 @@ import { nodeReference } from '../../client/event-recorder.js';
 import type { SharedDeps } from '../../control/controllers/deps.js';
 import { MAJORITY_RETRY_MS } from '../../control/controllers/majority.js';
 import { nameOf, readClusterState, type ClusterState } from './cluster-state.js';
+import { conditionPatch } from './condition-patch.js';
 import type { Drain } from './drain.js';
-import { failurePatch, marksPatch } from './node-marks.js';
+import { failurePatch, marksPatch, unblockingPatch } from './node-marks.js';
 import { isActive, readRound, type Round } from './record.js';
 import { automaticPause, isDue } from './required.js';
 import { askMachine, swapRound, type RoundDeps } from './round-store.js';
-import { beginRound, LIMITS_MS, obstaclesOf, step, type MachineState } from './round.js';
-import { sparing } from './sparing.js';
-import { abandonedStandIns, standInFor } from './stand-ins.js';
+import { beginRound, LIMITS_MS, named, obstaclesOf, step, type MachineState } from './round.js';
+import { checkDrain } from './drain-check.js';
+import { abandonedSurgePods, surgePodFor } from './surge-pods.js';
 
 export type CoordinatorDeps = RoundDeps & Pick<SharedDeps, 'client' | 'log' | 'majority' | 'events'>;
 
 /** The interval between passes while a round is in progress, and while a machine waits in its window. */
 const ACTIVE_MS = 1_000;
 const DUE_MS = 10_000;
-/** A stand-in's mark outlasts the drain, so that the coordinator decides which pod goes. */
-const STAND_IN_MS = LIMITS_MS.draining + 60_000;
+/** A surge pod's mark outlasts the drain, so that the coordinator decides which pod goes. */
+const SURGE_POD_MS = LIMITS_MS.draining + 60_000;
 
 export class Coordinator {
   private refusals = new Map<string, string>();
@@ -42,7 +44,7 @@ export class Coordinator {
   constructor(private readonly deps: CoordinatorDeps) {}
 
   async reconcile(signal: AbortSignal): Promise<ReconcileResult> {
-    const { replica, majority, clock } = this.deps;
+    const { replica, majority } = this.deps;
     const before = readRound(replica);
     const asked = isActive(before) ? before.queue[0]?.node : undefined;
     const machine = asked === undefined ? undefined : (await askMachine(this.deps, asked, signal)).state;
@@ -54,9 +56,9 @@ export class Coordinator {
     await replica.barrier();
     const round = readRound(replica);
     if (!sameJson(round, before)) return { requeueAfterMs: 0 };
-    const cluster = readClusterState(replica, clock.nowMs());
+    const cluster = readClusterState(this.deps);
     const isMarked = await this.markNodes(round, cluster);
-    await this.abandonStandIns(round, cluster);
+    await this.abandonSurgePods(round, cluster);
     if (isActive(round)) await this.advance(round, cluster, machine);
     else if (isMarked) return this.startIfDue(round, cluster);
     return { requeueAfterMs: ACTIVE_MS };
@@ -70,8 +72,9 @@ export class Coordinator {
       try {
         const marks = marksPatch(node, round, nowMs);
         const patched = marks ? await client.patch<Node>(NODES, '', nameOf(node), 'merge', marks) : node;
-        const failure = failurePatch(patched, round, nowMs);
-        if (failure) await client.patch(NODES, '', nameOf(node), 'merge', failure, { subresource: 'status' });
+        // One write of the status causes another pass, which makes the next.
+        const status = failurePatch(patched, round, nowMs) ?? unblockingPatch(patched, round, nowMs);
+        if (status) await client.patch(NODES, '', nameOf(node), 'merge', status, { subresource: 'status' });
       } catch (error) {
         const fields = { node: nameOf(node), error: errorText(error) };
         log[isConflict(error) ? 'debug' : 'warn']('a Node was not updated for its reboot', fields);
@@ -112,7 +115,7 @@ export class Coordinator {
       refusals.set(pod.metadata.uid ?? '', reason.slice(0, 300));
     };
     for (const { pod, replicaSet } of drain?.duplicate ?? [])
-      await client.create(PODS, standInFor(pod, replicaSet, id, sinceMs + STAND_IN_MS)).catch(noteRefusal(pod));
+      await client.create(PODS, surgePodFor(pod, replicaSet, id, sinceMs + SURGE_POD_MS)).catch(noteRefusal(pod));
     for (const pod of drain?.evict ?? []) {
       const { namespace = '', name = '', uid } = pod.metadata;
       const eviction = {
@@ -127,10 +130,10 @@ export class Coordinator {
   }
 
   /** The mark expires by itself if this fails. */
-  private async abandonStandIns(round: Round | undefined, cluster: ClusterState): Promise<void> {
+  private async abandonSurgePods(round: Round | undefined, cluster: ClusterState): Promise<void> {
     const { client, log } = this.deps;
     const drained = round?.phase === 'draining' ? round.queue[0]?.node : undefined;
-    for (const { pod, patch } of abandonedStandIns(cluster, drained)) {
+    for (const { pod, patch } of abandonedSurgePods(cluster, drained)) {
       await client
         .patch(PODS, pod.metadata.namespace ?? '', nameOf(pod), 'merge', patch)
         .catch((error: unknown) => log.debug('a spare pod stays', { pod: keyOf(pod), error: errorText(error) }));
@@ -153,18 +156,30 @@ export class Coordinator {
     const due = cluster.nodes.filter(isDue);
     if (due.length === 0) return {};
     if (automaticPause(last, cluster) !== undefined) return { requeueAfterMs: DUE_MS };
-    for (const node of due.filter(isReady).map(nameOf)) {
-      const spare = sparing(cluster, node);
-      if (obstaclesOf(spare, true, true).length > 0) continue;
+    const blocked = new Map<Node, readonly string[]>();
+    for (const object of due.filter(isReady)) {
+      const node = nameOf(object);
+      const check = checkDrain(cluster, node);
+      const isBlocked = (allowDowntime: boolean) => {
+        const obstacles = obstaclesOf(check, allowDowntime, true);
+        if (obstacles.length > 0) blocked.set(object, obstacles);
+        return obstacles.length > 0;
+      };
+      if (isBlocked(true)) continue;
       // The condition may be stale; the machine knows.
       const { state, problem } = await askMachine(this.deps, node);
       if (!state?.due || problem !== undefined) continue;
       const { allowDowntime } = state.due;
-      if (obstaclesOf(spare, allowDowntime, true).length > 0) continue;
+      if (isBlocked(allowDowntime)) continue;
       if (await this.hasOldPeer(cluster)) break;
       const request = { id: uuid(this.deps.random), automatic: true, allowDowntime };
       await swapRound(this.deps, last, beginRound(last, { ...request, queue: [{ node, boot: state.boot }] }, cluster));
       return { requeueAfterMs: 0 };
+    }
+    for (const [node, obstacles] of blocked) {
+      const message = `The reboot is waiting for ${named(obstacles).join('; ')}`;
+      const patch = conditionPatch(node, REBOOT_BLOCKED, { reason: 'CannotBeSpared', message }, cluster.nowMs);
+      if (patch) await this.deps.client.patch(NODES, '', nameOf(node), 'merge', patch, { subresource: 'status' });
     }
     return { requeueAfterMs: DUE_MS };
   }

@@ -1,10 +1,10 @@
 /**
  * Decides which pods leave a node next. Pure.
  *
- * A pod stays, and restarts after the boot, if nothing would replace it on another node (see refuges.ts). A workload
+ * A pod stays, and restarts after the boot, if nothing would replace it on another node (see destinations.ts). A workload
  * loses one ready pod at a time, also if it has no disruption budget.
  */
-import { controllerOf, keyOf } from '../../api/object.js';
+import { controllerOf, keyOf, splitKey } from '../../api/object.js';
 import { isReplaceable } from '../../api/placement/move.js';
 import { isReady } from '../../api/readiness.js';
 import type { ReplicaSet } from '../../api/types/apps-v1.js';
@@ -13,9 +13,9 @@ import { groupBy } from '../../base/group-by.js';
 import { replicasOf, type ClusterState } from './cluster-state.js';
 import type { ReadyPod } from './record.js';
 import { isOfJob, isServing, ownerOf } from './recovery.js';
-import { claimsOf } from './refuges.js';
-import type { Sparing } from './sparing.js';
-import { surgingSetOf } from './stand-ins.js';
+import { claimsOf } from './destinations.js';
+import type { DrainCheck } from './drain-check.js';
+import { surgingSetOf } from './surge-pods.js';
 
 /** How long a drain waits for a workload to be complete before it makes do with one ready pod on another node. */
 export const REPLICAS_PATIENCE_MS = 2 * 60_000;
@@ -49,8 +49,7 @@ const createdMs = ({ metadata }: Pod) => Date.parse(metadata.creationTimestamp ?
 const isActive = (pod: Pod) => pod.metadata.deletionTimestamp === undefined;
 
 /** Returns the replicas that were created during the drain, and can be expected to become ready. */
-function arriving(cluster: ClusterState, elapsedMs: number): Pod[] {
-  const { pods, nowMs } = cluster;
+function arriving(pods: readonly Pod[], nowMs: number, elapsedMs: number): Pod[] {
   if (elapsedMs >= ARRIVAL_PATIENCE_MS) return [];
   // Creation times are whole seconds.
   const isNew = (pod: Pod) => createdMs(pod) > nowMs - elapsedMs - 1_000;
@@ -62,13 +61,30 @@ function arriving(cluster: ClusterState, elapsedMs: number): Pod[] {
   return pods.filter((pod) => isStarting(pod) && isNew(pod) && isReplaceable(pod) && !isOfJob(pod));
 }
 
-export function planDrain(cluster: ClusterState, spare: Sparing, options: DrainOptions): Drain {
+export function planDrain(cluster: ClusterState, check: DrainCheck, options: DrainOptions): Drain {
+  const { results, skipped } = cluster.scanPods((pods) => [drainOfNamespace(pods, cluster, check, options)]);
+  const inUse = new Set(results.flatMap(({ claims }) => claims));
+  const released = [...check.heldClaims].filter((key) => !inUse.has(key) && !skipped.includes(splitKey(key).namespace));
+  const waitingFor = new Set([
+    ...results.flatMap((one) => one.waitingFor),
+    ...released.map((claim) => `the final copy of claim ${claim}`),
+    ...results.flatMap(({ starting }) => starting).map((pod) => `pod ${keyOf(pod)} to be ready`),
+  ]);
+  return {
+    evict: results.flatMap(({ evict }) => evict),
+    duplicate: results.flatMap(({ duplicate }) => duplicate),
+    waitingFor: [...waitingFor],
+  };
+}
+
+function drainOfNamespace(pods: readonly Pod[], cluster: ClusterState, check: DrainCheck, options: DrainOptions) {
   const { node, elapsedMs, allowDowntime, refusals, readyBefore = [] } = options;
-  const here = cluster.pods.filter(({ spec }) => spec?.nodeName === node);
+  const here = pods.filter(({ spec }) => spec?.nodeName === node);
   const hasReturned = (pod: Pod) => createdMs(pod) > cluster.nowMs - elapsedMs + CORDON_DELAY_MS;
-  const leaves = (pod: Pod) => spare.movable.has(pod) && !hasReturned(pod);
-  const byOwner = groupBy(cluster.pods, ownerOf);
-  const formerSizes = new Map(readyBefore.map(({ owner, readyOfOwner }) => [owner, readyOfOwner]));
+  const leaves = (pod: Pod) => check.movable.has(pod) && !hasReturned(pod);
+  const byOwner = groupBy(pods, ownerOf);
+  const own = readyBefore.filter(({ key }) => splitKey(key).namespace === here[0]?.metadata.namespace);
+  const formerSizes = new Map(own.map(({ owner, readyOfOwner }) => [owner, readyOfOwner]));
   const drain = { evict: [] as Pod[], duplicate: [] as Drain['duplicate'][number][], waitingFor: [] as string[] };
   const losing = new Set<string>();
   const refusalOf = ({ metadata }: Pod) => {
@@ -110,11 +126,5 @@ export function planDrain(cluster: ClusterState, spare: Sparing, options: DrainO
       obstacle ?? (refusal ? `the eviction of pod ${keyOf(pod)}${refusal}` : `pod ${keyOf(pod)} to stop`),
     );
   }
-  const inUse = new Set(here.flatMap(claimsOf));
-  const waitingFor = new Set([
-    ...drain.waitingFor,
-    ...[...spare.heldClaims].filter((claim) => !inUse.has(claim)).map((claim) => `the final copy of claim ${claim}`),
-    ...arriving(cluster, elapsedMs).map((pod) => `pod ${keyOf(pod)} to be ready`),
-  ]);
-  return { ...drain, waitingFor: [...waitingFor] };
+  return { ...drain, claims: here.flatMap(claimsOf), starting: arriving(pods, cluster.nowMs, elapsedMs) };
 }

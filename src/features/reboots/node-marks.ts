@@ -1,14 +1,14 @@
 /**
- * What a round means for each Node: its cordon, its maintenance mark and the condition `RebootFailed`. Pure.
+ * What a round means for each Node: its cordon, its maintenance mark and its conditions. Pure.
  *
  * All of it follows from the round alone, so whatever a crash or a merge has left on a Node is removed again.
  */
 import { formatMaintenance, inMaintenance, MAINTENANCE, maintenanceOf } from '../../api/skein/maintenance.js';
-import { REBOOT_BOOT, REBOOT_CORDON, REBOOT_FAILED } from '../../api/skein/reboots.js';
+import { REBOOT_BLOCKED, REBOOT_BOOT, REBOOT_CORDON, REBOOT_FAILED, requiresReboot } from '../../api/skein/reboots.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { nameOf } from './cluster-state.js';
 import { conditionPatch } from './condition-patch.js';
-import type { Round } from './record.js';
+import { isActive, type Round } from './record.js';
 import { LIMITS_MS } from './round.js';
 
 /** The mark outlasts its phase by this much, so that it does not lapse before the next phase renews it. */
@@ -41,6 +41,12 @@ export function marksPatch(node: Node, round: Round | undefined, nowMs: number):
     metadata: { resourceVersion, annotations: Object.fromEntries(changes.map(([key, value]) => [key, value ?? null])) },
     ...(cordon === isCordoned ? {} : { spec: { unschedulable: cordon || null } }),
   };
+}
+
+/** The condition outlasts the window, so that a short one raises the alert too. */
+export function unblockingPatch(node: Node, round: Round | undefined, nowMs: number): object | undefined {
+  const hasTurn = isActive(round) && round.queue[0]?.node === nameOf(node);
+  return hasTurn || !requiresReboot(node) ? conditionPatch(node, REBOOT_BLOCKED, undefined, nowMs) : undefined;
 }
 
 export function failurePatch(node: Node, round: Round | undefined, nowMs: number): object | undefined {

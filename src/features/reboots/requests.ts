@@ -15,7 +15,7 @@ import { isActive, readRound, type Round, type Target } from './record.js';
 import { automaticPause, failuresOf, isDue } from './required.js';
 import { askMachine, swapRound, type Answer, type RoundDeps } from './round-store.js';
 import { beginRound, cancelRound, named, obstaclesOf } from './round.js';
-import { sparing } from './sparing.js';
+import { checkDrain } from './drain-check.js';
 
 /** A cancellation races with the round's progress. */
 const CANCEL_TRIES = 5;
@@ -90,7 +90,7 @@ function delaysOf(last: Round | undefined, cluster: ClusterState, node: Node): s
   return [
     ...(isDue(node) ? [] : ['its window']),
     ...(pause === undefined ? [] : [`an administrator, because ${pause}`]),
-    ...named(obstaclesOf(sparing(cluster, nameOf(node)), false, true)),
+    ...named(obstaclesOf(checkDrain(cluster, nameOf(node)), false, true)),
   ];
 }
 
@@ -115,23 +115,24 @@ function statusOf(round: Round | undefined, cluster: ClusterState, hasMajority =
   return { ...common, round: { id, started: rfc3339(round.startedMs), automatic, rebooted, ...progress } };
 }
 
-export async function rebootStatus({ replica, clock }: RoundDeps): Promise<RebootStatus> {
+export async function rebootStatus(deps: RoundDeps): Promise<RebootStatus> {
+  const { replica } = deps;
   // Without a sequencer, this peer's own state has to suffice.
   await replica.barrier().catch(() => undefined);
   const { held } = majorityState(replica.registry, replica.view?.voters ?? []);
-  return statusOf(readRound(replica), readClusterState(replica, clock.nowMs()), held);
+  return statusOf(readRound(replica), readClusterState(deps), held);
 }
 
 export async function requestReboots(deps: RoundDeps, body: Buffer): Promise<RebootStatus> {
-  const { replica, clock, random } = deps;
+  const { replica, random } = deps;
   const { nodes, allowDowntime = false, dryRun } = parseRequest(body);
   await replica.barrier();
   const last = readRound(replica);
   if (isActive(last))
     throw refusal('a round of reboots is in progress: see `skein reboot --status`, or end it with --cancel');
-  const cluster = readClusterState(replica, clock.nowMs());
+  const cluster = readClusterState(deps);
   const { queue, skipped } = await chooseTargets(deps, cluster, nodes);
-  const downtime = named(queue.flatMap(({ node }) => sparing(cluster, node).downtime));
+  const downtime = named(queue.flatMap(({ node }) => checkDrain(cluster, node).downtime));
   if (downtime.length > 0 && !allowDowntime)
     throw refusal(`this would cause downtime:${listed(downtime)}\nAdd --allow-downtime to accept it`);
   const round = beginRound(last, { id: uuid(random), automatic: false, allowDowntime, queue }, cluster);
@@ -147,7 +148,7 @@ export async function cancelReboots(deps: RoundDeps): Promise<RebootStatus> {
     const cancelled = round && cancelRound(round, clock.nowMs());
     try {
       if (cancelled && !sameJson(cancelled, round)) await swapRound(deps, round, cancelled);
-      return statusOf(cancelled, readClusterState(replica, clock.nowMs()));
+      return statusOf(cancelled, readClusterState(deps));
     } catch (error) {
       if (!isConflict(error) || tries === CANCEL_TRIES) throw error;
     }

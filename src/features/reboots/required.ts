@@ -1,5 +1,12 @@
 /** What the controller and `skein status` need to know before the rest of the feature is loaded. Pure. */
-import { REBOOT_CORDON, REBOOT_FAILED, REBOOT_REQUIRED, requiresReboot, WINDOW_OPEN } from '../../api/skein/reboots.js';
+import {
+  REBOOT_BLOCKED,
+  REBOOT_CORDON,
+  REBOOT_FAILED,
+  REBOOT_REQUIRED,
+  requiresReboot,
+  WINDOW_OPEN,
+} from '../../api/skein/reboots.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { isActive, type Round } from './record.js';
 
@@ -20,6 +27,7 @@ export const isDue = (node: Node): boolean =>
 export const isConcerned = (node: Node): boolean =>
   node.metadata.annotations?.[REBOOT_CORDON] !== undefined ||
   conditionOf(node, REBOOT_FAILED) !== undefined ||
+  conditionOf(node, REBOOT_BLOCKED) !== undefined ||
   isDue(node);
 
 /** Returns the failures of the nodes that still exist. */

@@ -1,16 +1,14 @@
 /** How the coordinator and the routes reach the round and the machines. */
 import { ApiError, type Status } from '../../api/errors.js';
-import type { Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import { uuid, type Random } from '../../base/random.js';
 import { NodeCallError, type NodeCalls } from '../../client/node-calls/calls.js';
 import type { Replica } from '../../store/replication/replica.js';
-import type { ReplicaView } from './cluster-state.js';
+import type { ClusterStateDeps, ReplicaView } from './cluster-state.js';
 import { roundWrite, type Round } from './record.js';
 import type { MachineState } from './round.js';
 
-export interface RoundDeps {
-  readonly clock: Clock;
+export interface RoundDeps extends ClusterStateDeps {
   readonly random: Random;
   readonly replica: ReplicaView & Pick<Replica, 'barrier' | 'write'>;
   readonly calls: NodeCalls;

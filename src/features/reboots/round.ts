@@ -15,6 +15,7 @@
  * A cancellation ends `waiting` and `draining` at once, and no command is sent after it. So that no other round
  * overlaps with a reboot, the machine keeps its turn until it is back, or has shown for 2 min that it got no command.
  */
+import { oneLine } from '../../api/problems/text.js';
 import type { RebootFailure } from '../../api/skein/reboots.js';
 import { isReady } from '../../api/readiness.js';
 import type { ResultOf } from '../../client/node-calls/calls.js';
@@ -22,7 +23,7 @@ import { nodeNamed, type ClusterState } from './cluster-state.js';
 import { planDrain, type Drain } from './drain.js';
 import { isActive, type Round, type Target } from './record.js';
 import { readyPodsOn, unreadyPodsOn, unrecovered } from './recovery.js';
-import { sparing, type Sparing } from './sparing.js';
+import { checkDrain, type DrainCheck } from './drain-check.js';
 
 const MINUTE = 60_000;
 /** How long each phase may last, in milliseconds. */
@@ -59,8 +60,11 @@ export interface Step {
   readonly reboot?: true;
 }
 
-export const named = (lines: readonly string[]): string[] =>
-  lines.length <= MAX_NAMED ? [...lines] : [...lines.slice(0, MAX_NAMED), `${lines.length - MAX_NAMED} more`];
+/** The lines quote users' text, such as the name in an owner reference. */
+export const named = (lines: readonly string[]): string[] => [
+  ...lines.slice(0, MAX_NAMED).map((line) => oneLine(line, 1_000)),
+  ...(lines.length > MAX_NAMED ? [`${lines.length - MAX_NAMED} more`] : []),
+];
 
 const enter = (round: Round, phase: Round['phase'], sinceMs: number): Round => ({
   ...round,
@@ -90,11 +94,11 @@ function fail(round: Round, failure: RebootFailure, nowMs: number): Step {
 }
 
 /** Returns everything that keeps the machine from going down now. */
-export function obstaclesOf(spare: Sparing, allowDowntime: boolean, waitsForCopies: boolean): string[] {
+export function obstaclesOf(check: DrainCheck, allowDowntime: boolean, waitsForCopies: boolean): string[] {
   return [
-    ...spare.blockers,
-    ...(waitsForCopies || !allowDowntime ? spare.copies : []),
-    ...(allowDowntime ? [] : spare.downtime.map((text) => `a way to avoid downtime (${text})`)),
+    ...check.blockers,
+    ...(waitsForCopies || !allowDowntime ? check.copies : []),
+    ...(allowDowntime ? [] : check.downtime.map((text) => `a way to avoid downtime (${text})`)),
   ];
 }
 
@@ -124,7 +128,7 @@ function waiting(round: Round, target: Target, observed: Observed): Step {
   }
   const obstacles = [
     ...(isBack(observed, node) ? [] : [`node ${node} to be ready`]),
-    ...obstaclesOf(sparing(cluster, node), round.allowDowntime, elapsedMs < COPIES_PATIENCE_MS),
+    ...obstaclesOf(checkDrain(cluster, node), round.allowDowntime, elapsedMs < COPIES_PATIENCE_MS),
   ];
   if (obstacles.length > 0) return { round: waits(round, obstacles) };
   return { round: enter({ ...round, readyBefore: readyPodsOn(cluster, node) }, 'draining', nowMs) };
@@ -142,15 +146,15 @@ function draining(round: Round, { node, boot }: Target, observed: Observed): Ste
     const message = `${what}. It was waiting for ${cause}. Fix that and ${retry(node)}`;
     return fail(round, { node, reason: 'DrainBlocked', message }, nowMs);
   }
-  const spare = sparing(cluster, node);
+  const check = checkDrain(cluster, node);
   const obstacles = [
     ...(isBack(observed, node) ? [] : [`node ${node} to be ready`]),
     ...(nodeNamed(cluster, node)?.spec?.unschedulable ? [] : [`node ${node} to be cordoned`]),
-    ...obstaclesOf(spare, allowDowntime, false),
+    ...obstaclesOf(check, allowDowntime, false),
   ];
   if (obstacles.length > 0) return { round: waits(round, obstacles) };
-  const drain = planDrain(cluster, spare, { node, elapsedMs, allowDowntime, refusals, readyBefore });
-  const left = [...drain.waitingFor, ...(elapsedMs < COPIES_PATIENCE_MS ? spare.copies : [])];
+  const drain = planDrain(cluster, check, { node, elapsedMs, allowDowntime, refusals, readyBefore });
+  const left = [...drain.waitingFor, ...(elapsedMs < COPIES_PATIENCE_MS ? check.copies : [])];
   if (left.length > 0) return { round: waits(round, left), drain };
   return { round: enter({ ...round, readyBefore: readyPodsOn(cluster, node, readyBefore) }, 'rebooting', nowMs) };
 }
@@ -165,7 +169,7 @@ function commanding(round: Round, node: string, { cluster, watchedMs }: Observed
     return { round: hasWatched ? enter(round, 'cancelled', nowMs) : waits(round, ['any command under way to expire']) };
   if (elapsedMs < COMMAND_PERIOD_MS) {
     // Another machine may have failed since the drain ended.
-    const obstacles = obstaclesOf(sparing(cluster, node), round.allowDowntime, false);
+    const obstacles = obstaclesOf(checkDrain(cluster, node), round.allowDowntime, false);
     if (obstacles.length > 0) return { round: waits({ ...round, withheldFor: named(obstacles) }, obstacles) };
     return { round: waits(unhindered, [`node ${node} to shut down`]), reboot: true };
   }

@@ -1,9 +1,9 @@
 /** What the shutdown needs of the rest of the agent. */
 import type { Node } from '../../api/types/core-v1.js';
 import type { Clock } from '../../base/clock.js';
-import type { Logger } from '../../base/log.js';
 import type { Client } from '../../client/client.js';
 import type { Informer } from '../../client/informer.js';
+import type { TenantWorkDeps } from '../../client/tenant-work.js';
 import type { Kubelet } from '../../node/kubelet/kubelet.js';
 import type { NodeRegistration } from '../../node/kubelet/node-registration.js';
 import type { NodeVolumes } from '../../node/volumes/node-volumes.js';
@@ -15,10 +15,9 @@ export interface PeerRoles {
   hasMajority(): boolean;
 }
 
-export interface ShutdownDeps {
+export interface ShutdownDeps extends TenantWorkDeps {
   readonly client: Client;
   readonly clock: Clock;
-  readonly log: Logger;
 }
 
 export interface ShutdownParts {

@@ -9,17 +9,18 @@ import { isShuttingDown } from '../../api/skein/maintenance.js';
 import { KUBELET_LABEL } from '../../api/skein/node-kinds.js';
 import { keyOf } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
-import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
+import { PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
 import { claimNamesOf } from '../../api/storage/claims.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
+import type { Node, PersistentVolume, Pod } from '../../api/types/core-v1.js';
 import { waitAtMost } from '../../base/at-most.js';
 import { errorText } from '../../base/log.js';
+import { TenantWork } from '../../client/tenant-work.js';
 import { NOT_READY } from '../../control/controllers/nodelifecycle/plan.js';
 import { graceOf } from '../../node/kubelet/plan.js';
 import { VOLUME_RENEW_MS } from '../../node/volumes/replicated/lease-plan.js';
 import { markAway } from './node-marks.js';
 import type { ShutdownDeps, ShutdownParts, ShutdownSettings } from './parts.js';
-import { deadlinesOf, fateOf, graceSecondsWithin, isCritical } from './plan.js';
+import { deadlinesOf, fateOf, graceSecondsWithin, isCritical, type Situation } from './plan.js';
 
 const POLL_MS = 100;
 /** How long after the budget the machine is expected back. */
@@ -42,6 +43,7 @@ const TERMINATED = {
 
 export class Shutdown {
   private readonly beganMs: number;
+  private readonly tenants: TenantWork;
   private readonly problems: string[] = [];
   /** The uids of the pods that were deleted, and the names of their volumes. */
   private readonly moved = { pods: new Set<string>(), volumes: new Set<string>() };
@@ -52,6 +54,7 @@ export class Shutdown {
     private readonly settings: ShutdownSettings,
   ) {
     this.beganMs = deps.clock.monotonicMs();
+    this.tenants = new TenantWork(deps, 'shutdown');
   }
 
   /** Returns what could not be done, in words. */
@@ -99,23 +102,29 @@ export class Shutdown {
   }
 
   private async stopPods(pods: readonly Pod[], deadlineMs: number): Promise<void> {
-    await Promise.all(pods.map((pod) => this.stopPod(pod, deadlineMs)));
-    await this.until(() => pods.every((pod) => this.parts.kubelet.isAtRest(pod)), deadlineMs);
+    const { kubelet } = this.parts;
+    const bound = await this.boundVolumes(Math.min(LOOKUP_MS, (deadlineMs - this.elapsedMs) / 4));
+    const running = kubelet.running().filter(({ containers }) => containers.some(({ state }) => state === 'running'));
+    const uids = new Set(running.map(({ pod }) => pod.metadata.uid));
+    const cluster = { others: this.others, hasMajority: this.hasMajority };
+    for (const pod of pods) {
+      const found = claimNamesOf(pod).map((name) => bound.get(`${pod.metadata.namespace}/${name}`));
+      const volumes = found.every((volume) => volume !== undefined) ? found : undefined;
+      this.stopPod(pod, { ...cluster, volumes, isRunning: uids.has(pod.metadata.uid) }, deadlineMs);
+    }
+    await this.until(() => pods.every((pod) => kubelet.isAtRest(pod)), deadlineMs);
   }
 
-  private async stopPod(pod: Pod, deadlineMs: number): Promise<void> {
+  private stopPod(pod: Pod, situation: Situation, deadlineMs: number): void {
     const { kubelet } = this.parts;
-    const volumes = await this.volumesOf(pod, Math.min(LOOKUP_MS, (deadlineMs - this.elapsedMs) / 4));
-    const containers = kubelet.running().find((one) => one.pod.metadata.uid === pod.metadata.uid)?.containers ?? [];
-    const isRunning = containers.some(({ state }) => state === 'running');
-    const situation = { isRunning, volumes, others: this.others, hasMajority: this.hasMajority };
-    const fate = fateOf(pod, situation);
+    const unmovable = { ...situation, volumes: undefined };
+    const fate = this.tenants.run(pod.metadata.namespace ?? '', () => fateOf(pod, situation)) ?? fateOf(pod, unmovable);
     const graceSeconds = graceSecondsWithin(deadlineMs - this.elapsedMs);
     if (fate === 'fail') kubelet.evict(pod, TERMINATED);
     // A container may be starting at this moment, which only the kubelet can tell.
-    const failsIfRunning = fateOf(pod, { ...situation, isRunning: true }) === 'fail';
+    const failsIfRunning = fateOf(pod, { ...unmovable, isRunning: true }) === 'fail';
     kubelet.suspend(pod, { graceSeconds, ...(failsIfRunning ? { verdict: TERMINATED } : {}) });
-    if (fate === 'move') void this.move(pod, volumes ?? [], Math.min(graceOf(pod), graceSeconds));
+    if (fate === 'move') void this.move(pod, situation.volumes ?? [], Math.min(graceOf(pod), graceSeconds));
   }
 
   /** A pod that cannot be deleted stays suspended. */
@@ -131,25 +140,17 @@ export class Shutdown {
     }
   }
 
-  /** Undefined if a claim is not bound, or the API does not answer in time. */
-  private async volumesOf(pod: Pod, withinMs: number): Promise<PersistentVolume[] | undefined> {
+  /** Returns volumes by the key of their claim. It reads this machine's copy, so a pod's claims cost no request. */
+  private async boundVolumes(withinMs: number): Promise<ReadonlyMap<string, PersistentVolume>> {
     const { client, clock, log } = this.deps;
-    const read = async (claim: string) => {
-      const { spec } = await client.get<PersistentVolumeClaim>(
-        PERSISTENTVOLUMECLAIMS,
-        pod.metadata.namespace ?? '',
-        claim,
-      );
-      if (!spec?.volumeName) throw new Error(`the claim ${claim} is not bound`);
-      return client.get<PersistentVolume>(PERSISTENTVOLUMES, '', spec.volumeName);
-    };
-    let volumes: PersistentVolume[] | undefined;
-    const reading = Promise.all(claimNamesOf(pod).map(read)).then(
-      (found) => (volumes = found),
-      (error: unknown) => log.debug('cannot read the volumes of a pod', { pod: keyOf(pod), error: errorText(error) }),
+    let volumes: readonly PersistentVolume[] = [];
+    const reading = client.list<PersistentVolume>(PERSISTENTVOLUMES, { resourceVersion: '0' }).then(
+      ({ items }) => (volumes = items),
+      (error: unknown) => log.warn('cannot read the volumes, so their pods stay', { error: errorText(error) }),
     );
     await waitAtMost(clock, Math.max(POLL_MS, withinMs), reading);
-    return volumes;
+    const bound = volumes.filter(({ status }) => status?.phase === 'Bound');
+    return new Map(bound.map((one) => [`${one.spec?.claimRef?.namespace}/${one.spec?.claimRef?.name}`, one]));
   }
 
   /** The replicator sends the final copy of a volume that no pod uses, and then releases its Lease. */

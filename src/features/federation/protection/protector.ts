@@ -16,6 +16,7 @@ import {
 } from '../../../api/federation/protection.js';
 import { LEASES } from '../../../api/resource.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
+import { TenantWork } from '../../../client/tenant-work.js';
 import type { PermitIssuer } from '../lease/permit-issuer.js';
 import type { Link } from '../links/link.js';
 import type { FederationEnvironment } from '../part.js';
@@ -77,10 +78,15 @@ export class Protector implements Context {
 
   start(): void {
     const { signal } = this.abort;
+    const { environment, namespace } = this;
+    const repeat = (step: string, work: () => Promise<void>) => {
+      const tenants = new TenantWork(environment, `protection-${step}`);
+      return everyTick(this, step, signal, () => tenants.runAsync(namespace, work));
+    };
     this.running = Promise.all([
       this.contacts.run(signal),
-      everyTick(this, 'reconcile', signal, () => this.tick()),
-      everyTick(this, 'rehearse', signal, () => this.work.rehearse()),
+      repeat('reconcile', () => this.tick()),
+      repeat('rehearse', () => this.work.rehearse()),
     ]);
   }
 

@@ -17,10 +17,11 @@ import {
 } from '../../../api/resource.js';
 import type { ReplicaSet } from '../../../api/types/apps-v1.js';
 import type { CronJob } from '../../../api/types/batch-v1.js';
-import type { ConfigMap, Pod } from '../../../api/types/core-v1.js';
+import type { ConfigMap, Pod, PodSpec } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
+import { sealedInformer, TenantWork, type Sealed } from '../../../client/tenant-work.js';
 import type { SharedDeps } from '../../../control/controllers/deps.js';
-import { planCollection, type Workload } from './plan.js';
+import { planCollection, usedImages } from './plan.js';
 
 const KEY = 'images';
 const INTERVAL_MS = 600_000;
@@ -31,11 +32,13 @@ const isRecord = ({ metadata }: ConfigMap) =>
 /** `retentionDays` is for images with a tag; 0 keeps them for ever. */
 export function registryImagesController(deps: SharedDeps, retentionDays: number): Controller {
   const { client, clock, informers } = deps;
-  const maps = informers.of<ConfigMap>(CONFIGMAPS);
-  const pods = informers.of<Pod>(PODS);
-  const cronJobs = informers.of<CronJob>(CRONJOBS);
+  const maps = sealedInformer(informers.of<ConfigMap>(CONFIGMAPS));
+  const pods = sealedInformer(informers.of<Pod>(PODS));
+  const cronJobs = sealedInformer(informers.of<CronJob>(CRONJOBS));
   // Old ReplicaSets count too, so that a Deployment can be rolled back.
-  const sets = [DEPLOYMENTS, REPLICASETS, STATEFULSETS, DAEMONSETS, JOBS].map((kind) => informers.of<ReplicaSet>(kind));
+  const sets = [DEPLOYMENTS, REPLICASETS, STATEFULSETS, DAEMONSETS, JOBS].map((kind) =>
+    sealedInformer(informers.of<ReplicaSet>(kind)),
+  );
   const controller = new Controller(deps, {
     name: 'registry-images',
     waitFor: [maps, pods, cronJobs, ...sets],
@@ -50,14 +53,13 @@ export function registryImagesController(deps: SharedDeps, retentionDays: number
     },
   });
 
-  const workloads = (): Workload[] => [
-    ...pods.list().map(({ metadata: { namespace = '' }, spec }) => ({ namespace, spec })),
-    ...cronJobs
-      .list()
-      .map(({ metadata: { namespace = '' }, spec }) => ({ namespace, spec: spec?.jobTemplate.spec?.template.spec })),
-    ...sets
-      .flatMap((set) => set.list())
-      .map(({ metadata: { namespace = '' }, spec }) => ({ namespace, spec: spec?.template?.spec })),
+  const tenants = new TenantWork(deps, controller.name);
+  const imagesIn = <T>(objects: Sealed<T>, specOf: (object: T) => PodSpec | undefined) =>
+    tenants.scan({ objects }, (own, namespace) => own.objects.flatMap((one) => usedImages(namespace, specOf(one))));
+  const scanUses = () => [
+    imagesIn(pods.all(), ({ spec }) => spec),
+    imagesIn(cronJobs.all(), ({ spec }) => spec?.jobTemplate.spec?.template.spec),
+    ...sets.map((set) => imagesIn(set.all(), ({ spec }) => spec?.template?.spec)),
   ];
 
   const mark = ({ metadata: { name = '', resourceVersion } }: ConfigMap, since: string | null) =>
@@ -68,10 +70,12 @@ export function registryImagesController(deps: SharedDeps, retentionDays: number
   async function reconcile(): Promise<ReconcileResult | void> {
     const records = maps.list(RECORD_NAMESPACE).filter(isRecord);
     if (records.length === 0) return;
-    const plan = planCollection(records, workloads(), clock.nowMs(), retentionDays * 86_400_000 || Infinity);
+    const uses = scanUses();
+    const images = uses.flatMap(({ results }) => results);
+    const plan = planCollection(records, images, clock.nowMs(), retentionDays * 86_400_000 || Infinity);
     for (const map of plan.usedAgain) await mark(map, null);
-    // The other side of a partition may be using an image that nothing refers to here.
-    if (!deps.majority.held()) return { requeueAfterMs: INTERVAL_MS };
+    // The other side of a partition, or a namespace that was skipped, may be using any image.
+    if (!deps.majority.held() || uses.some(({ skipped }) => skipped.length > 0)) return { requeueAfterMs: INTERVAL_MS };
     for (const map of plan.unused) await mark(map, rfc3339(clock.nowMs()));
     // A push that came in between fails the precondition.
     for (const {

@@ -5,10 +5,7 @@ import type { ConfigMap, PodSpec } from '../../../api/types/core-v1.js';
 
 const UNTAGGED_MS = 24 * 3_600_000;
 
-export interface Workload {
-  readonly namespace: string;
-  readonly spec: PodSpec | undefined;
-}
+export type UsedImage = NonNullable<ReturnType<typeof parseImageName>>;
 
 export interface CollectionPlan {
   /** Records whose annotation is to be set, or removed. */
@@ -41,6 +38,9 @@ function usedImage(namespace: string, image: string): ReturnType<typeof parseIma
   return /[.:]/.test(host) || host === 'localhost' ? parseImageName(path.join('/')) : undefined;
 }
 
+export const usedImages = (namespace: string, spec: PodSpec | undefined): UsedImage[] =>
+  imagesOf(spec).flatMap((image) => usedImage(namespace, image) ?? []);
+
 /** The image that a signature or an attestation is about, by the tags of cosign and of the OCI referrers schema. */
 function subjectOf(tag: string): string | undefined {
   const hex = /^sha256-([0-9a-f]{64})(?:\.[a-z]+)?$/.exec(tag)?.[1];
@@ -50,7 +50,7 @@ function subjectOf(tag: string): string | undefined {
 /** `taggedMs` is how long an unused image with a tag is kept. */
 export function planCollection(
   maps: readonly ConfigMap[],
-  workloads: readonly Workload[],
+  images: readonly UsedImage[],
   nowMs: number,
   taggedMs: number,
 ): CollectionPlan {
@@ -75,15 +75,9 @@ export function planCollection(
     if (subject && subject !== record.digest && manifests.has(keyOf(record.repository.path, subject)))
       used.add(keyOf(record.repository.path, record.digest));
   }
-  for (const { namespace, spec } of workloads) {
-    for (const { repository, reference } of imagesOf(spec).flatMap((image) => usedImage(namespace, image) ?? [])) {
-      used.add(
-        keyOf(
-          repository.path,
-          isDigest(reference) ? reference : (targets.get(keyOf(repository.path, reference)) ?? ''),
-        ),
-      );
-    }
+  for (const { repository, reference } of images) {
+    const digest = isDigest(reference) ? reference : targets.get(keyOf(repository.path, reference));
+    used.add(keyOf(repository.path, digest ?? ''));
   }
   // The entries of an index stay for as long as the index does.
   for (const { record } of manifests.values())

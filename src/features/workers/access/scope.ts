@@ -38,6 +38,9 @@ export interface ScopeSources {
   readonly assignments: Pick<Assignments, 'of'>;
 }
 
+/** A pod's further references are followed when some of these exist. Each costs memory, and time at every change. */
+export const MAX_ABSENT_REFERENCES = 1_000;
+
 export class WorkerScope {
   /** Objects by `feedKey`. A pod's dependencies come before the pod. */
   readonly objects = new Map<string, KubeObject | undefined>();
@@ -50,14 +53,18 @@ export class WorkerScope {
   /** The volumes and snapshots from which a new volume of the node is populated. */
   readonly sources = new Set<string>();
 
+  /** @param tenant Leaves out the pods of other namespaces, so that a question about this one does not pay for them. */
   constructor(
     private readonly from: ScopeSources,
     private readonly node: string,
+    tenant?: string,
   ) {
     const { assignments } = from;
     this.add(NODES, '', node);
     this.add(LEASES, FENCING_NAMESPACE, permitLeaseName(node));
-    const pods = [...from.pods.podsOn(node)] as Pod[];
+    const pods = ([...from.pods.podsOn(node)] as Pod[]).filter(
+      ({ metadata }) => tenant === undefined || metadata.namespace === tenant,
+    );
     for (const pod of pods) this.addReferences(pod);
     for (const { metadata } of assignments.of(PERSISTENTVOLUMES, node)) {
       this.held.add(metadata.name ?? '');
@@ -89,10 +96,16 @@ export class WorkerScope {
   private addReferences(pod: Pod): void {
     const { namespace } = pod.metadata;
     const { secrets, configMaps, claims } = podReferences(pod);
-    for (const name of secrets) this.add(SECRETS, namespace, name);
-    for (const name of configMaps) this.add(CONFIGMAPS, namespace, name);
+    let absent = 0;
+    const follow = <T extends KubeObject>(of: ResourceRef, name: string) => {
+      const object = absent < MAX_ABSENT_REFERENCES ? this.add<T>(of, namespace, name) : undefined;
+      if (!object) absent++;
+      return object;
+    };
+    for (const name of secrets) follow(SECRETS, name);
+    for (const name of configMaps) follow(CONFIGMAPS, name);
     for (const name of claims) {
-      const volume = this.volumeOf(this.add<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name));
+      const volume = this.volumeOf(follow<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, name));
       if (!volume) continue;
       this.mounted.add(volume.metadata.name ?? '');
       this.addVolume(volume.metadata.name ?? '');

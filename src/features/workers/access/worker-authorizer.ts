@@ -8,7 +8,7 @@ import type { KubeObject } from '../../../api/object.js';
 import { IMAGES, mayUseImagesOf, parseClusterImage } from '../../../api/registry/names.js';
 import { COPIES } from '../../../api/storage/claims.js';
 import type { VolumeSnapshotContent } from '../../../api/storage/snapshots.js';
-import type { PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import { mountsNfs, takesVolumeCopies, workerIdOf, workerOf } from '../../../api/workers/nodes.js';
 import { WORKER_CERTIFICATES_PATH, WORKER_FEED_PATH } from '../../../api/workers/protocol.js';
 import {
@@ -18,7 +18,7 @@ import {
   type AuthorizationDecision,
 } from '../../../security/authz/authorizer.js';
 import type { WorkerAuthorization } from '../../../security/authz/cluster-authorizer.js';
-import { homesOfSnapshot, VOLUME_LEASE_NAMESPACE, type Assignments } from './assignments.js';
+import { homesOfSnapshot, VOLUME_LEASE_NAMESPACE, volumeOfLease, type Assignments } from './assignments.js';
 import { WorkerScope, type ScopeSources } from './scope.js';
 
 const deny = (reason: string): AuthorizationDecision => ({ decision: 'deny', reason });
@@ -75,7 +75,7 @@ export class WorkerAuthorizer implements WorkerAuthorization {
 
   private resource(attributes: AuthorizationAttributes, node: string): AuthorizationDecision {
     const { verb, group, resource, subresource, namespace, name } = attributes;
-    const scope = () => new WorkerScope(this.sources, node);
+    const scope = () => new WorkerScope(this.sources, node, this.tenantOf(attributes));
     const isInScope = () => scope().has(attributes, namespace, name);
     const path = subresource === '' ? resource : `${resource}/${subresource}`;
     switch (group === '' ? path : `${path}.${group}`) {
@@ -131,6 +131,13 @@ export class WorkerAuthorizer implements WorkerAuthorization {
     }
   }
 
+  /** Returns the only namespace whose pods can give a worker a right to a claim, a volume or its Lease. */
+  private tenantOf({ resource, namespace, name }: AuthorizationAttributes): string {
+    if (resource === 'persistentvolumeclaims') return namespace;
+    const volume = this.clusterObject('persistentvolumes', volumeOfLease(namespace, name) ?? name);
+    return (volume as PersistentVolume | undefined)?.spec?.claimRef?.namespace ?? '';
+  }
+
   private clusterObject(resource: string, name: string): KubeObject | undefined {
     return this.sources.lookup.get({ group: '', resource, namespace: '', name });
   }
@@ -146,7 +153,7 @@ export class WorkerAuthorizer implements WorkerAuthorization {
     const content = this.sources.lookup.get({ group, resource, namespace: '', name }) as
       VolumeSnapshotContent | undefined;
     if (!content) return false;
-    const { held } = new WorkerScope(this.sources, node);
+    const { held } = new WorkerScope(this.sources, node, '');
     return homesOfSnapshot(content).includes(node) || held.has(content.spec.source.volumeHandle ?? '');
   }
 

@@ -32,6 +32,7 @@ function concernsClaim(node: string, claim: PersistentVolumeClaim, reason: strin
 function concerns(node: string, { metadata, involvedObject, reason = '' }: Partial<Event>, lookups: AdmissionLookups) {
   const { kind = '', name = '', uid } = involvedObject ?? {};
   const find = (resource: string) => lookups.get('', resource, metadata?.namespace ?? '', name);
+  if (name === '') return false;
   switch (kind) {
     case 'Node':
       return name === node;

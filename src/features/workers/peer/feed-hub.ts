@@ -13,7 +13,8 @@ import { servesIngresses, workerIdOf, type WorkerName } from '../../../api/worke
 import { BEAT_MS, SLOWEST_BEAT_MS, type FeedInfo, type FeedMessage } from '../../../api/workers/protocol.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
-import { errorText, type Logger } from '../../../base/log.js';
+import { errorText } from '../../../base/log.js';
+import { TenantWork, type TenantWorkDeps } from '../../../client/tenant-work.js';
 import { ASSIGNED } from '../access/assignments.js';
 import { WorkerScope, type ScopeSources } from '../access/scope.js';
 import type { ObjectReader, StoreEvent } from '../../../store/object-store.js';
@@ -22,9 +23,8 @@ import { CatchUpQueue } from './catch-up-queue.js';
 import { ingressObjects, ROUTING_RESOURCES } from './ingress-objects.js';
 import { keyIn, lineOf, SharedObjects } from './shared-objects.js';
 
-export interface FeedHubDeps {
+export interface FeedHubDeps extends TenantWorkDeps {
   readonly clock: Clock;
-  readonly log: Logger;
   readonly store: ObjectReader;
   readonly scopes: ScopeSources;
   readonly info: () => FeedInfo;
@@ -76,6 +76,7 @@ export class FeedHub implements Service {
   private readonly sessions = new Map<string, Session>();
   private readonly wanted = new Map<string, Set<Session>>();
   private readonly dirty = new Set<Session>();
+  private readonly tenants: TenantWork;
   private readonly shared: SharedObjects;
   private readonly observer: ResourceObserver;
   private readonly catchUps: CatchUpQueue<Session>;
@@ -86,7 +87,8 @@ export class FeedHub implements Service {
   private cancelBeat: Cancel | undefined;
 
   constructor(private readonly deps: FeedHubDeps) {
-    this.shared = new SharedObjects(deps.store, (key) => {
+    this.tenants = new TenantWork(deps, this.name);
+    this.shared = new SharedObjects(deps.store, this.tenants, (key) => {
       const gatherMs = Math.min(MAX_GATHER_MS, this.sessions.size * GATHER_MS_PER_WORKER);
       if (gatherMs <= GATHER_MS || !FREQUENT.test(key)) this.shareSoon();
       else this.cancelGather ??= deps.clock.timer(gatherMs, () => this.shareSoon());
@@ -255,7 +257,7 @@ export class FeedHub implements Service {
     if (!node) return this.end(session);
     session.hasIngresses = servesIngresses(node);
     const objects = new Map([
-      ...(session.hasIngresses ? ingressObjects(store) : []),
+      ...(session.hasIngresses ? ingressObjects(store, this.tenants) : []),
       ...new WorkerScope(scopes, name).objects,
     ]);
     const sent = new Map<string, string | undefined>();

@@ -20,6 +20,7 @@ import {
 import type { Gateway, ReferenceGrant } from '../../../api/types/gateway-v1.js';
 import type { Ingress } from '../../../api/types/networking-v1.js';
 import { feedKey } from '../../../api/workers/protocol.js';
+import { sealed, type TenantWork } from '../../../client/tenant-work.js';
 import type { ObjectReader } from '../../../store/object-store.js';
 import { keyIn } from './shared-objects.js';
 
@@ -36,36 +37,38 @@ export const ROUTING_RESOURCES: readonly ResourceRef[] = [
 const CHALLENGES = { namespace: 'kube-system', name: 'skein-acme-challenges' };
 
 /** Returns objects by `feedKey`, with undefined for those that are referenced but absent. */
-export function ingressObjects(reader: Pick<ObjectReader, 'get' | 'list'>): Map<string, KubeObject | undefined> {
-  const objects = new Map<string, KubeObject | undefined>();
-  const all = <T>({ group, resource }: ResourceRef, namespace?: string) =>
-    reader.list(group, resource, namespace) as readonly T[];
-  const add = (of: ResourceRef, namespace: string, name: string | undefined) => {
-    if (!name) return;
-    const object = reader.get({ group: of.group, resource: of.resource, namespace, name });
-    objects.set(feedKey(groupResourceOf(of), namespace, name), object);
-  };
+export function ingressObjects(reader: Pick<ObjectReader, 'get' | 'list'>, tenants: TenantWork) {
+  type Entry = readonly [key: string, object: KubeObject | undefined];
+  const all = <T extends KubeObject>({ group, resource }: ResourceRef) => sealed<T>(reader.list(group, resource));
+  const find = (of: ResourceRef, namespace: string, name: string): Entry => [
+    feedKey(groupResourceOf(of), namespace, name),
+    reader.get({ group: of.group, resource: of.resource, namespace, name }),
+  ];
   const isGranted = (from: string, namespace: string, name: string) =>
-    all<ReferenceGrant>(REFERENCEGRANTS, namespace).some(
+    (reader.list(REFERENCEGRANTS.group, REFERENCEGRANTS.resource, namespace) as readonly ReferenceGrant[]).some(
       ({ spec }) =>
         spec.from.some((one) => one.kind === GATEWAYS.kind && one.namespace === from) &&
         spec.to.some((one) => one.kind === SECRETS.kind && (!one.name || one.name === name)),
     );
-
-  for (const { namespace, name } of [CHALLENGES, GATEWAY_ADDRESSES]) add(CONFIGMAPS, namespace, name);
-  for (const { metadata, spec } of all<Ingress>(INGRESSES)) {
-    const { namespace = '', annotations = {} } = metadata;
-    for (const { secretName } of spec?.tls ?? []) add(SECRETS, namespace, secretName);
-    for (const [key, value] of Object.entries(annotations)) {
-      if (key.endsWith('/auth-secret')) add(SECRETS, namespace, value.slice(value.indexOf('/') + 1));
-    }
-  }
-  for (const { metadata, spec } of all<Gateway>(GATEWAYS)) {
-    const own = metadata.namespace ?? '';
-    for (const { namespace = own, name } of spec.listeners.flatMap(({ tls }) => tls?.certificateRefs ?? [])) {
-      if (namespace === own || isGranted(own, namespace, name)) add(SECRETS, namespace, name);
-    }
-  }
-  for (const of of ROUTING_RESOURCES) for (const object of all<KubeObject>(of)) objects.set(keyIn(of, object), object);
-  return objects;
+  const lists = { ingresses: all<Ingress>(INGRESSES), gateways: all<Gateway>(GATEWAYS) };
+  const secrets = tenants.scan(lists, ({ ingresses, gateways }, own) => [
+    ...ingresses.flatMap(secretsOf).map((name) => find(SECRETS, own, name)),
+    ...gateways
+      .flatMap(({ spec }) => spec.listeners.flatMap(({ tls }) => tls?.certificateRefs ?? []))
+      .filter(({ namespace = own, name }) => namespace === own || isGranted(own, namespace, name))
+      .map(({ namespace = own, name }) => find(SECRETS, namespace, name)),
+  ]);
+  // The routes of a suspended namespace are sent too, or another namespace could take over their hosts.
+  const routes = ROUTING_RESOURCES.flatMap((of) =>
+    reader.list(of.group, of.resource).map((object): Entry => [keyIn(of, object), object]),
+  );
+  const maps = [CHALLENGES, GATEWAY_ADDRESSES].map(({ namespace, name }) => find(CONFIGMAPS, namespace, name));
+  return new Map([...maps, ...secrets.results, ...routes]);
 }
+
+const secretsOf = ({ metadata: { annotations = {} }, spec }: Ingress): string[] => [
+  ...(spec?.tls ?? []).flatMap(({ secretName }) => secretName || []),
+  ...Object.entries(annotations).flatMap(([key, value]) =>
+    key.endsWith('/auth-secret') ? value.slice(value.indexOf('/') + 1) : [],
+  ),
+];

@@ -3,6 +3,7 @@
  * they read. Each is encoded once for all workers.
  */
 import { KUBE_DNS } from '../../../api/skein/dns-settings.js';
+import { selectorSize } from '../../../api/selectors/size.js';
 import { ADDRESS_HOLDERS } from '../../../api/skein/address-holders.js';
 import { IPV6_NAME, IPV6_NAMESPACE } from '../../../api/skein/cluster-ipv6.js';
 import { FENCED, FENCING_NAMESPACE } from '../../../api/federation/fencing.js';
@@ -38,6 +39,7 @@ import {
 } from '../../../api/workers/protocol.js';
 import { stringifyJson } from '../../../base/json.js';
 import { sameJson } from '../../../base/same-json.js';
+import { sealed, type TenantWork } from '../../../client/tenant-work.js';
 import type { ObjectReader } from '../../../store/object-store.js';
 import type { ObservedResource } from '../../../store/resource-observer.js';
 import { takesVolumeCopies } from '../../../api/workers/nodes.js';
@@ -48,6 +50,8 @@ type Reduce = (object: KubeObject) => object | undefined;
 
 const RUNTIME_CLASSES = { group: 'node.k8s.io', resource: 'runtimeclasses' };
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
+/** What the namespace selectors of one namespace's policies may cost. */
+const MAX_COMPARISONS = 1_000_000;
 const MAX_ANNOTATION_LENGTH = 4_096;
 
 const filtered = (map: Readonly<Record<string, string>> = {}, keeps: (key: string, value: string) => boolean) =>
@@ -134,23 +138,35 @@ const isSharedMap = ({ metadata: { namespace, name } }: KubeObject) =>
 const isFence = ({ metadata: { namespace, labels } }: KubeObject) =>
   namespace === FENCING_NAMESPACE && labels?.[FENCED] !== undefined;
 
-/** The namespaces whose pods some policy selects or lets through. */
-function policyNamespaces(reader: Pick<ObjectReader, 'list'>): Set<string> {
-  const policies = reader.list(NETWORKPOLICIES.group, NETWORKPOLICIES.resource) as readonly NetworkPolicy[];
-  const selectors = policies
-    .flatMap(({ spec }) => [
-      ...(spec?.ingress ?? []).map(({ from }) => from),
-      ...(spec?.egress ?? []).map(({ to }) => to),
-    ])
-    .flatMap((peers = []) => peers.flatMap(({ namespaceSelector }) => namespaceSelector ?? []));
-  const matchers = [...new Map(selectors.map((one) => [JSON.stringify(one), one])).values()].map(labelMatcher);
-  const selected = reader
-    .list(NAMESPACES.group, NAMESPACES.resource)
-    .filter(({ metadata }) => matchers.some((matcher) => matcher.matches(metadata.labels)));
-  return new Set([
-    ...policies.map(({ metadata }) => metadata.namespace ?? ''),
-    ...selected.map(({ metadata }) => metadata.name ?? ''),
-  ]);
+/**
+ * The namespaces whose pods some policy selects or lets through. The policies of a namespace that is skipped still
+ * isolate its pods.
+ */
+function policyNamespaces(reader: Pick<ObjectReader, 'list'>, tenants: TenantWork): Set<string> {
+  const lists = { policies: sealed<NetworkPolicy>(reader.list(NETWORKPOLICIES.group, NETWORKPOLICIES.resource)) };
+  const namespaces = reader.list(NAMESPACES.group, NAMESPACES.resource);
+  const evaluated = new Set<string>();
+  const { results, skipped } = tenants.scan(lists, ({ policies }, own) => {
+    const selectors = policies
+      .flatMap(({ spec }) => [
+        ...(spec?.ingress ?? []).map(({ from }) => from),
+        ...(spec?.egress ?? []).map(({ to }) => to),
+      ])
+      .flatMap((peers = []) => peers.flatMap(({ namespaceSelector }) => namespaceSelector ?? []));
+    const fresh = [...new Map(selectors.map((one) => [JSON.stringify(one), one]))].filter(
+      ([text]) => !evaluated.has(text),
+    );
+    if (fresh.length === 0) return [own];
+    const matchers = fresh.map(([, selector]) => labelMatcher(selector));
+    // Selecting all is always correct, and any policy can do that with an empty selector.
+    const isCostly = fresh.reduce((sum, [, one]) => sum + selectorSize(one), 0) * namespaces.length > MAX_COMPARISONS;
+    const selected = namespaces.filter(
+      ({ metadata }) => isCostly || matchers.some((one) => one.matches(metadata.labels)),
+    );
+    for (const [text] of fresh) evaluated.add(text);
+    return [own, ...selected.map(({ metadata }) => metadata.name ?? '')];
+  });
+  return new Set([...results, ...skipped]);
 }
 
 interface Entry {
@@ -188,6 +204,7 @@ export class SharedObjects {
 
   constructor(
     private readonly reader: Pick<ObjectReader, 'list'>,
+    private readonly tenants: TenantWork,
     private readonly onChange: (key: string) => void,
   ) {}
 
@@ -226,7 +243,7 @@ export class SharedObjects {
   settle(): void {
     if (!this.hasNewPolicies) return;
     this.hasNewPolicies = false;
-    const [before, now] = [this.namespaces, policyNamespaces(this.reader)];
+    const [before, now] = [this.namespaces, policyNamespaces(this.reader, this.tenants)];
     this.namespaces = now;
     for (const namespace of new Set([...before, ...now])) {
       if (before.has(namespace) === now.has(namespace)) continue;

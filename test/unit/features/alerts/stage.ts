@@ -77,7 +77,7 @@ export class Stage {
       clock: this.clock,
       log: silentLogger,
       replica: this.store,
-      problems: problemLister(this.clock, this.store),
+      problems: problemLister({ clock: this.clock, log: silentLogger }, this.store),
       client: { create: write, update: write, delete: remove } as unknown as Client,
       fresh: () => Promise.resolve(),
       nodeName,

@@ -12,6 +12,7 @@ import type { ConfigMap, Pod } from '../../../../src/api/types/core-v1.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { describeRebalancing } from '../../../../src/cli/commands/rebalance.js';
+import { sealed } from '../../../../src/client/tenant-work.js';
 import { podOf, replicaSetController } from '../../../../src/control/controllers/replicaset/controller.js';
 import { enrol } from '../../../../src/cluster/joining/enrolment.js';
 import { writeFoundingFacts } from '../../../../src/cluster/joining/founding-file.js';
@@ -74,6 +75,7 @@ describe('rebalancing among the controllers', () => {
       const [web, evil] = [workload('web', ['a', 'a']), workload('evil', ['a', 'b'])];
       const lister = <T extends KubeObject>(list: () => T[]) => ({
         list,
+        all: () => sealed(list()),
         get: (_: string, name: string) => list().find(({ metadata }) => metadata.name === name),
         byIndex: (_: unknown, uid: string) => list().filter((one) => controllerOf(one)?.uid === uid),
       });
@@ -157,7 +159,7 @@ describe('the status of rebalancing', () => {
       pods: all.flatMap(({ pods }) => pods),
     };
     const store = { get: () => switchConfigMap(true), list: (_: string, resource: string) => objects[resource] ?? [] };
-    assert.deepEqual(describeRebalancing(rebalancingStatus(store, ['d'], NOW)).split('\n'), [
+    assert.deepEqual(describeRebalancing(rebalancingStatus({ log: silentLogger }, store, ['d'], NOW)).split('\n'), [
       'rebalancing is on, and paused because the peer d is down or cut off',
       '',
       'NAMESPACE   DEPLOYMENT   REPLICAS   STATE',

@@ -1,16 +1,15 @@
 import assert from 'node:assert/strict';
-import type { ClusterState } from '../../../../src/features/reboots/cluster-state.js';
 import type { Round } from '../../../../src/features/reboots/record.js';
 import { automaticPause } from '../../../../src/features/reboots/required.js';
 import { cancelRound, step, type Observed } from '../../../../src/features/reboots/round.js';
-import { cluster, MINUTE, node, NOW, peers, pod, round, volume } from './states.js';
+import { cluster, MINUTE, node, NOW, peers, pod, round, volume, type State } from './states.js';
 
 const CORDONED = [node('a', { cordoned: true }), node('b'), node('c')];
 const GONE = { nodes: [node('a', { isReady: false }), node('b'), node('c')], peers: peers('-a b c') };
 const FAILURE = { node: 'a', reason: 'DrainBlocked', message: 'm' } as const;
 const NEW_BOOT = { machine: { boot: 'a2', nowMs: 0 } };
 
-const next = (from: Round, state: Partial<ClusterState> = {}, more: Partial<Observed> = {}) =>
+const next = (from: Round, state: State = {}, more: Partial<Observed> = {}) =>
   step(from, {
     cluster: cluster(state),
     machine: { boot: 'a1', nowMs: 0 },
@@ -108,7 +107,7 @@ describe('the state machine of a round of reboots', () => {
       pods: [db('db-0', 'a'), db('db-1', 'b'), broken],
     });
     const back = next(next(drained.round, { nodes: CORDONED }).round, {}, NEW_BOOT).round;
-    const settle = (pods: ClusterState['pods'], minutes: number, from = back) =>
+    const settle = (pods: NonNullable<State['pods']>, minutes: number, from = back) =>
       next(from, { pods, ...after(minutes) }, { ...NEW_BOOT, watchedMs: minutes * MINUTE });
     const recovering = [db('db-0', 'a', false), db('db-1', 'b'), broken];
 

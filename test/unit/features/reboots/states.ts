@@ -1,6 +1,8 @@
 /** Small states of a cluster, for the pure parts of reboots. */
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
 import type { Node, Pod } from '../../../../src/api/types/core-v1.js';
+import { silentLogger } from '../../../../src/base/log.js';
+import { sealed, TenantWork } from '../../../../src/client/tenant-work.js';
 import type { ClusterState } from '../../../../src/features/reboots/cluster-state.js';
 import type { Round } from '../../../../src/features/reboots/record.js';
 
@@ -59,11 +61,16 @@ export const peers = (names: string): ClusterState['peers'] =>
 
 export const replicas = (count: number) => ({ controllerOf: () => ({ metadata: {}, spec: { replicas: count } }) });
 
-export const cluster = (changes: Partial<ClusterState> = {}): ClusterState => ({
+export type State = Partial<ClusterState> & { readonly pods?: readonly Pod[] };
+
+export const cluster = ({ pods = [], ...changes }: State = {}): ClusterState => ({
   nowMs: NOW,
   peers: peers('a b c'),
   nodes: [node('a'), node('b'), node('c')],
-  pods: [],
+  scanPods: (work) =>
+    new TenantWork({ log: silentLogger }, 'reboots').scan({ own: sealed<Pod>(pods) }, ({ own }, name) =>
+      work(own, name),
+    ),
   volumes: [],
   ...replicas(2),
   ...changes,

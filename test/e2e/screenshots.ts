@@ -1,13 +1,13 @@
 /**
  * Takes the dashboard's screenshots in docs/images from a real cluster of three hosts. Needs root, Docker and Chromium.
  *
- *   npx tsx scripts/screenshots.ts
+ *   npx tsx test/e2e/screenshots.ts
  */
 import { join } from 'node:path';
-import { Browser, chromiumProgram } from '../test/e2e/harness/browser.js';
-import { Cluster } from '../test/e2e/harness/cluster.js';
-import { must } from '../test/e2e/harness/command.js';
-import { ROOT } from '../test/e2e/harness/lab.js';
+import { Browser, chromiumProgram } from './harness/browser.js';
+import { Cluster } from './harness/cluster.js';
+import { must } from './harness/command.js';
+import { ROOT } from './harness/lab.js';
 
 const CONFIG_MAP = '/api/v1/namespaces/default/configmaps/theme';
 const OBJECTS = `

@@ -10,10 +10,12 @@ import type { Pod } from '../../api/types/core-v1.js';
 import { limitsOf } from '../../control/controllers/deployment/limits.js';
 import { podOf } from '../../control/controllers/replicaset/controller.js';
 import type { ClusterState } from './cluster-state.js';
-import { claimsOf } from './refuges.js';
+import { claimsOf } from './destinations.js';
 
 /** With the suffix, a pod's name is still a valid host name. */
 const MAX_PREFIX_LENGTH = 55;
+/** How many pods of one namespace are patched in a pass. A user can mark any number, and the marks expire. */
+const MAX_ABANDONED = 110;
 
 /** Returns the ReplicaSet of a pod that is its only replica, if its Deployment lets two pods run at once. */
 export function surgingSetOf({ controllerOf: ownerOf }: ClusterState, pod: Pod): ReplicaSet | undefined {
@@ -25,7 +27,7 @@ export function surgingSetOf({ controllerOf: ownerOf }: ClusterState, pod: Pod):
 }
 
 /** The name is the same for each attempt of a round, so a new pod that fails is not created again and again. */
-export function standInFor(old: Pod, replicaSet: ReplicaSet, round: string, until: number): Pod {
+export function surgePodFor(old: Pod, replicaSet: ReplicaSet, round: string, until: number): Pod {
   const { metadata, ...rest } = podOf(REPLICASETS, replicaSet);
   const { uid = '' } = old.metadata;
   const name = `${metadata.generateName?.slice(0, MAX_PREFIX_LENGTH)}${uid.slice(0, 5)}${round.slice(0, 3)}`;
@@ -34,12 +36,16 @@ export function standInFor(old: Pod, replicaSet: ReplicaSet, round: string, unti
 }
 
 /** Returns a patch for each new pod whose drain has ended early. It makes the ReplicaSet delete that pod. */
-export function abandonedStandIns({ pods, nowMs }: ClusterState, drained: string | undefined) {
+export const abandonedSurgePods = ({ scanPods, nowMs }: ClusterState, drained: string | undefined) =>
+  scanPods((pods) => abandonedAmong(pods, drained, nowMs).slice(0, MAX_ABANDONED)).results;
+
+function abandonedAmong(pods: readonly Pod[], drained: string | undefined, nowMs: number) {
+  const byUid = new Map(pods.map((pod) => [pod.metadata.uid, pod]));
   return pods.flatMap((pod) => {
     const mark = moveOf(pod);
     if (mark?.phase !== 'draining' || !isInForce(mark, nowMs)) return [];
-    const old = pods.find(({ metadata }) => metadata.uid === mark.replaces && !metadata.deletionTimestamp);
-    if (!old || old.spec?.nodeName === drained) return [];
+    const old = byUid.get(mark.replaces);
+    if (!old || old.metadata.deletionTimestamp || old.spec?.nodeName === drained) return [];
     const annotations = { [MOVE]: formatMove({ ...mark, phase: 'abandoned' }) };
     return [{ pod, patch: { metadata: { uid: pod.metadata.uid, annotations } } }];
   });

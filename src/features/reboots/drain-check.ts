@@ -6,9 +6,9 @@ import { copyStateOf } from '../../api/storage/current-copies.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { takesVolumeCopies } from '../../api/workers/nodes.js';
 import { nameOf, nodeNamed, type ClusterState } from './cluster-state.js';
-import { claimOf, claimsOf, refugesFrom } from './refuges.js';
+import { claimOf, claimsOf, destinationsFrom } from './destinations.js';
 
-export interface Sparing {
+export interface DrainCheck {
   /** What must happen first, whatever the request accepts. Each entry completes "waiting for". */
   readonly blockers: readonly string[];
   /** The volumes whose newest data no other ready node has, although one could. Each entry completes "waiting for". */
@@ -21,7 +21,7 @@ export interface Sparing {
   readonly movable: ReadonlySet<Pod>;
 }
 
-function majorityWithout({ peers }: ClusterState, node: string): Pick<Sparing, 'blockers' | 'downtime'> {
+function majorityWithout({ peers }: ClusterState, node: string): Pick<DrainCheck, 'blockers' | 'downtime'> {
   const others = peers.filter(({ name }) => name !== node);
   if (others.length === peers.length) return { blockers: [], downtime: [] };
   const suffice = (some: typeof others) => some.length * 2 > peers.length && some.some(({ isWitness }) => !isWitness);
@@ -32,11 +32,22 @@ function majorityWithout({ peers }: ClusterState, node: string): Pick<Sparing, '
   return { blockers, downtime: [`the cluster ${what} while ${node} is away`] };
 }
 
+/** One state is checked for each of its nodes. */
+const usedClaims = new WeakMap<ClusterState, ReadonlySet<string>>();
+
+function claimsInUse(cluster: ClusterState): ReadonlySet<string> {
+  const used =
+    usedClaims.get(cluster) ??
+    new Set(cluster.scanPods((pods) => pods.filter(({ spec }) => spec?.nodeName).flatMap(claimsOf)).results);
+  usedClaims.set(cluster, used);
+  return used;
+}
+
 function volumesWithout(cluster: ClusterState, node: string) {
   const others = cluster.nodes.filter((one) => nameOf(one) !== node);
   const ready = new Set(others.filter(isReady).map(nameOf));
   const isOpen = (name: string) => nodeNamed(cluster, name)?.spec?.unschedulable !== true;
-  const used = new Set(cluster.pods.filter(({ spec }) => spec?.nodeName).flatMap(claimsOf));
+  const used = claimsInUse(cluster);
   const [copies, downtime]: [string[], string[]] = [[], []];
   const [boundClaims, heldClaims] = [new Set<string>(), new Set<string>()];
   for (const { volume, lease } of cluster.volumes) {
@@ -65,18 +76,18 @@ function volumesWithout(cluster: ClusterState, node: string) {
   return { copies, downtime, boundClaims, heldClaims };
 }
 
-export function sparing(cluster: ClusterState, node: string): Sparing {
+export function checkDrain(cluster: ClusterState, node: string): DrainCheck {
   const { nodes, nowMs } = cluster;
   const majority = majorityWithout(cluster, node);
   const { boundClaims, ...volumes } = volumesWithout(cluster, node);
-  const refuges = refugesFrom(cluster, node, boundClaims);
+  const destinations = destinationsFrom(cluster, node, boundClaims);
   const away = nodes
     .filter((one) => inMaintenance(one, nowMs) && (nameOf(one) !== node || maintenanceOf(one)?.reason !== 'reboot'))
     .map((one) => `the ${maintenanceOf(one)?.reason} of node ${nameOf(one)} to end`);
   return {
     ...volumes,
-    movable: refuges.movable,
+    movable: destinations.movable,
     blockers: [...majority.blockers, ...away],
-    downtime: [...majority.downtime, ...refuges.downtime, ...volumes.downtime],
+    downtime: [...majority.downtime, ...destinations.downtime, ...volumes.downtime],
   };
 }

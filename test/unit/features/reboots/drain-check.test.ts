@@ -1,16 +1,15 @@
 import assert from 'node:assert/strict';
 import { formatMaintenance, MAINTENANCE } from '../../../../src/api/skein/maintenance.js';
 import type { Pod } from '../../../../src/api/types/core-v1.js';
-import type { ClusterState } from '../../../../src/features/reboots/cluster-state.js';
 import { planDrain } from '../../../../src/features/reboots/drain.js';
 import { readyPodsOn } from '../../../../src/features/reboots/recovery.js';
-import { sparing } from '../../../../src/features/reboots/sparing.js';
-import { cluster, MINUTE, node, NOW, peers, pod, replicas, volume } from './states.js';
+import { checkDrain } from '../../../../src/features/reboots/drain-check.js';
+import { cluster, MINUTE, node, NOW, peers, pod, replicas, volume, type State } from './states.js';
 
 const DB = pod('db', 'a', 'StatefulSet/db', { claim: 'data' });
 
-function objections(state: Partial<ClusterState>) {
-  const { blockers, copies, downtime } = sparing(cluster(state), 'a');
+function objections(state: State) {
+  const { blockers, copies, downtime } = checkDrain(cluster(state), 'a');
   return [...blockers, ...copies, ...downtime.map((text) => `downtime: ${text}`)];
 }
 
@@ -53,7 +52,7 @@ describe('whether a machine can be spared', () => {
   });
 
   it('waits until another ready node has the data of a replicated volume', () => {
-    const waits = (state: Partial<ClusterState>) => sparing(cluster({ pods: [DB], ...state }), 'a').copies.length > 0;
+    const waits = (state: State) => checkDrain(cluster({ pods: [DB], ...state }), 'a').copies.length > 0;
     const written = [volume('a', { copies: 'a,b' })];
     assert.equal(waits({ volumes: written }), false);
     assert.equal(waits({ volumes: [volume('a', { copies: 'a' })] }), true);
@@ -66,13 +65,26 @@ describe('whether a machine can be spared', () => {
 });
 
 describe('the drain before a reboot', () => {
-  function drain(state: Partial<ClusterState>, elapsedMs = 0, allowDowntime = false) {
+  function drain(state: State, elapsedMs = 0, allowDowntime = false) {
     const whole = cluster(state);
-    const plan = planDrain(whole, sparing(whole, 'a'), { node: 'a', elapsedMs, allowDowntime, refusals: new Map() });
+    const plan = planDrain(whole, checkDrain(whole, 'a'), { node: 'a', elapsedMs, allowDowntime, refusals: new Map() });
     return { ...plan, evict: plan.evict.map(({ metadata }) => metadata.name) };
   }
   const web = (name: string, nodeName: string, options = {}) => pod(name, nodeName, 'ReplicaSet/web', options);
-  const isDrained = (state: Partial<ClusterState>) => drain(state).waitingFor.length === 0;
+  const isDrained = (state: State) => drain(state).waitingFor.length === 0;
+
+  const ofTenant = (one: Pod): Pod => ({ ...one, metadata: { ...one.metadata, namespace: 'tenant' } });
+
+  it("does not take another namespace's pod for a replica, whatever owner that names", () => {
+    assert.deepEqual(drain({ pods: [web('w1', 'a'), ofTenant(web('w2', 'b'))] }).evict, []);
+  });
+
+  it('goes on beside a namespace that cannot be checked, which counts as downtime', () => {
+    const malformed = { ...ofTenant(web('x', 'a')), spec: { nodeName: 'a', volumes: 1 } } as unknown as Pod;
+    const pods = [malformed, web('w1', 'a'), web('w2', 'b')];
+    assert.deepEqual(drain({ pods }).evict, ['w1']);
+    assert.match(objections({ pods }).join(), /^downtime: the pods of namespace tenant cannot be checked/);
+  });
 
   it('leaves the pods that nothing would replace elsewhere', () => {
     assert.ok(
@@ -141,7 +153,7 @@ describe('the drain before a reboot', () => {
     const readyBefore = readyPodsOn(cluster(state(pg('p1', 'a'))), 'a');
     const gap = cluster(state());
     const options = { node: 'a', elapsedMs: 0, allowDowntime: false, refusals: new Map(), readyBefore };
-    assert.deepEqual(planDrain(gap, sparing(gap, 'a'), options).evict, []);
+    assert.deepEqual(planDrain(gap, checkDrain(gap, 'a'), options).evict, []);
   });
 
   it("gives a Job's pod its time also if it is not ready, or cannot move", () => {

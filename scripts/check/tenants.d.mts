@@ -1,0 +1,1 @@
+export function tenantProblems(file: string, text: string): string[];
