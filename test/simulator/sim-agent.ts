@@ -81,7 +81,7 @@ export interface WholeClusterOptions extends Omit<SimClusterOptions, 'process' |
   /** Adds parts to each agent. */
   readonly extend?: (parts: ExtensionParts) => Extension;
   /** Adds a feature's controllers, and its services of the stage `beforeNode`, to each agent. */
-  readonly feature?: (parts: FeatureParts) => Feature;
+  readonly feature?: (parts: FeatureParts) => Feature | Feature[];
   /** Asked at each start: another process to run on the peer's disk in place of the agent. */
   readonly instead?: (parts: ProcessParts) => SimProcess | undefined;
 }
@@ -128,7 +128,7 @@ function createAgent(
   const sampler = new UsageSampler({ clock, kubelets });
   const resourceMetrics = new ResourceMetrics({ reads: pipeline.reads, clock, sampler });
   const metricsApis = new MetricsApis({ ...pipeline, registry, resourceMetrics });
-  const features = combineFeatures(feature ? [feature({ ...parts, client: pipeline.client, replica })] : []);
+  const features = combineFeatures(feature ? [feature({ ...parts, client: pipeline.client, replica })].flat() : []);
   const api = { ...pipeline, features, frontProxy, metricsApis, clientFor: fencedClients(replica, pipeline, random) };
   const control = createControlPlane(
     base,

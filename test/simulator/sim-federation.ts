@@ -29,6 +29,8 @@ export interface SimFederationOptions {
   readonly shared: readonly string[];
   /** False: containers outlive a hung agent. Breaks a promise, to see that a test notices. */
   readonly guards?: boolean;
+  /** Further options, by the name of the cluster. */
+  readonly additions?: Readonly<Record<string, Partial<WholeClusterOptions>>>;
   readonly onLog?: WholeClusterOptions['onLog'];
 }
 
@@ -99,6 +101,7 @@ export class SimFederation {
     this.sites = Object.entries(clusters).map(([name, peers], i) => {
       const volume = new SimRows(this.clock);
       const cluster = new WholeCluster({
+        ...options.additions?.[name],
         seed: seed * 7 + i,
         peers,
         clock: this.clock,

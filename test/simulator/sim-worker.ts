@@ -27,7 +27,7 @@ import { WorkerClient } from '../../src/features/workers/machine/worker-client.j
 import type { PeerClock } from './sim-clock.js';
 import type { SimCluster } from './sim-cluster.js';
 import type { SimMachine } from './sim-machine.js';
-import { createSimNode } from './sim-node.js';
+import { createSimNode, type SimNode } from './sim-node.js';
 import { runtimeOn } from './sim-runtime.js';
 import type { WorkerApi } from './sim-worker-api.js';
 import { SimWorkerConnection, type Route } from './sim-worker-connection.js';
@@ -51,6 +51,7 @@ interface Life {
   readonly ended: Deferred<void>;
   link?: PeerConnection;
   keeper?: TrashKeeper;
+  node?: SimNode['parts'] & { readonly client: WorkerClient };
 }
 
 export interface WorkerSurroundings {
@@ -176,8 +177,9 @@ export class SimWorker {
     for (const service of [link, credentials.controller, heartbeat]) await service.start();
     await Promise.race([synced.promise, ...(hasCopy ? [clock.sleep(PATIENCE_MS)] : [])]);
     const settings = { nodeName: this.id, trashMs, isCurrent: () => !mirror.isCatchingUp };
-    const { services, keeper } = createSimNode({ ...base, client }, machine, settings);
+    const { services, keeper, parts } = createSimNode({ ...base, client }, machine, settings);
     life.keeper = keeper;
+    life.node = { ...parts, client };
     for (const service of services) await service.start();
   }
 

@@ -1,0 +1,210 @@
+/** How each folder of src/features is switched on and made to work. They act in this order. */
+import assert from 'node:assert/strict';
+import { receiverSecret } from '../../../src/api/alerts/receiver.js';
+import { BACKUP_DEFINITIONS } from '../../../src/api/backups/definitions.js';
+import { BACKUPSCHEDULES, type BackupSchedule } from '../../../src/api/backups/resources.js';
+import { conditionOf, PROTECTIONS, STANDBY_READY, type Protection } from '../../../src/api/federation/protection.js';
+import { isReady } from '../../../src/api/readiness.js';
+import { OCI_MANIFEST } from '../../../src/api/registry/manifest.js';
+import { toConfigMap, UNUSED_SINCE } from '../../../src/api/registry/records.js';
+import * as kinds from '../../../src/api/resource.js';
+import type { Event, Node, Pod } from '../../../src/api/types/core-v1.js';
+import { noMetrics } from '../../../src/base/metrics.js';
+import type { Client } from '../../../src/client/client.js';
+import { problemLister } from '../../../src/cluster/problems.js';
+import { createAlerts } from '../../../src/features/alerts/feature.js';
+import { Sender } from '../../../src/features/alerts/sender.js';
+import type { OpenTarget } from '../../../src/features/backups/controllers/actions.js';
+import { backupControllers } from '../../../src/features/backups/controllers/controllers.js';
+import { createRebalancing } from '../../../src/features/rebalancing/feature.js';
+import { SETTLE_MS } from '../../../src/features/rebalancing/nodes.js';
+import { Rebalancer } from '../../../src/features/rebalancing/rebalancer.js';
+import { Coordinator } from '../../../src/features/reboots/coordinator.js';
+import { rebootController, type RebootsDeps } from '../../../src/features/reboots/feature.js';
+import { cancelReboots, requestReboots } from '../../../src/features/reboots/requests.js';
+import { registryImagesController } from '../../../src/features/registry/collector/controller.js';
+import { readRotation } from '../../../src/features/rotation/record.js';
+import { Shutdown } from '../../../src/features/shutdown/sequence.js';
+import { SimNodeCalls } from '../../simulator/sim-node-calls.js';
+import { withSkippedTime } from '../../simulator/sim-node.js';
+import { BYSTANDER, CONTAINERS, TENANT, WORKER, type FeatureWorld, type Scenario } from './world.js';
+
+const json = (value: object) => Buffer.from(JSON.stringify(value));
+const CLAIM = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } };
+const mounting = (claimName: string) => ({ volumes: [{ name: 'v', persistentVolumeClaim: { claimName } }] });
+
+const workers = (world: FeatureWorld): Scenario => ({
+  async act() {
+    await world.create(kinds.PERSISTENTVOLUMECLAIMS, 'data', { spec: CLAIM });
+    const nodeSelector = { 'kubernetes.io/hostname': WORKER };
+    await world.addPod('db', { nodeName: '', nodeSelector, ...mounting('data') });
+    await world.until('the worker runs a pod on a new volume', () => isReady(world.find<Pod>(kinds.PODS, 'db')));
+  },
+});
+
+function alerts(world: FeatureWorld): Scenario {
+  let sent = '';
+  const transport = (_: unknown, message: unknown) => Promise.resolve(void (sent += JSON.stringify(message)));
+  return {
+    feature(parts) {
+      const problems = problemLister(parts, parts.replica);
+      const deps = {
+        ...parts,
+        problems,
+        transport,
+        fresh: () => Promise.resolve(),
+        nodeName: parts.id,
+        clusterId: 'c',
+      };
+      return createAlerts(deps, () => Promise.resolve({ Sender }));
+    },
+    prepare: () =>
+      world.create(kinds.SECRETS, '', receiverSecret('hook', { type: 'webhook', url: 'http://127.0.0.1/' })),
+    async act() {
+      const involvedObject = { kind: 'PersistentVolumeClaim', namespace: BYSTANDER, name: 'data' };
+      await world.create(kinds.EVENTS, 'notice', { type: 'Warning', reason: 'VolumeFailedOver', involvedObject });
+      await world.until('the alert arrives', () => sent.includes('VolumeFailedOver'));
+      assert.doesNotMatch(sent, /RuleFailed/);
+    },
+  };
+}
+
+function backups(world: FeatureWorld): Scenario {
+  const done = () => Promise.resolve();
+  const objects = () =>
+    [kinds.NAMESPACES, kinds.PERSISTENTVOLUMES, kinds.PERSISTENTVOLUMECLAIMS, kinds.PODS].flatMap((kind) =>
+      world.list(kind).map((object) => ({ ...kind, object })),
+    );
+  const target: Partial<OpenTarget> = {
+    list: () => Promise.resolve([]),
+    removeStaleLocks: done,
+    prune: done,
+    capture: () => Promise.resolve({ objects: objects(), commit: done }),
+    saveVolume: (_, { volume }) => Promise.resolve({ snapshot: volume, file: volume, bytes: 1, sha256: '' }),
+  };
+  const actions = {
+    clusterId: 'c',
+    hasMajority: () => true,
+    runHook: done,
+    open: () => Promise.resolve(target as OpenTarget),
+  };
+  return {
+    feature: () => ({ whileElected: (term) => backupControllers(term, actions) }),
+    async prepare() {
+      for (const definition of BACKUP_DEFINITIONS) await world.create(kinds.CUSTOMRESOURCEDEFINITIONS, '', definition);
+    },
+    async act() {
+      const spec = { schedule: '@daily', trialSchedule: 'never', target: { url: 's3:host/bucket', secretName: 's' } };
+      await world.create(BACKUPSCHEDULES, 'main', { spec });
+      const run = () => world.find<BackupSchedule>(BACKUPSCHEDULES, 'main')?.status?.lastRun;
+      await world.until('the backup ends', () => run()?.endTime);
+      assert.equal(run()?.result, 'Succeeded', run()?.message);
+    },
+  };
+}
+
+const registry = (world: FeatureWorld): Scenario => ({
+  feature: () => ({ controller: (shared) => registryImagesController(shared, 1) }),
+  async act() {
+    const { uid = '' } = world.find(kinds.NAMESPACES, BYSTANDER)?.metadata ?? {};
+    const repository = { namespace: BYSTANDER, path: `${BYSTANDER}/old` };
+    const image = { digest: `sha256:${'1'.repeat(64)}`, size: 1, mediaType: OCI_MANIFEST, blobs: [], manifests: [] };
+    await world.create(kinds.CONFIGMAPS, '', toConfigMap({ kind: 'manifest', repository, ...image }, uid));
+    await world.addPod('own-image', { containers: [{ name: 'c', image: `skein.internal/${BYSTANDER}/new:1` }] });
+    await world.until('the unused image is found', () =>
+      world.list(kinds.CONFIGMAPS).some(({ metadata }) => metadata.annotations?.[UNUSED_SINCE]),
+    );
+  },
+});
+
+const rebalancing = (world: FeatureWorld): Scenario => ({
+  feature(parts) {
+    class Skipping extends Rebalancer {
+      constructor(...[deps, view]: ConstructorParameters<typeof Rebalancer>) {
+        super({ ...deps, clock: withSkippedTime(deps.clock, world.cluster.machineOf(parts.id)) }, view);
+      }
+    }
+    const deps = { ...parts, metrics: noMetrics, newCluster: { configured: () => Promise.resolve() } };
+    return createRebalancing(deps, () => Promise.resolve({ Rebalancer: Skipping }));
+  },
+  async prepare() {
+    const labels = { app: 'web' };
+    const template = { metadata: { labels }, spec: CONTAINERS };
+    await world.create(kinds.DEPLOYMENTS, 'web', {
+      spec: { replicas: 2, selector: { matchLabels: labels }, template },
+    });
+    await world.until('both run on the peer', () => world.list<Pod>(kinds.PODS).filter(isReady).length === 2);
+  },
+  act() {
+    world.cluster.skip(SETTLE_MS);
+    const reasons = () => world.list<Event>(kinds.EVENTS, BYSTANDER).map(({ reason }) => reason);
+    return world.until('a pod moves', () => reasons().includes('Rebalancing'));
+  },
+});
+
+function reboots(world: FeatureWorld): Scenario {
+  let deps: RebootsDeps;
+  return {
+    feature(parts) {
+      const handlers = { 'reboot.state': () => Promise.resolve({ boot: 'first', nowMs: parts.clock.nowMs() }) };
+      const connect = () => ({ handlers, isOpen: () => true });
+      deps = { ...parts, calls: new SimNodeCalls({ clock: parts.clock, caller: {}, delayMs: () => 1, connect }) };
+      return { controller: (shared) => rebootController(shared, deps, () => Promise.resolve({ Coordinator })) };
+    },
+    async act() {
+      await world.addPod('drained');
+      await world.finish(requestReboots(deps, json({ nodes: [WORKER], allowDowntime: true })));
+      await world.until('the pod is evicted', () => !world.find(kinds.PODS, 'drained'));
+      await world.finish(cancelReboots(deps));
+    },
+  };
+}
+
+const rotation = (world: FeatureWorld): Scenario => ({
+  async act() {
+    const coordinator = await world.finish(world.agent.rotation?.coordinator() ?? assert.fail('no rotation'));
+    await world.finish(coordinator.order(json({ peers: [world.peer.peerId], graceSeconds: 0 })));
+    await world.until('the keys are replaced', () => readRotation(world.peer.replica)?.phase === 'done');
+  },
+});
+
+const federation = (world: FeatureWorld): Scenario => ({
+  async act() {
+    // Only a rehearsal with all of the tenant's objects finds that this is missing.
+    const spec = { ...CLAIM, storageClassName: 'absent' };
+    await world.create(kinds.PERSISTENTVOLUMECLAIMS, '', { metadata: { namespace: TENANT, name: 'last' }, spec });
+    for (const name of [TENANT, BYSTANDER]) await world.create(PROTECTIONS, name, { spec: { peer: 'standby' } });
+    const standby = (name: string) => conditionOf(world.find(PROTECTIONS, name) as Protection, STANDBY_READY);
+    await world.until('the standby is ready', () => standby(BYSTANDER)?.status === 'True');
+    await world.until('the tenant is rehearsed', () =>
+      /absent is missing|refused/.test(standby(TENANT)?.message ?? ''),
+    );
+  },
+});
+
+const shutdown = (world: FeatureWorld): Scenario => ({
+  async act() {
+    const { clock, node } = world.cluster.workers[0]?.life ?? {};
+    assert.ok(clock && node);
+    const nfs = { server: 'nfs.invalid', path: '/' };
+    const volume = { accessModes: CLAIM.accessModes, capacity: { storage: '1Mi' }, nfs };
+    await world.create(kinds.PERSISTENTVOLUMES, 'remote', { spec: volume });
+    await world.create(kinds.PERSISTENTVOLUMECLAIMS, 'remote', { spec: { ...CLAIM, storageClassName: '' } });
+    await world.addPod('moved', mounting('remote'));
+    await world.until('the worker has the pod', () => node.kubelet.find(BYSTANDER, 'moved'));
+    // Simulated requests take no time, whereas real ones would queue.
+    let reads = 0;
+    const get: Client['get'] = (...what) => (reads++, node.client.get(...what));
+    const client = Object.assign(Object.create(node.client) as Client, { get });
+    const leases = { holders: () => new Map(), isHeld: () => false, homesOf: () => [], undelivered: () => [] };
+    const parts = { ...node, roles: undefined, volumes: { leases, servesNfs: () => false } };
+    const deps = { client, clock, log: world.cluster.sim.logger(WORKER) };
+    await world.finish(new Shutdown(deps, parts, { nodeName: WORKER, shutdownSeconds: 20 }).run());
+    assert.ok(reads < 20, `${reads} requests`);
+    assert.ok(!isReady(world.find<Node>(kinds.NODES, WORKER)));
+    await world.until('the pod has moved', () => !world.find(kinds.PODS, 'moved'));
+    assert.ok(world.find(kinds.PODS, 'db'), 'the pod whose data is on the worker stays');
+  },
+});
+
+export const SCENARIOS = { workers, alerts, backups, registry, rebalancing, rotation, federation, reboots, shutdown };
