@@ -1,17 +1,17 @@
 /**
  * No fault or command destroys data: seeded histories of whole agents whose pods write to volumes. `SEED=n` replays one with its
- * logs, `DATA_HISTORIES=n` sets how many run, and `FIRST=n` where they begin. The histories with workers and key rotation have seeds
- * of their own: `SEED=wn` replays one, and `WORKER_HISTORIES=n` sets how many run. So have those with promotions and demotions:
- * `SEED=rn` and `ROLE_HISTORIES=n`.
+ * logs, `SKEIN_HISTORY_SCALE` sets how many run, and `FIRST=n` where they begin. The histories with workers and key rotation have seeds
+ * of their own, and so have those with promotions and demotions: `SEED=wn` and `SEED=rn` replay one.
  */
 import assert from 'node:assert/strict';
+import { historyCount } from '../support/history-count.js';
 import { runDataHistory, runRoleHistory, runWorkerHistory, type DataHistory } from './data/history.js';
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 const only = process.env['SEED'];
-const count = Number(process.env['DATA_HISTORIES'] ?? 40);
-const workerCount = Number(process.env['WORKER_HISTORIES'] ?? 6);
-const roleCount = Number(process.env['ROLE_HISTORIES'] ?? 2);
+const count = historyCount(40);
+const workerCount = historyCount(6);
+const roleCount = historyCount(2);
 const first = Number(process.env['FIRST'] ?? 1);
 /** The outcomes that a run must reach, each from the number of histories at which it cannot be missing by chance. */
 const COVERAGE = { kept: 20, erased: 20, 'crowd-trash': 40, takeovers: 200, retained: 200, 'kept-with-witness': 100 };

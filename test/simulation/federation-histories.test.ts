@@ -1,15 +1,16 @@
 /**
  * Random faults and commands around an exclusive namespace: see `federation/history.ts`. `FIRST=N` chooses the first seed,
- * `FEDERATION_HISTORIES=N` and `LIGHT_HISTORIES=N` how many; `SEED=N` replays one of each, with the logs of whole agents.
+ * `SKEIN_HISTORY_SCALE` how many; `SEED=N` replays one of each, with the logs of whole agents.
  */
+import { historyCount } from '../support/history-count.js';
 import { History } from './federation/history.js';
 import { LightStage } from './federation/light-stage.js';
 import { wholeStage } from './federation/whole-stage.js';
 import { EXCLUSIVE, within, World } from './federation/world.js';
 
-const { SEED, FIRST = '1', FEDERATION_HISTORIES = '4', LIGHT_HISTORIES = '100' } = process.env;
-const seeds = (count: string) =>
-  SEED ? [Number(SEED)] : Array.from({ length: Number(count) }, (_, i) => Number(FIRST) + i);
+const { SEED, FIRST = '1' } = process.env;
+const seeds = (inCi: number) =>
+  SEED ? [Number(SEED)] : Array.from({ length: historyCount(inCi) }, (_, i) => Number(FIRST) + i);
 const SHAPES = [
   { a: 3, b: 1 },
   { a: 1, b: 1 },
@@ -20,7 +21,7 @@ const SHAPES = [
 describe('an exclusive namespace under random faults and commands', function () {
   this.timeout(600_000);
 
-  for (const seed of seeds(FEDERATION_HISTORIES)) {
+  for (const seed of seeds(4)) {
     it(`never runs twice, and settles with all its objects, on whole agents (seed ${seed})`, () =>
       within(new World(seed, SHAPES[seed % SHAPES.length] ?? {}), async (world) => {
         await world.open(EXCLUSIVE);
@@ -28,7 +29,7 @@ describe('an exclusive namespace under random faults and commands', function () 
       }));
   }
 
-  for (const seed of seeds(LIGHT_HISTORIES)) {
+  for (const seed of seeds(100)) {
     it(`never runs twice, and settles with all its objects, on light clusters (seed ${seed})`, async () => {
       const stage = new LightStage(seed);
       await stage.open();

@@ -1,10 +1,11 @@
 /**
  * Seeded histories of faults, on all processors: {@link WANTED} within {@link LIMIT_MS}, always the same ones. `scripts/soak` goes on
- * from there. `SEED=n` replays one and prints what happened; `HISTORIES=n` sets how many run however long it takes, `FIRST=n` where
+ * from there. `SEED=n` replays one and prints what happened; `SKEIN_HISTORY_SCALE` sets how many run however long it takes, `FIRST=n` where
  * they begin.
  */
 import assert from 'node:assert/strict';
 import { systemClock } from '../../src/base/clock.js';
+import { historyCount } from '../support/history-count.js';
 import { runAll } from './history-pool.js';
 import { runHistory } from './history.js';
 import { seedsFor } from './history-shape.js';
@@ -12,7 +13,7 @@ import { Tally } from './history-tally.js';
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 const only = process.env['SEED'];
-const wished = process.env['HISTORIES'];
+const wished = process.env['SKEIN_HISTORY_SCALE'];
 const first = Number(process.env['FIRST'] ?? 1);
 
 /** Histories of three peers and more; those of two run besides. */
@@ -24,7 +25,7 @@ const LIMIT_MS = 180_000;
  */
 const FAIR_SHARE = 0.8;
 
-const count = wished === undefined ? seedsFor(WANTED, first) : Number(wished);
+const count = seedsFor(historyCount(WANTED), first);
 /** scripts/test runs this tier beside others, on the CPU time that they leave. */
 const onIdleCpu = process.env['SKEIN_TEST_ON_IDLE_CPU'] !== undefined;
 const limitMs = wished === undefined && !onIdleCpu ? LIMIT_MS : Infinity;

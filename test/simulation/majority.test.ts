@@ -1,10 +1,11 @@
 /**
  * What must never exist twice, under faults: the checks are those of a cluster that was never split. `SEED=n` replays one
- * history, `HISTORIES=n` sets how many run, `FIRST=n` where they begin.
+ * history, `SKEIN_HISTORY_SCALE` sets how many run, `FIRST=n` where they begin.
  */
 import assert from 'node:assert/strict';
 import { seededRandom } from '../../src/base/random.js';
 import { SimCluster, type SimClusterOptions, type SimPeer } from '../simulator/sim-cluster.js';
+import { historyCount } from '../support/history-count.js';
 import { checkConvergence } from './checks.js';
 import type { PeerRemoval } from '../../src/cluster/peer-removal.js';
 import { Clients, requestOf } from './clients.js';
@@ -13,7 +14,7 @@ import { CONVERGENCE_MS, disturb, mend } from './history.js';
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 const only = process.env['SEED'];
-const count = Number(process.env['HISTORIES'] ?? 70);
+const count = historyCount(70);
 const first = Number(process.env['FIRST'] ?? 1);
 
 async function runHistory(seed: number, onLog?: SimClusterOptions['onLog']) {

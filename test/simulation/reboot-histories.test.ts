@@ -1,17 +1,18 @@
 /**
  * Rounds of reboots under crashes, power losses, freezes, partitions, wrong clocks, late calls and cancellations.
- * `SEED=n` replays one history with its logs, `REBOOT_HISTORIES=n` sets how many run, `FIRST=n` where they begin.
+ * `SEED=n` replays one history with its logs, `SKEIN_HISTORY_SCALE` sets how many run, `FIRST=n` where they begin.
  */
 import assert from 'node:assert/strict';
 import { NODES } from '../../src/api/resource.js';
 import { seededRandom, type Random } from '../../src/base/random.js';
 import type { WholeClusterOptions } from '../simulator/sim-agent.js';
 import type { SimPeer } from '../simulator/sim-cluster.js';
+import { historyCount } from '../support/history-count.js';
 import { RebootWorld } from './reboot-world.js';
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 const only = process.env['SEED'];
-const count = only === undefined ? Number(process.env['REBOOT_HISTORIES'] ?? 2) : 1;
+const count = only === undefined ? historyCount(2) : 1;
 const first = Number(only ?? process.env['FIRST'] ?? 1);
 const print: WholeClusterOptions['onLog'] = (ms, peer, level, message, fields) =>
   say(`${ms.toFixed(1).padStart(9)} ${peer} ${level} ${message} ${fields ? JSON.stringify(fields) : ''}`);

@@ -1,12 +1,13 @@
 /**
  * Seeded histories of faults around a replicated volume: see `volume-history.ts` for the faults and `volume-world.ts` for the invariants.
- * `SEED=N` replays one with a trace; `FIRST` and `VOLUME_HISTORIES` choose others.
+ * `SEED=N` replays one with a trace; `FIRST` and `SKEIN_HISTORY_SCALE` choose others.
  */
 import assert from 'node:assert/strict';
+import { historyCount } from '../support/history-count.js';
 import { runVolumeHistory } from './volume-history.js';
 
-const { SEED, FIRST = '1', VOLUME_HISTORIES = '200' } = process.env;
-const [first, count] = SEED ? [Number(SEED), 1] : [Number(FIRST), Number(VOLUME_HISTORIES)];
+const { SEED, FIRST = '1' } = process.env;
+const [first, count] = SEED ? [Number(SEED), 1] : [Number(FIRST), historyCount(200)];
 /** Without these the histories would prove little. */
 const OUTCOMES = [
   'failover',

@@ -4,6 +4,7 @@ import { formatMaintenance, MAINTENANCE } from '../../src/api/skein/maintenance.
 import { NODES } from '../../src/api/resource.js';
 import { lastHolderOf, leastOf } from '../../src/node/volumes/replicated/lease-plan.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
+import { historyCount } from '../support/history-count.js';
 import { World } from './volume-world.js';
 
 describe('a copy on a machine that is off', () => {
@@ -113,7 +114,7 @@ describe('orderly shutdowns around a replicated volume', function () {
     assert.ok(world.lease && leastOf(world.lease)?.count);
   });
 
-  const HISTORIES = Number(process.env['SHUTDOWN_HISTORIES'] ?? 20);
+  const HISTORIES = historyCount(20);
   it(`keep every write in any order and at any pace (${HISTORIES} histories)`, async function () {
     this.timeout(60_000 + HISTORIES * 2_000);
     for (let seed = 1; seed <= HISTORIES; seed++) {

@@ -1,13 +1,14 @@
 /**
  * Clusters of whole agents under faults: workloads come back to what was wished, and nothing runs, or stays, that should not.
- * `SEED=n` replays one history with its logs, `WHOLE_HISTORIES=n` sets how many run, `FIRST=n` where they begin.
+ * `SEED=n` replays one history with its logs, `SKEIN_HISTORY_SCALE` sets how many run, `FIRST=n` where they begin.
  */
 import assert from 'node:assert/strict';
+import { historyCount } from '../support/history-count.js';
 import { runWholeHistory, type WholeHistory } from './whole-cluster.js';
 
 const say = (line: string) => process.stdout.write(`${line}\n`);
 const only = process.env['SEED'];
-const count = Number(process.env['WHOLE_HISTORIES'] ?? 3);
+const count = historyCount(3);
 const first = Number(process.env['FIRST'] ?? 1);
 
 describe('a cluster of whole agents', function () {

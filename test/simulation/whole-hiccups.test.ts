@@ -1,16 +1,17 @@
 /**
  * The reaction of whole agents to a fault costs no more than the fault. `SEED=n` replays one history with its logs,
- * `HICCUP_HISTORIES=n` sets how many run, `FIRST=n` where they begin.
+ * `SKEIN_HISTORY_SCALE` sets how many run, `FIRST=n` where they begin.
  */
 import assert from 'node:assert/strict';
 import { NODES } from '../../src/api/resource.js';
 import type { WholeClusterOptions } from '../simulator/sim-agent.js';
 import type { SimPeer } from '../simulator/sim-cluster.js';
+import { historyCount } from '../support/history-count.js';
 import { HiccupWorld, POD_COUNT, type Harm } from './hiccup-world.js';
 import { anyHiccup, faultLengthMs, HICCUP_NAMES, type Hiccup } from './hiccups.js';
 
 const only = process.env['SEED'];
-const count = only === undefined ? Number(process.env['HICCUP_HISTORIES'] ?? 2) : 1;
+const count = only === undefined ? historyCount(2) : 1;
 const first = Number(only ?? process.env['FIRST'] ?? 1);
 const say = (line: string) => process.stdout.write(`${line}\n`);
 

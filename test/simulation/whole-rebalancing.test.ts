@@ -1,15 +1,16 @@
 /**
- * Rebalancing on whole agents. `SEED=n` replays one history with its logs, `REBALANCING_HISTORIES=n` sets how many run,
+ * Rebalancing on whole agents. `SEED=n` replays one history with its logs, `SKEIN_HISTORY_SCALE` sets how many run,
  * and `FIRST=n` where they begin.
  */
 import assert from 'node:assert/strict';
 import { DEPLOYMENTS, PODDISRUPTIONBUDGETS, RESOURCEQUOTAS } from '../../src/api/resource.js';
 import type { Deployment } from '../../src/api/types/apps-v1.js';
+import { historyCount } from '../support/history-count.js';
 import { FAULTS, MINUTE, RebalancingWorld, REPLICAS, type Fault } from './rebalancing-world.js';
 import { NAMESPACE } from './whole-cluster-users.js';
 
 const only = process.env['SEED'];
-const count = only === undefined ? Number(process.env['REBALANCING_HISTORIES'] ?? 2) : 1;
+const count = only === undefined ? historyCount(2) : 1;
 const first = Number(only ?? process.env['FIRST'] ?? 0);
 /** A move of a simulated pod takes about 13 s, so some faults strike while the old pod stops. */
 const MOVE_MS = 14_000;
