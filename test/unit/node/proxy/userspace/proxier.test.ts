@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { systemClock } from '../../../../../src/base/clock.js';
@@ -237,7 +238,16 @@ describe('the userspace proxy', () => {
       closing.push(() => blocker.close());
       blocker.bind(port, IP);
       await once(blocker, 'listening');
-      await proxier.sync(stateOf(udp(await udpServer('a'))), true);
+      const state = stateOf(udp(await udpServer('a')));
+      const closings: Promise<unknown>[] = [];
+      const onSocket = (message: unknown) =>
+        closings.push(
+          new Promise((closed) => (message as { socket: NodeJS.EventEmitter }).socket.once('close', closed)),
+        );
+      subscribe('udp.socket', onSocket);
+      await proxier.sync(state, true).finally(() => unsubscribe('udp.socket', onSocket));
+      assert.ok(closings.length > 0, 'it tried to listen');
+      await Promise.all(closings);
       await proxier.sync(stateOf(), false);
     });
   });
