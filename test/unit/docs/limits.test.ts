@@ -12,6 +12,7 @@ import { MAX_PENDING } from '../../../src/store/record.js';
 import { CONFLICT_LIMITS } from '../../../src/store/replication/conflict-log.js';
 import { DEFAULT_REPLICA_OPTIONS } from '../../../src/store/replication/context.js';
 import { HELD_LOG_BYTES } from '../../../src/store/replication/replica-state.js';
+import { limitPages } from '../../../scripts/generate-limits-doc.js';
 
 const read = (path: string) => readFileSync(new URL(`../../../docs/${path}`, import.meta.url), 'utf8');
 const time = (ms: number) => (ms < 1000 ? `${ms} ms` : ms < 120_000 ? `${ms / 1000} s` : `${ms / 60_000} min`);
@@ -66,6 +67,10 @@ const ROWS: readonly (readonly [row: string, ...says: string[]])[] = [
 ];
 
 describe('docs/reference/limits', () => {
+  it('has the figures that scripts/generate-limits-doc.ts writes', () => {
+    for (const { path, text } of limitPages()) assert.equal(readFileSync(path, 'utf8'), text);
+  });
+
   const lines = ['api', 'store', 'peers', 'control-plane'].flatMap((page) =>
     read(`reference/limits/${page}.md`).split('\n'),
   );
