@@ -1,7 +1,7 @@
 /**
  * Decides which pods leave a node next. Pure.
  *
- * A pod stays, and restarts after the boot, if nothing would replace it on another node (see destinations.ts). A workload
+ * A pod stays, and restarts after the boot, if nothing would replace it on another node. A workload
  * loses one ready pod at a time, also if it has no disruption budget.
  */
 import { controllerOf, keyOf, splitKey } from '../../api/object.js';
