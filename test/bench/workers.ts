@@ -166,6 +166,7 @@ async function grow(trial: Trial, from: Size, to: Size): Promise<Figure[]> {
     figure('the added pods are ready', starting.seconds, 's'),
     figure('CPU time of the three peers for a join', round(joining.cpuMs / workers), 'ms'),
     figure('the same for a pod', round(starting.cpuMs / pods, 1), 'ms'),
+    figure('the same less what they use at rest', round((starting.cpuMs - restMs * starting.seconds) / pods, 1), 'ms'),
     figure('the same for a worker and a second at rest', round(restMs / to.workers, 2), 'ms'),
     figure("a peer's memory for a worker", kibEach(mibJoined - mibBefore, workers), 'KiB'),
     figure('the same for a pod with its Events', kibEach((await meanMiBOf(trial)) - mibJoined, pods), 'KiB'),

@@ -9,7 +9,7 @@ import type { SharedDeps } from '../deps.js';
 import { withLabels } from '../informer-set.js';
 import { planEndpoints } from './plan.js';
 import { hasSelector } from './service-pods.js';
-import { onServicePods } from './wake.js';
+import { ServiceWaker } from './wake.js';
 
 export interface EndpointsOptions {
   /** Services reconciled at once; 5 by default. */
@@ -26,17 +26,18 @@ export function endpointsController(deps: SharedDeps, options: EndpointsOptions 
     waitFor: [services, pods, endpoints],
     reconcile,
   });
+  const waker = new ServiceWaker(services, pods, controller.queue);
   services.addHandler({
     onUpsert: (service) => controller.queue.add(keyOf(service)),
     onDelete: (service) => controller.queue.add(keyOf(service)),
   });
   endpoints.addHandler({
-    onUpsert: (object) => controller.queue.add(keyOf(object)),
+    onUpsert: (object) => waker.soon(keyOf(object)),
     onDelete: (object) => controller.queue.add(keyOf(object)),
   });
-  onServicePods(services, pods, (key) => controller.queue.add(key));
 
   async function reconcile(key: string): Promise<void> {
+    waker.reset(key);
     const { namespace, name } = splitKey(key);
     const service = services.get(namespace, name);
     const present = endpoints.get(namespace, name);
@@ -48,6 +49,7 @@ export function endpointsController(deps: SharedDeps, options: EndpointsOptions 
     }
     if (!hasSelector(service) || service.metadata.deletionTimestamp) return;
     const behind = withLabels(pods, namespace, service.spec?.selector ?? {});
+    waker.publishing(key, behind);
     const wanted = planEndpoints(service, behind, present);
     if (!present) {
       try {

@@ -8,7 +8,7 @@ import { servesFeature } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { hasSelector } from '../endpoints/service-pods.js';
-import { onServicePods } from '../endpoints/wake.js';
+import { ServiceWaker } from '../endpoints/wake.js';
 import { withLabels } from '../informer-set.js';
 import { SeenWrites } from '../seen-writes.js';
 import { executeSlices } from './execute.js';
@@ -43,14 +43,14 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
     waitFor: [services, pods, slices, nodes],
     reconcile,
   });
+  const waker = new ServiceWaker(services, pods, controller.queue);
   services.addHandler({
     onUpsert: (service) => controller.queue.add(keyOf(service)),
     onDelete: (service) => controller.queue.add(keyOf(service)),
   });
   slices.addHandler({
     onUpsert: (slice, previous) => {
-      for (const key of new Set([serviceOf(slice), previous && serviceOf(previous)]))
-        if (key) controller.queue.add(key);
+      for (const key of new Set([serviceOf(slice), previous && serviceOf(previous)])) if (key) waker.soon(key);
     },
     onDelete: (slice) => {
       const key = serviceOf(slice);
@@ -59,7 +59,6 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
       controller.queue.add(key);
     },
   });
-  onServicePods(services, pods, (key) => controller.queue.add(key));
   const nodeChanged = (node: Node | undefined, before: Node | undefined) => {
     const moved = zoneOf(node) !== zoneOf(before);
     if (!moved && (node && weightOf(node)) === (before && weightOf(before))) return;
@@ -68,6 +67,7 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
   nodes.addHandler({ onUpsert: nodeChanged, onDelete: (node) => nodeChanged(undefined, node) });
 
   async function reconcile(key: string): Promise<ReconcileResult | void> {
+    waker.reset(key);
     const { namespace, name } = splitKey(key);
     const service = services.get(namespace, name);
     const existing = withLabels(slices, namespace, { [SERVICE_NAME]: name }).filter(
@@ -83,6 +83,7 @@ export function endpointSliceController(deps: SharedDeps, options: EndpointSlice
     }
     if (!seen.allSeen(key)) return { requeueAfterMs: 1_000 };
     const behind = withLabels(pods, namespace, service.spec?.selector ?? {});
+    waker.publishing(key, behind);
     const hasNodeHints = servesFeature(deps.client, 'PreferSameTrafficDistribution');
     const topology = { node: (one: string) => nodes.get('', one), nodes: () => nodes.list(), hasNodeHints };
     const plan = planSlices({

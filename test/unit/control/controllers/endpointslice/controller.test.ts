@@ -70,6 +70,29 @@ describe('endpoints of Services', () => {
     ]);
   });
 
+  it('adds pods to a large Service in batches, and removes one at once', async () => {
+    for (let at = 0; at < 40; at++) await addPod(h, `old-${at}`, `10.1.0.${at + 1}`);
+    await h.client.create(SERVICES, service());
+    await h.clock.advance(5_000);
+    const published = () => [
+      count(h).reduce((sum, size) => sum + size, 0),
+      h.client.all<Endpoints>(ENDPOINTS)[0]?.subsets?.[0]?.addresses?.length,
+    ];
+    for (let at = 0; at < 9; at++) {
+      await addPod(h, `new-${at}`, `10.1.1.${at + 1}`);
+      await h.clock.advance(100);
+    }
+    assert.deepEqual(published(), [40, 40]);
+    await h.clock.advance(150);
+    assert.deepEqual(published(), [49, 49]);
+    await runPod(h, await h.client.get<Pod>(PODS, 'ns', 'old-0'), false, 'node-1', '10.1.0.1');
+    await h.clock.advance(10);
+    assert.deepEqual(published(), [49, 48]);
+    await h.client.delete(PODS, 'ns', 'old-1', { gracePeriodSeconds: 0 });
+    await h.clock.advance(10);
+    assert.deepEqual(published(), [48, 47]);
+  });
+
   it('tells ready, serving and terminating apart', async () => {
     await h.client.create(SERVICES, service());
     await addPod(h, 'a', '10.1.0.1');
