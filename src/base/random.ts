@@ -59,20 +59,21 @@ export function seededRandom(seed: number): Random {
   };
 }
 
-const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+const HEX = '0123456789abcdef';
+const uuidText = Buffer.alloc(36, '-');
 
 /** A version 4 UUID (RFC 9562). */
 export function uuid(random: Random): string {
   const b = random.bytes(16);
   b[6] = ((b[6] ?? 0) & 0x0f) | 0x40;
   b[8] = ((b[8] ?? 0) & 0x3f) | 0x80;
-  // Joined, because a string that is built by `+` keeps all its parts: ten times the memory.
-  const parts: string[] = [];
-  for (let i = 0; i < 16; i++) {
-    if (i === 4 || i === 6 || i === 8 || i === 10) parts.push('-');
-    parts.push(HEX[b[i] ?? 0] ?? '');
+  // A string that is built by `+` keeps all its parts: ten times the memory.
+  for (let i = 0, at = 0; i < 16; i++) {
+    if (i === 4 || i === 6 || i === 8 || i === 10) at++;
+    uuidText[at++] = HEX.charCodeAt((b[i] ?? 0) >> 4);
+    uuidText[at++] = HEX.charCodeAt((b[i] ?? 0) & 15);
   }
-  return parts.join('');
+  return uuidText.toString('latin1');
 }
 
 /** The alphabet of Kubernetes' `rand.String`: no vowels and no look-alikes, so no words appear by chance. */

@@ -173,7 +173,8 @@ async function run(context: Context): Promise<Figure[]> {
   // Such a lab has no way out for probes of the workers' made-up addresses.
   await cluster.openHosts(HOSTS.length, `public:${HOSTS.join()}`);
   await startPeers(cluster, [cluster.agent(1), cluster.agent(2), cluster.agent(3)]);
-  await startHollowWorkers(context, cluster, await cluster.agent(1).createToken('--worker'), 0, WORKERS);
+  // The peers' quotas leave enough CPU for the workers, which need no lower priority.
+  await startHollowWorkers(context, cluster, await cluster.agent(1).createToken('--worker'), 0, WORKERS, 0);
   const apis = await Promise.all([cluster.api(1), cluster.api(2), cluster.api(3)]);
   await populate(apis[0]);
   const tls = await credentials(cluster.kubeconfig);

@@ -422,7 +422,9 @@ export class LeaderTerm {
     const { state, options } = this.context;
     const counted = acknowledgers(this.current.voters, (peer) => this.context.isWitness(peer));
     const onDisk = counted.map((peer) => this.persistedBy(peer)).toSorted((a, b) => b - a);
-    const revision = Math.min(onDisk[quorum(onDisk.length, options.ack) - 1] ?? 0, this.commitLimit);
+    const stored = onDisk[quorum(onDisk.length, options.ack) - 1] ?? 0;
+    // Most acknowledgements commit nothing, and need no count of the registered peers.
+    const revision = stored > state.applied.revision ? Math.min(stored, this.commitLimit) : stored;
     this.settleMajorityWaiters();
     this.tendRegistry();
     if (revision <= state.applied.revision) return;

@@ -30,6 +30,9 @@ interface MediaType {
 
 const PLAIN: Representation = { format: 'json', as: 'object', metaVersion: 'v1' };
 
+/** What most clients send, which needs no parsing. */
+const USUAL = new Set([undefined, '*/*', 'application/json', 'application/json, */*']);
+
 /** The media types, in the order in which they are chosen for a wildcard. */
 const MEDIA_TYPES: ReadonlyMap<string, Format> = new Map([
   ['application/json', 'json'],
@@ -83,6 +86,7 @@ function representationOf({ type, parameters }: MediaType, offer: Offer): Repres
 
 /** Throws a 406 when the client accepts nothing that there is. */
 export function negotiate(header: string | undefined, offer: Offer = {}): Representation {
+  if (USUAL.has(header)) return PLAIN;
   const accepted = parseAccept(header);
   if (accepted.length === 0) return PLAIN;
   for (const entry of accepted) {
