@@ -6,18 +6,21 @@ export const LAG_LIMIT_MS = 120;
 const SINGLE_LAG_MS = 500;
 /** How long lag and overload are remembered. */
 const MEMORY_MS = 10_000;
+/** The first samples are late because code is being loaded, which predicts nothing either. */
+const STARTING_SAMPLES = 12;
 
 export class EventLoopLoad {
   /** The newest sample. */
   lagMs = 0;
   /** The sum of recent lags, in which each fades. */
   private strainMs = 0;
+  private samples = 0;
   private sampledMs = 0;
   private overloadedMs = -Infinity;
 
   sample(lagMs: number, nowMs: number): void {
     this.strainMs *= Math.exp((this.sampledMs - nowMs) / MEMORY_MS);
-    if (lagMs > LAG_LIMIT_MS) this.strainMs += Math.min(lagMs, SINGLE_LAG_MS);
+    if (++this.samples > STARTING_SAMPLES && lagMs > LAG_LIMIT_MS) this.strainMs += Math.min(lagMs, SINGLE_LAG_MS);
     this.lagMs = Math.max(0, Math.round(lagMs));
     this.sampledMs = nowMs;
   }

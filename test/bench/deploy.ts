@@ -1,4 +1,5 @@
 /** Pods from the request until they run, and until they are gone; beside Swarm and `docker run` with the same image. */
+import { spawnSync } from 'node:child_process';
 import type { Cluster } from '../e2e/harness/cluster.js';
 import { median, round, type Bench, type Context, type Figure } from './bench.js';
 import { HostContainerds } from '../e2e/harness/containerd.js';
@@ -212,7 +213,10 @@ async function run(context: Context): Promise<Figure[]> {
       'until no host has a container of them',
     ),
   ];
-  return [...both('', mine, 1), ...both(' on containerd alone', direct, 0.6)];
+  // This decides about a third of the CPU time, so figures from machines with and without it cannot be compared.
+  const crun = spawnSync('crun', ['--version']).status === 0 ? 'crun is installed' : 'by runc: crun is NOT installed';
+  const noted = (row: Figure): Figure => ({ ...row, note: [crun, row.note ?? []].flat().join('; ') });
+  return [...both('', mine, 1), ...both(' on containerd alone', direct, 0.6).map(noted)];
 }
 
 export const deploy: Bench = {

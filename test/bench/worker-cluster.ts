@@ -38,10 +38,26 @@ export async function startRealWorker(cluster: Cluster, worker: Agent, token: st
   );
 }
 
-export async function startHollowWorkers(context: Context, { lab }: Cluster, token: string, from: number, to: number, niceness = 5) {
+export async function startHollowWorkers(
+  context: Context,
+  { lab }: Cluster,
+  token: string,
+  from: number,
+  to: number,
+  niceness = 5,
+) {
   const hollow = await compiled('hollow-workers');
   // Real workers have CPUs of their own, and take none from the peers.
-  const command = ['nice', '-n', String(niceness), commandLine(MAIN)[0], hollow, token, String(from + 1), String(to - from)];
+  const command = [
+    'nice',
+    '-n',
+    String(niceness),
+    commandLine(MAIN)[0],
+    hollow,
+    token,
+    String(from + 1),
+    String(to - from),
+  ];
   const { program, args, env } = lab.commandOn(1, command);
   const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: ['ignore', 'ignore', 'inherit'] });
   context.defer(() => Promise.resolve(child.kill('SIGKILL')));

@@ -38,7 +38,7 @@ describe('an overloaded API server', () => {
     assert.equal((await create('/apis/coordination.k8s.io/v1/namespaces/default/leases')).status, 201);
   });
 
-  it('refuses a write that has waited too long as flow control does, and writes nothing', async () => {
+  it('refuses a write behind a flood as flow control does, and writes nothing', async () => {
     flood();
     let answer: Response | undefined;
     void create('/api/v1/namespaces/default/configmaps').then((response) => (answer = response));

@@ -113,8 +113,9 @@ describe('Membership', () => {
     }
   });
 
-  it('expects pauses after repeated lag, and not after a single stop', () => {
+  it('expects pauses after repeated lag, and not after its start or a single stop', () => {
     const load = new EventLoopLoad();
+    for (let count = 0; count < 12; count++) load.sample(400, 0);
     load.sample(5_000, 5_000);
     assert.equal(load.pauseMs, 0);
     for (let count = 1; count <= 5; count++) load.sample(400, 5_000 + count * 650);

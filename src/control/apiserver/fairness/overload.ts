@@ -32,15 +32,17 @@ export interface OverloadDeps {
 /** The interval of heartbeats, which bring the samples. */
 export const REVIEW_MS = 250;
 export const SIZES = { least: 8, usual: 64, most: 16_384 } as const;
-/** The wait after which a request is refused. The writes of this process are few enough to wait for any time. */
-export const PATIENCE_MS = 5_000;
+/** A request waits for as long as it would for the sequencer. The writes of this process wait for any time. */
+export const PATIENCE_MS = 10_000;
+/** The most that one user may have waiting for one resource in an overload. Seats limit all but administrators. */
+export const MAX_WAITING = 500;
 /** A worker has few connections, and its pods' statuses wait behind its Events. */
 export const EVENT_PATIENCE_MS = 1_000;
 /** No priority level can have this name. */
 const OWN_LANE = 'in process';
 
 /** The size of a window for the next interval. `wasFull`: work had to wait in the last one. */
-export function nextSize(size: number, lagMs: number, wasFull: boolean, isOverloaded: boolean): number {
+function nextSize(size: number, lagMs: number, wasFull: boolean, isOverloaded: boolean): number {
   const { least, usual, most } = SIZES;
   if (lagMs > LAG_LIMIT_MS) return Math.max(least, Math.floor(size * (lagMs > 3 * LAG_LIMIT_MS ? 0.4 : 0.75)));
   if (wasFull || size < usual) return Math.min(wasFull ? most : usual, Math.ceil(size * (isOverloaded ? 1.05 : 2)));
@@ -90,14 +92,16 @@ export class OverloadControl implements Service {
     level: string,
     width: number,
     body?: Buffer,
-  ): Release | Promise<Release | undefined> {
+  ): Release | undefined | Promise<Release | undefined> {
     const window = keepsLease(asked) ? this.leases : this.common;
     const release = window.tryEnter(width);
     if (release) return release;
     // Alerts rest on warnings. Every encoding has their type as plain text.
     const isSpare = recordsEvent(asked) && body?.includes('Warning') !== true;
     const place = isSpare ? { lane: SPARE, patienceMs: EVENT_PATIENCE_MS } : { lane: level, patienceMs: PATIENCE_MS };
-    return this.wait(window, { ...place, flow: `${asked.user.name} ${asked.resource}`, width });
+    const work = { ...place, flow: `${asked.user.name} ${asked.resource}`, width };
+    const isFlood = this.deps.load.isOverloaded && window.waitingLike(work) >= MAX_WAITING;
+    return isFlood ? this.refuse() : this.wait(window, work);
   }
 
   /** The store for the components of this process. Their Leases never wait. */
@@ -117,8 +121,10 @@ export class OverloadControl implements Service {
 
   private async wait(window: Window, work: Work): Promise<Release | undefined> {
     this.full.add(window);
-    const release = await window.wait(work);
-    if (release) return release;
+    return (await window.wait(work)) ?? this.refuse();
+  }
+
+  private refuse(): undefined {
     this.refused.inc();
     if (!this.isRefusing) this.deps.log.warn('short of CPU: Events are dropped, and requests wait or are refused');
     this.isRefusing = true;

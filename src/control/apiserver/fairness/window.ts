@@ -47,6 +47,10 @@ export class Window {
     return this.waiting === 0 && this.running < this.size ? this.enter(width) : undefined;
   }
 
+  waitingLike({ lane, flow }: Work): number {
+    return this.lanes.get(lane)?.get(flow)?.length ?? 0;
+  }
+
   /** Resolves with undefined when the work is refused. */
   wait({ lane, flow, width, patienceMs }: Work): Promise<Release | undefined> {
     const flows = this.lanes.get(lane) ?? new Map<string, Waiter[]>();

@@ -5,6 +5,7 @@ import { noMetrics } from '../../../../../src/base/metrics.js';
 import type { Release } from '../../../../../src/control/apiserver/fairness/level.js';
 import {
   EVENT_PATIENCE_MS,
+  MAX_WAITING,
   OverloadControl,
   PATIENCE_MS,
   REVIEW_MS,
@@ -77,6 +78,15 @@ describe('OverloadControl', () => {
       assert.deepEqual([started.length, load.isOverloaded], [SIZES.usual, false]);
     });
   }
+
+  it('limits what one user has waiting', async () => {
+    const { clock, ask, refused } = await peer();
+    await ask('flood', SIZES.least + MAX_WAITING);
+    await clock.advance(REVIEW_MS);
+    await ask('flood');
+    await ask('other');
+    assert.deepEqual(refused, ['flood']);
+  });
 
   it('lets the event loop turn before it starts waiting requests', async () => {
     const { ask, started, running } = await peer();
