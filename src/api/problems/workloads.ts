@@ -5,7 +5,7 @@ import { controllerOf, type KubeObject } from '../object.js';
 import { CONFIGMAPS, DEPLOYMENTS, JOBS, PERSISTENTVOLUMECLAIMS, SERVICES } from '../resource.js';
 import type { Deployment } from '../types/apps-v1.js';
 import type { Job } from '../types/batch-v1.js';
-import type { PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
+import type { Event, PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
 import { warningsIn } from './events.js';
 import { objectProblems, type Seen } from './objects.js';
 import { nodesOfPod, placementsOf } from './placements.js';
@@ -34,7 +34,10 @@ export function workloadProblems(world: World): Problem[] {
     for (const namespace of groups.keys()) namespaces.add(namespace);
     return (namespace: string) => groups.get(namespace) ?? [];
   }
-  const [pods, warnings] = [split(placements.pods), split(warningsIn(world))];
+  const homes = new Map(placements.pods.map(({ metadata }) => [metadata.uid, metadata.namespace]));
+  const isAboutOwn = ({ metadata: { namespace }, involvedObject: { uid } }: Event) =>
+    uid === undefined || (homes.get(uid) ?? namespace) === namespace;
+  const [pods, warnings] = [split(placements.pods), split(warningsIn(world).filter(isAboutOwn))];
   const [deployments, jobs] = [split(list<Deployment>(DEPLOYMENTS)), split(list<Job>(JOBS))];
   const services = split(list<Service>(SERVICES));
   const claims = split(list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS));
