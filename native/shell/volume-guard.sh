@@ -131,9 +131,11 @@ pause() {
 
 # A system call that is under way must not find the volume read-only.
 await_frozen() {
-  tries=20
+  tries=26
   [ ! -e "$name.paused" ] || while read -r handle; do
-    while is_freezing "$handle" && [ $((tries -= 1)) -gt 0 ]; do sleep 0.05; done
+    while is_freezing "$handle" && [ $((tries -= 1)) -gt 0 ]; do
+      if [ $tries -gt 20 ]; then sleep 0.003; else sleep 0.05; fi
+    done
   done <"$name.paused"
 }
 
@@ -238,11 +240,24 @@ thaw_listed() {
   rm -f "$name.thawing"
 }
 
-# The snapshots are taken in parallel, so that they share a commit. They are void if a writer has appeared meanwhile.
+# Like `pause`, but the search for writers and most of the write-back come before the freeze. Only a process outside a
+# container needs a second search, because its children do not freeze with it.
+pause_briefly() {
+  listed=$(handles "$pattern" | cut -d' ' -f2 | sort -u)
+  timeout -s KILL 3 sync -f "$1" 8>&-
+  if echo "$listed" | grep -q '^[0-9]'; then
+    pause && listed=$(cat "$name.paused" 2>/dev/null || true)
+    return
+  fi
+  [ -z "$listed" ] || echo "$listed" | timeout -s KILL 1 tee -a "$name.paused" >/dev/null || return 1
+  for handle in $listed; do freeze "$handle" || return 1; done
+}
+
+# The snapshots are void if a writer has appeared meanwhile.
 instant() {
   lock 5 || return 1
   status=1 started=''
-  if pause; then
+  if pause_briefly "$1"; then
     await_frozen
     status=0
     while [ $# -ge 2 ]; do
@@ -252,7 +267,6 @@ instant() {
     done
     for job in $started; do wait "$job" || status=1; done
   fi
-  listed=$(cat "$name.paused" 2>/dev/null)
   [ ! -e "$name.paused" ] || { mv "$name.paused" "$name.thawing" && thaw_listed; }
   ! handles "$pattern" | cut -d' ' -f2 | grep '^/' | grep -qvxF -e "$listed" || status=1
   echo "$listed"
