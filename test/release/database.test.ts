@@ -3,8 +3,10 @@
  * cuts, rot and reboots. It runs for DATABASE_MINUTES (60), and until each of DATABASE_FAULTS (all) has happened once.
  */
 import assert from 'node:assert/strict';
+import { loadavg } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { TRASH_PATH } from '../../src/api/storage/trash.js';
 import { Database } from '../chaos/database.js';
 import { Machines } from '../chaos/patroni/machines.js';
 import { postgres } from '../chaos/postgres.js';
@@ -17,6 +19,11 @@ import { rot } from '../support/rot.js';
 const MINUTES = Number(process.env['DATABASE_MINUTES'] ?? 60);
 /** The length of a benchmark, and of the updates between two faults. */
 const SECONDS = Math.min(60, Math.max(5, Math.round(2 * MINUTES)));
+/** Transactions per second between the benchmarks. */
+const RATE = 50;
+/** Dirties many pages for little CPU time, so that an hour overwrites the claims many times. */
+const CHURN = `update pgbench_accounts set filler = filler
+  where aid = any (array(select (random() * 1200000)::int from generate_series(1, 1000)))`;
 const LIMIT_MS = 240_000;
 const HOSTS = [1, 2, 3];
 const NAMESPACE = '/api/v1/namespaces/default';
@@ -37,7 +44,8 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
   const volumes: string[] = [];
   /** What PostgreSQL and pgbench said about a lack of space. */
   const complaints = new Set<string>();
-  const say = (text: string) => console.log(`      ${Math.round(performance.now() / 1000)} s: ${text}`);
+  const say = (text: string) =>
+    console.log(`      ${Math.round(performance.now() / 1000)} s, load ${loadavg()[0]?.toFixed(1)}: ${text}`);
   const get = async (path: string): Promise<Json> => (await cluster.api(1)).get(path);
   const poolOf = (host: number) => join(cluster.agent(host).dataDir, 'volumes/btrfs');
   const writer = async () => Number((await get(`${NAMESPACE}/pods/db-0`)).spec.nodeName.slice(1));
@@ -136,6 +144,7 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
     assert.equal(new Set(sums).size, 1, `the balances differ: ${sums.join(', ')}`);
     assert.equal(await sql('select * from cold'), MARKER);
     await sql(FOLD_HISTORY);
+    say(`consistent after ${await sql("select pg_size_pretty(pg_current_wal_lsn() - '0/0')")} of WAL`);
     listen(await cluster.kubectlMust(1, ['logs', 'db-0']));
     assert.deepEqual([...complaints, ...database.broken], []);
     for (const [index, claim] of CLAIMS.entries()) {
@@ -144,11 +153,24 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
     }
   }
 
+  /** What skein sets aside waits for an administrator, and years of faults happen here within an hour. */
+  async function emptyTrash(): Promise<true> {
+    for (const host of HOSTS) {
+      const path = `/api/v1/nodes/h${host}/proxy${TRASH_PATH}`;
+      for (const { id, reason, claim } of (await get(path)).items.filter(({ trashedAt }: Json) => trashedAt)) {
+        say(`the trash of h${host} has ${claim?.name}: ${reason}`);
+        await (await cluster.api(1)).call('DELETE', `${path}/${id}`);
+      }
+    }
+    return true;
+  }
+
   async function suffer(name: string): Promise<void> {
     const fault = FAULTS[name] ?? assert.fail(`there is no fault ${name}`);
     await sleep(SECONDS * 1000);
     await until('updates go on', async () => Number(await sql('select count(*) from pgbench_history')) > 100);
     listen(await cluster.kubectlMust(1, ['logs', 'db-0']));
+    await until('the trash is empty', emptyTrash);
     const [copy = 0] = await copies();
     const [host, behindMs, sinceMs] = [await writer(), await database.behindMs(), performance.now()];
     assert.ok(Number.isFinite(behindMs), 'the claim says how far behind its copy is');
@@ -167,9 +189,10 @@ describe('PostgreSQL on two claims that are 80 % full', function () {
     for (let turn = 0; !signal.aborted; turn++) {
       const place = ['-h', cluster.agent((turn % HOSTS.length) + 1).address, '-p', String(nodePort), '-U', 'postgres'];
       const options = { env: { PGCONNECT_TIMEOUT: '2', PGDATABASE: 'postgres' }, timeoutMs: 15_000 };
-      const { code, stderr } = await run('pgbench', [...place, '-n', '-c', '2', '-T', '5'], options);
+      const { code, stderr } = await run('pgbench', [...place, '-n', '-c2', '-T5', `-R${RATE}`], options);
       listen(stderr);
-      if (code !== 0) await sleep(500);
+      if (code === 0) listen((await run('psql', [...place, '-c', CHURN], options)).stderr);
+      else await sleep(500);
     }
   }
 
