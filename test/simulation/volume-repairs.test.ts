@@ -5,6 +5,7 @@ import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { copyStateOf } from '../../src/api/storage/current-copies.js';
 import { followersOf, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
 import type { PersistentVolume, Pod } from '../../src/api/types/core-v1.js';
+import { MOVED_LOOK_MS } from '../../src/node/volumes/replicated/moved-copies.js';
 import { ADOPT_MS } from '../../src/node/volumes/replicated/repair-plan.js';
 import { includes } from '../simulator/sim-snapshot-disk.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
@@ -130,6 +131,28 @@ describe('the two volumes of a pod', function () {
     await world.clock.run(60_000);
     assert.deepEqual([world.writer?.name, a.image.trash, b.image.trash], ['a', [], []]);
   });
+
+  it('keep a damaged copy whose writer has damage that nobody has met yet', async () => {
+    await found();
+    a.agent?.integrity.scrub(['data']);
+    b.image.isRotten = a.image.isRotten = true;
+    b.agent?.integrity.scrub(['data']);
+    await world.clock.run(60_000);
+    assert.deepEqual([a.agent?.integrity.of('data').damaged.includes('volume'), b.image.trash], [true, []]);
+  });
+
+  for (const isSafe of [true, false]) {
+    it(`${isSafe ? 'drop' : 'keep'} a copy that has moved to a machine that is ${isSafe ? 'up' : 'down'}`, async () => {
+      await found();
+      world.shunned = 'b';
+      world.deletePod();
+      await until('the copies have moved', () => homes().every((one) => one === 'a,c'));
+      world.isScaledUp = false;
+      if (!isSafe) c.switchOff(false);
+      await world.clock.run(2 * MOVED_LOOK_MS + 10_000);
+      assert.deepEqual([b.image.snapshots.size === 0, b.image.trash.length], [isSafe, Number(isSafe)]);
+    });
+  }
 
   it('wait for a pool that hangs if their class says so', async () => {
     await found(3, 'manual');

@@ -15,6 +15,7 @@ export function simReplicaPool({ diskOf, isReadOnly }: SimPoolDeps): ReplicaDisk
     probe: async (writes) => diskOf().probe(writes),
     list: async (volume) => diskOf(volume).list(),
     hasVolume: async (volume) => diskOf(volume).hasVolume(),
+    isAllIn: async (volume, snapshot) => diskOf(volume).isAllIn(snapshot),
     lineageOf: async (volume) => diskOf(volume).lineageOf(),
     saveLineage: async (volume, lineage) => diskOf(volume).saveLineage(volume, lineage),
     restore: async (volume, from) => diskOf(volume).restore(volume, from),

@@ -141,6 +141,11 @@ export class SimSnapshotDisk {
     return Promise.resolve(!snapshot?.isOwn || snapshot.content !== volume);
   }
 
+  isAllIn(snapshot: SnapshotNumber): Promise<boolean> {
+    const { snapshots, volume } = this.deps.image;
+    return Promise.resolve(volume !== undefined && snapshots.get(numberText(snapshot))?.content === volume);
+  }
+
   async send(_volume: string, number: SnapshotNumber, base: SnapshotNumber | undefined): Promise<Readable> {
     await Promise.resolve();
     const parent = base && this.deps.image.snapshots.get(numberText(base));

@@ -93,8 +93,8 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     if (!csi) return undefined;
     return mountWriters(await paths.isPlaceOf({ driver: csi.driver, handle: csi.volumeHandle, name }));
   };
-  const replicated = new ReplicatedVolumes(
-    { ...known, sharedWriters, instance: readMachineInstance() },
+  const replicated: ReplicatedVolumes = new ReplicatedVolumes(
+    { ...known, sharedWriters, leaveAlone: (volume) => space.leaveAlone(volume), instance: readMachineInstance() },
     nodeName,
     dataDir,
   );

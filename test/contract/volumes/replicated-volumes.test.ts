@@ -1,5 +1,6 @@
 /** Machines with a real btrfs each and HTTP between them, which are killed, lose data, or meet a Lease that does not match what they have. The API is in memory. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -92,11 +93,13 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await a.truncatePool();
     await givenBack();
     assert.equal(notes()[BEHIND], 'a');
+    const loops = () => execFileSync('losetup', ['--associated', join(a.mount, '../pool.img')]);
+    await site.until('no loop device is left', () => loops().length === 0);
     await b.startPod();
     assert.equal(await b.read(), 'rows');
   });
 
-  it("fails over to one instant of its pod's volumes, although only one of the next had arrived", async () => {
+  async function inUseWithWal(): Promise<void> {
     const csi = { driver: SKEIN_DRIVER, volumeHandle: 'wal', volumeAttributes: { copies: '1' } };
     site.client.seed(PERSISTENTVOLUMES, {
       metadata: { name: 'wal', annotations: { [COPIES]: 'a' } },
@@ -106,6 +109,22 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await inUse();
     await a.startPod('wal');
     await site.until('both are copied', async () => (await b.volumes.list('wal')).length > 0);
+  }
+
+  it("is set aside unchanged when a failover left writes behind in its pod's other volume", async () => {
+    await inUseWithWal();
+    await site.pass(3_000);
+    await a.write('never copied', 'wal');
+    await a.powerOff();
+    await a.endPod();
+    for (const volume of ['wal', 'data']) await b.startPod(volume);
+    await a.reboot();
+    await site.until('both are in the trash', async () => (await a.trashed()).length === 2);
+    assert.deepEqual((await a.trashed()).sort(), ['StaleWriter: never copied', 'StaleWriter: rows']);
+  });
+
+  it("fails over to one instant of its pod's volumes, although only one of the next had arrived", async () => {
+    await inUseWithWal();
     for (const volume of ['data', 'wal']) await a.write('later', volume);
     let off: Promise<void> | undefined;
     // The receiver has all of the first volume when it syncs the second.
@@ -396,6 +415,25 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await site.until('b has only a copy', async () => (await b.subvolumes()).length === 0);
     assert.deepEqual([await a.read(), await b.trashed()], ['later', []]);
   });
+
+  for (const [what, script, isKept] of [
+    ['a subvolume that no snapshot has', '', true],
+    ['a late write that keeps size and time', 'touch -r rows ../../t; printf R 1<>rows; touch -r ../../t rows', true],
+    ['a large late write', 'head -c 1M /dev/urandom >late', true],
+    ['nothing new but a later snapshot', 'btrfs subvolume snapshot -r . ../../backup', false],
+  ] as const) {
+    it(`is ${isKept ? 'set aside' : 'erased'} by a former writer that has ${what}`, async () => {
+      await inUse();
+      const cwd = join(a.mount, 'volumes/data');
+      if (script === '') execFileSync('btrfs', ['subvolume', 'create', 'nested'], { cwd });
+      await a.endPod();
+      await givenBack();
+      execFileSync('sh', ['-ec', script], { cwd });
+      await b.startPod();
+      await site.until('a has only a copy', async () => !(await a.subvolumes()).includes('data'));
+      assert.equal((await a.trashed()).length, Number(isKept));
+    });
+  }
 
   it('gets a copy, and its snapshots, on another machine when one is lost', async () => {
     await inUse();

@@ -55,13 +55,16 @@ export async function mountFile({ command, log, mount }: PoolDisk, file: string,
     // One file on two loop devices would be two disks with one identity.
     const present = await run('losetup', '--associated', file, '--noheadings', '--output', 'NAME');
     const device = present.split('\n')[0] || (await run('losetup', '--find', '--show', file));
-    // Gaps that are given back at once must be allocated again by the next write, which costs every fsync a quarter
-    // more. The pool trims.
-    await run('mount', ...btrfsArguments('noatime,nodiscard', device, mount));
-    // What btrfs keeps in memory need not be there a second time. Not every disk below can do that.
-    await command.run('losetup', ['--direct-io=on', device]);
-    // The loop device stays while it is mounted, and is released automatically afterwards.
-    await command.run('losetup', ['--detach', device]);
+    try {
+      // Gaps that are given back at once must be allocated again by the next write, which costs every fsync a quarter
+      // more. The pool trims.
+      await run('mount', ...btrfsArguments('noatime,nodiscard', device, mount));
+      // What btrfs keeps in memory need not be there a second time. Not every disk below can do that.
+      await command.run('losetup', ['--direct-io=on', device]);
+    } finally {
+      // The loop device stays while it is mounted, and is released automatically afterwards.
+      await command.run('losetup', ['--detach', device]);
+    }
     await reserveMetadata(command, mount);
   } catch (error) {
     if (error instanceof PoolError) throw error;

@@ -38,6 +38,7 @@ const TICK_MS = 1_000;
 /** Finds what the counters do not show, such as a new nested subvolume. */
 const REFRESH_MS = 30_000;
 const WITHOUT_COUNTERS_MS = 5_000;
+const HANDOVER_MS = 120_000;
 const RETRY_MS = 10_000;
 /** Work that takes longer than `QUICK_MS` is followed by a rest of this many times the excess. */
 const [REST_FACTOR, QUICK_MS] = [20, 500];
@@ -66,6 +67,16 @@ export class SpaceKeeper implements Service {
     this.reclaiming?.abort.abort();
     for (const { running } of this.tended.values()) await running;
     await this.reclaiming?.done;
+  }
+
+  /** Ends the reclaiming in a volume that is about to be handed over. */
+  async leaveAlone(name: string): Promise<void> {
+    if (this.reclaiming?.name === name) {
+      this.reclaiming.abort.abort();
+      await this.reclaiming.done;
+    }
+    const one = this.tended.get(name);
+    if (one) one.reclaimFromMs = this.deps.clock.monotonicMs() + HANDOVER_MS;
   }
 
   private tick(): void {

@@ -27,6 +27,8 @@ export interface CopyRoundsDeps {
   >;
   readonly snapshots: () => Promise<SnapshotStore>;
   readonly isHere: (volume: string) => Promise<boolean>;
+  /** Resolves when skein itself has stopped changing the volume, so that its final snapshot has all of it. */
+  readonly leaveAlone?: (volume: string) => Promise<void>;
 }
 
 /** A volume while this node holds it. Times are monotonic. */
@@ -175,6 +177,7 @@ export class CopyRounds {
   private async take({ members, leaving, grants }: Round): Promise<Taken[] | undefined> {
     const { isHere, leases } = this.deps;
     const snapshots = await this.deps.snapshots();
+    for (const { volume } of leaving) await this.deps.leaveAlone?.(volume);
     const parts: Taken[] = [];
     for (const state of members) {
       const { volume, object, tracker, term } = state;

@@ -8,6 +8,7 @@ import { isNotFound } from '../../../api/errors.js';
 import { isReady } from '../../../api/readiness.js';
 import { LEASES } from '../../../api/resource.js';
 import { capacityOf, nodesOfVolume } from '../../../api/storage/claims.js';
+import { groupOf, LEFT_BEHIND } from '../../../api/storage/lease-notes.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
@@ -43,7 +44,9 @@ const staleWriter = (note: string): Disposal => ({ cause: 'set-aside', reason: '
 
 export class LocalReplica {
   /** By volume, the set that its sender named. A sender's right is checked for one volume at a time. */
-  private readonly stagedFor = new Map<string, string>();
+  private readonly stagedFor = new Map<string, { readonly set: string; readonly removals: number }>();
+  /** By volume, how often its copy was removed. A difference that was under way then has that copy's damage. */
+  private readonly removals = new Map<string, number>();
 
   constructor(
     private readonly deps: LocalReplicaDeps,
@@ -70,10 +73,11 @@ export class LocalReplica {
     if (before && termOf(lease) !== number.term) throw new Refused('there is a later snapshot here');
     const fromWorker = await limits();
     const snapshots = await disk.snapshots();
+    const removals = this.removals.get(volume) ?? 0;
     if (set) {
       this.stagedFor.delete(volume);
       await snapshots.stage({ volume, number }, content, fromWorker);
-      this.stagedFor.set(volume, setText(set));
+      this.stagedFor.set(volume, { set: setText(set), removals });
       if (volume === set.at(-1)?.volume) await this.commit(set);
       return;
     }
@@ -82,7 +86,10 @@ export class LocalReplica {
       if (!this.deps.volumes.get('', volume) && !(await disk.hasVolume(volume))) return true;
       const current = await this.leaseWith(volume, number);
       // The sender may have stood still in the middle, for so long that this node took over.
-      return leases.unlessMine(volume, () => this.makeWay(volume, number, current));
+      return leases.unlessMine(volume, () => {
+        this.checkBase(volume, removals);
+        return this.makeWay(volume, number, current);
+      });
     };
     await snapshots.receive(volume, number, content, isWanted, fromWorker);
     await snapshots.prune(volume);
@@ -92,8 +99,8 @@ export class LocalReplica {
   private async commit(set: SnapshotSet): Promise<void> {
     const { disk, volumes } = this.deps;
     const [leases, snapshots] = [this.deps.leases(), await disk.snapshots()];
-    if (set.some(({ volume }) => this.stagedFor.get(volume) !== setText(set)))
-      throw new Refused('the rest of its set has not arrived');
+    const staged = set.map(({ volume }) => ({ volume, ...this.stagedFor.get(volume) }));
+    if (staged.some((one) => one.set !== setText(set))) throw new Refused('the rest of its set has not arrived');
     const known: (Member & { readonly lease: Lease | undefined })[] = [];
     for (const { volume, number } of set) {
       this.stagedFor.delete(volume);
@@ -103,6 +110,7 @@ export class LocalReplica {
     const lockFrom = async (at: number): Promise<void> => {
       const next = set[at]?.volume;
       if (next === undefined) {
+        for (const { volume, removals = 0 } of staged) this.checkBase(volume, removals);
         for (const { volume, number, lease } of known) await this.makeWay(volume, number, lease);
         return snapshots.commit(set);
       }
@@ -111,6 +119,10 @@ export class LocalReplica {
     };
     await lockFrom(0);
     for (const { volume } of set) await snapshots.prune(volume);
+  }
+
+  private checkBase(volume: string, removals: number): void {
+    if ((this.removals.get(volume) ?? 0) !== removals) throw new Refused(`the copy of ${volume} was removed meanwhile`);
   }
 
   private isExpected(volume: string, lease: Lease | undefined): boolean {
@@ -122,25 +134,37 @@ export class LocalReplica {
     return present ? !isBeingReclaimed(present) : lease === undefined;
   }
 
-  /**
-   * Moves a damaged copy to the trash, so that the next is no difference from it. It stays unless the writer says now
-   * that it has something as new.
-   */
-  async setAsideDamaged(volume: string, writer: string): Promise<boolean> {
+  /** Moves a damaged copy to the trash, so that the next is no difference from it. */
+  setAsideDamaged(volume: string, writer: string): Promise<boolean> {
+    const note = `Some of its data cannot be read. Node ${writer} sends a new copy.`;
+    return this.removeCopy(volume, writer, { cause: 'set-aside', reason: 'DamagedCopy', note });
+  }
+
+  /** Moves a copy that other machines have replaced to the trash. It expires only if their data descends from it. */
+  async dropMoved(volume: string, lease: Lease): Promise<boolean> {
+    const isAncestor = (await this.newestAncestor(volume, lease)) !== undefined;
+    return this.removeCopy(volume, lastHolderOf(lease) ?? '', {
+      ...(isAncestor ? { cause: 'deleted', reason: 'MovedCopy' } : { cause: 'set-aside', reason: 'DivergedCopy' }),
+      note: 'The copies of the volume are on other nodes now.',
+    });
+  }
+
+  /** The copy stays unless the writer says now that it has something as new. */
+  private async removeCopy(volume: string, writer: string, disposal: Disposal & { note: string }): Promise<boolean> {
     const { clock, disk, stopWriters, transport } = this.deps;
     const own = newestOf(await disk.list(volume));
     const theirs = newestOf(await withTimeout(clock, ASK_MS, (signal) => transport.list(writer, volume, signal)));
     if (!own || !theirs || compareNumbers(theirs, own) < 0) return false;
-    const note = `Some of its data cannot be read. Node ${writer} sends a new copy.`;
     return this.deps.leases().unlessMine(volume, async () => {
       const numbers = await disk.list(volume);
       const newest = newestOf(numbers);
       if (!newest) return;
       if (await disk.hasVolume(volume)) await stopWriters(volume);
-      await this.removeVolume(volume, newest, note);
+      await this.removeVolume(volume, newest, disposal.note);
       // The newest goes last: an older one must never pass for the copy.
       for (const one of numbers) if (compareNumbers(one, newest) < 0) await disk.removeSnapshot(volume, one, undefined);
-      await disk.removeSnapshot(volume, newest, { cause: 'set-aside', reason: 'DamagedCopy', note });
+      await disk.removeSnapshot(volume, newest, disposal);
+      this.removals.set(volume, (this.removals.get(volume) ?? 0) + 1);
     });
   }
 
@@ -268,10 +292,10 @@ export class LocalReplica {
   /** The volume goes to the trash unless it is the same as `kept`, a snapshot whose data lives on. */
   private async removeVolume(volume: string, kept: SnapshotNumber | undefined, note: string): Promise<void> {
     const { disk } = this.deps;
-    const isKept =
-      kept !== undefined &&
-      (await disk.hasVolume(volume)) &&
-      !(await (await disk.snapshots()).hasChanged(volume, kept));
+    const lease = this.deps.leases().leaseOf(volume);
+    // What a failover left behind in one volume of a group is of no use without the others.
+    const isNeeded = groupOf(lease).length > 0 && Boolean(lease?.metadata.annotations?.[LEFT_BEHIND]);
+    const isKept = !isNeeded && kept !== undefined && (await disk.isAllIn(volume, kept));
     await disk.removeVolume(volume, isKept ? undefined : staleWriter(`It may have writes that no copy has. ${note}`));
   }
 

@@ -60,7 +60,10 @@ export class Redundancy implements Service {
   private cancel: Cancel | undefined;
   private readonly running = new Set<string>();
   private readonly due = new Map<string, { readonly type: Repair['type']; readonly sinceMs: number }>();
-  /** Volumes whose next copy is to be verified: it may have been under way as a difference from the damaged one. */
+  /** By damaged copy, what its writer had reported when the damage was found. No two clocks are compared. */
+  private readonly awaited = new Map<string, { readonly writer: string; readonly verified: string | undefined }>();
+  private readonly vouchFromMs = new Map<string, number>();
+  /** Volumes whose next copy is to be verified. */
   private readonly replaced = new Set<string>();
 
   constructor(
@@ -82,7 +85,7 @@ export class Redundancy implements Service {
     const { conditions, health, users } = this.deps;
     const holdings = this.holdings();
     const names = new Set(holdings.map(({ name }) => name));
-    for (const known of [this.due, this.replaced])
+    for (const known of [this.due, this.awaited, this.vouchFromMs, this.replaced])
       for (const name of known.keys()) if (!names.has(name)) known.delete(name);
     const isInUse = ({ lease, volume }: Holding) =>
       lease.spec?.holderIdentity === this.node || users.of(volume).length > 0;
@@ -90,6 +93,7 @@ export class Redundancy implements Service {
     for (const one of holdings) {
       // Work that began before the pool failed may never end.
       this.begin(health.failure ? 'leave' : 'repair', one.name, () => this.reconcile(one));
+      this.begin('verify', one.name, () => this.vouch(one));
       this.begin('follow', one.name, () => this.followLeader(one));
       this.begin('tell', one.name, () => conditions.tellLosses(one.volume, one.lease, one.state));
     }
@@ -128,6 +132,26 @@ export class Redundancy implements Service {
     else if (state.writer === this.node) await leases.yieldToLeader(name);
   }
 
+  /** A damaged copy may have the only readable version of other blocks, so it waits for the writer to read its own. */
+  private async vouch({ name, state: { writer, outdated, reports } }: Holding): Promise<void> {
+    const { clock, integrity, nodes } = this.deps;
+    const waits = (node: string) => reports.get(node)?.fault === 'Damaged' && isReady(nodes.get('', node));
+    if (writer !== this.node || reports.get(writer)?.fault || !outdated.some(waits)) return;
+    const startMs = clock.monotonicMs();
+    if (startMs < (this.vouchFromMs.get(name) ?? startMs)) return;
+    await integrity.verify(name);
+    // The copy reads its data once more before it goes.
+    this.vouchFromMs.set(name, startMs + 3 * (CHECK_MS + clock.monotonicMs() - startMs));
+  }
+
+  private isWriterVerified(name: string, { writer, reports }: CopyState): boolean {
+    const [verified, before] = [reports.get(writer)?.verified, this.awaited.get(name)];
+    if (reports.get(this.node)?.fault !== 'Damaged') this.awaited.delete(name);
+    else if (before?.writer === writer) return verified !== undefined && verified !== before.verified;
+    else this.awaited.set(name, { writer, verified });
+    return false;
+  }
+
   private async reconcile(holding: Holding): Promise<void> {
     const { clock, disk, health, nodes, users } = this.deps;
     const { name, volume } = holding;
@@ -135,7 +159,8 @@ export class Redundancy implements Service {
     const newest = hasFailed ? undefined : newestOf(await disk.list(name));
     const state = await this.report(holding, hasFailed ? 'PoolFailed' : await this.faultOf(holding, newest));
     const pods = { hasPods: users.of(volume).length > 0, canPodsMove: () => users.canMove(volume) };
-    const repair = planRepair({ ...holding, state, node: this.node, nodes: nodes.list(), newest, ...pods });
+    const own = { node: this.node, newest, isWriterVerified: this.isWriterVerified(name, state) };
+    const repair = planRepair({ ...holding, state, nodes: nodes.list(), ...own, ...pods });
     if (!repair) return void this.due.delete(name);
     const [before, nowMs] = [this.due.get(name), clock.monotonicMs()];
     const sinceMs = before?.type === repair.type ? before.sinceMs : nowMs;

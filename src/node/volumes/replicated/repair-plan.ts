@@ -6,7 +6,7 @@
  * |---|---|
  * | the writer's pool has failed | it abandons the volume to a current copy and evicts the pods. This is a failover |
  * | the writer's data is damaged | it evicts the pods, which follow the final copy. It is a damaged copy from then on |
- * | a copy is damaged | it goes to the trash, and is missing from then on |
+ * | a copy is damaged | the writer reads all of its own data. If that is sound, the copy goes to the trash, and is missing from then on |
  * | a copy is missing | the writer sends all of the volume |
  * | the last writer of an unused volume cannot send | a copy adopts the volume, and sends it |
  * | a pod waits at a copy that does not catch up | it is evicted |
@@ -28,6 +28,8 @@ export interface Situation {
   readonly nodes: readonly Node[];
   /** The newest snapshot on this machine. */
   readonly newest: SnapshotNumber | undefined;
+  /** Whether the writer has reported a verification since this machine found its own damage. */
+  readonly isWriterVerified: boolean;
   /** Whether pods of this node use the volume, and whether they would continue on a sound node. */
   readonly hasPods: boolean;
   readonly canPodsMove: () => boolean;
@@ -63,7 +65,8 @@ function planForCopy(situation: Situation): Repair | undefined {
   const { node, volume, lease, state, nodes, newest, hasPods, canPodsMove } = situation;
   const [own, writers] = [state.reports.get(node)?.fault, state.reports.get(state.writer)?.fault];
   const isWriterReady = isReady(nodes.find(({ metadata }) => metadata.name === state.writer));
-  if (own === 'Damaged' && isWriterReady && !writers) return { type: 'set-aside', afterMs: SETTLE_MS };
+  if (own === 'Damaged' && isWriterReady && !writers && situation.isWriterVerified)
+    return { type: 'set-aside', afterMs: 0 };
   if (!state.current.includes(node)) {
     // A damaged writer may be unable to read its last writes. The pods are then better off there than waiting here.
     const mustReturn = hasPods && writers === 'Damaged' && isWriterReady;

@@ -4,6 +4,7 @@
 import { mkdir, open, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { renameForGood } from '../../../base/directories.js';
+import { errorText, type Logger } from '../../../base/log.js';
 import type { Command } from '../../../platform/host/command.js';
 import { refusesWrites } from '../../../platform/host/mounts.js';
 import { loadingNameOf } from '../archives/volume-archives.js';
@@ -24,6 +25,8 @@ export interface ReplicaDisk {
   /** The complete snapshots of a volume. Creates no pool. */
   list(volume: string): Promise<SnapshotNumber[]>;
   hasVolume(volume: string): Promise<boolean>;
+  /** True only with proof that the snapshot has all that the volume has. */
+  isAllIn(volume: string, snapshot: SnapshotNumber): Promise<boolean>;
   /** Whether the whole pool refuses writes. */
   isReadOnly(): Promise<boolean>;
   /** Throws if the pool cannot be read. With `writes`, it waits until a write has succeeded or failed. */
@@ -41,6 +44,7 @@ export interface ReplicaDisk {
 
 export interface PoolReplicaDiskDeps {
   readonly command: Command;
+  readonly log: Logger;
   readonly pool: MachinePool;
   readonly trash: Pick<Trash, 'put' | 'putSnapshot' | 'eraseScratch'>;
   readonly snapshots: () => Promise<Snapshots>;
@@ -62,6 +66,19 @@ export class PoolReplicaDisk implements ReplicaDisk {
 
   async hasVolume(volume: string): Promise<boolean> {
     return (await this.deps.pool.find(volume)) !== undefined;
+  }
+
+  async isAllIn(volume: string, snapshot: SnapshotNumber): Promise<boolean> {
+    const { log, pool } = this.deps;
+    try {
+      const path = await pool.find(volume);
+      // No snapshot has the subvolumes that a pod has created.
+      if (path === undefined || (await pool.extents.quotas(path)).nested.length > 0) return false;
+      return await (await this.snapshots()).equals(volume, snapshot);
+    } catch (error) {
+      log.warn('failed to compare a volume with its snapshot', { volume, error: errorText(error) });
+      return false;
+    }
   }
 
   isReadOnly(): Promise<boolean> {

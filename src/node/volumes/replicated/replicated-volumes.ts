@@ -40,7 +40,7 @@ import { poolWriters } from '../../../platform/host/writers.js';
 import { workerIdOf } from '../../../api/workers/nodes.js';
 import type { NodeCalls } from '../../../client/node-calls/calls.js';
 
-export interface ReplicatedVolumesDeps {
+export interface ReplicatedVolumesDeps extends Pick<ReplicationDeps, 'leaveAlone'> {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;

@@ -20,6 +20,7 @@ import type { OnDisk } from './held-lease.js';
 import { LEASE_NAMESPACE } from './lease-plan.js';
 import { LocalReplica } from './local-replica.js';
 import { lostVolumes } from './lost-volumes.js';
+import { MovedCopies } from './moved-copies.js';
 import { PoolHealth } from './pool-health.js';
 import type { ReceiptStore } from './receipts.js';
 import { Redundancy, type RedundancyDeps } from './redundancy.js';
@@ -144,5 +145,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   );
   const lost = lostVolumes({ ...deps, informer, leases, replica, local, health }, node);
   const redundancy = new Redundancy({ ...deps, informer, leases, replica, health, users, conditions }, node);
-  return { services: [leases, replicator, lost, redundancy, pods, informer], informer, leases, replica, replicator };
+  const moved = new MovedCopies({ ...deps, leases, replica }, node);
+  const services = [leases, replicator, lost, redundancy, moved, pods, informer];
+  return { services, informer, leases, replica, replicator };
 }

@@ -128,10 +128,19 @@ export class Snapshots {
     await this.subvolumes.take(await this.pathOf(volume, number), path);
   }
 
-  /** Whether anything was written to the volume since a snapshot of it was taken here. */
+  /** See {@link Subvolumes.differs}. */
   async hasChanged(volume: string, since: SnapshotNumber): Promise<boolean> {
     const snapshot = join(this.own, `${volume}@${numberText(since)}`);
     return !(await exists(snapshot)) || this.subvolumes.differs(join(this.root, 'volumes', volume), snapshot);
+  }
+
+  /** Whether the volume, which nobody may be writing to, has exactly the files of a snapshot. */
+  async equals(volume: string, number: SnapshotNumber): Promise<boolean> {
+    const [snapshot, present] = [await this.pathOf(volume, number), join(this.own, `${volume}@compared${NEW}`)];
+    if (await exists(present)) await this.delete(present);
+    await writeBack(this.command, this.root);
+    await this.subvolumes.take(join(this.root, 'volumes', volume), present);
+    return this.subvolumes.isSame(present, snapshot).finally(() => this.delete(present));
   }
 
   async pathOf(volume: string, number: SnapshotNumber): Promise<string> {

@@ -33,6 +33,10 @@ function* attributesOf(body: Buffer): Generator<readonly [type: number, value: B
   }
 }
 
+/** Whether a whole stream ends right after the command that creates its snapshot. */
+export const isEmptyStream = (stream: Buffer): boolean =>
+  stream.length === MAGIC.length + HEAD_BYTES + stream.readUInt32LE(MAGIC.length) + HEAD_BYTES;
+
 /** Each returns what btrfs gets in place of a UUID that the stream names. Undefined refuses the stream. */
 export interface Pins {
   /** The UUID for the new snapshot. The sender's choice could shadow another subvolume. */

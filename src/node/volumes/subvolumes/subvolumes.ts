@@ -8,13 +8,16 @@ import { spawn } from 'node:child_process';
 import { dirname } from 'node:path';
 import { PassThrough, pipeline, Transform, type Readable } from 'node:stream';
 import { callbackify } from 'node:util';
+import { deferred } from '../../../base/deferred.js';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { clearStaleGroups } from '../pool/btrfs-quotas.js';
 import { writeBack } from '../write-back.js';
 import { Receiver, type Sender } from './receiver.js';
+import { isEmptyStream } from './send-stream.js';
 
 const OPTIONS = { timeoutMs: 60_000 };
 const SWEEP_EVERY = 100;
+const MAX_EMPTY_BYTES = 1024;
 const UUID_LENGTH = 36;
 /** A difference of up to this size is sent without a look at its snapshot. */
 const SMALL_BYTES = 8 * 2 ** 20;
@@ -36,13 +39,32 @@ export class Subvolumes {
     await this.btrfs('subvolume', 'snapshot', '-r', source, path);
   }
 
-  /** False only if the snapshot was taken of this very subvolume, and nothing has been written since. */
+  /**
+   * Whether another snapshot is worth taking. It compares transaction ids, which do not show a write that is under way,
+   * and which rise with every snapshot. Nothing may be erased on its word: see {@link isSame}.
+   */
   async differs(volume: string, snapshot: string): Promise<boolean> {
-    // What is not committed yet does not show. Where there is nothing to commit, this costs nothing.
-    await this.btrfs('filesystem', 'sync', volume);
+    // Unlike `btrfs filesystem sync`, this waits for every dirty page. Where there is none, it costs nothing.
+    await writeBack(this.command, volume);
     const [now, then] = [await this.show(volume), await this.show(snapshot)];
     const isOfVolume = now.has('UUID') && then.get('Parent UUID') === now.get('UUID');
     return !(isOfVolume && Number(now.get('Generation')) <= Number(then.get('Gen at creation')));
+  }
+
+  /** Whether the kernel finds no difference between the trees of two snapshots. */
+  async isSame(snapshot: string, parent: string): Promise<boolean> {
+    const exited = deferred();
+    let start = Buffer.of();
+    try {
+      for await (const chunk of this.send(snapshot, parent, undefined, () => exited.resolve())) {
+        start = Buffer.concat([start, chunk as Buffer]);
+        if (start.length > MAX_EMPTY_BYTES) return false;
+      }
+      return isEmptyStream(start);
+    } finally {
+      // The kernel does not delete a snapshot that is still being sent.
+      await exited.promise;
+    }
   }
 
   async isReceived(snapshot: string): Promise<boolean> {
@@ -120,7 +142,8 @@ export class Subvolumes {
 
   private async show(subvolume: string): Promise<ReadonlyMap<string, string>> {
     const lines = (await this.btrfs('subvolume', 'show', subvolume)).split('\n').map((line) => line.split(':'));
-    return new Map(lines.map(([key = '', value = '']) => [key.trim(), value.trim()]));
+    // The first line with a key counts, because the names of snapshots follow, which a pod can choose.
+    return new Map(lines.reverse().map(([key = '', value = '']) => [key.trim(), value.trim()]));
   }
 
   private btrfs(...args: readonly string[]): Promise<string> {

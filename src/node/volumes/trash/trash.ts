@@ -17,7 +17,7 @@ import { Weights } from './weights.js';
 
 /** Why data goes to the trash. */
 export interface Disposal {
-  /** Only the reclaim path, and a standby that drops its copy of another cluster's volume, may use `deleted`. */
+  /** Only the reclaim path, and whoever drops a copy of data that lives on elsewhere, may use `deleted`. */
   readonly cause: TrashCause;
   /** One word, such as `StaleWriter`, `ReplacedCopy` or `Overwritten`. */
   readonly reason: string;
