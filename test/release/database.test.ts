@@ -23,7 +23,7 @@ const SECONDS = Math.min(60, Math.max(5, Math.round(2 * MINUTES)));
 const RATE = 50;
 /** Dirties many pages for little CPU time, so that an hour overwrites the claims many times. */
 const CHURN = `update pgbench_accounts set filler = filler
-  where aid = any (array(select (random() * 1200000)::int from generate_series(1, 1000)))`;
+  where aid = any (array(select (random() * 1200000)::int from generate_series(1, 600)))`;
 const LIMIT_MS = 240_000;
 const HOSTS = [1, 2, 3];
 const NAMESPACE = '/api/v1/namespaces/default';

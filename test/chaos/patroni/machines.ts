@@ -18,8 +18,9 @@ const POOL_GIGABYTES = '4';
 const COMMAND_MS = 120_000;
 
 const imageOf = ({ dataDir }: Agent) => `${dataDir}.img`;
-/** One beside the store, and one in the volume pool, which is a btrfs in a file on the disk. */
-const canariesOf = ({ dataDir }: Agent) => [join(dataDir, 'canary'), join(dataDir, 'volumes/btrfs/canary')];
+/** One beside the store, and one in the volume pool if there is one: a btrfs in a file on the disk. */
+const canariesOf = ({ dataDir }: Agent) =>
+  [dataDir, join(dataDir, 'volumes/btrfs')].filter((place) => existsSync(place)).map((place) => join(place, 'canary'));
 
 export class Machines {
   readonly cluster = new Cluster();
