@@ -1,6 +1,6 @@
 /**
- * Chooses the backup of a BackupRestore and creates its objects. Nothing that existed before is changed, so it can be
- * done twice.
+ * Chooses the backup of a BackupRestore and creates its objects. Nothing that existed before is changed, except a blank
+ * default ServiceAccount, so it can be done twice.
  */
 import { candidates, restoreWarning, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
 import { isOf, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
@@ -141,7 +141,11 @@ export class ObjectRestore {
           node,
           part: { snapshot, file, bytes, sha256 },
         });
-      } else if (!isNew && resource.resource !== 'serviceaccounts') {
+      } else if (resource.resource === 'serviceaccounts') {
+        // A controller makes a blank one in every namespace, and may have been first.
+        if (name === 'default' && (isNew || isBlank(present)))
+          await this.client.patch(resource, namespace, name, 'merge', object);
+      } else if (!isNew) {
         this.warnings.push(`${resource.kind} ${name} exists and was left as it is`);
       }
       return isNew;
@@ -197,6 +201,9 @@ export class ObjectRestore {
     }
   }
 }
+
+const isBlank = ({ metadata, ...rest }: KubeObject) =>
+  Object.keys({ ...metadata.labels, ...metadata.annotations }).length === 0 && Object.keys(rest).every((key) => key === 'apiVersion' || key === 'kind');
 
 /** Whether trying again would get the same answer. */
 const isRefusal = (error: unknown) => error instanceof ApiError && error.code < 500 && error.code !== 429;

@@ -1,14 +1,17 @@
 import assert from 'node:assert/strict';
 import { backupId, backupsIn, manifestTags, partTags, type Manifest } from '../../../../../src/api/backups/catalog.js';
+import type { StoredObject } from '../../../../../src/api/backups/contents.js';
 import { BackupError, BACKUPRESTORES, type BackupRestore } from '../../../../../src/api/backups/resources.js';
 import {
   NAMESPACES,
   NODES,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
+  SERVICEACCOUNTS,
   STORAGECLASSES,
 } from '../../../../../src/api/resource.js';
 import { ANNOTATION, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
+import type { ServiceAccount } from '../../../../../src/api/types/core-v1.js';
 import type { BackupActions, OpenTarget } from '../../../../../src/features/backups/controllers/actions.js';
 import { backupControllers } from '../../../../../src/features/backups/controllers/controllers.js';
 import { harness, type Harness } from '../../../control/controllers/harness.js';
@@ -56,12 +59,12 @@ describe('a restore', () => {
       spec: { volumeName: name },
     });
 
-  async function restore(load: (claim: string) => Promise<string | undefined>) {
+  async function restore(load: (claim: string) => Promise<string | undefined>, more: readonly StoredObject[] = []) {
     const tags = [manifestTags(manifest), ...CLAIMS.map(() => partTags(manifest))];
     const target: Partial<OpenTarget> = {
       list: () => Promise.resolve(backupsIn(tags.map((one, at) => ({ id: String(at), tags: one })))),
       manifestOf: () => Promise.resolve(manifest),
-      objectsOf: () => Promise.resolve(objects),
+      objectsOf: () => Promise.resolve([...objects, ...more]),
       loadVolume: ({ file }) => (loads.push(file), load(file)),
     };
     const spec = { target: { url: 's3:host/bucket', secretName: 's' }, namespace: 'ns' };
@@ -80,6 +83,17 @@ describe('a restore', () => {
     h.client.seed(NODES, { metadata: { name: 'a' }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
   });
   afterEach(() => h.stop());
+
+  for (const own of [undefined, [{ name: 'own' }]]) {
+    it(`${own ? 'leaves a configured' : 'gives its settings to a blank'} default ServiceAccount`, async () => {
+      const blank = { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { namespace: 'ns', name: 'default' } };
+      const object = { ...blank, imagePullSecrets: [{ name: 'saved' }] };
+      h.client.seed(SERVICEACCOUNTS, { ...blank, ...(own && { imagePullSecrets: own }) });
+      await h.clock.advance(5_000);
+      await restore(async (claim) => void (await bind(claim)), [{ ...SERVICEACCOUNTS, object }]);
+      assert.deepEqual(h.client.all<ServiceAccount>(SERVICEACCOUNTS)[0]?.imagePullSecrets, own ?? object.imagePullSecrets);
+    });
+  }
 
   it('passes on how a volume differs from what was saved', async () => {
     const { phase, message, warnings } = await restore((claim) => bind(claim).then(() => 'a note'));
