@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
+import { must } from '../e2e/harness/command.js';
 import { eventually } from '../support/eventually.js';
 import { rot } from '../support/rot.js';
 
@@ -89,6 +90,17 @@ describe('the claims of one pod', function () {
       [...seen].filter(([, apart]) => apart > 1),
       [],
     );
+  });
+
+  it('have one instant in their archives', async () => {
+    await copied();
+    const agent = cluster.agent(at);
+    const directory = `${agent.dataDir}/saved`;
+    const { program, args, env } = agent.skein('volume', 'save', directory, '--data-dir', agent.dataDir);
+    await must(program, args, { env, timeoutMs: 120_000 });
+    const count = (claim: string) => sh(at, `tar -xOf ${directory}/default.${claim}-db-0.tar ./n | wc -l`).then(Number);
+    const [wal = 0, data = 0] = await Promise.all(CLAIMS.map(count));
+    assert.ok(data > 0 && [0, 1].includes(wal - data), `${wal} ${data}`);
   });
 
   it('continue from one instant when their machine is cut off, and say what is missing', async () => {

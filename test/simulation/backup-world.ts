@@ -66,6 +66,7 @@ export class BackupWorld implements BackupActions {
   }
 
   hasMajority = (): boolean => this.h.majority.held();
+  holdInstant = (): never => assert.fail('no pod here has two claims');
   runHook = (): Promise<void> => Promise.reject(new BackupError('the command failed'));
 
   /** Replaces the objects in the API with those that this state has. */

@@ -8,6 +8,12 @@ import { BackupError } from './resources.js';
 /** In the request for an archive: `true` accepts a copy that may lack the last writes. */
 export const OUTDATED_COPY_HEADER = 'skein-outdated-copy';
 
+/** A volume whose node holds a snapshot of it for a backup. */
+export interface HeldVolume {
+  readonly volume: string;
+  readonly alias: string;
+}
+
 export interface VolumeSource {
   readonly node: string;
   /** Set if the copy may lack the last writes; explains why no better source exists. */

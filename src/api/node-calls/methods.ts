@@ -168,6 +168,16 @@ export const NODE_METHODS = {
     deadline: { silenceMs: 5 * MINUTE },
   },
 
+  /** Takes snapshots of one instant. `archives.save` accepts each alias once, in place of its volume. */
+  'archives.hold': {
+    ...ARCHIVE,
+    route: 'POST /skein/v1/volume-archives',
+    parameters: { volumes: listOf(name) },
+    body: 'json',
+    result: { json: listOf(record({ volume: name, alias: name })) },
+    maxBytes: 32_768,
+    deadline: USUAL,
+  },
   /** Sends a volume's files as a tar archive. The warning says what it lacks. */
   'archives.save': {
     ...ARCHIVE,
@@ -208,8 +218,15 @@ export const NODE_METHODS = {
   'linkedVolumes.take': {
     ...LINKED,
     route: 'POST /skein/v1/linked-volumes/take',
-    parameters: { ...claim, volume: text, id: text, have: listOf(text), isFinal: flag },
-    result: { json: record(difference) },
+    parameters: {
+      ...claim,
+      volume: text,
+      id: text,
+      have: listOf(text),
+      isFinal: flag,
+      others: optional(listOf(record({ claim: text, volume: text, have: listOf(text) }))),
+    },
+    result: { json: record({ ...difference, others: optional(listOf(record(difference))) }) },
   },
   'linkedVolumes.send': {
     ...LINKED,
@@ -220,12 +237,12 @@ export const NODE_METHODS = {
   'linkedVolumes.receive': {
     ...LINKED,
     route: 'POST /skein/v1/linked-volumes/receive',
-    parameters: { ...claim, ...difference, ageMs: number, bytes: number },
+    parameters: { ...claim, ...difference, ageMs: number, bytes: number, isStaged: optional(flag) },
   },
   'linkedVolumes.confirm': {
     ...LINKED,
     route: 'POST /skein/v1/linked-volumes/confirm',
-    parameters: { ...claim, id: text, ageMs: number },
+    parameters: { ...claim, id: text, ageMs: number, others: optional(listOf(record({ claim: text, id: text }))) },
   },
   'linkedVolumes.restore': {
     ...LINKED,

@@ -7,12 +7,14 @@ import type { Command } from 'commander';
 import { makeDirectories, renameForGood } from '../../base/directories.js';
 import { fromFirst, OUTDATED_COPY_HEADER, sourcesOf, type VolumeSource } from '../../api/backups/volume-sources.js';
 import { isNotFound } from '../../api/errors.js';
+import { NODE_METHODS } from '../../api/node-calls/methods.js';
 import { keyOf } from '../../api/object.js';
-import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
+import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
+import { claimGroups } from '../../api/storage/claim-groups.js';
 import { nodesOfVolume, boundVolumeOf, isFullyBound, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
 import { lastHolderOf } from '../../api/storage/current-copies.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
@@ -59,26 +61,60 @@ export async function saveVolumes(client: HttpClient, directory: string, context
     if (!volume && isFullyBound(claim))
       context.stderr.write(`Warning: ${keyOf(claim)} has lost its PersistentVolume, so it has no data to save\n`);
     const file = join(directory, `${namespace}.${name}${ENDING}`);
-    return volume?.spec?.csi?.driver === SKEIN_DRIVER ? [{ key: keyOf(claim), volume, file }] : [];
+    return volume?.spec?.csi?.driver === SKEIN_DRIVER ? [{ key: keyOf(claim), claim, volume, file }] : [];
   });
   const taken = all.find(({ file }) => existsSync(file));
   if (taken) throw new CliError(`${taken.file} exists already: it is not overwritten`);
   let failed = 0;
-  for (const { key, volume, file } of all) {
-    try {
-      const sources = sourcesOf(volume, await leaseOf(client, volume), (await client.list<Node>(NODES)).items);
-      const { source } = await fromFirst(sources, (one) => download(client, volume, one, file));
-      if (source.warning !== undefined) context.stderr.write(`Warning: ${key}: ${source.warning}\n`);
-      context.stdout.write(`files of ${key} saved to ${file}\n`);
-    } catch (error) {
-      failed++;
-      context.stderr.write(`cannot save the files of ${key}: ${printable(systemText(error))}\n`);
+  const pods = await client.list<Pod>(PODS).catch((error: unknown) => {
+    context.stderr.write(`Warning: the claims of a pod are saved one by one: ${printable(systemText(error))}\n`);
+    return { items: [] };
+  });
+  const claims = all.map(({ claim }) => claim);
+  for (const group of claimGroups(claims, pods.items)) {
+    const members = all.filter(({ claim }) => group.claims.includes(claim));
+    const aliases = await holdInstant(client, group.nodes, members, context);
+    for (const { key, volume, file } of members) {
+      try {
+        const sources = sourcesOf(volume, await leaseOf(client, volume), (await client.list<Node>(NODES)).items);
+        const { name = '' } = volume.metadata;
+        const { source } = await fromFirst(sources, (one) =>
+          download(client, aliases.get(`${one.node}/${name}`) ?? name, one, file),
+        );
+        if (source.warning !== undefined) context.stderr.write(`Warning: ${key}: ${source.warning}\n`);
+        context.stdout.write(`files of ${key} saved to ${file}\n`);
+      } catch (error) {
+        failed++;
+        context.stderr.write(`cannot save the files of ${key}: ${printable(systemText(error))}\n`);
+      }
     }
   }
   if (failed > 0) throw new CliError(`${failed} of ${all.length} claims were not saved`);
 }
 
-async function download(client: HttpClient, volume: PersistentVolume, { node, warning }: VolumeSource, file: string) {
+/** Returns, by node and volume, the snapshots of one instant that are saved in place of the volumes. */
+async function holdInstant(
+  client: HttpClient,
+  nodes: readonly string[],
+  members: readonly { key: string; volume: PersistentVolume }[],
+  context: CliContext,
+): Promise<Map<string, string>> {
+  const aliases = new Map<string, string>();
+  const body = JSON.stringify({ volumes: members.map(({ volume }) => volume.metadata.name) });
+  for (const node of nodes) {
+    try {
+      const held = await client.connection.json<unknown>({ method: 'POST', path: archivesPath(node), body });
+      if (!NODE_METHODS['archives.hold'].result.json(held)) throw new CliError(`node ${node} gave an invalid answer`);
+      for (const { volume, alias } of held) aliases.set(`${node}/${volume}`, alias);
+    } catch (error) {
+      const keys = members.map(({ key }) => key).join(', ');
+      context.stderr.write(`Warning: ${keys} are not saved at one instant: ${printable(systemText(error))}\n`);
+    }
+  }
+  return aliases;
+}
+
+async function download(client: HttpClient, volume: string, { node, warning }: VolumeSource, file: string) {
   const headers = { [OUTDATED_COPY_HEADER]: String(warning !== undefined) };
   try {
     const content = await client.connection.stream({
@@ -114,7 +150,7 @@ async function loadVolumes(
       const volume = await moved(client, found.volume, moves);
       await client.connection.request({
         method: 'PUT',
-        path: archivePath(await standIn(client, await machineOf(client, volume), moves), volume),
+        path: archivePath(await standIn(client, await machineOf(client, volume), moves), volume.metadata.name ?? ''),
         contentType: 'application/x-tar',
         body: createReadStream(join(directory, file)),
         timeoutMs: 0,
@@ -147,5 +183,5 @@ const leaseOf = (client: HttpClient, { metadata }: PersistentVolume) =>
 const machineOf = async (client: HttpClient, volume: PersistentVolume) =>
   lastHolderOf(await leaseOf(client, volume)) ?? nodesOfVolume(volume)[0] ?? '';
 
-const archivePath = (node: string, { metadata }: PersistentVolume) =>
-  `/api/v1/nodes/${node}/proxy/skein/v1/volume-archives/${metadata.name}`;
+const archivesPath = (node: string) => `/api/v1/nodes/${node}/proxy/skein/v1/volume-archives`;
+const archivePath = (node: string, volume: string) => `${archivesPath(node)}/${volume}`;

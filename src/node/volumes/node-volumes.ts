@@ -45,7 +45,8 @@ export interface NodeVolumes {
   readonly use: VolumeUsage['of'];
   readonly importFiles: Importer['run'];
   /** For features that copy the data of volumes. */
-  readonly data: PoolParts & { stateOf(volume: string): ReturnType<typeof stateOf> };
+  readonly data: PoolParts &
+    Pick<ReplicatedVolumes, 'takeFrozen'> & { stateOf(volume: string): ReturnType<typeof stateOf> };
   readonly leases: {
     /** See {@link ReplicatedVolumes.holders}. */
     holders(): ReadonlyMap<string, string>;
@@ -110,7 +111,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
         await replicated.forget(volume, disposal);
       },
       needCopies: async () => void (await pool.btrfs()),
-      fill: (volume, bytes, source) => replicated.fill(volume, bytes, source),
+      fill: (volume, bytes, source) => replicated.userSnapshots.fill(volume, bytes, source),
     },
     nodeName,
   );
@@ -137,7 +138,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     services: [
       known.integrity,
       provisioner,
-      snapshotter({ ...known, data: replicated }, nodeName),
+      snapshotter({ ...known, data: replicated.userSnapshots }, nodeName),
       contents,
       usage,
       space,
@@ -150,7 +151,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       claims,
       volumes,
     ],
-    data: { ...known, stateOf: (volume) => stateOf(replicated, dataDir, volume) },
+    data: { ...known, takeFrozen: replicated.takeFrozen, stateOf: (volume) => stateOf(replicated, dataDir, volume) },
     leases: {
       holders: () => replicated.holders(),
       isHeld: (volume) => replicated.leases.holding().has(volume),
@@ -164,6 +165,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     handlers: {
       ...transferHandlers(replicated, deps.clock),
       ...archivesOf(known, replicated, nodeName),
+      'archives.hold': ({ volumes: names }) => replicated.instants.hold(names),
       ...nfs.handlers,
       ...lazyHandlers('trash', async () =>
         (await import('./trash/server.js')).trashHandlers({ ...deps, node: nodeName, keeper }),
@@ -250,12 +252,12 @@ const archivesOf = (known: PoolParts, replicated: ReplicatedVolumes, nodeName: s
   archiveHandlers({
     ...known,
     node: nodeName,
-    frozen: (volume, path, use) => replicated.frozen(volume, path, use),
-    frozenCopy: (...args) => replicated.frozenCopy(...args),
-    isCopy: (volume) => replicated.isCopy(volume),
+    frozen: (volume, path, use) => replicated.archives.frozen(volume, path, use),
+    frozenCopy: (...args) => replicated.archives.frozenCopy(...args),
+    isCopy: (volume) => replicated.archives.isCopy(volume),
     has: (volume) => replicated.has(volume),
-    unpacked: (volume) => replicated.unpacked(volume),
-    loaded: (volume) => replicated.loaded(volume),
+    unpacked: (volume) => replicated.archives.unpacked(volume),
+    loaded: (volume) => replicated.archives.loaded(volume),
   });
 
 function lazyImporter(known: PoolParts, { leases, replicator }: ReplicatedVolumes): Importer['run'] {

@@ -10,6 +10,9 @@ import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { copyHandlers, copyNodes } from '../../../src/features/federation/volumes/node-transport.js';
 import { systemCommand } from '../../../src/platform/host/command.js';
+import { WriterGuard } from '../../../src/platform/host/writer-guard.js';
+import { poolWriters } from '../../../src/platform/host/writers.js';
+import type { TakeFrozen } from '../../../src/node/volumes/replicated/snapshots.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';
@@ -25,7 +28,10 @@ export async function startMachine(clock: Clock = systemClock) {
   const used = new Set<string>();
   const stateOf = (volume: string) => Promise.resolve(used.has(volume) ? ('used' as const) : ('idle' as const));
   const trash = new Trash({ clock, log: silentLogger, disk: new PoolTrashDisk(command, pool) });
-  const handlers = copyHandlers({ clock, random: systemRandom, command, pool, trash, stateOf });
+  const writers = { writersOf: (volume: string) => poolWriters(pool.mount, volume), subvolumeOf: (volume: string) => pool.find(volume) };
+  const guard = new WriterGuard({ ...writers, command, monotonicMs: () => clock.monotonicMs() }, directory);
+  const takeFrozen: TakeFrozen = async (parts) => void (await guard.snapshotFrozen(parts));
+  const handlers = copyHandlers({ clock, random: systemRandom, command, pool, trash, stateOf, takeFrozen });
   const traffic = { receivedBytes: 0 };
   const server = await serveMethods(handlers);
   server.prependListener('request', ({ socket }: IncomingMessage, response: ServerResponse) => {

@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { isNotFound } from '../../../src/api/errors.js';
 import {
+  LEASES,
   NAMESPACES,
   NODES,
   PERSISTENTVOLUMECLAIMS,
@@ -12,12 +13,14 @@ import {
   STORAGECLASSES,
 } from '../../../src/api/resource.js';
 import { ANNOTATION, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
+import { GROUP } from '../../../src/api/storage/lease-notes.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim, ResourceQuota } from '../../../src/api/types/core-v1.js';
 import type { StorageClass } from '../../../src/api/types/storage-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { Prefetcher } from '../../../src/features/federation/images/prefetcher.js';
 import { imageServer } from '../../../src/features/federation/images/registry-copies.js';
 import type { ClaimCopy } from '../../../src/features/federation/protection/data.js';
+import type { CopyNodes } from '../../../src/features/federation/volumes/node-protocol.js';
 import { ProtectedVolumes } from '../../../src/features/federation/volumes/protected-volumes.js';
 import { volumeServer } from '../../../src/features/federation/volumes/volume-server.js';
 import { until, linkedClusters, type LinkedClusters } from '../../support/linked-clusters.js';
@@ -72,17 +75,17 @@ describe("a protected namespace's data", function () {
       status: { conditions: [{ type: 'Ready', status }] },
     });
 
-  async function bind(cluster: string, name: string): Promise<PersistentVolumeClaim> {
+  async function bind(cluster: string, name: string, claimName = 'data'): Promise<PersistentVolumeClaim> {
     await world.client(cluster).create<PersistentVolume>(PERSISTENTVOLUMES, {
       metadata: { name, annotations: { [COPIES]: cluster === 'home' ? 'home-0' : 'elsewhere' } },
       spec: {
-        claimRef: { namespace: 'shop', name: 'data' },
+        claimRef: { namespace: 'shop', name: claimName },
         persistentVolumeReclaimPolicy: 'Delete',
         csi: { driver: SKEIN_DRIVER, volumeHandle: name },
       },
     });
     return world.client(cluster).create<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
-      metadata: { ...claim.metadata, annotations: { [ANNOTATION.bindCompleted]: 'yes' } },
+      metadata: { ...claim.metadata, name: claimName, annotations: { [ANNOTATION.bindCompleted]: 'yes' } },
       spec: { ...claim.spec, volumeName: name },
     });
   }
@@ -133,6 +136,43 @@ describe("a protected namespace's data", function () {
     assert.equal(await promote(), undefined);
     assert.equal(await promotedRows(), '1');
   });
+
+  for (const isFinal of [false, true]) {
+  it(`has a pod's claims of one instant ${isFinal ? 'in the last copy' : 'although a transfer breaks between them'}`, async () => {
+    const volumes = [volume, `${volume}-wal`] as const;
+    await machines.home.pool.create(volumes[1], 8 * MIB);
+    const write = (rows: string) => Promise.all(volumes.map((one) => writeFile(machines.home.fileOf(one, 'rows'), rows)));
+    await write('1');
+    for (const [one, other = ''] of [volumes, volumes.toReversed()]) {
+      const metadata = { namespace: 'kube-system', name: `volume-${one}`, annotations: { [GROUP]: other } };
+      await world.client('home').create(LEASES, { metadata });
+    }
+    const sources = await home.offer(scopeAt('home', 'standby'), [bound, await bind('home', volumes[1], 'wal')], isFinal);
+    const followed = [...sources].map(([name, one]) => ({
+      claim: { ...claim, metadata: { ...claim.metadata, name } },
+      source: one.type === 'copied' ? one.source : undefined,
+    }));
+    let logs = 0;
+    const nodes: CopyNodes = (...args) => ({
+      ...machines.standby.nodes(...args),
+      async receive(request, content) {
+        await write('2');
+        if (request.claim !== 'wal' || ++logs === 1) return machines.standby.nodes(...args).receive(request, content);
+        content.destroy();
+        throw new Error('the line broke');
+      },
+    });
+    standby = new ProtectedVolumes({ ...world.environment('standby'), nodes });
+    await until('the copies were tried', async () => {
+      const copies = await standby.follow(scopeAt('standby', 'home'), followed);
+      return isFinal ? copies.get('wal')?.snapshot : logs > 1;
+    });
+    assert.equal(await standby.promote(scopeAt('standby', 'home', 2), followed.map((one) => one.claim)), undefined);
+    const { items } = await world.client('standby').list(PERSISTENTVOLUMES);
+    const rows = items.map(({ metadata }) => readFile(machines.standby.fileOf(metadata.name ?? '', 'rows'), 'utf8'));
+    assert.deepEqual(await Promise.all(rows), ['1', '1']);
+  });
+  }
 
   it('has every write in the last copy, which waits for the last pod', async () => {
     await followUntil((await offer()).source, (copy) => copy.snapshot);

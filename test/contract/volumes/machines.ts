@@ -176,20 +176,20 @@ async function createAgent(site: Site, node: string, root: string) {
   );
   const services = [
     ...volumes.services,
-    snapshotter({ ...deps, contents: h.informers.of(VOLUMESNAPSHOTCONTENTS), data: volumes }, node),
+    snapshotter({ ...deps, contents: h.informers.of(VOLUMESNAPSHOTCONTENTS), data: volumes.userSnapshots }, node),
   ];
   const transfers = transferHandlers(volumes, site.clock);
   const archives = archiveHandlers({
     ...deps,
     claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
     node,
-    frozen: (volume, path, use) => volumes.frozen(volume, path, use),
-    frozenCopy: (...args) => volumes.frozenCopy(...args),
+    frozen: (volume, path, use) => volumes.archives.frozen(volume, path, use),
+    frozenCopy: (...args) => volumes.archives.frozenCopy(...args),
     trash: new Trash({ ...deps, disk: new PoolTrashDisk(command, deps.pool) }),
     has: (volume) => volumes.has(volume),
-    isCopy: (volume) => volumes.isCopy(volume),
-    unpacked: (volume) => volumes.unpacked(volume),
-    loaded: (volume) => volumes.loaded(volume),
+    isCopy: (volume) => volumes.archives.isCopy(volume),
+    unpacked: (volume) => volumes.archives.unpacked(volume),
+    loaded: (volume) => volumes.archives.loaded(volume),
   });
   const server = await serveMethods({ ...transfers, ...archives });
   site.ports.set(node, portOf(server));

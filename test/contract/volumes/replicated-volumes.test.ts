@@ -23,6 +23,7 @@ import {
   LEASE_NAMESPACE,
   leaseNameOf,
 } from '../../../src/node/volumes/replicated/lease-plan.js';
+import { UNREAD_MS } from '../../../src/node/volumes/snapshots/held-instants.js';
 import { refersTo } from '../../unit/api/storage/objects.js';
 import { Site, type Machine } from './machines.js';
 
@@ -111,6 +112,20 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await site.until('both are copied', async () => (await b.volumes.list('wal')).length > 0);
   }
 
+  it("is saved from one instant with its pod's other volume, which is dropped if nobody reads it", async () => {
+    for (const volume of ['data', 'wal']) await a.write('rows', volume);
+    await start('a');
+    const [data, wal, absent] = await a.volumes.instants.hold(['wal', 'data', 'absent']);
+    assert.ok(data && wal && !absent);
+    await a.write('later');
+    const read = async (path: string) => assert.equal(await readFile(join(path, 'rows'), 'utf8'), 'rows');
+    assert.equal(await a.volumes.archives.frozenCopy(data.alias, false, read), true);
+    for (const service of [...a.volumes.services, ...b.volumes.services]) await service.stop();
+    await site.clock.advance(UNREAD_MS);
+    await site.until('no snapshot is held', async () => !(await readdir(join(a.mount, 'snapshots'))).join().includes('held'));
+    assert.equal(await a.volumes.instants.read(wal.alias, read), false);
+  });
+
   it("is set aside unchanged when a failover left writes behind in its pod's other volume", async () => {
     await inUseWithWal();
     await site.pass(3_000);
@@ -168,7 +183,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.deepEqual([await a.volumes.has('data'), await b.volumes.has('data')], [false, true]);
     await assert.rejects(a.volumes.clone('data', 'clone-twin'), { code: 'ERR_VOLUME_REFUSED' });
     assert.deepEqual([await a.save(), await b.save()], [409, 200]);
-    await a.volumes.fill('twin', 10 * MIB, { volume: 'data', homes: ['a', 'b'] });
+    await a.volumes.userSnapshots.fill('twin', 10 * MIB, { volume: 'data', homes: ['a', 'b'] });
     assert.equal(await a.read('twin'), 'new');
   });
 
@@ -181,16 +196,20 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       [409, 200, 200],
     );
     let rows = '';
-    await b.volumes.frozenCopy('data', false, async (path) => void (rows = await readFile(join(path, 'rows'), 'utf8')));
+    await b.volumes.archives.frozenCopy(
+      'data',
+      false,
+      async (path) => void (rows = await readFile(join(path, 'rows'), 'utf8')),
+    );
     assert.equal(rows, 'final');
   });
 
   it('gives a clone of itself, whatever snapshot of that name another volume has there', async () => {
     await a.write('earlier');
     await start('a');
-    await a.volumes.take('data', 'clone-twin');
+    await a.volumes.userSnapshots.take('data', 'clone-twin');
     await a.write('now');
-    await b.volumes.fill('twin', 10 * MIB, { volume: 'data', homes: ['a'] });
+    await b.volumes.userSnapshots.fill('twin', 10 * MIB, { volume: 'data', homes: ['a'] });
     assert.equal(await b.read('twin'), 'now');
     await site.until('its snapshot is deleted', async () => (await readdir(join(a.mount, 'outgoing'))).length === 0);
     assert.equal(await readFile(join(a.mount, 'snapshots/clone-twin@1.1/rows'), 'utf8'), 'earlier');
@@ -252,7 +271,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await a.keepCopy('old', number);
     await b.write('new');
     const stream = await (await a.volumes.read('data', number)).toArray();
-    const arrived = b.volumes.receive('data', number, Readable.from(stream));
+    const arrived = b.volumes.receive('data', number, Readable.from(stream), true);
     const refused = assert.rejects(arrived, { code: 'ERR_VOLUME_REFUSED' });
     await start('b');
     await refused;
@@ -272,7 +291,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
   it('stays still for one archive while another is made', async () => {
     await a.write('rows');
     const frozen = <T>(use: (path: string) => Promise<T>) =>
-      a.volumes.frozen('data', join(a.mount, 'volumes/data'), use);
+      a.volumes.archives.frozen('data', join(a.mount, 'volumes/data'), use);
     await frozen(async (first) => {
       await frozen(() => a.write('later'));
       assert.equal(await readFile(join(first, 'rows'), 'utf8'), 'rows');
@@ -458,14 +477,14 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await snapshotOn('a,b,c');
     await b.powerOff();
     await c.startPod();
-    await c.volumes.fill('restored', 10 * MIB, { snapshot: 'snap', homes: ['a', 'b', 'c'] });
+    await c.volumes.userSnapshots.fill('restored', 10 * MIB, { snapshot: 'snap', homes: ['a', 'b', 'c'] });
     assert.deepEqual([await c.read(), await c.read('restored')], ['later', 'rows']);
   });
 
   it('has a retained snapshot found by a new content, restored, and deleted with that', async () => {
     await inUse();
-    await a.volumes.take('data', 'retained');
-    await a.volumes.send('retained', 'b');
+    await a.volumes.userSnapshots.take('data', 'retained');
+    await a.volumes.userSnapshots.send('retained', 'b');
     for (const snapshotHandle of ['retained', 'data', '../volumes/data']) {
       site.client.seed(VOLUMESNAPSHOTCONTENTS, {
         metadata: { name: `of-${snapshotHandle.length}`, finalizers: [CONTENT_FINALIZER] },
@@ -480,12 +499,12 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.ok(found);
     assert.deepEqual([found.status?.snapshotHandle, nodesOfSnapshot(found).sort()], ['retained', ['a', 'b']]);
     for (const { status } of others) assert.match(status?.error?.message ?? '', /no running node has the snapshot/);
-    await b.volumes.fill('restored', 10 * MIB, { snapshot: 'retained', homes: ['a', 'b'] });
+    await b.volumes.userSnapshots.fill('restored', 10 * MIB, { snapshot: 'retained', homes: ['a', 'b'] });
     assert.equal(await b.read('restored'), 'rows');
     await site.client.delete(VOLUMESNAPSHOTCONTENTS, '', found.metadata.name ?? '');
     await site.until('it is deleted', () => contents().length === 2);
     assert.deepEqual(
-      [await a.volumes.hasSnapshot('retained'), await b.volumes.hasSnapshot('retained')],
+      [await a.volumes.userSnapshots.hasSnapshot('retained'), await b.volumes.userSnapshots.hasSnapshot('retained')],
       [false, false],
     );
   });

@@ -6,6 +6,7 @@ import type { BackupName, Manifest, Problem, StoredBackup } from '../../../api/b
 import type { StoredObject } from '../../../api/backups/contents.js';
 import type { BackupTarget, Part } from '../../../api/backups/resources.js';
 import type { Hook } from './hooks.js';
+import type { HeldVolume } from '../../../api/backups/volume-sources.js';
 
 export interface VolumeJob {
   readonly namespace: string;
@@ -62,5 +63,7 @@ export interface BackupActions {
   hasMajority(): boolean;
   /** Reads the target's Secret. The signal interrupts all that is done with the result. */
   open(target: BackupTarget, signal: AbortSignal): Promise<OpenTarget>;
+  /** Takes snapshots of one instant, of those volumes for which the node can. Each is saved by its alias. */
+  holdInstant(node: string, volumes: readonly string[], signal: AbortSignal): Promise<readonly HeldVolume[]>;
   runHook(hook: Hook, signal: AbortSignal): Promise<void>;
 }

@@ -18,6 +18,7 @@ import {
   PERSISTENTVOLUMES,
   PODS,
 } from '../../../api/resource.js';
+import { claimGroups, type ClaimGroup } from '../../../api/storage/claim-groups.js';
 import {
   capacityOf,
   claimNamesOf,
@@ -30,6 +31,7 @@ import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
+import { groupBy } from '../../../base/group-by.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import type { Majority } from '../../../control/controllers/majority.js';
@@ -55,6 +57,8 @@ export class BackupRun {
   private readonly problems: Problem[] = [];
   /** Why each pod's command failed, by pod uid. Each command runs once, however many claims the pod has. */
   private readonly hooks = new Map<string, string | undefined>();
+  /** By node and volume, the snapshots that are saved in place of volumes. */
+  private readonly aliases = new Map<string, string>();
   /** Time spent, by namespace. */
   private readonly hookMs = new Map<string, number>();
   private readonly volumeMs = new Map<string, number>();
@@ -93,17 +97,50 @@ export class BackupRun {
     // The claim itself is not trusted for this, because any user could write to it.
     const restores = objectsOf<BackupRestore>(objects, BACKUPRESTORES);
     const awaited = new Set(restores.flatMap(({ status }) => status?.claims ?? []).map(({ uid }) => uid));
+    const due: PersistentVolumeClaim[] = [];
     for (const claim of objectsOf<PersistentVolumeClaim>(objects, PERSISTENTVOLUMECLAIMS)) {
       const data = dataOf(claim);
       if (data === 'restoring' && awaited.has(claim.metadata.uid ?? ''))
         this.report(claim, 'it is still being restored');
       if (data === 'lost') this.warn(claim, 'it has lost its PersistentVolume, so it has no data to save');
-      if (data !== 'saved') continue;
+      if (data === 'saved') due.push(claim);
+    }
+    for (const [namespace, claims] of groupBy(due, ({ metadata }) => metadata.namespace ?? '')) {
+      const pods = await this.deps.client.list<Pod>(PODS, { namespace });
+      for (const group of claimGroups(claims, pods.items)) await this.saveGroup(group);
+    }
+  }
+
+  private async saveGroup(group: ClaimGroup): Promise<void> {
+    const { signal } = this.deps;
+    await this.hold(group).catch((error: unknown) => {
+      signal.throwIfAborted();
+      for (const claim of group.claims)
+        this.warn(claim, `it was not saved at one instant with its pod's other claims: ${errorText(error)}`);
+    });
+    for (const claim of group.claims) {
       await this.saveClaim(claim).catch(async (error: unknown) => {
-        this.deps.signal.throwIfAborted();
+        signal.throwIfAborted();
         if (await this.isDeleted(claim)) this.warn(claim, 'it was deleted before its volume was saved');
         else this.report(claim, errorText(error));
       });
+    }
+  }
+
+  /** The pods' commands come first. The pods may have moved while other volumes were saved. */
+  private async hold({ claims }: ClaimGroup): Promise<void> {
+    const { actions, client, signal } = this.deps;
+    if (claims.length < 2) return;
+    for (const claim of claims) await this.runHooksFor(claim);
+    const volumes: string[] = [];
+    for (const { spec } of claims) {
+      const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', spec?.volumeName ?? '');
+      volumes.push(volume.spec?.csi?.volumeHandle ?? '');
+    }
+    const pods = await client.list<Pod>(PODS, { namespace: claims[0]?.metadata.namespace ?? '' });
+    for (const node of new Set(claimGroups(claims, pods.items).flatMap(({ nodes }) => nodes))) {
+      for (const { volume, alias } of await actions.holdInstant(node, volumes, signal))
+        this.aliases.set(`${node}/${volume}`, alias);
     }
   }
 
@@ -121,7 +158,8 @@ export class BackupRun {
     }
   }
 
-  private async saveClaim(saved: PersistentVolumeClaim): Promise<void> {
+  /** Resolves with the failures. */
+  private async runHooksFor(saved: PersistentVolumeClaim): Promise<string[]> {
     const { client } = this.deps;
     const { namespace = '', name: claim = '' } = saved.metadata;
     const failures: string[] = [];
@@ -129,6 +167,13 @@ export class BackupRun {
       const failure = claimNamesOf(pod).includes(claim) ? await this.runHookOf(pod) : undefined;
       if (failure !== undefined) failures.push(`the command in pod ${pod.metadata.name} failed: ${failure}`);
     }
+    return failures;
+  }
+
+  private async saveClaim(saved: PersistentVolumeClaim): Promise<void> {
+    const { client } = this.deps;
+    const { namespace = '', name: claim = '' } = saved.metadata;
+    const failures = await this.runHooksFor(saved);
     // The files are still worth having. One problem for each claim keeps the manifest small.
     if (failures[0] !== undefined) this.warn(saved, failures[0]);
     const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', saved.spec?.volumeName ?? '');
@@ -141,7 +186,12 @@ export class BackupRun {
       capacityBytes: capacityOf(volume).value,
     };
     const { source, saved: part } = await fromFirst(sources, ({ node, warning }) =>
-      this.saveVolume({ ...job, node, orOutdated: warning !== undefined }),
+      this.saveVolume({
+        ...job,
+        node,
+        volume: this.aliases.get(`${node}/${job.volume}`) ?? job.volume,
+        orOutdated: warning !== undefined,
+      }),
     );
     this.volumes.push({ namespace, claim, node: source.node, ...part });
     if (source.warning !== undefined) this.warn(saved, source.warning);

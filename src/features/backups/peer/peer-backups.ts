@@ -10,6 +10,7 @@ import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { NODES, SECRETS } from '../../../api/resource.js';
 import type { Secret } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
+import { fallBackOn } from '../../../base/expected-errors.js';
 import type { Client } from '../../../client/client.js';
 import type { BackupActions, OpenTarget, VolumeJob } from '../controllers/actions.js';
 import type { Hook } from '../controllers/hooks.js';
@@ -61,6 +62,12 @@ export class PeerBackups implements BackupActions {
 
   hasMajority(): boolean {
     return this.deps.hasMajority();
+  }
+
+  holdInstant(node: string, volumes: readonly string[], signal: AbortSignal) {
+    return this.deps.servers.calls
+      .call(node, 'archives.hold', { volumes }, { signal })
+      .catch(fallBackOn(['ERR_UNSUPPORTED'], []));
   }
 
   runHook(hook: Hook, signal: AbortSignal): Promise<void> {

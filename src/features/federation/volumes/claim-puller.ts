@@ -1,10 +1,11 @@
 /**
  * Pulls copies of one claim's volume from the home to a node of this cluster, one at a time, and knows how old the
- * newest is.
+ * newest is. The puller of a group's first claim pulls for all, and their copies begin to count together.
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { uuid, type Random } from '../../../base/random.js';
+import { isRecord } from '../../../base/is-record.js';
 import { NodeCallError } from '../../../client/node-calls/calls.js';
 import type { DataScope } from '../protection/data.js';
 import { UNUSABLE_STREAM } from '../../../node/volumes/subvolumes/receiver.js';
@@ -18,13 +19,24 @@ export interface ClaimPullerDeps {
   readonly nodes: CopyNodes;
 }
 
+export interface Member {
+  readonly puller: ClaimPuller;
+  readonly source: Source;
+  readonly bytes: number;
+}
+
 export interface Pull {
   readonly scope: DataScope;
-  readonly source: Source;
+  /** The puller's own claim comes first. */
+  readonly members: readonly [Member, ...Member[]];
   readonly node: string;
-  readonly bytes: number;
-  /** Makes the copy known; it does not count before that. */
+  /** Makes the copies known; they do not count before that. */
   readonly record: () => Promise<unknown>;
+}
+
+interface Wanted extends Member {
+  /** The snapshots that the node has, newest first. */
+  readonly have: readonly string[];
 }
 
 interface Copy {
@@ -77,8 +89,11 @@ export class ClaimPuller {
   /** Begins a pull if one is due. One to another node is aborted first, and any when the link's grant is withdrawn. */
   pullIfDue(pull: Pull): void {
     const { clock, log } = this.deps;
-    const { node, source, scope } = pull;
-    if (this.running) return this.running.node === node ? undefined : this.running.abort.abort();
+    const { node, members, scope } = pull;
+    const [{ source }] = members;
+    const pullers = members.map(({ puller }) => puller);
+    for (const { running } of pullers) if (running && running.node !== node) running.abort.abort();
+    if (pullers.some(({ running }) => running)) return;
     const beganMs = clock.monotonicMs();
     if (beganMs < this.nextMs && source.final === this.finalAsked) return;
     this.finalAsked = source.final;
@@ -88,7 +103,8 @@ export class ClaimPuller {
       .then(() => {
         this.failure = undefined;
         const isAwaited = source.final !== undefined && this.copy?.id !== source.final;
-        this.nextMs = beganMs + (isAwaited ? 0 : source.syncMs - EARLY_MS);
+        const syncMs = Math.min(...members.map((one) => one.source.syncMs));
+        this.nextMs = beganMs + (isAwaited ? 0 : syncMs - EARLY_MS);
       })
       .catch((error: unknown) => {
         const text = errorText(error).slice(0, 500);
@@ -103,9 +119,9 @@ export class ClaimPuller {
       })
       .finally(() => {
         cancel();
-        this.running = undefined;
+        for (const one of pullers) [one.running, one.failure] = [undefined, this.failure];
       });
-    this.running = { node, abort, done };
+    for (const one of pullers) one.running = { node, abort, done };
   }
 
   /** Resolves when no pull runs. */
@@ -114,39 +130,67 @@ export class ClaimPuller {
     await this.running?.done;
   }
 
-  private async pull({ scope: { link, epoch }, source, node, bytes, record }: Pull, signal: AbortSignal) {
-    const { clock, random, log } = this.deps;
+  private async pull(pull: Pull, signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.deps;
+    const { scope, node, members, record } = pull;
+    const { link, epoch } = scope;
     const store = this.deps.nodes(node, signal);
-    const have = (await store.list(this.name)).map(({ id }) => id);
-    // Straight from the machine that has the volume, unless that is a worker.
-    const options = { peer: link.peers.includes(source.node) ? source.node : undefined, signal };
-    const asked = { ...this.name, epoch, term: source.term, id: uuid(random), have };
+    const wanted = [];
+    for (const one of members) wanted.push({ ...one, have: (await store.list(one.puller.name)).map(({ id }) => id) });
     const askedMs = clock.monotonicMs();
-    const answer = differenceOf(await link.request(TAKE, asked, { ...options, timeoutMs: TAKE_TIMEOUT_MS }));
-    if (!answer || (answer.base !== undefined && !have.includes(answer.base)))
-      throw new Error('the home named a snapshot that was not offered to it');
-    const { id } = answer;
+    const parts = await this.take(scope, wanted, signal);
     const ageMs = () => clock.monotonicMs() - askedMs;
-    const transfer = async (difference: Difference) => {
-      const stream = await link.openStream(SEND, { ...this.name, epoch, ...difference }, options);
-      await store.receive({ ...this.name, ...difference, bytes, ageMs: ageMs() }, stream.end());
-    };
-    if (!have.includes(id)) {
+    const isStaged = parts.length > 1;
+    const missing = parts.filter(({ have, answer }) => !have.includes(answer.id));
+    for (const { puller, source, bytes, answer } of missing) {
+      const { name } = puller;
+      const transfer = async (difference: Difference) => {
+        const stream = await link.openStream(SEND, { ...name, epoch, ...difference }, routeTo(source, scope, signal));
+        await store.receive({ ...name, ...difference, bytes, ageMs: ageMs(), isStaged }, stream.end());
+      };
       await transfer(answer).catch((error: unknown) => {
         // A broken line is no reason to send everything.
         if (answer.base === undefined || signal.aborted || !isUnusableDifference(error)) throw error;
-        log.info('incremental copy failed, fetching the whole volume', { ...this.name, error: errorText(error) });
-        return transfer({ id });
+        log.info('incremental copy failed, fetching the whole volume', { ...name, error: errorText(error) });
+        return transfer({ id: answer.id });
       });
-      this.confirmedMs = askedMs;
-    } else if (have.length > 1 || askedMs - this.confirmedMs >= CONFIRM_MS) {
-      await store.confirm({ ...this.name, id, ageMs: ageMs() });
-      this.confirmedMs = askedMs;
     }
+    const isOverdue = parts.some(({ have }) => have.length > 1) || askedMs - this.confirmedMs >= CONFIRM_MS;
+    const [own, ...others] = parts.map(({ puller, answer }) => ({ claim: puller.name.claim, id: answer.id }));
+    if (own && (missing.length > 0 ? isStaged : isOverdue))
+      await store.confirm({ ...this.name, ...own, ageMs: ageMs(), others });
+    if (missing.length > 0 || isOverdue) this.confirmedMs = askedMs;
     signal.throwIfAborted();
     await record();
-    this.copy = { id, node, epoch, askedMs, tookMs: ageMs() };
+    for (const { puller, answer } of parts) puller.copy = { id: answer.id, node, epoch, askedMs, tookMs: ageMs() };
+  }
+
+  /** Asks again for the claims that the home has not taken with the first. */
+  private async take(
+    scope: DataScope,
+    wanted: readonly Wanted[],
+    signal: AbortSignal,
+  ): Promise<(Wanted & { answer: Difference })[]> {
+    if (!wanted[0]) return [];
+    const [first, ...others] = wanted.map(({ puller, source, have }) => ({ ...puller.name, term: source.term, have }));
+    const asked = { ...first, epoch: scope.epoch, id: uuid(this.deps.random), others };
+    const options = { ...routeTo(wanted[0].source, scope, signal), timeoutMs: TAKE_TIMEOUT_MS };
+    const reply = await scope.link.request(TAKE, asked, options);
+    const replies: unknown[] = [reply].concat((isRecord(reply) && reply['others']) || []);
+    const taken = wanted.slice(0, replies.length).map((one, at) => {
+      const answer = differenceOf(replies[at]);
+      if (!answer || (answer.base !== undefined && !one.have.includes(answer.base)))
+        throw new Error('the home named a snapshot that was not offered to it');
+      return { ...one, answer };
+    });
+    return [...taken, ...(await this.take(scope, wanted.slice(taken.length), signal))];
   }
 }
+
+/** Straight from the machine that has the volume, unless that is a worker. */
+const routeTo = ({ node }: Source, { link }: DataScope, signal: AbortSignal) => ({
+  peer: link.peers.includes(node) ? node : undefined,
+  signal,
+});
 
 const isUnusableDifference = (error: unknown) => error instanceof NodeCallError && error.code === UNUSABLE_STREAM;

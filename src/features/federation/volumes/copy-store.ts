@@ -16,11 +16,21 @@ import { renameForGood } from '../../../base/directories.js';
 import type { Random } from '../../../base/random.js';
 import type { Command } from '../../../platform/host/command.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { compareText } from '../../../base/text-order.js';
 import type { MachinePool } from '../../../node/volumes/pool/machine-pool.js';
 import { checkVolumeName } from '../../../node/volumes/pool/volume-pool.js';
+import { Renames } from '../../../node/volumes/replicated/renames.js';
+import type { TakeFrozen } from '../../../node/volumes/replicated/snapshots.js';
 import type { Disposal, Trash } from '../../../node/volumes/trash/trash.js';
 import { Subvolumes } from '../../../node/volumes/subvolumes/subvolumes.js';
-import { isSnapshotId, type ClaimName, type CopyOperations, type Difference, type Take } from './node-protocol.js';
+import {
+  isSnapshotId,
+  type ClaimName,
+  type CopyOperations,
+  type Difference,
+  type Take,
+  type Taken,
+} from './node-protocol.js';
 
 export interface CopyStoreDeps {
   readonly clock: Clock;
@@ -28,6 +38,7 @@ export interface CopyStoreDeps {
   readonly command: Command;
   readonly pool: MachinePool;
   readonly trash: Pick<Trash, 'putSnapshot'>;
+  readonly takeFrozen: TakeFrozen;
   /** `absent` also when another node may have written to it since; `used` while a pod has it. */
   readonly stateOf: (volume: string) => Promise<'absent' | 'idle' | 'used'>;
 }
@@ -36,6 +47,15 @@ interface Entry {
   readonly id: string;
   /** When it was taken, by this machine's own clock. */
   readonly takenMs: number;
+}
+
+interface Index {
+  readonly directory: string;
+  readonly entries: readonly Entry[];
+}
+
+interface Locked extends Index {
+  readonly staged: Difference | undefined;
 }
 
 type Request<Name extends keyof CopyOperations> = Parameters<CopyOperations[Name]>[0];
@@ -62,36 +82,51 @@ function pathIn(directory: string, id: string): string {
 export class CopyStore implements CopyOperations {
   private readonly turns = new KeyedMutex();
   private readonly receptions = new Map<string, AbortController>();
+  /** By directory, the snapshot that waits for the rest of its group. */
+  private readonly staged = new Map<string, Difference>();
   private readonly subvolumes: Subvolumes;
+  private readonly renames: Renames;
 
   constructor(private readonly deps: CopyStoreDeps) {
     this.subvolumes = new Subvolumes(deps.command, deps.pool.mount);
+    this.renames = new Renames(deps.pool.mount, 'linked-renames');
   }
 
   /** Newest first. Throws on a machine that cannot keep copies. */
   async list(name: ClaimName) {
     await this.deps.pool.btrfs();
+    await this.renames.finish();
     const nowMs = this.deps.clock.nowMs();
     const entries = await readIndex(this.directoryOf(name));
     return entries.map(({ id, takenMs }) => ({ id, ageMs: Math.abs(nowMs - takenMs) }));
   }
 
-  /** Takes a snapshot, unless the volume has not changed since one that the standby has. */
-  take({ volume, id, have, isFinal, ...name }: Take): Promise<Difference> {
-    return this.change(name, async (directory, entries) => {
-      const { clock, pool, stateOf } = this.deps;
-      const state = await stateOf(volume);
-      const source = await pool.find(volume);
-      if (state === 'absent' || source === undefined) throw new Error('the volume is not on its node yet');
-      if (isFinal && state === 'used') throw new Error('a pod still has the volume');
-      const base = have.flatMap((one) => entries.find((entry) => entry.id === one) ?? []).at(0);
-      if (entries.some((entry) => entry.id === id)) return { id, base: base?.id };
-      if (base && !isFinal && !(await this.subvolumes.differs(source, pathIn(directory, base.id))))
-        return { id: base.id, base: base.id };
+  /** Takes snapshots of one instant, unless no volume has changed since one that the standby has. */
+  take({ namespace, id, isFinal, others, ...first }: Take): Promise<Taken> {
+    return this.changeAll(namespace, [first, ...(others ?? [])], async (members) => {
+      const { clock, pool, stateOf, takeFrozen } = this.deps;
+      const parts = [];
+      for (const { volume, have, directory, entries } of members) {
+        const [state, source] = [await stateOf(volume), await pool.find(volume)];
+        if (state === 'absent' || source === undefined) throw new Error('the volume is not on its node yet');
+        if (isFinal && state === 'used') throw new Error('a pod still has the volume');
+        const base = have.flatMap((one) => entries.find((entry) => entry.id === one) ?? []).at(0);
+        parts.push({ volume, source, directory, base, path: pathIn(directory, id) });
+      }
+      const answer = ([own = { id }, ...rest]: readonly Difference[]) => ({ ...own, ...(others && { others: rest }) });
+      const taken = answer(parts.map(({ base }) => ({ id, base: base?.id })));
+      if (members.some(({ entries }) => entries.some((entry) => entry.id === id))) return taken;
+      let isDue = isFinal;
+      for (const { source, directory, base } of parts)
+        isDue ||= !base || (await this.subvolumes.differs(source, pathIn(directory, base.id)));
+      if (!isDue) return answer(parts.map(({ base }) => ({ id: base?.id ?? id, base: base?.id })));
       const takenMs = clock.nowMs();
-      await this.subvolumes.take(source, pathIn(directory, id));
-      await this.keepOnly(directory, [{ id, takenMs }, ...(base ? [base] : [])]);
-      return { id, base: base?.id };
+      if (parts.length > 1) await takeFrozen(parts);
+      else for (const { source, path } of parts) await this.subvolumes.take(source, path);
+      await this.keepOnly(
+        ...parts.map(({ directory, base }) => ({ directory, entries: [{ id, takenMs }, ...(base ? [base] : [])] })),
+      );
+      return taken;
     });
   }
 
@@ -102,8 +137,8 @@ export class CopyStore implements CopyOperations {
     return this.subvolumes.send(pathIn(directory, id), base === undefined ? undefined : pathIn(directory, base));
   }
 
-  /** The new snapshot replaces all others, once it is on disk. */
-  receive({ id, base, ageMs, bytes, ...name }: Request<'receive'>, content: Readable): Promise<void> {
+  /** The new snapshot replaces all others, once it is on disk. A staged one waits for {@link confirm}. */
+  receive({ id, base, ageMs, bytes, isStaged, ...name }: Request<'receive'>, content: Readable): Promise<void> {
     const takenMs = this.deps.clock.nowMs() - ageMs;
     return this.change(name, async (directory, entries, signal) => {
       const ids = entries.map((entry) => entry.id);
@@ -126,18 +161,22 @@ export class CopyStore implements CopyOperations {
         await this.sweep(directory, entries);
         throw error;
       }
+      if (isStaged) return void this.staged.set(directory, { id, base });
       if (entries[0]?.id !== base) await this.setAside(name, entries[0], REPLACED);
-      await this.keepOnly(directory, [{ id, takenMs }]);
+      await this.keepOnly({ directory, entries: [{ id, takenMs }] });
     });
   }
 
-  /** The home has written nothing since this snapshot. It replaces all others. */
-  confirm({ id, ageMs, ...name }: Request<'confirm'>): Promise<void> {
+  /** These snapshots, staged or not, are the home's newest. They replace all others, for all the claims or for none. */
+  confirm({ namespace, ageMs, others = [], ...first }: Request<'confirm'>): Promise<void> {
     const takenMs = this.deps.clock.nowMs() - ageMs;
-    return this.change(name, async (directory, entries) => {
-      if (!entries.some((entry) => entry.id === id)) throw new Error('the snapshot is no longer there');
-      if (entries[0]?.id !== id) await this.setAside(name, entries[0], REPLACED);
-      await this.keepOnly(directory, [{ id, takenMs }]);
+    return this.changeAll(namespace, [first, ...others], async (members) => {
+      if (!members.every(({ id, entries, staged }) => staged ?? entries.some((entry) => entry.id === id)))
+        throw new Error('the snapshot is no longer there');
+      for (const { claim, id, entries, staged } of members)
+        if (entries[0]?.id !== (staged ? staged.base : id))
+          await this.setAside({ namespace, claim }, entries[0], REPLACED);
+      await this.keepOnly(...members.map(({ directory, id }) => ({ directory, entries: [{ id, takenMs }] })));
     });
   }
 
@@ -159,7 +198,7 @@ export class CopyStore implements CopyOperations {
     for (const claim of present.filter((one) => !claims.includes(one))) {
       await this.change({ namespace, claim }, async (directory, [newest]) => {
         await this.setAside({ namespace, claim }, newest, DROPPED);
-        await this.keepOnly(directory, []);
+        await this.keepOnly({ directory, entries: [] });
         await rm(directory, { recursive: true });
       });
     }
@@ -182,9 +221,28 @@ export class CopyStore implements CopyOperations {
     return join(this.deps.pool.mount, 'linked', namespace, claim);
   }
 
+  /** Locks the claims in the order of their names. `work` gets them in the given order. */
+  private async changeAll<M extends { readonly claim: string; readonly id?: string }, T>(
+    namespace: string,
+    members: readonly M[],
+    work: (members: readonly (M & Locked)[]) => Promise<T>,
+  ): Promise<T> {
+    if (new Set(members.map(({ claim }) => claim)).size < members.length) throw new Error('a claim is named twice');
+    const locked: (M & Locked)[] = [];
+    const lock = ([next, ...rest]: readonly M[]): Promise<T> =>
+      next
+        ? this.change({ ...next, namespace }, (directory, entries, _, staged) => {
+            locked[members.indexOf(next)] = { ...next, directory, entries, staged };
+            return lock(rest);
+          })
+        : work(locked);
+    return lock(members.toSorted((a, b) => compareText(a.claim, b.claim)));
+  }
+
+  /** Deletes a staged snapshot unless it has this `id`. */
   private async change<T>(
-    name: ClaimName,
-    work: (directory: string, entries: readonly Entry[], signal: AbortSignal) => Promise<T>,
+    name: ClaimName & { readonly id?: string },
+    work: (directory: string, entries: readonly Entry[], signal: AbortSignal, staged?: Difference) => Promise<T>,
   ): Promise<T> {
     const directory = this.directoryOf(name);
     const own = new AbortController();
@@ -194,24 +252,32 @@ export class CopyStore implements CopyOperations {
       return await this.turns.take(directory, async () => {
         await this.deps.pool.btrfs();
         await mkdir(directory, { recursive: true, mode: 0o700 });
+        await this.renames.finish();
         const entries = await readIndex(directory);
-        await this.sweep(directory, entries);
-        return work(directory, entries, own.signal);
+        const staged = this.staged.get(directory)?.id === name.id ? this.staged.get(directory) : undefined;
+        this.staged.delete(directory);
+        await this.sweep(directory, staged ? [...entries, staged] : entries);
+        return work(directory, entries, own.signal, staged);
       });
     } finally {
       if (this.receptions.get(directory) === own) this.receptions.delete(directory);
     }
   }
 
-  private async keepOnly(directory: string, entries: readonly Entry[]): Promise<void> {
-    const file = join(directory, INDEX);
-    await writeFile(`${file}.new`, JSON.stringify(entries), { flush: true });
-    await renameForGood(`${file}.new`, file);
-    await this.sweep(directory, entries);
+  private async keepOnly(...indexes: readonly Index[]): Promise<void> {
+    const renames: [string, string][] = [];
+    for (const { directory, entries } of indexes) {
+      const file = join(directory, INDEX);
+      await writeFile(`${file}.new`, JSON.stringify(entries), { flush: true });
+      renames.push([`${file}.new`, file]);
+    }
+    if (renames.length > 1) await this.renames.all(renames);
+    else for (const [from, to] of renames) await renameForGood(from, to);
+    for (const { directory, entries } of indexes) await this.sweep(directory, entries);
   }
 
   /** Fails for a snapshot that is still being sent, so that those cannot pile up. */
-  private async sweep(directory: string, entries: readonly Entry[]): Promise<void> {
+  private async sweep(directory: string, entries: readonly Pick<Entry, 'id'>[]): Promise<void> {
     for (const id of await readdir(directory)) {
       if (isSnapshotId(id) && !entries.some((entry) => entry.id === id))
         await this.subvolumes.erase(join(directory, id));

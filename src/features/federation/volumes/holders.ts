@@ -1,6 +1,7 @@
 /** Where a volume of this cluster is. */
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { boundVolumeOf, isReservedFor, nodesOfVolume } from '../../../api/storage/claims.js';
+import { groupOf } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -25,12 +26,17 @@ export async function reservedVolumeOf(
   return items.find((volume) => isReservedFor(volume, claim) && !volume.metadata.deletionTimestamp);
 }
 
-/** The node with the newest data, and the term of the volume's write Lease. */
+/** The node with the newest data, the term of the volume's write Lease, and the first volume of its group. */
 export async function holderOf(
   client: Client,
   volume: PersistentVolume,
-): Promise<{ readonly node: string; readonly term: number }> {
+): Promise<{ readonly node: string; readonly term: number; readonly group?: string }> {
   const name = leaseNameOf(volume.metadata.name ?? '');
   const lease = await client.get<Lease>(LEASES, LEASE_NAMESPACE, name).catch(unlessAbsent);
-  return { node: lastHolderOf(lease) ?? nodesOfVolume(volume)[0] ?? '', term: lease?.spec?.leaseTransitions ?? 0 };
+  const [group] = groupOf(lease).length > 0 ? [volume.metadata.name ?? '', ...groupOf(lease)].sort() : [];
+  return {
+    node: lastHolderOf(lease) ?? nodesOfVolume(volume)[0] ?? '',
+    term: lease?.spec?.leaseTransitions ?? 0,
+    ...(group !== undefined && { group }),
+  };
 }

@@ -3,7 +3,7 @@
  *
  * | method | parameters | answer |
  * |---|---|---|
- * | request `volumes.v1.take` | namespace, claim, epoch, term, id, have | a `Difference` |
+ * | request `volumes.v1.take` | namespace, claim, epoch, term, id, have, others | a `Difference`, and those of the others |
  * | stream `volumes.v1.send` | namespace, claim, epoch, id, base | a btrfs send stream |
  *
  * The snapshot is taken after the standby has asked for it. So the time since the question, on the standby's own
@@ -27,15 +27,23 @@ export interface Source {
    */
   readonly term: number;
   readonly syncMs: number;
+  /** The same for the claims of one pod, which are copied at one instant. */
+  readonly group?: string | undefined;
   readonly final?: string | undefined;
 }
 
 export function sourceOf(value: unknown): Source | undefined {
   if (!isRecord(value)) return undefined;
-  const { node, term, syncMs, final } = value;
+  const { node, term, syncMs, final, group } = value;
   if (typeof node !== 'string' || typeof term !== 'number' || typeof syncMs !== 'number') return undefined;
   const bounded = Math.min(MAX_SYNC_MS, Math.max(MIN_SYNC_MS, syncMs));
-  return { node, term, syncMs: bounded, final: isSnapshotId(final) ? final : undefined };
+  return {
+    node,
+    term,
+    syncMs: bounded,
+    final: isSnapshotId(final) ? final : undefined,
+    ...(typeof group === 'string' && { group }),
+  };
 }
 
 export function differenceOf(value: unknown): Difference | undefined {

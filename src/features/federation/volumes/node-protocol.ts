@@ -24,6 +24,8 @@ export interface Take extends ClaimName {
   readonly have: readonly string[];
   /** The snapshot must have every write: it is refused while a pod has the volume. */
   readonly isFinal: boolean;
+  /** Further claims of the namespace, to be taken at the same instant. */
+  readonly others?: readonly Pick<Take, 'claim' | 'volume' | 'have'>[] | undefined;
 }
 
 /** The snapshot to send, as its difference from `base`. If the two are the same, the standby is up to date. */
@@ -32,15 +34,26 @@ export interface Difference {
   readonly base?: string | undefined;
 }
 
+export interface Taken extends Difference {
+  /** In the order of the request. Absent if they were not taken, as by an earlier release. */
+  readonly others?: readonly Difference[] | undefined;
+}
+
+export interface Confirmation extends ClaimName, StoredSnapshot {
+  readonly others?: readonly { readonly claim: string; readonly id: string }[] | undefined;
+}
+
 export interface CopyOperations {
   list(name: ClaimName): Promise<readonly StoredSnapshot[]>;
-  take(request: Take): Promise<Difference>;
+  take(request: Take): Promise<Taken>;
   send(request: ClaimName & Difference): Promise<Readable>;
   receive(
-    request: ClaimName & Difference & StoredSnapshot & { readonly bytes: number },
+    request: ClaimName &
+      Difference &
+      StoredSnapshot & { readonly bytes: number; readonly isStaged?: boolean | undefined },
     content: Readable,
   ): Promise<void>;
-  confirm(request: ClaimName & StoredSnapshot): Promise<void>;
+  confirm(request: Confirmation): Promise<void>;
   restore(request: ClaimName & { readonly volume: string; readonly bytes: number }): Promise<void>;
   retain(request: { readonly namespace: string; readonly claims: readonly string[] }): Promise<void>;
 }

@@ -1,6 +1,8 @@
 /** Keeps the copies of one namespace's volumes while this cluster is its standby. */
 import { withTimeout } from '../../../base/clock.js';
 import { ownValue } from '../../../base/own-value.js';
+import { groupBy } from '../../../base/group-by.js';
+import { compareText } from '../../../base/text-order.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
 import { isReady } from '../../../api/readiness.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, RESOURCEQUOTAS, STORAGECLASSES } from '../../../api/resource.js';
@@ -9,7 +11,7 @@ import type { Node, PersistentVolumeClaim, ResourceQuota } from '../../../api/ty
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { ClaimCopy, DataScope, FollowedClaim } from '../protection/data.js';
-import { ClaimPuller, type ClaimPullerDeps } from './claim-puller.js';
+import { ClaimPuller, type ClaimPullerDeps, type Member } from './claim-puller.js';
 import { holderOf, volumeOfClaim } from './holders.js';
 import { sourceOf, type Source } from './messages.js';
 import type { Placement, VolumeRecords } from './records.js';
@@ -31,6 +33,11 @@ interface Followed {
   /** Where copies go. The recorded node keeps its copy until the first has arrived here. */
   target?: Placed | undefined;
   targetDownMs?: number | undefined;
+}
+
+interface Due extends Member {
+  readonly name: string;
+  readonly node: string;
 }
 
 interface Surroundings {
@@ -84,7 +91,7 @@ export class Standby {
     const overQuota = quotaProblems(usable, others, quotas.items);
 
     const states = new Map<string, ClaimCopy>();
-    const pulls = new Map<string, () => void>();
+    const due: Due[] = [];
     for (const [index, { claim, source: said }] of ordered.entries()) {
       const name = nameOf(claim);
       if (index >= MAX_STANDBY_CLAIMS) {
@@ -99,16 +106,12 @@ export class Standby {
       if (!problem && storageClass && source && isAccepted) {
         const node = await this.targetOf(followed, { name, source, storageClass, placement }, surroundings);
         if (node === undefined) problem = 'no node can keep a copy';
-        else {
-          const record = () => this.record(name, { node, epoch: scope.epoch });
-          const bytes = requestOf(claim).value;
-          pulls.set(name, () => followed.follower.pullIfDue({ scope, source, node, bytes, record }));
-        }
+        else due.push({ name, node, source, puller: followed.follower, bytes: requestOf(claim).value });
       }
       const state = await this.stateOf(scope, name, placement, nodes.items);
       states.set(name, { ...state, problem: problem ?? state.problem });
     }
-    this.begin(pulls);
+    this.begin(this.pullsOf(scope, due));
     const isKnown = [...this.claims].every(([name, { target }]) => target ?? ownValue(copies, name));
     const keepers = (name: string) => [ownValue(copies, name)?.node, this.claims.get(name)?.target?.node];
     const kept = new Map([...names].map((name) => [name, keepers(name).filter((node) => node !== undefined)]));
@@ -127,6 +130,20 @@ export class Standby {
     return followed;
   }
 
+  /** By the first claim of each group. */
+  private pullsOf(scope: DataScope, due: readonly Due[]): Map<string, () => void> {
+    const pulls = new Map<string, () => void>();
+    const keyOf = ({ name, node, source }: Due) => (source.group === undefined ? name : `${node}/${source.group}`);
+    for (const group of groupBy(due, keyOf).values()) {
+      const [first, ...others] = group.toSorted((a, b) => compareText(a.name, b.name));
+      if (!first) continue;
+      const { name, node, puller } = first;
+      const record = () => this.record(group, { node, epoch: scope.epoch });
+      pulls.set(name, () => puller.pullIfDue({ scope, node, members: [first, ...others], record }));
+    }
+    return pulls;
+  }
+
   /** Round robin, so that no claim starves. */
   private begin(pulls: ReadonlyMap<string, () => void>): void {
     const all = [...this.claims];
@@ -139,10 +156,10 @@ export class Standby {
     }
   }
 
-  private record(name: string, placement: Placement) {
+  private record(group: readonly Due[], placement: Placement) {
     return this.deps.records.change(this.namespace, (record) => ({
       ...record,
-      copies: { ...record.copies, [name]: placement },
+      copies: { ...record.copies, ...Object.fromEntries(group.map(({ name }) => [name, placement])) },
     }));
   }
 

@@ -9,12 +9,13 @@ import { errorText } from '../../../base/log.js';
 import { ownValue } from '../../../base/own-value.js';
 import { ApiError, badRequest, serviceUnavailable } from '../../../api/errors.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
+import { MAX_GROUP } from '../../../api/storage/lease-notes.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Caller, StreamTaker } from '../links/link.js';
 import type { FederationEnvironment } from '../part.js';
 import { holderOf } from './holders.js';
 import { differenceOf, SEND, TAKE } from './messages.js';
-import { isSnapshotId, type CopyNodes, type Difference } from './node-protocol.js';
+import { isSnapshotId, type CopyNodes, type Taken } from './node-protocol.js';
 import { VolumeRecords } from './records.js';
 
 const MAX_HAVE = 8;
@@ -46,7 +47,7 @@ export function volumeServer(
     return { parameters, name: { namespace, claim }, volume: name, holder, final: offer.final };
   }
 
-  async function take(caller: Caller, body: unknown): Promise<Difference> {
+  async function admit(caller: Caller, body: unknown) {
     const { parameters, name, volume, holder, final } = await authorize(caller, body);
     const { id, have, term } = parameters;
     if (!isSnapshotId(id) || !Array.isArray(have) || have.length > MAX_HAVE || !have.every(isSnapshotId))
@@ -55,7 +56,23 @@ export function volumeServer(
     // The standby has given up on what is still being sent.
     sending.get(`${name.namespace}/${name.claim}`)?.abort.abort();
     const request = { ...name, volume, id: final ?? id, have, isFinal: final !== undefined };
-    return nodes(holder.node, caller.signal).take(request).catch(explained);
+    return { request, node: holder.node, parameters };
+  }
+
+  async function take(caller: Caller, body: unknown): Promise<Taken> {
+    const { request, node, parameters } = await admit(caller, body);
+    const { others: asked = [] } = parameters;
+    if (!Array.isArray(asked) || asked.length >= MAX_GROUP || !asked.every(isRecord)) throw badRequest('invalid group');
+    const others = [];
+    for (const { claim, term, have } of asked) others.push(await admit(caller, { ...parameters, claim, term, have }));
+    // Volumes on different nodes have no pod in common, and final snapshots have no pod at all.
+    const isGroup = others.length > 0 && !request.isFinal && others.every((one) => one.node === node);
+    const together = isGroup && {
+      others: others.map(({ request: { claim, volume, have } }) => ({ claim, volume, have })),
+    };
+    return nodes(node, caller.signal)
+      .take({ ...request, ...together })
+      .catch(explained);
   }
 
   async function send(caller: Caller, body: unknown): Promise<StreamTaker> {

@@ -55,7 +55,7 @@ import type { Client } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import { createEventRecorder, type EventType } from '../../../client/event-recorder.js';
 import type { Informer } from '../../../client/informer.js';
-import type { VolumeSource } from '../replicated/replicated-volumes.js';
+import type { VolumeSource } from '../snapshots/user-snapshots.js';
 import { findSource } from '../snapshots/source.js';
 import { originOf } from '../trash/origin.js';
 import type { Disposal } from '../trash/trash.js';

@@ -12,9 +12,10 @@ import { lacksCopy, type CopyHomes, type Original } from './copy-homes.js';
 import { lastCopiesAfter } from './copy-plan.js';
 import { RECHECK_MS, type CopySender } from './copy-sender.js';
 import { CopyTracker } from './copy-tracker.js';
-import { joined, leaderOf, siblingsOf, type Member } from './groups.js';
+import { leaderOf, siblingsOf, type Member } from './groups.js';
 import { compareNumbers, type SnapshotNumber } from './snapshot-number.js';
 import type { WriteLeases } from './write-leases.js';
+import { joined } from '../../../api/storage/claim-groups.js';
 
 export interface FinalCopiesDeps {
   readonly clock: Clock;

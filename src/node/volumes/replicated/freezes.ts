@@ -33,7 +33,9 @@ export class Freezes {
     const starting = [...this.commands]
       .filter((one) => affects(one.container) && sinceMs - one.sinceMs < START_MS)
       .map((one) => Promise.race([one.ended, this.clock.sleep(one.sinceMs + START_MS - sinceMs)]));
-    const done = Promise.all(starting).then(work);
+    // The end of one freeze would thaw the writers in the middle of another.
+    const earlier = [...this.active].filter((one) => one.volumes.some((volume) => volumes.includes(volume)));
+    const done = Promise.all([...starting, ...earlier.map(({ ended }) => ended)]).then(work);
     const freeze = { volumes, sinceMs, affects, ended: Promise.allSettled([done]) };
     this.active.add(freeze);
     if (this.cgroups.size >= MAX_GROUPS) this.cgroups.clear();

@@ -33,17 +33,6 @@ export function parseSet(text: string): SnapshotSet | undefined {
   return set.length > MAX_GROUP ? undefined : set;
 }
 
-/** Joins the sets that overlap, unless that exceeds {@link MAX_GROUP}. The result gives a volume's group, sorted. */
-export function joined(sets: Iterable<readonly string[]>): (volume: string) => readonly string[] {
-  const groups = new Map<string, readonly string[]>();
-  const of = (volume: string) => groups.get(volume) ?? [volume];
-  for (const set of sets) {
-    const group = [...new Set(set.flatMap(of))].sort();
-    if (group.length <= MAX_GROUP) for (const volume of group) groups.set(volume, group);
-  }
-  return of;
-}
-
 type LeaseOf = (volume: string) => Lease | undefined;
 
 /** Both Leases must agree, so that nobody gains a say over a volume by naming it. */

@@ -13,8 +13,11 @@ export class Renames {
   private readonly turns = new KeyedMutex();
   private mayBeUnfinished = true;
 
-  constructor(private readonly root: string) {
-    this.journal = join(root, 'renames');
+  constructor(
+    private readonly root: string,
+    journal = 'renames',
+  ) {
+    this.journal = join(root, journal);
   }
 
   /** If this throws, the next {@link finish} may still do all of them. */

@@ -16,10 +16,11 @@ import { CopySender, type CopySenderDeps } from './copy-sender.js';
 import { CopyTracker } from './copy-tracker.js';
 import { mayBeCutShort, type DepartureDeps } from './departures.js';
 import { FinalCopies, type FinalCopiesDeps } from './final-copies.js';
-import { joined, leaderOf, siblingsOf } from './groups.js';
+import { leaderOf, siblingsOf } from './groups.js';
 import { mostBehindMs } from './lag.js';
 import { isIncomplete, lastHolderOf, termOf } from './lease-plan.js';
 import type { WriteLeases } from './write-leases.js';
+import { joined } from '../../../api/storage/claim-groups.js';
 
 type PartsDeps = CopySenderDeps & CopyHomesDeps & CopyRoundsDeps & FinalCopiesDeps & DepartureDeps;
 type Uses = readonly (readonly string[])[];

@@ -19,6 +19,8 @@ import { OutgoingClones } from './outgoing-clones.js';
 import { Renames } from './renames.js';
 import { compareNumbers, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
+/** Begins the names of snapshots that are there only while a volume is copied. */
+export const CLONE = 'clone-';
 const DONE = '.done';
 const NEW = '.new';
 /** Snapshots of a volume that stay: the last one sent, and the one before in case that did not arrive. */
@@ -98,12 +100,12 @@ export class Snapshots {
    * Takes snapshots of several volumes at one instant, all or none. btrfs cannot do that, so the writers are frozen
    * meanwhile.
    */
-  async takeTogether(set: SnapshotSet): Promise<void> {
+  async takeTogether(set: readonly (Member & { readonly as?: string })[]): Promise<void> {
     for (const { volume } of set) checkVolumeName(volume);
     const parts = set.map((one) => ({
       volume: one.volume,
       source: join(this.root, 'volumes', one.volume),
-      path: join(this.own, memberText(one) + NEW),
+      path: join(this.own, memberText({ ...one, volume: one.as ?? one.volume }) + NEW),
     }));
     const paths = parts.map(({ path }) => path);
     const clear = async () => {
@@ -140,7 +142,11 @@ export class Snapshots {
     if (await exists(present)) await this.delete(present);
     await writeBack(this.command, this.root);
     await this.subvolumes.take(join(this.root, 'volumes', volume), present);
-    return this.subvolumes.isSame(present, snapshot).finally(() => this.delete(present));
+try {
+ return await this.subvolumes.isSame(present, snapshot);
+} finally {
+ await this.delete(present);
+}
   }
 
   async pathOf(volume: string, number: SnapshotNumber): Promise<string> {
@@ -150,12 +156,7 @@ export class Snapshots {
   }
 
   /** Streams a snapshot, or its delta from an earlier one if given. The stream fails if btrfs does. */
-  async send(
-    volume: string,
-    number: SnapshotNumber,
-    base: SnapshotNumber | undefined,
-    signal: AbortSignal,
-  ): Promise<Readable> {
+  async send(volume: string, number: SnapshotNumber, base?: SnapshotNumber, signal?: AbortSignal): Promise<Readable> {
     const found = await this.find(volume);
     const pathOf = (wanted: SnapshotNumber) => found.find((one) => compareNumbers(one.number, wanted) === 0)?.path;
     const kept = pathOf(number);

@@ -8,20 +8,12 @@ import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix, type Random } from '../../../base/random.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
-import {
-  COPIED_AT,
-  copiedAtOf,
-  FOLLOWERS,
-  groupOf,
-  LEFT_BEHIND,
-  writesSince,
-} from '../../../api/storage/lease-notes.js';
+import { COPIED_AT, copiedAtOf, FOLLOWERS, LEFT_BEHIND, writesSince } from '../../../api/storage/lease-notes.js';
 import type { LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import type { Informer } from '../../../client/informer.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
 import { VolumeError } from '../volume-error.js';
-import { leaderOf, planTogether, type Survey } from './groups.js';
+import { leaderOf, planTogether } from './groups.js';
 import { HeldLease, type HeldLeaseDeps } from './held-lease.js';
 import {
   finalSnapshotOf,
@@ -40,20 +32,13 @@ import {
   type Claimed,
   type Local,
 } from './lease-plan.js';
+import { LeaseSurveyor, type LeaseSurveyorDeps } from './lease-surveyor.js';
 import { LeaseWriter, type LeaseWriterDeps } from './lease-writer.js';
 import { continued } from './lineage.js';
 import { newestOf, type SnapshotNumber } from './snapshot-number.js';
 
-export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps {
+export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps, LeaseSurveyorDeps {
   readonly random: Random;
-  /** The informer of all Leases in kube-system. */
-  readonly leases: Informer<Lease>;
-  /** Whether there was a node of that name, and is none any more. */
-  readonly isGone: (node: string) => boolean;
-  /** Whether no registered peer has that name. False where that is not known. */
-  readonly isRemoved: (node: string) => boolean;
-  /** Whether this node is in a majority of the peers. True where that is not known. */
-  readonly hasMajority: () => boolean;
   /** The volumes that have frozen writers here. */
   readonly pausedVolumes: () => Promise<readonly string[]>;
   /** Whether a shutdown may keep this node from sending what it writes to the volume. */
@@ -73,8 +58,6 @@ type Step = Claimed & { readonly first?: string };
 const WAIT_MS = 8_000;
 const CHECK_MS = 500;
 const SWEEP_MS = 2_000;
-/** A shorter time without a majority, such as an election, leaves a holder enough time to renew. */
-const OUTAGE_MS = 3_000;
 /** The poll interval: there is no notification when a copy has arrived. */
 const LOOK_MS = 1_000;
 const TERM_ID_LENGTH = 8;
@@ -89,16 +72,14 @@ function leftBehind(lease: Lease, node: string): string {
 export class WriteLeases implements Service {
   readonly name = 'volumes/leases';
   private readonly held = new Map<string, HeldLease>();
-  private readonly seen = new Map<string, { readonly revision: string; readonly atMs: number }>();
   private readonly cancels: Cancel[] = [];
   private readonly turns = new KeyedMutex();
   private readonly writer: LeaseWriter;
+  private readonly surveyor: LeaseSurveyor;
   private granted = 0;
   /** Volumes that a pod or a load has had since this agent started. */
   private readonly used = new Set<string>();
   private changed = deferred();
-  private inMajorityMs = -Infinity;
-  private disconnectedMs = -Infinity;
   private sweeping: Promise<void> | undefined;
 
   constructor(
@@ -106,6 +87,7 @@ export class WriteLeases implements Service {
     private readonly node: string,
   ) {
     this.writer = new LeaseWriter(deps, node);
+    this.surveyor = new LeaseSurveyor(deps, this.writer, node);
   }
 
   start(): Promise<void> {
@@ -114,7 +96,7 @@ export class WriteLeases implements Service {
       onUpsert: (lease) => {
         const volume = volumeOfLease(lease.metadata.name ?? '');
         if (volume === undefined) return;
-        this.see(volume, lease);
+        this.surveyor.see(volume, lease);
         // After a restart, the Leases that were held stay held.
         if (!this.held.has(volume)) {
           const isNamed = lease.spec?.holderIdentity === this.node;
@@ -126,7 +108,7 @@ export class WriteLeases implements Service {
       onDelete: ({ metadata }) => {
         const volume = volumeOfLease(metadata.name ?? '');
         if (volume === undefined) return;
-        this.seen.delete(volume);
+        this.surveyor.forget(volume);
         this.used.delete(volume);
         this.held.get(volume)?.deleted();
         this.inBackground(volume, 'failed to remove the receipt of a volume lease', async () => {
@@ -137,7 +119,7 @@ export class WriteLeases implements Service {
     });
     this.cancels.push(
       clock.interval(CHECK_MS, () => {
-        this.connectedMs();
+        this.surveyor.connectedMs();
         this.held.forEach((held) => held.check());
       }),
       clock.interval(SWEEP_MS, () => {
@@ -147,14 +129,6 @@ export class WriteLeases implements Service {
       }),
     );
     return Promise.resolve();
-  }
-
-  /** Samples the majority, and returns {@link Local.connectedMs}. A pause of this agent counts as an outage. */
-  private connectedMs(): number {
-    const nowMs = this.deps.clock.monotonicMs();
-    if (nowMs - this.inMajorityMs > OUTAGE_MS) this.disconnectedMs = nowMs;
-    if (this.deps.hasMajority()) this.inMajorityMs = nowMs;
-    return nowMs - this.disconnectedMs;
   }
 
   /** Kills frozen writers that no renewal will thaw: their Lease was deleted, or taken while no agent ran here. */
@@ -265,7 +239,7 @@ export class WriteLeases implements Service {
       const [newest, held] = [newestOf(snapshots), this.held.get(volume)];
       if (!newest || !(hasVolume || held)) return;
       const lease = await this.writer.read(volume);
-      const group = [{ volume, lease }, ...(await this.surveyGroup(lease))];
+      const group = [{ volume, lease }, ...(await this.surveyor.surveyGroup(lease))];
       if (
         lastHolderOf(lease) !== this.node ||
         !leaderOf(volume, (name) => group.find((one) => one.volume === name)?.lease)
@@ -277,35 +251,10 @@ export class WriteLeases implements Service {
     });
   }
 
-  private async surveyGroup(lease: Lease | undefined): Promise<Survey[]> {
-    if (groupOf(lease).length > 0) await this.deps.leases.synced;
-    // A worker may read only the Leases that its cache has.
-    const known = groupOf(lease).filter((other) => this.leaseOf(other));
-    return Promise.all(known.map(async (other) => this.survey(other, await this.writer.read(other), false)));
-  }
-
-  private async survey(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Survey> {
-    const { clock, instance, isGone, isRemoved } = this.deps;
-    const author = await this.writer.authorOf(volume, lease);
-    const last = lastHolderOf(lease) ?? this.node;
-    const local: Local = {
-      ...(await this.deps.local(volume)),
-      node: this.node,
-      isLastGone: isGone(last),
-      isLastRemoved: isRemoved(last),
-      isOtherInstance: author !== 'self',
-      hasAskedCopies,
-      connectedMs: this.connectedMs(),
-    };
-    const seenMs = lease ? this.see(volume, lease) : clock.monotonicMs();
-    const idleMs = Math.max(clock.monotonicMs() - seenMs, author === 'earlier-boot' ? instance.uptimeMs() : 0);
-    return { volume, lease, local, idleMs };
-  }
-
   /** Takes one step towards acquiring the right to write, and returns that step. */
   private async approach(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Step> {
-    const own = await this.survey(volume, lease, hasAskedCopies);
-    const { step, first, followers } = planTogether(own, await this.surveyGroup(lease));
+    const own = await this.surveyor.survey(volume, lease, hasAskedCopies);
+    const { step, first, followers } = planTogether(own, await this.surveyor.surveyGroup(lease));
     if (first !== undefined) return { ...step, first };
     if (step.type === 'held' && lease) await (await this.adopt(volume, lease))?.confirm();
     if (step.type !== 'take') return step;
@@ -508,19 +457,10 @@ export class WriteLeases implements Service {
     const least = lease?.spec?.holderIdentity === this.node ? leastOf(lease) : undefined;
     if (!lease || !least?.count || held?.least?.count === 0) return false;
     // The Lease of an earlier boot may as well be that of a clone.
-    if (!held && this.deps.clock.monotonicMs() - this.see(volume, lease) < VOLUME_TAKEOVER_MS) return false;
+    if (!held && this.deps.clock.monotonicMs() - this.surveyor.see(volume, lease) < VOLUME_TAKEOVER_MS) return false;
     if (!held) return stopWriters(volume).then(() => this.writer.release(volume, releasedLease(lease, least, false)));
     await held.abandon(() => stopWriters(volume));
     return !this.held.has(volume);
-  }
-
-  /** When this version of the Lease was first seen here. */
-  private see(volume: string, { metadata: { resourceVersion = '' } }: Lease): number {
-    const known = this.seen.get(volume);
-    if (known && BigInt(known.revision || 0) >= BigInt(resourceVersion || 0)) return known.atMs;
-    const atMs = this.deps.clock.monotonicMs();
-    this.seen.set(volume, { revision: resourceVersion, atMs });
-    return atMs;
   }
 
   private inBackground(volume: string, failure: string, work: () => Promise<unknown>): void {

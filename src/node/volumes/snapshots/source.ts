@@ -13,7 +13,7 @@ import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types
 import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
 import { PoolError } from '../pool/volume-pool.js';
-import type { VolumeSource } from '../replicated/replicated-volumes.js';
+import type { VolumeSource } from './user-snapshots.js';
 import { nodesOfSnapshot } from './snapshotter.js';
 
 const refuse = (text: string) => new PoolError('ERR_POOL', text);

@@ -107,7 +107,7 @@ export class Subvolumes {
    * Like {@link send}, but fails once the difference is far larger than the snapshot, which should then be sent whole.
    * In a difference, a hole that covers any earlier data travels as zeros, and takes that room at the receiver.
    */
-  sendDifference(path: string, parent: string, signal: AbortSignal): Readable {
+  sendDifference(path: string, parent: string, signal?: AbortSignal): Readable {
     let sent = 0;
     let most: number | undefined;
     const pass = async (chunk: Buffer) => {

@@ -111,6 +111,11 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     request: { line: `PUT /skein/registry/blobs/${DIGEST}`, headers: { 'content-length': '5' }, body: 'layer' },
     ...succeeds(201),
   },
+  'archives.hold': {
+    parameters: { volumes: ['data', 'wal'] },
+    request: { line: 'POST /skein/v1/volume-archives', body: '{"volumes":["data","wal"]}' },
+    ...answers('[{"volume":"data","alias":"clone-held-a"},{"volume":"wal","alias":"clone-held-b"}]'),
+  },
   'archives.save': {
     parameters: { volume: 'data', orOutdated: 'true' },
     request: { line: 'GET /skein/v1/volume-archives/data', headers: { 'skein-outdated-copy': 'true' } },

@@ -33,6 +33,8 @@ class FakeActions implements BackupActions {
   constructor(private readonly h: Harness) {}
 
   hasMajority = () => this.majority;
+  holdInstant = (_node: string, volumes: readonly string[]) =>
+ this.act('hold', () => volumes.map((volume) => ({ volume, alias: `held-${volume}` })));
   runHook = (hook: Hook) => this.act('hook', () => void this.hooks.push(hook));
 
   get states(): string[] {
@@ -130,6 +132,20 @@ describe('a backup schedule', () => {
     seedClaim('data');
   });
   afterEach(() => h.stop());
+
+  for (const fails of [false, true]) {
+    it(`saves the claims of a pod ${fails ? 'one by one if it must, and warns' : 'from one instant after its command'}`, async () => {
+      for (const name of ['other', 'wal']) seedClaim(name);
+      seedPod('ns', 'db', '["true"]', 'data', 'wal');
+      const saved: string[] = [];
+      fake.whileSaving = ({ volume }) => Promise.resolve(saved.push(volume));
+      if (fails) fake.failing.add('hold');
+      await start();
+      assert.deepEqual(saved, fails ? ['data', 'wal', 'other'] : ['held-data', 'held-wal', 'other']);
+      assert.deepEqual(fake.done.filter((one) => one.startsWith('ho')), fails ? ['hook'] : ['hook', 'hold']);
+      assert.equal(reasons().includes('BackupWarning'), fails);
+    });
+  }
 
   it('backs up at once and then by schedule, tries a restore by its own, and removes what has expired', async () => {
     await start({ trialSchedule: '@every 5h' });

@@ -1,0 +1,80 @@
+/** Gathers what the acquisition of a Lease depends on: this disk, the last holder, and how long it has been silent. */
+import { groupOf } from '../../../api/storage/lease-notes.js';
+import type { Lease } from '../../../api/types/coordination-v1.js';
+import type { Informer } from '../../../client/informer.js';
+import type { Survey } from './groups.js';
+import type { HeldLeaseDeps } from './held-lease.js';
+import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf, type Local } from './lease-plan.js';
+import type { LeaseWriter, LeaseWriterDeps } from './lease-writer.js';
+
+export interface LeaseSurveyorDeps extends Pick<HeldLeaseDeps, 'clock' | 'local'>, Pick<LeaseWriterDeps, 'instance'> {
+  /** The informer of all Leases in kube-system. */
+  readonly leases: Informer<Lease>;
+  /** Whether there was a node of that name, and is none any more. */
+  readonly isGone: (node: string) => boolean;
+  /** Whether no registered peer has that name. False where that is not known. */
+  readonly isRemoved: (node: string) => boolean;
+  /** Whether this node is in a majority of the peers. True where that is not known. */
+  readonly hasMajority: () => boolean;
+}
+
+/** A shorter time without a majority, such as an election, leaves a holder enough time to renew. */
+const OUTAGE_MS = 3_000;
+
+export class LeaseSurveyor {
+  private readonly seen = new Map<string, { readonly revision: string; readonly atMs: number }>();
+  private inMajorityMs = -Infinity;
+  private disconnectedMs = -Infinity;
+
+  constructor(
+    private readonly deps: LeaseSurveyorDeps,
+    private readonly writer: Pick<LeaseWriter, 'read' | 'authorOf'>,
+    private readonly node: string,
+  ) {}
+
+  /** Samples the majority, and returns {@link Local.connectedMs}. A pause of this agent counts as an outage. */
+  connectedMs(): number {
+    const nowMs = this.deps.clock.monotonicMs();
+    if (nowMs - this.inMajorityMs > OUTAGE_MS) this.disconnectedMs = nowMs;
+    if (this.deps.hasMajority()) this.inMajorityMs = nowMs;
+    return nowMs - this.disconnectedMs;
+  }
+
+  async surveyGroup(lease: Lease | undefined): Promise<Survey[]> {
+    if (groupOf(lease).length > 0) await this.deps.leases.synced;
+    // A worker may read only the Leases that its cache has.
+    const known = groupOf(lease).filter((other) => this.deps.leases.get(LEASE_NAMESPACE, leaseNameOf(other)));
+    return Promise.all(known.map(async (other) => this.survey(other, await this.writer.read(other), false)));
+  }
+
+  async survey(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Survey> {
+    const { clock, instance, isGone, isRemoved } = this.deps;
+    const author = await this.writer.authorOf(volume, lease);
+    const last = lastHolderOf(lease) ?? this.node;
+    const local: Local = {
+      ...(await this.deps.local(volume)),
+      node: this.node,
+      isLastGone: isGone(last),
+      isLastRemoved: isRemoved(last),
+      isOtherInstance: author !== 'self',
+      hasAskedCopies,
+      connectedMs: this.connectedMs(),
+    };
+    const seenMs = lease ? this.see(volume, lease) : clock.monotonicMs();
+    const idleMs = Math.max(clock.monotonicMs() - seenMs, author === 'earlier-boot' ? instance.uptimeMs() : 0);
+    return { volume, lease, local, idleMs };
+  }
+
+  /** When this version of the Lease was first seen here. */
+  see(volume: string, { metadata: { resourceVersion = '' } }: Lease): number {
+    const known = this.seen.get(volume);
+    if (known && BigInt(known.revision || 0) >= BigInt(resourceVersion || 0)) return known.atMs;
+    const atMs = this.deps.clock.monotonicMs();
+    this.seen.set(volume, { revision: resourceVersion, atMs });
+    return atMs;
+  }
+
+  forget(volume: string): void {
+    this.seen.delete(volume);
+  }
+}
