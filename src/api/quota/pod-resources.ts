@@ -10,8 +10,11 @@ type Spec = DeepReadonly<PodSpec> | undefined;
  * Containers and sidecars (init containers that keep running) together, at least what any init container has beside the
  * sidecars started before it.
  */
-function whole(spec: Spec, which: 'requests' | 'limits'): Map<string, Quantity> {
-  const of = (container: DeepReadonly<Container>) => amountsOf(container.resources?.[which]);
+function whole(spec: Spec, which: 'requests' | 'limits', assumed?: Amounts): Map<string, Quantity> {
+  const of = (container: DeepReadonly<Container>) => {
+ const stated = amountsOf(container.resources?.[which]);
+ return assumed ? new Map([...assumed, ...stated]) : stated;
+};
   const total = new Map<string, Quantity>();
   for (const container of spec?.containers ?? []) addTo(total, of(container));
   if ((spec?.initContainers ?? []).length === 0) return total;
@@ -36,15 +39,15 @@ function whole(spec: Spec, which: 'requests' | 'limits'): Map<string, Quantity> 
 export const containersTotal = (spec: Spec, which: 'requests' | 'limits'): Amounts => whole(spec, which);
 
 /** Pod-level amounts replace those of the containers. */
-function effective(spec: Spec, which: 'requests' | 'limits'): Map<string, Quantity> {
-  const total = whole(spec, which);
+function effective(spec: Spec, which: 'requests' | 'limits', assumed?: Amounts): Map<string, Quantity> {
+  const total = whole(spec, which, assumed);
   if (spec?.resources) for (const [name, amount] of amountsOf(spec.resources[which])) total.set(name, amount);
   return total;
 }
 
-/** `overhead` false leaves out what the runtime class adds. */
-export function podRequests(spec: Spec, overhead = true): Amounts {
-  const total = effective(spec, 'requests');
+/** `overhead` false leaves out what the runtime class adds. `assumed` stands in for what a container omits. */
+export function podRequests(spec: Spec, overhead = true, assumed?: Amounts): Amounts {
+  const total = effective(spec, 'requests', assumed);
   if (overhead && spec?.overhead) addTo(total, amountsOf(spec.overhead));
   return total;
 }
