@@ -187,9 +187,11 @@ export class VolumeUsage implements Service {
   }
 
   /** Undefined while there is room. */
-  private fullText({ usedBytes, capacityBytes, availableBytes }: VolumeUse, was: boolean): string | undefined {
+  private fullText(use: VolumeUse, was: boolean): string | undefined {
+ const { usedBytes, capacityBytes, availableBytes, isReserveShort } = use;
+ const short = `the disk for volumes of node ${this.nodeName} has too little room left for overwrites`;
     const share = 1 - availableBytes / Math.max(capacityBytes, 1);
-    if (share < (was ? FULL_UNTIL : FULL_FROM)) return undefined;
+    if (share < (was ? FULL_UNTIL : FULL_FROM)) return isReserveShort ? short : undefined;
     const mib = (bytes: number) => `${Math.ceil(bytes / 2 ** 20)} MiB`;
     const text = `${mib(usedBytes)} of ${mib(capacityBytes)} are used, ${mib(availableBytes)} are left`;
     // What others of the machine have used is not this volume's fault, and more size would not help it.

@@ -16,6 +16,7 @@ import { RECLAIM_BYTES_PER_SECOND } from '../../../src/node/volumes/pool/extents
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { SpaceKeeper } from '../../../src/node/volumes/pool/space-keeper.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
+import { isUnderPressure } from '../../../src/node/volumes/trash/purge-plan.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 import { waiter } from '../../support/eventually.js';
 import { onNode } from '../../unit/api/storage/objects.js';
@@ -67,6 +68,24 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
   afterEach(async () => {
     await unmountBelow(root);
     await rm(root, { recursive: true, force: true });
+  });
+
+  it('keeps room for a volume that is overwritten from new claims and the trash, but not from itself', async () => {
+    await fill(16);
+    assert.ok(((await pool.room('btrfs')).reservedBytes ?? NaN) < MIB);
+    await overwrite((page) => page % 4 === 0);
+    await adjusted();
+    const { reservedBytes = NaN, freeBytes } = await pool.room('btrfs');
+    assert.equal(Math.round(reservedBytes / MIB), 12);
+    await pool.checkReserve();
+    execFileSync('fallocate', ['-l', String(freeBytes - 10 * MIB), join(pool.mount, 'ballast')]);
+    await adjusted();
+    await assert.rejects(pool.checkReserve(), { code: 'ERR_POOL_FULL' });
+    assert.equal((await pool.use('pv')).isReserveShort, true);
+    await pool.resize('pv', 2 * SIZE);
+    await overwrite((page) => page % 4 === 1);
+    const half = { freeBytes: 500 * MIB, totalBytes: 1000 * MIB };
+    assert.deepEqual([half, { ...half, reservedBytes: 501 * MIB }].map(isUnderPressure), [false, true]);
   });
 
   for (const hasChecksums of [true, false]) {

@@ -325,6 +325,7 @@ async function provision(context: Context, claim: PersistentVolumeClaim): Promis
     const source = isRestored ? undefined : await findSource(client, claim, volumes);
     if (source && settings.isDirectory)
       throw new PoolError('ERR_POOL', 'a plain directory volume cannot have a dataSource');
+    if (!settings.isDirectory && pool.checkReserve && !(await pool.find(name))) await pool.checkReserve();
     if (source) await context.fill(name, requestOf(claim).value, source);
     else await pool.create(name, requestOf(claim).value, settings.isDirectory);
     await client.create<PersistentVolume>(PERSISTENTVOLUMES, volumeFor(claim, name, storageClass, settings, nodeName));

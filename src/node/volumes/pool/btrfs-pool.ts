@@ -13,7 +13,7 @@ import { refusesWrites } from '../../../platform/host/mounts.js';
 import { eraseSubvolume, GOING } from '../trash/erase.js';
 import { enableQuotas, needsRescan } from './btrfs-quotas.js';
 import type { Extents } from './extents.js';
-import { overheadOf } from './quota-plan.js';
+import { overheadOf, poolReserveOf } from './quota-plan.js';
 import {
   checkVolumeName,
   emptyDirectories,
@@ -89,6 +89,19 @@ export class BtrfsPool implements VolumePool {
     await this.limit(path, bytes);
   }
 
+  /** The part of the free room that is kept for the overhead of the volumes here. */
+  get reservedBytes(): number {
+    return [...this.quotas.values()].reduce((sum, { last }) => sum + (last ? poolReserveOf(last) : 0), 0);
+  }
+
+  /** Throws {@link PoolError} if a new claim would begin in the room that is reserved. */
+  async checkReserve(): Promise<void> {
+    const { bavail, bsize } = await statfs(this.root);
+    if (bavail * bsize >= this.reservedBytes) return;
+    const text = `not enough free space: ${Math.ceil(this.reservedBytes / 2 ** 20)} MiB are reserved for overwrites in other volumes`;
+    throw new PoolError('ERR_POOL_FULL', text);
+  }
+
   /** Volumes may together be larger than the disk, none alone. Throws {@link PoolError}. */
   async checkRoom(bytes: number, freeBytes = 0): Promise<void> {
     const { bavail, bsize, blocks } = await statfs(this.root);
@@ -124,6 +137,7 @@ export class BtrfsPool implements VolumePool {
       capacityBytes,
       availableBytes: Math.max(0, Math.min(capacityBytes - usedBytes, belowLimit, bavail * bsize)),
       overheadBytes: overheadOf(found),
+      isReserveShort: this.reservedBytes > bavail * bsize,
       nestedSubvolumes: quotas.nested.length,
       inodes: inodesOf(rest),
       isReadOnly: await refusesWrites(path),

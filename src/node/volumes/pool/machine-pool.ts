@@ -145,6 +145,10 @@ export class MachinePool implements VolumePool {
     return this.extents.reclaim(path, Math.min(MAX_MOVED_BYTES, Math.ceil(room / 2)), signal);
   }
 
+  async checkReserve(): Promise<void> {
+ await this.limited?.checkReserve();
+}
+
   async checkQuotas(): Promise<void> {
     await this.limited?.checkQuotas();
   }
@@ -223,7 +227,9 @@ export class MachinePool implements VolumePool {
 
   async room(area: Area): Promise<Room> {
     const own = await spaceAt(await this.directoryOf(area));
-    return area === 'btrfs' && (await exists(this.file)) ? { ...own, below: await spaceAt(this.file) } : own;
+    if (area === 'plain') return own;
+    const below = (await exists(this.file)) && { below: await spaceAt(this.file) };
+    return { ...own, ...below, reservedBytes: this.limited?.reservedBytes ?? 0 };
   }
 
   /** Whether there is a btrfs already. */

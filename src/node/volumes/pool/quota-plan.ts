@@ -41,6 +41,13 @@ export function limitOf(footprint: Footprint, ceilingBytes: number): number {
   return Math.min(ceilingBytes, sizeBytes + overheadOf(footprint) + reserve);
 }
 
+/**
+ * The free room that the pool keeps for a volume's overhead to grow, up to a second copy of its files. A volume whose
+ * files are never overwritten has little overhead, and needs as little.
+ */
+export const poolReserveOf = (footprint: Footprint): number =>
+  Math.max(0, Math.min(footprint.usedBytes, 8 * overheadOf(footprint)) - overheadOf(footprint));
+
 /** A change of less than this is worth neither a count of the files nor a new limit. */
 export const toleranceOf = (sizeBytes: number): number => sizeBytes / 64;
 

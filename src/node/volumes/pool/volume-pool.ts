@@ -13,6 +13,8 @@ export interface VolumeUse {
   readonly availableBytes: number;
   /** What it takes in the pool beyond its files. This is not charged to it. */
   readonly overheadBytes?: number;
+  /** The pool has less free room than it reserves for the overhead of its volumes. */
+  readonly isReserveShort?: boolean;
   /** The btrfs subvolumes that pods have created in it. Snapshots show them as empty directories. */
   readonly nestedSubvolumes?: number;
   /** The inodes of its file system; zero where files need none (btrfs). */
@@ -29,6 +31,8 @@ export function inodesOf({ files, ffree }: { readonly files: number; readonly ff
 export interface VolumePool {
   /** The reason why sizes are not enforced, or undefined if they are; read after {@link create}. */
   readonly unlimited: string | undefined;
+  /** Throws {@link PoolError} if the free room is reserved for the volumes that are here. */
+  checkReserve?(): Promise<void>;
   /**
    * Makes an empty volume; nothing happens to one that is there. Throws {@link PoolError}.
    * @param isDirectory it is to be a plain directory, also where sizes can be enforced.

@@ -32,8 +32,8 @@ const FULL_BYTES = 2 ** 30;
 /** A namespace's entries are not erased for less than this. */
 const MIN_GAIN_BYTES = 2 ** 20;
 
-const shortageOf = ({ freeBytes, totalBytes }: Space) =>
-  Math.max(Math.min(totalBytes * LOW_SHARE, MAX_LOW_BYTES), MIN_LOW_BYTES) - freeBytes;
+const shortageOf = ({ freeBytes, totalBytes, reservedBytes = 0 }: Space) =>
+  Math.max(Math.min(totalBytes * LOW_SHARE, MAX_LOW_BYTES), MIN_LOW_BYTES, reservedBytes) - freeBytes;
 
 const shortSpaces = (room: Room) => [room, room.below ?? room].filter((space) => shortageOf(space) > 0);
 

@@ -14,6 +14,8 @@ export interface StoredEntry {
 export interface Space {
   readonly freeBytes: number;
   readonly totalBytes: number;
+  /** What must stay free for the overhead of volumes. */
+  readonly reservedBytes?: number;
 }
 
 export interface Room extends Space {
