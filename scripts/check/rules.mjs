@@ -5,6 +5,7 @@ import { posix } from 'node:path';
 import { agentProblems, tableProblems } from './agent.mjs';
 import { commentProblems } from './comments.mjs';
 import { checkErasure } from './erasure.mjs';
+import { errorProblems } from './errors.mjs';
 import { checkRegexes } from './regexes.mjs';
 import { tenantProblems } from './tenants.mjs';
 
@@ -93,5 +94,6 @@ report(
   'features work on one namespace at a time',
   sources.flatMap((file) => tenantProblems(file, readFileSync(file, 'utf8'))),
 );
+report('no error is discarded where data is kept', sources.flatMap((file) => errorProblems(file, readFileSync(file, 'utf8'))));
 report('regular expressions are linear', checkRegexes(sources));
 process.exit(failed ? 1 : 0);

@@ -12,9 +12,9 @@ type Spec = DeepReadonly<PodSpec> | undefined;
  */
 function whole(spec: Spec, which: 'requests' | 'limits', assumed?: Amounts): Map<string, Quantity> {
   const of = (container: DeepReadonly<Container>) => {
- const stated = amountsOf(container.resources?.[which]);
- return assumed ? new Map([...assumed, ...stated]) : stated;
-};
+    const stated = amountsOf(container.resources?.[which]);
+    return assumed ? new Map([...assumed, ...stated]) : stated;
+  };
   const total = new Map<string, Quantity>();
   for (const container of spec?.containers ?? []) addTo(total, of(container));
   if ((spec?.initContainers ?? []).length === 0) return total;

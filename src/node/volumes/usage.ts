@@ -188,8 +188,8 @@ export class VolumeUsage implements Service {
 
   /** Undefined while there is room. */
   private fullText(use: VolumeUse, was: boolean): string | undefined {
- const { usedBytes, capacityBytes, availableBytes, isReserveShort } = use;
- const short = `the disk for volumes of node ${this.nodeName} has too little room left for overwrites`;
+    const { usedBytes, capacityBytes, availableBytes, isReserveShort } = use;
+    const short = `the disk for volumes of node ${this.nodeName} has too little room left for overwrites`;
     const share = 1 - availableBytes / Math.max(capacityBytes, 1);
     if (share < (was ? FULL_UNTIL : FULL_FROM)) return isReserveShort ? short : undefined;
     const mib = (bytes: number) => `${Math.ceil(bytes / 2 ** 20)} MiB`;

@@ -28,7 +28,10 @@ export async function startMachine(clock: Clock = systemClock) {
   const used = new Set<string>();
   const stateOf = (volume: string) => Promise.resolve(used.has(volume) ? ('used' as const) : ('idle' as const));
   const trash = new Trash({ clock, log: silentLogger, disk: new PoolTrashDisk(command, pool) });
-  const writers = { writersOf: (volume: string) => poolWriters(pool.mount, volume), subvolumeOf: (volume: string) => pool.find(volume) };
+  const writers = {
+    writersOf: (volume: string) => poolWriters(pool.mount, volume),
+    subvolumeOf: (volume: string) => pool.find(volume),
+  };
   const guard = new WriterGuard({ ...writers, command, monotonicMs: () => clock.monotonicMs() }, directory);
   const takeFrozen: TakeFrozen = async (parts) => void (await guard.snapshotFrozen(parts));
   const handlers = copyHandlers({ clock, random: systemRandom, command, pool, trash, stateOf, takeFrozen });

@@ -138,40 +138,51 @@ describe("a protected namespace's data", function () {
   });
 
   for (const isFinal of [false, true]) {
-  it(`has a pod's claims of one instant ${isFinal ? 'in the last copy' : 'although a transfer breaks between them'}`, async () => {
-    const volumes = [volume, `${volume}-wal`] as const;
-    await machines.home.pool.create(volumes[1], 8 * MIB);
-    const write = (rows: string) => Promise.all(volumes.map((one) => writeFile(machines.home.fileOf(one, 'rows'), rows)));
-    await write('1');
-    for (const [one, other = ''] of [volumes, volumes.toReversed()]) {
-      const metadata = { namespace: 'kube-system', name: `volume-${one}`, annotations: { [GROUP]: other } };
-      await world.client('home').create(LEASES, { metadata });
-    }
-    const sources = await home.offer(scopeAt('home', 'standby'), [bound, await bind('home', volumes[1], 'wal')], isFinal);
-    const followed = [...sources].map(([name, one]) => ({
-      claim: { ...claim, metadata: { ...claim.metadata, name } },
-      source: one.type === 'copied' ? one.source : undefined,
-    }));
-    let logs = 0;
-    const nodes: CopyNodes = (...args) => ({
-      ...machines.standby.nodes(...args),
-      async receive(request, content) {
-        await write('2');
-        if (request.claim !== 'wal' || ++logs === 1) return machines.standby.nodes(...args).receive(request, content);
-        content.destroy();
-        throw new Error('the line broke');
-      },
+    it(`has a pod's claims of one instant ${isFinal ? 'in the last copy' : 'although a transfer breaks between them'}`, async () => {
+      const volumes = [volume, `${volume}-wal`] as const;
+      await machines.home.pool.create(volumes[1], 8 * MIB);
+      const write = (rows: string) =>
+        Promise.all(volumes.map((one) => writeFile(machines.home.fileOf(one, 'rows'), rows)));
+      await write('1');
+      for (const [one, other = ''] of [volumes, volumes.toReversed()]) {
+        const metadata = { namespace: 'kube-system', name: `volume-${one}`, annotations: { [GROUP]: other } };
+        await world.client('home').create(LEASES, { metadata });
+      }
+      const sources = await home.offer(
+        scopeAt('home', 'standby'),
+        [bound, await bind('home', volumes[1], 'wal')],
+        isFinal,
+      );
+      const followed = [...sources].map(([name, one]) => ({
+        claim: { ...claim, metadata: { ...claim.metadata, name } },
+        source: one.type === 'copied' ? one.source : undefined,
+      }));
+      let logs = 0;
+      const nodes: CopyNodes = (...args) => ({
+        ...machines.standby.nodes(...args),
+        async receive(request, content) {
+          await write('2');
+          if (request.claim !== 'wal' || ++logs === 1) return machines.standby.nodes(...args).receive(request, content);
+          content.destroy();
+          throw new Error('the line broke');
+        },
+      });
+      standby = new ProtectedVolumes({ ...world.environment('standby'), nodes });
+      await until('the copies were tried', async () => {
+        const copies = await standby.follow(scopeAt('standby', 'home'), followed);
+        return isFinal ? copies.get('wal')?.snapshot : logs > 1;
+      });
+      assert.equal(
+        await standby.promote(
+          scopeAt('standby', 'home', 2),
+          followed.map((one) => one.claim),
+        ),
+        undefined,
+      );
+      const { items } = await world.client('standby').list(PERSISTENTVOLUMES);
+      const rows = items.map(({ metadata }) => readFile(machines.standby.fileOf(metadata.name ?? '', 'rows'), 'utf8'));
+      assert.deepEqual(await Promise.all(rows), ['1', '1']);
     });
-    standby = new ProtectedVolumes({ ...world.environment('standby'), nodes });
-    await until('the copies were tried', async () => {
-      const copies = await standby.follow(scopeAt('standby', 'home'), followed);
-      return isFinal ? copies.get('wal')?.snapshot : logs > 1;
-    });
-    assert.equal(await standby.promote(scopeAt('standby', 'home', 2), followed.map((one) => one.claim)), undefined);
-    const { items } = await world.client('standby').list(PERSISTENTVOLUMES);
-    const rows = items.map(({ metadata }) => readFile(machines.standby.fileOf(metadata.name ?? '', 'rows'), 'utf8'));
-    assert.deepEqual(await Promise.all(rows), ['1', '1']);
-  });
   }
 
   it('has every write in the last copy, which waits for the last pod', async () => {

@@ -122,7 +122,10 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.equal(await a.volumes.archives.frozenCopy(data.alias, false, read), true);
     for (const service of [...a.volumes.services, ...b.volumes.services]) await service.stop();
     await site.clock.advance(UNREAD_MS);
-    await site.until('no snapshot is held', async () => !(await readdir(join(a.mount, 'snapshots'))).join().includes('held'));
+    await site.until(
+      'no snapshot is held',
+      async () => !(await readdir(join(a.mount, 'snapshots'))).join().includes('held'),
+    );
     assert.equal(await a.volumes.instants.read(wal.alias, read), false);
   });
 

@@ -39,6 +39,7 @@ function commandIn(text: string): string[] {
   try {
     words = JSON.parse(text);
   } catch {
+    // error-exempt: the parser's message would quote the command, which may hold secrets.
     throw invalid;
   }
   if (!Array.isArray(words) || words.length === 0 || !words.every((word) => typeof word === 'string')) throw invalid;

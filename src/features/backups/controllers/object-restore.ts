@@ -203,7 +203,8 @@ export class ObjectRestore {
 }
 
 const isBlank = ({ metadata, ...rest }: KubeObject) =>
-  Object.keys({ ...metadata.labels, ...metadata.annotations }).length === 0 && Object.keys(rest).every((key) => key === 'apiVersion' || key === 'kind');
+  Object.keys({ ...metadata.labels, ...metadata.annotations }).length === 0 &&
+  Object.keys(rest).every((key) => key === 'apiVersion' || key === 'kind');
 
 /** Whether trying again would get the same answer. */
 const isRefusal = (error: unknown) => error instanceof ApiError && error.code < 500 && error.code !== 429;

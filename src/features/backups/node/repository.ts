@@ -138,10 +138,10 @@ export class Repository {
     try {
       return await this.restic.run(args, { ...options, timeoutMs: TRANSFER_MS });
     } catch (error) {
-      // If this fails too, the lock expires.
       await this.restic
         .uninterrupted()
         .run(['unlock'], { timeoutMs: CLEANUP_MS })
+        // error-exempt: the lock then expires, and the first failure is the cause.
         .catch(() => undefined);
       throw error;
     }

@@ -13,6 +13,7 @@ import {
   type PipedOptions,
 } from '../../../platform/host/piped-command.js';
 import { LEAST_VERSIONS, versionProblem } from '../../../platform/host/program-versions.js';
+import { fallBackOn } from '../../../base/expected-errors.js';
 
 export interface ResticDeps extends PipedDeps {
   /** The machine's name in messages: `node h1`, `this machine`. */
@@ -91,7 +92,9 @@ const MAX_MESSAGE_LENGTH = 500;
 /** Throws `ERR_RESTIC_MISSING` for a restic that would misread the repository or skein's options. */
 export async function checkRestic({ command, machine }: Pick<ResticDeps, 'command' | 'machine'>): Promise<void> {
   // If restic is not installed, the first real command reports that.
-  const answer = await command.run('restic', LEAST_VERSIONS.restic.args).catch(() => undefined);
+  const answer = await command
+    .run('restic', LEAST_VERSIONS.restic.args)
+    .catch(fallBackOn(['ENOENT', 'EACCES'], undefined));
   const problem = versionProblem('restic', answer?.stdout ?? '');
   if (problem !== undefined) throw new BackupError(`on ${machine}, ${problem}`, 'ERR_RESTIC_MISSING');
 }
@@ -103,7 +106,7 @@ function plainLine(line: string): string {
     const { message, error } = JSON.parse(line) as { message?: unknown; error?: { message?: unknown } };
     return [message, error?.message].find((text) => typeof text === 'string') ?? line;
   } catch {
-    // The end of a long line was cut off.
+    // error-exempt: the end of a long line was cut off.
     return line;
   }
 }

@@ -36,6 +36,7 @@ export async function pack(directory: string, output: Writable, options: PackOpt
   let said = '';
   child.stderr.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-500)));
   const ended = new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
+  // error-exempt: it is awaited below.
   ended.catch(() => undefined);
   try {
     await pipeline(child.stdout, output, { end: false });

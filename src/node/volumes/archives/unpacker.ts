@@ -63,6 +63,7 @@ export class Unpacker {
     await this.install();
     const child = spawn(this.program, [directory], { env: {} });
     const ended = Promise.all([once(child, 'close'), buffer(child.stdout), buffer(child.stderr)]);
+    // error-exempt: it is awaited below.
     ended.catch(() => undefined);
     // If the program stops reading, its exit code gives the reason.
     child.stdin.on('error', () => undefined);

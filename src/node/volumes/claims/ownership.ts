@@ -8,6 +8,7 @@
  */
 import type { Stats } from 'node:fs';
 import { chmod, chown, lstat, opendir, stat, writeFile } from 'node:fs/promises';
+import { unlessMissing } from '../../../base/expected-errors.js';
 import type { PodSecurityContext } from '../../../api/types/core-v1.js';
 import { PinnedFile } from '../pinned-file.js';
 import { VolumeError } from '../volume-error.js';
@@ -20,7 +21,7 @@ export async function applyFsGroup(
   { fsGroup, fsGroupChangePolicy }: Pick<PodSecurityContext, 'fsGroup' | 'fsGroupChangePolicy'>,
   doneFile: string,
 ): Promise<void> {
-  if (fsGroup === undefined || (await stat(doneFile).catch(() => undefined))) return;
+  if (fsGroup === undefined || (await stat(doneFile).catch(unlessMissing))) return;
   const root = await PinnedFile.open(path);
   try {
     if (fsGroupChangePolicy !== 'OnRootMismatch' || !belongsTo(root.stats, fsGroup)) await changeTree(root, fsGroup, 0);

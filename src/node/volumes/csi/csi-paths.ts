@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { unlessMissing } from '../../../base/expected-errors.js';
 import { pathSegment } from '../safe-paths.js';
 
 /** `vol_data.json`, with upstream's names. */
@@ -84,7 +85,7 @@ export class CsiPaths {
     const places = new Set([this.staging(driver, handle)]);
     for (const uid of await list(join(this.root, 'pods'))) {
       const directory = join(this.root, 'pods', uid, 'volumes', 'kubernetes.io~csi', name);
-      const note = await readNote(directory).catch(() => undefined);
+      const note = await readNote(directory).catch(unlessMissing);
       if (note?.driverName === driver && note.volumeHandle === handle) places.add(join(directory, 'mount'));
     }
     return (point: string) => places.has(point);

@@ -16,6 +16,7 @@ import { dirname, join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { errorText } from '../../../base/log.js';
+import { fallBackOn } from '../../../base/expected-errors.js';
 import { CSIDRIVERS, PERSISTENTVOLUMECLAIMS, VOLUMEATTACHMENTS } from '../../../api/resource.js';
 import { attachmentName, inUseName, needsAttachment } from '../../../api/storage/attachments.js';
 import { capacityOf } from '../../../api/storage/claims.js';
@@ -97,7 +98,7 @@ export class CsiVolumes {
       await this.turns.take(note.volumeHandle, () => this.unpublish(uid, note));
     }
     for (const part of ['volumes/kubernetes.io~csi', 'volumes', '']) {
-      await rmdir(join(paths.podDirectory(uid), part)).catch(() => undefined);
+      await removeIfUnused(join(paths.podDirectory(uid), part));
     }
   }
 
@@ -236,7 +237,7 @@ export class CsiVolumes {
     await forgiving(callDriver(clock, driver.endpoint, METHODS.unpublish, { volumeId, targetPath: target }));
     // Drivers are to remove the place, and some do not. Never what is still mounted there.
     if ((await mountPoints()).includes(target)) throw new Error(`${target} is still mounted`);
-    await rmdir(target).catch(() => undefined);
+    await removeIfUnused(target);
     const users = (await paths.all()).filter((one) => one.volumeHandle === volumeId && one.driverName === driverName);
     if (users.length <= 1 && note.volumeLifecycleMode !== 'Ephemeral') await this.leave(driver, note);
     await rm(dirname(target), { recursive: true, force: true });
@@ -249,8 +250,8 @@ export class CsiVolumes {
     if (driver.can.stage) {
       await forgiving(callDriver(clock, driver.endpoint, METHODS.unstage, { volumeId, stagingTargetPath: staging }));
       if ((await mountPoints()).includes(staging)) throw new Error(`${staging} is still mounted`);
-      await rmdir(staging).catch(() => undefined);
-      await rmdir(dirname(staging)).catch(() => undefined);
+      await removeIfUnused(staging);
+      await removeIfUnused(dirname(staging));
     }
     await this.reportInUse(driverName, volumeId, false);
     await this.deps.leases.release(specVolID);
@@ -350,3 +351,6 @@ async function forgiving(call: Promise<unknown>): Promise<void> {
     if (!(error instanceof CsiError && error.status === NOT_FOUND)) throw error;
   }
 }
+
+const removeIfUnused = (directory: string) =>
+  rmdir(directory).catch(fallBackOn(['ENOENT', 'ENOTDIR', 'ENOTEMPTY', 'EBUSY', 'EROFS', 'EACCES'], undefined));

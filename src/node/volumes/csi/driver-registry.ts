@@ -12,6 +12,7 @@ import type { Cancel, Clock } from '../../../base/clock.js';
 import { makeDirectories } from '../../../base/directories.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { fallBackOn } from '../../../base/expected-errors.js';
 import { callDriver, METHODS } from './csi-client.js';
 
 export interface CsiDriver {
@@ -52,6 +53,9 @@ interface Known {
   /** When the driver last described the node. */
   readonly askedMs: number;
 }
+
+/** An agent without root cannot look into the kubelet's directory. */
+const UNREACHABLE = ['ENOENT', 'ENOTDIR', 'EACCES', 'ELOOP'];
 
 export class DriverRegistry implements Service {
   readonly name = 'volumes/csi-drivers';
@@ -116,6 +120,7 @@ export class DriverRegistry implements Service {
   /** Scans once, after any scan in progress, so that a driver is notified of its registration only once. */
   look(): Promise<void> {
     const mine = this.turn.then(() => this.lookNow());
+    // error-exempt: the caller gets it.
     this.turn = mine.catch(() => undefined);
     return mine;
   }
@@ -158,9 +163,9 @@ export class DriverRegistry implements Service {
 
   private async present(): Promise<Map<string, string>> {
     const found = new Map<string, string>();
-    for (const name of await readdir(this.directory).catch(() => [])) {
+    for (const name of await readdir(this.directory).catch(fallBackOn(UNREACHABLE, []))) {
       const path = join(this.directory, name);
-      const file = await stat(path).catch(() => undefined);
+      const file = await stat(path).catch(fallBackOn(UNREACHABLE, undefined));
       if (file?.isSocket()) found.set(path, `${file.ino} ${file.ctimeMs}`);
     }
     return found;

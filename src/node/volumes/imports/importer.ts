@@ -116,6 +116,7 @@ export class Importer {
     earlier?.abort.abort(new Refusal('another import into this volume has begun'));
     const abort = new AbortController();
     const result = Promise.resolve(earlier?.ended).then(() => work(abort.signal));
+    // error-exempt: it is awaited below.
     const entry = { namespace, abort, ended: result.catch(() => undefined) };
     this.running.set(volume, entry);
     try {

@@ -18,6 +18,7 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { fallBackOn, unlessMissing } from '../../../base/expected-errors.js';
 import { relativeSegments } from '../safe-paths.js';
 
 export interface FilePayload {
@@ -58,7 +59,9 @@ export async function writePayload(
   { group, isEmpty = false }: { readonly group?: number | undefined; readonly isEmpty?: boolean } = {},
 ): Promise<boolean> {
   const payload = new Map([...files].map(([path, file]) => [cleanPath(path), file]));
-  const old = isEmpty ? undefined : await readlink(join(directory, DATA)).catch(() => undefined);
+  const old = isEmpty
+    ? undefined
+    : await readlink(join(directory, DATA)).catch(fallBackOn(['ENOENT', 'EINVAL'], undefined));
   if (old !== undefined && (await same(join(directory, old), payload))) return false;
   const fresh = await mkdtemp(`${directory}/..`);
   await chmod(fresh, 0o755);
@@ -74,7 +77,7 @@ export async function writePayload(
   await rename(join(directory, NEW_DATA), join(directory, DATA));
   for (const top of tops) {
     const link = join(directory, top);
-    if (!(await lstat(link).catch(() => undefined))) await symlink(join(DATA, top), link);
+    if (!(await lstat(link).catch(unlessMissing))) await symlink(join(DATA, top), link);
   }
   for (const name of await readdir(directory)) {
     if (!name.startsWith('..') && !tops.has(name)) await rm(join(directory, name), { force: true, recursive: true });
@@ -115,6 +118,7 @@ async function same(directory: string, payload: ReadonlyMap<string, FilePayload>
     }
     return true;
   } catch {
+    // error-exempt: files that cannot be read are written again, which reports a lasting fault.
     return false;
   }
 }

@@ -5,6 +5,7 @@
 import { chmod, chown, lstat, mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { DIRECTORY_MARK, FILE_PART } from '../../../api/skein/docker-annotations.js';
+import { unlessMissing } from '../../../base/expected-errors.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { writeWithMode, type FilePayload } from './atomic-writer.js';
 import { relativeSegments } from '../safe-paths.js';
@@ -28,7 +29,7 @@ export async function copyOnce(
   { spec }: Pod,
   payload: () => Promise<ReadonlyMap<string, FilePayload> | undefined>,
 ): Promise<void> {
-  if (await lstat(path).catch(() => undefined)) return;
+  if (await lstat(path).catch(unlessMissing)) return;
   const { runAsUser, runAsGroup = -1 } = { ...spec?.securityContext, ...spec?.containers[0]?.securityContext };
   const fresh = `${path}.new`;
   await rm(fresh, { recursive: true, force: true });

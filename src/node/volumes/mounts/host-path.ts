@@ -1,13 +1,14 @@
 /** Directories, files and devices of the host, checked or created according to the type of a `hostPath`. */
 import { open, stat } from 'node:fs/promises';
 import { makeDirectories } from '../../../base/directories.js';
+import { fallBackOn } from '../../../base/expected-errors.js';
 import type { HostPathVolumeSource } from '../../../api/types/core-v1.js';
 import { VolumeError } from '../volume-error.js';
 
 export async function hostPath({ path, type = '' }: HostPathVolumeSource): Promise<string> {
   if (path.split('/').includes('..')) throw new VolumeError(`invalid HostPath "${path}": must not contain '..'`);
   if (path === '' || path.includes('\0')) throw new VolumeError(`invalid HostPath ${JSON.stringify(path)}`);
-  const found = await stat(path).catch(() => undefined);
+  const found = await stat(path).catch(fallBackOn(['ENOENT', 'ENOTDIR', 'EACCES'], undefined));
   const refuse = (what: string) => new VolumeError(`hostPath type check failed: ${path} is not a ${what}`);
   switch (type) {
     case '':

@@ -6,6 +6,7 @@
  */
 import { chmod, chown, lstat, mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { dirname, join, normalize } from 'node:path';
+import { ifMissing, unlessMissing } from '../../../base/expected-errors.js';
 import { runOrThrow } from '../../../platform/host/command.js';
 import { launchedCommand } from '../../../platform/host/launcher.js';
 import { annotatedList, COPIED_VOLUMES } from '../../../api/skein/docker-annotations.js';
@@ -191,7 +192,7 @@ export class PodVolumes implements PodFiles {
   }
 
   read(uid: string, file: string): Promise<string> {
-    return readFile(join(this.podDirectory(uid), file), 'utf8').catch(() => '');
+    return readFile(join(this.podDirectory(uid), file), 'utf8').catch(ifMissing(''));
   }
 
   async readEnd(path: string, bytes: number): Promise<string> {
@@ -206,6 +207,7 @@ export class PodVolumes implements PodFiles {
         await file.close();
       }
     } catch {
+      // error-exempt: a container controls this file, and must not keep its status from being reported.
       return '';
     }
   }
@@ -236,7 +238,7 @@ export class PodVolumes implements PodFiles {
   }
 
   async known(): Promise<string[]> {
-    return readdir(join(this.options.root, 'pods')).catch(() => []);
+    return readdir(join(this.options.root, 'pods')).catch(ifMissing([]));
   }
 
   private async mountOne(pod: Pod, volume: Volume, facts: DownwardFacts): Promise<MountedVolume> {
@@ -268,6 +270,7 @@ export class PodVolumes implements PodFiles {
       );
       return { path: copy, readOnly: false };
     }
+    // error-exempt: a file that cannot be read is written again.
     const present = (file: string) => readFile(join(path, normalize(`/${file}`)), 'utf8').catch(() => undefined);
     const payload = await payloadOf(volume, { pod, objects, facts, tokens, present });
     const made = await mkdir(path, { recursive: true, mode: 0o755 });
@@ -281,7 +284,7 @@ export class PodVolumes implements PodFiles {
     group: number | undefined,
   ): Promise<void> {
     if (medium !== '' && medium !== 'Memory') throw new VolumeError(`unknown storage medium "${medium}"`);
-    let isNew = !(await lstat(path).catch(() => undefined));
+    let isNew = !(await lstat(path).catch(unlessMissing));
     await mkdir(path, { recursive: true });
     if (medium === 'Memory' && this.options.tmpfs && !(await isMountPoint(path))) {
       const size = sizeLimit === undefined ? [] : tmpfsSize(parseQuantity(sizeLimit).value);

@@ -105,6 +105,7 @@ function timesOf(token: string, { metadata, spec }: Pod, { audience }: WantedTok
     if (!same || typeof iat !== 'number' || typeof exp !== 'number') return undefined;
     return { issuedMs: iat * 1000, dueMs: (own.warnafter ?? exp) * 1000, expiresMs: exp * 1000 };
   } catch {
+    // error-exempt: a token that cannot be parsed is replaced.
     return undefined;
   }
 }

@@ -74,7 +74,7 @@ async function descend(parent: PinnedFile, name: string): Promise<PinnedFile> {
     if (!present && child.stats.isDirectory()) {
       const { uid, gid, mode } = await stat(parent.path);
       // An NFS export may map root to another user.
-      await chown(child.path, uid, gid).catch(() => undefined);
+      await ignoring(['EPERM', 'EACCES', 'EINVAL', 'ENOTSUP', 'ENOSYS'], chown(child.path, uid, gid));
       await chmod(child.path, mode & 0o7777);
     }
     return child;

@@ -8,6 +8,7 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
+import { fallBackOn, ifMissing, unlessMissing } from '../../../base/expected-errors.js';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { nativeScript } from '../../../platform/host/native.js';
 import { versionProblem } from '../../../platform/host/program-versions.js';
@@ -92,14 +93,14 @@ export class Ganesha {
   }
 
   private async listens(): Promise<boolean> {
-    const socket = await this.connect().catch(() => undefined);
+    const socket = await this.connect().catch(fallBackOn(['ECONNREFUSED', 'ECONNRESET'], undefined));
     socket?.destroy();
     return socket !== undefined;
   }
 
   private async pid(): Promise<number | undefined> {
     const pid = Number.parseInt(await this.read('pid'), 10);
-    const commandLine = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
+    const commandLine = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(fallBackOn(['ENOENT', 'ESRCH'], ''));
     return commandLine.split('\0').includes(this.file('ganesha.conf')) ? pid : undefined;
   }
 
@@ -123,7 +124,7 @@ export class Ganesha {
    */
   private async majorVersion(): Promise<number> {
     // If the server is not installed, starting it reports that.
-    const answer = await this.deps.command.run('ganesha.nfsd', ['-v']).catch(() => undefined);
+    const answer = await this.deps.command.run('ganesha.nfsd', ['-v']).catch(unlessMissing);
     const output = `${answer?.stdout ?? ''}${answer?.stderr ?? ''}`;
     const problem = versionProblem('ganesha.nfsd', output);
     if (problem !== undefined) throw new VolumeError(problem);
@@ -131,7 +132,7 @@ export class Ganesha {
   }
 
   private read(name: string): Promise<string> {
-    return readFile(this.file(name), 'utf8').catch(() => '');
+    return readFile(this.file(name), 'utf8').catch(ifMissing(''));
   }
 
   private file(name: string): string {

@@ -9,6 +9,7 @@ import { NFS_LABEL } from '../../../api/workers/nodes.js';
 import { errorText } from '../../../base/log.js';
 import type { Command } from '../../../platform/host/command.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { unlessMissing } from '../../../base/expected-errors.js';
 import { isMountPoint } from '../../../platform/host/mounts.js';
 import { forgetUse, recordUse, usingDirectories } from '../replicated/volume-users.js';
 import { mountWriters } from '../../../platform/host/writers.js';
@@ -99,7 +100,7 @@ export class SharedMounts {
     if (server === this.node) term = await this.deps.takeOver(volume);
     term ??= await tunnel.prepare(server);
     for (const directory of directories) {
-      const mountedTerm = await readFile(join(directory, TERM_FILE), 'utf8').catch(() => undefined);
+      const mountedTerm = await readFile(join(directory, TERM_FILE), 'utf8').catch(unlessMissing);
       if (mountedTerm !== undefined && mountedTerm !== String(term)) await this.unmountStale(volume, directory);
     }
   }

@@ -4,11 +4,12 @@
  * A volume has its final name only when it is complete, and loses it before its data goes: whoever is killed in between
  * leaves a name with a dot in front, which {@link BtrfsPool.sweep} removes.
  */
-import { chmod, mkdir, readdir, stat, statfs } from 'node:fs/promises';
+import { chmod, mkdir, readdir, statfs } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { exists } from '../../../base/expected-errors.js';
 import { refusesWrites } from '../../../platform/host/mounts.js';
 import { eraseSubvolume, GOING } from '../trash/erase.js';
 import { enableQuotas, needsRescan } from './btrfs-quotas.js';
@@ -206,12 +207,3 @@ export class BtrfsPool implements VolumePool {
 
 /** A new volume needs at least this much of what it asks for. */
 const MIN_FREE_BYTES = 64 * 2 ** 20;
-
-const exists = (path: string) =>
-  stat(path).then(
-    () => true,
-    (error: NodeJS.ErrnoException) => {
-      if (error.code === 'ENOENT') return false;
-      throw error;
-    },
-  );

@@ -4,6 +4,7 @@
  */
 import { stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { fallBackOn, unlessMissing } from '../../../base/expected-errors.js';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 
 const OPTIONS = { timeoutMs: 60_000 };
@@ -43,7 +44,7 @@ export async function clearStaleGroups(command: Command, path: string): Promise<
 
 /** For uninstall: turns quotas off again, unless they were on before. */
 export async function restoreQuotas(command: Command, volumes: string): Promise<void> {
-  if (!(await stat(join(dirname(volumes), ENABLED_BY_US)).catch(() => undefined))) return;
+  if (!(await stat(join(dirname(volumes), ENABLED_BY_US)).catch(unlessMissing))) return;
   await runOrThrow(command, 'btrfs', ['quota', 'disable', dirname(volumes)], OPTIONS);
 }
 
@@ -57,5 +58,7 @@ export async function keepQuotasConsistent(command: Command, mount: string): Pro
   const uuid = /\buuid: ([0-9a-f-]{36})/.exec(stdout)?.[1];
   if (uuid === undefined) return;
   const setting = `/sys/fs/btrfs/${uuid}/qgroups/drop_subtree_threshold`;
-  await writeFile(setting, MAX_TREE_LEVEL, { flag: 'r+' }).catch(() => undefined);
+  await writeFile(setting, MAX_TREE_LEVEL, { flag: 'r+' }).catch(
+    fallBackOn(['ENOENT', 'EROFS', 'EACCES', 'EPERM', 'EINVAL'], undefined),
+  );
 }

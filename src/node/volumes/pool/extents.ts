@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { dirname } from 'node:path';
 import { getSystemErrorName } from 'node:util';
+import { unlessMissing } from '../../../base/expected-errors.js';
 import type { Command, CommandOptions, CommandResult } from '../../../platform/host/command.js';
 import { nativeProgram } from '../../../platform/host/native.js';
 import { putProgram } from '../../../platform/host/put-program.js';
@@ -79,7 +80,7 @@ export class Extents {
   /** Writes nothing if the program is there, because the disk may be full. */
   private async install(): Promise<void> {
     const wanted = nativeProgram('extents', process.arch) ?? Buffer.of();
-    const present = await readFile(this.program).catch(() => undefined);
+    const present = await readFile(this.program).catch(unlessMissing);
     if (!present?.equals(wanted)) await putProgram(this.program, wanted);
   }
 }

@@ -16,6 +16,7 @@ import { access, mkdir, readdir, readFile, stat, statfs } from 'node:fs/promises
 import { dirname, join } from 'node:path';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { exists, fallBackOn, ifMissing, unlessMissing } from '../../../base/expected-errors.js';
 import { isMountPoint, refusesWrites } from '../../../platform/host/mounts.js';
 import { exportedVolumes } from '../replicated/volume-users.js';
 import { poolWriters } from '../../../platform/host/writers.js';
@@ -146,8 +147,8 @@ export class MachinePool implements VolumePool {
   }
 
   async checkReserve(): Promise<void> {
- await this.limited?.checkReserve();
-}
+    await this.limited?.checkReserve();
+  }
 
   async checkQuotas(): Promise<void> {
     await this.limited?.checkQuotas();
@@ -203,8 +204,8 @@ export class MachinePool implements VolumePool {
   async trim(isUrgent = false): Promise<void> {
     await this.finishErasing('plain');
     if (this.limited) await this.finishErasing('btrfs');
-    const file = await stat(this.file).catch(() => undefined);
-    if (!file || !(await isBtrfs(this.mount).catch(() => false))) return;
+    const file = await stat(this.file).catch(unlessMissing);
+    if (!file || !(await isBtrfs(this.mount).catch(ifMissing(false)))) return;
     const { blocks, bfree, bsize } = await statfs(this.mount);
     const unused = file.blocks * 512 - (blocks - bfree) * bsize;
     if (!isUrgent && unused < Math.min(MAX_UNUSED_BYTES, file.size * MAX_UNUSED)) return;
@@ -319,21 +320,18 @@ export class MachinePool implements VolumePool {
   /** Why there can be no btrfs here; undefined when there can. */
   private async problem(): Promise<string | undefined> {
     if (process.getuid?.() !== 0) return 'the agent does not run as root';
-    try {
-      await this.deps.command.run('btrfs', ['--version']);
-    } catch {
+    if (!(await this.deps.command.run('btrfs', ['--version']).catch(unlessMissing)))
       return 'btrfs is not installed (Debian: btrfs-progs)';
-    }
     if (await isBtrfs(this.options.root)) return undefined;
     const loop = await access('/dev/loop-control', constants.W_OK).then(
       () => true,
-      () => false,
+      fallBackOn(['ENOENT', 'EACCES', 'EPERM', 'EROFS'], false),
     );
     if (!loop && this.options.device === undefined)
       return 'the data directory is not on btrfs, and there are no loop devices';
-    const known = await readFile('/proc/filesystems', 'utf8').catch(() => '');
+    const known = await readFile('/proc/filesystems', 'utf8').catch(ifMissing(''));
     if (/\bbtrfs$/m.test(known)) return undefined;
-    const { code } = await this.deps.command.run('modprobe', ['btrfs']).catch(() => ({ code: 1 }));
+    const { code } = await this.deps.command.run('modprobe', ['btrfs']).catch(ifMissing({ code: 1 }));
     return code === 0 ? undefined : 'the kernel has no btrfs';
   }
 }
@@ -344,8 +342,3 @@ async function spaceAt(path: string): Promise<Space> {
 }
 
 const isBtrfs = async (path: string) => (await statfs(path)).type === BTRFS_MAGIC;
-const exists = (path: string) =>
-  stat(path).then(
-    () => true,
-    () => false,
-  );

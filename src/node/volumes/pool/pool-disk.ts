@@ -6,6 +6,7 @@ import { open, readFile, stat } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import { exists, ifMissing } from '../../../base/expected-errors.js';
 import { deviceSource, mountArguments, parseMountOptions } from '../mount-arguments.js';
 import { PoolError } from './volume-pool.js';
 
@@ -31,7 +32,7 @@ const btrfsArguments = (options: string, device: string, target: string) =>
 export async function mountFile({ command, log, mount }: PoolDisk, file: string, bytes: () => Promise<number>) {
   const run = runner(command);
   try {
-    if (!(await isThere(file))) {
+    if (!(await exists(file))) {
       const size = await bytes();
       const making = `${file}.making`;
       const handle = await open(making, 'w', 0o600);
@@ -98,7 +99,7 @@ export async function mountDevice({ command, log, mount }: PoolDisk, device: str
 
 /** btrfs-progs before 6.7 take the page size, and a kernel with smaller pages cannot mount the result. */
 async function sectorSize(): Promise<string[]> {
-  const sizes = await readFile('/sys/fs/btrfs/features/supported_sectorsizes', 'latin1').catch(() => '');
+  const sizes = await readFile('/sys/fs/btrfs/features/supported_sectorsizes', 'latin1').catch(ifMissing(''));
   return sizes.split(/\s/).includes('4096') ? ['--sectorsize', '4096'] : [];
 }
 
@@ -113,9 +114,3 @@ async function reserveMetadata(command: Command, mount: string): Promise<void> {
   // The filter leaves out the system chunk, which is all but empty.
   await command.run('btrfs', ['balance', 'start', '-musage=1..100', mount], { timeoutMs: TIMEOUT_MS });
 }
-
-const isThere = (path: string) =>
-  stat(path).then(
-    () => true,
-    () => false,
-  );

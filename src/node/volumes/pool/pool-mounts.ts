@@ -3,8 +3,12 @@
  * gone.
  */
 import { lstat, mkdir, readdir, readFile, readlink, realpath, rmdir, unlink, writeFile } from 'node:fs/promises';
+import { fallBackOn } from '../../../base/expected-errors.js';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { isVolumeName, PoolError } from './volume-pool.js';
+
+/** The process has exited, or is hidden. */
+const GONE = ['ENOENT', 'ESRCH', 'EINVAL', 'EACCES', 'EPERM'];
 
 interface Mount {
   /** `major:minor`, the same for all mounts of one btrfs. */
@@ -80,14 +84,15 @@ async function holderOf(holds: (mount: Mount) => boolean): Promise<string | unde
 }
 
 /** A process may end at any moment. */
-const readOfProcess = (pid: string, file: string) => readFile(`/proc/${pid}/${file}`, 'utf8').catch(() => '');
+const readOfProcess = (pid: string, file: string) =>
+  readFile(`/proc/${pid}/${file}`, 'utf8').catch(fallBackOn(GONE, ''));
 
 /** The mounts of all other mount namespaces, each with one process that is in it. */
 async function foreignMounts(): Promise<(Mount & { readonly pid: string })[]> {
   const seen = new Set([await readlink('/proc/self/ns/mnt')]);
   const mounts: (Mount & { readonly pid: string })[] = [];
   for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {
-    const namespace = await readlink(`/proc/${pid}/ns/mnt`).catch(() => undefined);
+    const namespace = await readlink(`/proc/${pid}/ns/mnt`).catch(fallBackOn(GONE, undefined));
     if (namespace === undefined || seen.has(namespace)) continue;
     seen.add(namespace);
     for (const mount of parseMounts(await readOfProcess(pid, 'mountinfo'))) mounts.push({ ...mount, pid });

@@ -2,6 +2,7 @@
 import { lstat, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { renameForGood } from '../../../base/directories.js';
+import { fallBackOn, unlessMissing } from '../../../base/expected-errors.js';
 import { CommandError, runOrThrow, type Command } from '../../../platform/host/command.js';
 import { isMountPoint } from '../../../platform/host/mounts.js';
 import { compareNumbers, parseNumber } from '../replicated/snapshot-number.js';
@@ -55,6 +56,7 @@ export class PoolScrubDisk implements ScrubDisk {
     // Without -f, the status file of a scrub that a power failure ended would keep all later ones from starting.
     const args = ['scrub', 'start', '-B', '-f', '-c', IDLE_CLASS, root];
     // The kernel goes on when the program is killed.
+    // error-exempt: the agent is stopping, and a scrub that goes on does no harm.
     const cancel = () => void this.command.run('btrfs', ['scrub', 'cancel', root]).catch(() => undefined);
     signal.addEventListener('abort', cancel);
     const result = await this.command
@@ -125,11 +127,8 @@ export class PoolScrubDisk implements ScrubDisk {
   /** Kernels before 5.14 lack the setting, and sysfs may be read-only. */
   private async throttle(root: string): Promise<void> {
     const setting = `${(await this.pool.extents.quotas(root)).sysfs}/devinfo/1/scrub_speed_max`;
-    await writeFile(setting, String(SCRUB_BYTES_PER_SECOND), { flag: 'r+' }).catch(() => undefined);
+    await writeFile(setting, String(SCRUB_BYTES_PER_SECOND), { flag: 'r+' }).catch(
+      fallBackOn(['ENOENT', 'EROFS', 'EACCES', 'EPERM', 'EINVAL'], undefined),
+    );
   }
-}
-
-function unlessMissing(error: NodeJS.ErrnoException): undefined {
-  if (error.code !== 'ENOENT') throw error;
-  return undefined;
 }

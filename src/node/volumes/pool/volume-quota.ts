@@ -1,6 +1,7 @@
 /** Measures one volume on btrfs, and sets the limits that `quota-plan.ts` decides. */
 import { readFile } from 'node:fs/promises';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { fallBackOn } from '../../../base/expected-errors.js';
 import { CommandError, type Command } from '../../../platform/host/command.js';
 import type { Extents, QuotaGroup, Quotas } from './extents.js';
 import { ceilingOf, firstLimitOf, limitOf, toleranceOf, type Footprint } from './quota-plan.js';
@@ -115,7 +116,11 @@ async function chargedTo(quotas: Quotas): Promise<number | undefined> {
   for (const { id } of groups.slice(0, MAX_GROUPS)) {
     // A commit moves bytes from the first to the second, so this order misses none.
     for (const counter of ['rsv_data', 'referenced'])
-      bytes += Number(await readFile(`${quotas.sysfs}/qgroups/0_${id}/${counter}`, 'latin1').catch(() => undefined));
+      bytes += Number(
+        await readFile(`${quotas.sysfs}/qgroups/0_${id}/${counter}`, 'latin1').catch(
+          fallBackOn(['ENOENT', 'ENODEV', 'EACCES'], undefined),
+        ),
+      );
   }
   return Number.isNaN(bytes) ? undefined : bytes;
 }

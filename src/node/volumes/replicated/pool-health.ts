@@ -1,4 +1,5 @@
 /** Finds out whether this machine's pool has failed, by writing to it. At most one write is under way. */
+import { errorText, type Logger } from '../../../base/log.js';
 import type { ReplicaDisk } from './replica-disk.js';
 
 export type PoolFailure = 'is read-only' | 'cannot be read' | 'does not answer';
@@ -15,7 +16,10 @@ export class PoolHealth {
   private waitedMs: number | undefined;
   private refusal: { readonly failure: PoolFailure; readonly forMs: number } | undefined;
 
-  constructor(private readonly disk: Pick<ReplicaDisk, 'isReadOnly' | 'probe'>) {}
+  constructor(
+    private readonly disk: Pick<ReplicaDisk, 'isReadOnly' | 'probe'>,
+    private readonly log: Logger,
+  ) {}
 
   /** Whether the pool completes no writes, which may pass. */
   get isStalled(): boolean {
@@ -38,7 +42,8 @@ export class PoolHealth {
     try {
       if (await this.disk.isReadOnly()) failure = 'is read-only';
       else await this.disk.probe(writes);
-    } catch {
+    } catch (error) {
+      if (!this.refusal) this.log.warn('the volume pool cannot be read', { error: errorText(error) });
       failure = 'cannot be read';
     }
     this.refusal = failure && { failure, forMs: this.refusal ? this.refusal.forMs + CHECK_MS : 0 };

@@ -3,10 +3,7 @@ import { open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { renameForGood, syncDirectory } from '../../../base/directories.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
-
-const unlessMissing = (error: NodeJS.ErrnoException): undefined => {
-  if (error.code !== 'ENOENT') throw error;
-};
+import { unlessMissing } from '../../../base/expected-errors.js';
 
 export class Renames {
   private readonly journal: string;

@@ -88,14 +88,17 @@ export class PoolReplicaDisk implements ReplicaDisk {
   async probe(writes: boolean): Promise<void> {
     const { command, pool } = this.deps;
     if (!(await pool.hasBtrfs())) return;
+    const note = (error: unknown) =>
+      this.deps.log.debug('failed to probe the volume pool', { error: errorText(error) });
     // Only the outcome counts. An agent that is short of descriptors or processes says nothing about a mounted pool.
-    await pool.btrfs().catch(() => undefined);
+    await pool.btrfs().catch(note);
     await readdir(join(pool.mount, 'volumes')).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT' || error.code === 'EIO') throw error;
+      note(error);
     });
     // Another process writes, because a thread that hangs would keep this agent from exiting.
     const args = ['if=/dev/zero', `of=${join(pool.mount, 'probe')}`, 'bs=1', 'count=1', 'conv=notrunc,fsync'];
-    if (writes) await command.run('dd', args, { timeoutMs: PROBE_MS }).catch(() => undefined);
+    if (writes) await command.run('dd', args, { timeoutMs: PROBE_MS }).catch(note);
   }
 
   async lineageOf(volume: string): Promise<Lineage> {

@@ -67,7 +67,7 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
   const pods = new Informer<Pod>(deps, PODS, { fieldSelector: `spec.nodeName=${node}` });
   const users = new VolumePods({ ...deps, pods });
   const conditions = new ClaimConditions({ ...deps, users }, node);
-  const health = new PoolHealth(disk);
+  const health = new PoolHealth(disk, deps.log);
   const stopWriters = (volume: string) => guard.end(volume);
   const replica = new LocalReplica({ ...deps, informer, leases: () => leases, stopWriters }, node);
 

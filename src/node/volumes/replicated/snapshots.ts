@@ -4,12 +4,13 @@
  * transfer that was broken off, or waits for the rest of its set. One that is taken here for a set has the ending
  * `.new` until then.
  */
-import { mkdir, readdir, stat } from 'node:fs/promises';
+import { mkdir, readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { Command } from '../../../platform/host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
+import { exists } from '../../../base/expected-errors.js';
 import { checkVolumeName } from '../pool/volume-pool.js';
 import type { Sender, Untrusted } from '../subvolumes/receiver.js';
 import { Subvolumes } from '../subvolumes/subvolumes.js';
@@ -142,11 +143,11 @@ export class Snapshots {
     if (await exists(present)) await this.delete(present);
     await writeBack(this.command, this.root);
     await this.subvolumes.take(join(this.root, 'volumes', volume), present);
-try {
- return await this.subvolumes.isSame(present, snapshot);
-} finally {
- await this.delete(present);
-}
+    try {
+      return await this.subvolumes.isSame(present, snapshot);
+    } finally {
+      await this.delete(present);
+    }
   }
 
   async pathOf(volume: string, number: SnapshotNumber): Promise<string> {
@@ -313,9 +314,3 @@ try {
     return this.subvolumes.erase(path);
   }
 }
-
-const exists = (path: string) =>
-  stat(path).then(
-    () => true,
-    () => false,
-  );

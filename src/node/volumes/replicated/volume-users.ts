@@ -4,6 +4,7 @@
  */
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { ifMissing } from '../../../base/expected-errors.js';
 
 const FILE = 'volume';
 
@@ -19,7 +20,7 @@ export async function usingDirectories(dataDir: string, file = FILE): Promise<Ma
   for (const uid of await entries(join(dataDir, 'pods'))) {
     const claims = join(dataDir, 'pods', uid, 'volumes', 'kubernetes.io~claim');
     for (const name of await entries(claims)) {
-      const volume = await readFile(join(claims, name, file), 'utf8').catch(() => '');
+      const volume = await readFile(join(claims, name, file), 'utf8').catch(ifMissing(''));
       if (volume) using.set(volume, [...(using.get(volume) ?? []), join(claims, name)]);
     }
   }

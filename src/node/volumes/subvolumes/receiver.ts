@@ -145,6 +145,7 @@ async function runReceive(
     await ended;
   } catch (error) {
     child.kill('SIGKILL');
+    // error-exempt: the first failure is the cause.
     await ended.catch(() => undefined);
     if (said === '') throw error;
   } finally {

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { renameForGood, syncDirectory } from '../../../base/directories.js';
 import { errorText } from '../../../base/log.js';
+import { ifMissing } from '../../../base/expected-errors.js';
 import { isTrashId, parseTrashRecord, type TrashRecord } from '../../../api/storage/trash.js';
 import type { MachinePool } from '../pool/machine-pool.js';
 import { checkVolumeName, isVolumeName, PoolError } from '../pool/volume-pool.js';
@@ -175,10 +176,3 @@ export class PoolTrashDisk implements TrashDisk {
     return runOrThrow(this.command, 'btrfs', args, OPTIONS);
   }
 }
-
-const ifMissing =
-  <T>(fallback: T) =>
-  (error: NodeJS.ErrnoException): T => {
-    if (error.code === 'ENOENT') return fallback;
-    throw error;
-  };

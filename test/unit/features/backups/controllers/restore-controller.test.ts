@@ -91,7 +91,10 @@ describe('a restore', () => {
       h.client.seed(SERVICEACCOUNTS, { ...blank, ...(own && { imagePullSecrets: own }) });
       await h.clock.advance(5_000);
       await restore(async (claim) => void (await bind(claim)), [{ ...SERVICEACCOUNTS, object }]);
-      assert.deepEqual(h.client.all<ServiceAccount>(SERVICEACCOUNTS)[0]?.imagePullSecrets, own ?? object.imagePullSecrets);
+      assert.deepEqual(
+        h.client.all<ServiceAccount>(SERVICEACCOUNTS)[0]?.imagePullSecrets,
+        own ?? object.imagePullSecrets,
+      );
     });
   }
 

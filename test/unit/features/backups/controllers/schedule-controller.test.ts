@@ -34,7 +34,7 @@ class FakeActions implements BackupActions {
 
   hasMajority = () => this.majority;
   holdInstant = (_node: string, volumes: readonly string[]) =>
- this.act('hold', () => volumes.map((volume) => ({ volume, alias: `held-${volume}` })));
+    this.act('hold', () => volumes.map((volume) => ({ volume, alias: `held-${volume}` })));
   runHook = (hook: Hook) => this.act('hook', () => void this.hooks.push(hook));
 
   get states(): string[] {
@@ -142,7 +142,10 @@ describe('a backup schedule', () => {
       if (fails) fake.failing.add('hold');
       await start();
       assert.deepEqual(saved, fails ? ['data', 'wal', 'other'] : ['held-data', 'held-wal', 'other']);
-      assert.deepEqual(fake.done.filter((one) => one.startsWith('ho')), fails ? ['hook'] : ['hook', 'hold']);
+      assert.deepEqual(
+        fake.done.filter((one) => one.startsWith('ho')),
+        fails ? ['hook'] : ['hook', 'hold'],
+      );
       assert.equal(reasons().includes('BackupWarning'), fails);
     });
   }

@@ -1,0 +1,1 @@
+export function errorProblems(file: string, text: string): string[];
