@@ -19,13 +19,12 @@ const QUICK = { terminationGracePeriodSeconds: 1 };
 export const EPHEMERAL = [{ name: 'data', ephemeral: { volumeClaimTemplate: { spec: CLAIM_SPEC } } }];
 export const WRITER = { name: 'c', image: 'app:1', volumeMounts: [{ name: 'data', mountPath: '/data' }] };
 
+/** @param jobSeconds how long the pod of the Job runs. */
+export function manifestOf(app: App, namespace: string, jobSeconds = 600, writer: object = WRITER): Manifest {
 const selected = (app: string, spec: object) => ({
   selector: { matchLabels: { app } },
-  template: { metadata: { labels: { app } }, spec: { ...QUICK, containers: [WRITER], ...spec } },
+  template: { metadata: { labels: { app } }, spec: { ...QUICK, containers: [writer], ...spec } },
 });
-
-/** @param jobSeconds how long the pod of the Job runs. */
-export function manifestOf(app: App, namespace: string, jobSeconds = 600): Manifest {
   const object = (apiVersion: string, kind: string, name: string, spec: object) =>
     ({ apiVersion, kind, metadata: { name, namespace }, spec }) as KubeObject;
   const volumeClaimTemplates = [{ metadata: { name: 'data' }, spec: CLAIM_SPEC }];

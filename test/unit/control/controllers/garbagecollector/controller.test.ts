@@ -68,6 +68,19 @@ describe('garbage collector', () => {
     );
   });
 
+  it('passes a Secret, and nothing else, to the namesake of an owner that nobody deleted', async () => {
+    const survivor = await map('owner');
+    const loser = { ...survivor, metadata: { ...survivor.metadata, uid: 'lost-in-a-merge' } };
+    await secret('password', [loser]);
+    await h.client.create(CONFIGMAPS, { metadata: { namespace: 'ns', name: 'other', ownerReferences: [refTo(loser)] } });
+    await h.clock.advance(100);
+    assert.deepEqual((await h.client.get(SECRETS, 'ns', 'password')).metadata.ownerReferences, [refTo(survivor)]);
+    assert.equal(await exists(CONFIGMAPS, 'other'), false);
+    await h.client.delete(CONFIGMAPS, 'ns', 'owner');
+    await h.clock.advance(100);
+    assert.equal(await exists(SECRETS, 'password'), false);
+  });
+
   it('goes by uid: an owner of the same name is another owner', async () => {
     const owner = await map('owner');
     h.client.holdWatches();
