@@ -49,7 +49,7 @@ describe('data histories', function () {
     check(runRoleHistory, 'r', roleCount, ROLE_COVERAGE));
 
   it(`keep passwords with their volumes, and what a salvage has left, in ${doubtCount} histories`, () =>
- check(runDoubtHistory, 'd', doubtCount, { 'rival-passwords': 20, 'lost-in-salvage': 6 }));
+    check(runDoubtHistory, 'd', doubtCount, { 'rival-passwords': 20, 'lost-in-salvage': 6 }));
 });
 
 async function check(

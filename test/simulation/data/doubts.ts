@@ -7,7 +7,14 @@
  * | `salvage` | whatever a damaged store has lost, nothing that it kept is deleted |
  */
 import type { KubeObject } from '../../../src/api/object.js';
-import { DEPLOYMENTS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, SECRETS, STATEFULSETS } from '../../../src/api/resource.js';
+import {
+  DEPLOYMENTS,
+  NAMESPACES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  SECRETS,
+  STATEFULSETS,
+} from '../../../src/api/resource.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import { nodesOfVolume } from '../../../src/api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim, Secret } from '../../../src/api/types/core-v1.js';
@@ -75,7 +82,9 @@ async function installOnAllSides(world: World): Promise<number> {
     if (first && first.password !== passwordAt(peer, app))
       world.problem(`password: the volume of ${app} was initialized with another`);
   }
-  return APPS.filter((app) => [...initialized.values()].some((one) => one.app === app && one.password !== passwordAt(peer, app))).length;
+  return APPS.filter((app) =>
+    [...initialized.values()].some((one) => one.app === app && one.password !== passwordAt(peer, app)),
+  ).length;
 }
 
 /** Returns how many objects were lost. */
@@ -101,7 +110,10 @@ async function salvageTheOnlyPeer(world: World): Promise<number> {
   await world.sleep(20_000);
   await passDays(world);
   await world.sleep(10_000);
-  const [salvaged, left] = [records.map(({ value }) => value?.metadata.uid), present().map(({ metadata }) => metadata.uid)];
+  const [salvaged, left] = [
+    records.map(({ value }) => value?.metadata.uid),
+    present().map(({ metadata }) => metadata.uid),
+  ];
   for (const { kind, metadata } of before)
     if (salvaged.includes(metadata.uid) && !left.includes(metadata.uid))
       world.problem(`salvage: ${kind} ${metadata.name} was intact, and is deleted`);
@@ -114,5 +126,10 @@ export async function runDoubtHistory(seed: number, onLog?: WholeClusterOptions[
   const { sim } = world.cluster;
   const [outcome, run] = peers === 1 ? ['lost-in-salvage', salvageTheOnlyPeer] : ['rival-passwords', installOnAllSides];
   const count = await sim.until(run(world), 1_200_000, 'the history').finally(() => world.end());
-  return { problems: [...world.problems.keys()], steps: world.steps, outcomes: { [outcome]: count }, events: sim.clock.eventCount };
+  return {
+    problems: [...world.problems.keys()],
+    steps: world.steps,
+    outcomes: { [outcome]: count },
+    events: sim.clock.eventCount,
+  };
 }

@@ -21,10 +21,10 @@ export const WRITER = { name: 'c', image: 'app:1', volumeMounts: [{ name: 'data'
 
 /** @param jobSeconds how long the pod of the Job runs. */
 export function manifestOf(app: App, namespace: string, jobSeconds = 600, writer: object = WRITER): Manifest {
-const selected = (app: string, spec: object) => ({
-  selector: { matchLabels: { app } },
-  template: { metadata: { labels: { app } }, spec: { ...QUICK, containers: [writer], ...spec } },
-});
+  const selected = (app: string, spec: object) => ({
+    selector: { matchLabels: { app } },
+    template: { metadata: { labels: { app } }, spec: { ...QUICK, containers: [writer], ...spec } },
+  });
   const object = (apiVersion: string, kind: string, name: string, spec: object) =>
     ({ apiVersion, kind, metadata: { name, namespace }, spec }) as KubeObject;
   const volumeClaimTemplates = [{ metadata: { name: 'data' }, spec: CLAIM_SPEC }];

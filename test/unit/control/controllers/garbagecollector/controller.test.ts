@@ -72,7 +72,9 @@ describe('garbage collector', () => {
     const survivor = await map('owner');
     const loser = { ...survivor, metadata: { ...survivor.metadata, uid: 'lost-in-a-merge' } };
     await secret('password', [loser]);
-    await h.client.create(CONFIGMAPS, { metadata: { namespace: 'ns', name: 'other', ownerReferences: [refTo(loser)] } });
+    await h.client.create(CONFIGMAPS, {
+      metadata: { namespace: 'ns', name: 'other', ownerReferences: [refTo(loser)] },
+    });
     await h.clock.advance(100);
     assert.deepEqual((await h.client.get(SECRETS, 'ns', 'password')).metadata.ownerReferences, [refTo(survivor)]);
     assert.equal(await exists(CONFIGMAPS, 'other'), false);

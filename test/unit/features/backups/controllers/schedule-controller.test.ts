@@ -250,7 +250,7 @@ describe('a backup schedule', () => {
     assert.deepEqual(fake.hooks, [
       { node: 'one', namespace: 'ns', pod: 'db', container: 'c', command: ['dump', 'a b'], timeoutMs: 600_000 },
     ]);
-    assert.deepEqual(fake.done.slice(fake.done.indexOf('capture') + 1, -2), ['hook', 'volume', 'volume']);
+    assert.deepEqual(fake.done.slice(fake.done.indexOf('capture') + 1, -2), ['hook', 'hold', 'volume', 'volume']);
   });
 
   it('saves the volume of a pod whose command is malformed, with a warning', async () => {
