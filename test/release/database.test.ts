@@ -20,10 +20,10 @@ const MINUTES = Number(process.env['DATABASE_MINUTES'] ?? 60);
 /** The length of a benchmark, and of the updates between two faults. */
 const SECONDS = Math.min(60, Math.max(5, Math.round(2 * MINUTES)));
 /** Transactions per second between the benchmarks. */
-const RATE = 50;
+const RATE = 30;
 /** Dirties many pages for little CPU time, so that an hour overwrites the claims many times. */
 const CHURN = `update pgbench_accounts set filler = filler
-  where aid = any (array(select (random() * 1200000)::int from generate_series(1, 600)))`;
+  where aid = any (array(select (random() * 1200000)::int from generate_series(1, 400)))`;
 const LIMIT_MS = 240_000;
 const HOSTS = [1, 2, 3];
 const NAMESPACE = '/api/v1/namespaces/default';

@@ -218,7 +218,9 @@ function createUsage(known: PoolParts, replicated: ReplicatedVolumes, csi: CsiVo
   );
   known.integrity.onChange(() => usage.lookSoon());
   const holds = (volume: string) => replicated.leases.holding().has(volume);
-  return { usage, space: new SpaceKeeper({ ...known, holds, onNews: () => usage.noteNews() }, nodeName) };
+  const isCatchingUp = (volume: string) => replicated.replicator.isCatchingUp(volume);
+  const onNews = () => usage.noteNews();
+  return { usage, space: new SpaceKeeper({ ...known, holds, isCatchingUp, onNews }, nodeName) };
 }
 
 function createCsi(deps: PoolParts, paths: CsiPaths, replicated: ReplicatedVolumes, nodeName: string) {

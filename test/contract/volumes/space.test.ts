@@ -197,14 +197,19 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     let [isHeld, asked] = [false, 0];
     const clock = new ManualClock();
     const holds = () => (asked++, isHeld);
-    const keeper = new SpaceKeeper({ clock, log, pool, volumes, holds, onNews: () => undefined }, 'a');
+    let isBehind = false;
+    const isCatchingUp = () => (isBehind && asked++, isBehind);
+    const keeper = new SpaceKeeper({ clock, log, pool, volumes, holds, isCatchingUp, onNews: () => undefined }, 'a');
     const until = waiter(30_000, { between: () => clock.advance(1_000) });
     await keeper.start();
     try {
       await until(() => asked > 2);
       await overwrite((page) => page % 8 > 0);
       assert.deepEqual(await adjusted(), { used: 10, overhead: 9 });
-      isHeld = true;
+      [isHeld, isBehind, asked] = [true, true, 0];
+      await until(() => asked > 2);
+      assert.deepEqual(await adjusted(), { used: 10, overhead: 9 });
+      isBehind = false;
       await until(async () => (await adjusted()).overhead === 0);
     } finally {
       await keeper.stop();

@@ -19,6 +19,8 @@ export interface SpaceKeeperDeps {
   readonly volumes: Pick<Lister<PersistentVolume>, 'list'>;
   /** Whether this node may write to a replicated volume. Moved data counts as a change, which must reach its copies. */
   readonly holds: (volume: string) => boolean;
+  /** Whether its copies are behind. Reclaiming then waits until the overhead is as large as the files. */
+  readonly isCatchingUp?: (volume: string) => boolean;
   /** A volume was bound, or has filled up or emptied noticeably. */
   readonly onNews: () => void;
 }
@@ -125,6 +127,8 @@ export class SpaceKeeper implements Service {
 
   private mayChange(name: string): boolean {
     const volume = this.tended.get(name)?.volume;
+    const now = this.deps.pool.quotaOf(name)?.last;
+    if (now && overheadOf(now) < now.usedBytes && this.deps.isCatchingUp?.(name)) return false;
     return volume !== undefined && (annotationOf(volume, COPIES) === undefined || this.deps.holds(name));
   }
 

@@ -54,7 +54,7 @@ export interface Replication {
   readonly informer: Informer<Lease>;
   readonly leases: WriteLeases;
   readonly replica: LocalReplica;
-  readonly replicator: Pick<Replicator, 'copyNow' | 'undelivered'>;
+  readonly replicator: Pick<Replicator, 'copyNow' | 'isCatchingUp' | 'undelivered'>;
 }
 
 /** Whether the volume belongs to a CSI driver, whose data all machines reach. */

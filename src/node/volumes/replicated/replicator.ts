@@ -100,6 +100,13 @@ export class Replicator implements Service {
     return () => this.copyState(name, sinceMs);
   }
 
+  /** Whether a transfer is under way that should have ended by now. */
+  isCatchingUp(name: string): boolean {
+    const state = this.held.get(name);
+    if (!state || this.sender.inUse(name).length === 0) return false;
+    return this.deps.clock.monotonicMs() - (state.copied?.takenMs ?? -Infinity) > 2 * settingsOf(state.object).syncMs;
+  }
+
   /** The volumes that this node has released, and whose final copy no other machine has received. */
   undelivered(): string[] {
     return this.finals.undelivered();
