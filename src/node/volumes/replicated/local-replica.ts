@@ -8,7 +8,6 @@ import { isNotFound } from '../../../api/errors.js';
 import { isReady } from '../../../api/readiness.js';
 import { LEASES } from '../../../api/resource.js';
 import { capacityOf, nodesOfVolume } from '../../../api/storage/claims.js';
-import { groupOf, LEFT_BEHIND } from '../../../api/storage/lease-notes.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
@@ -16,7 +15,7 @@ import { workerIdOf } from '../../../api/workers/nodes.js';
 import type { Client } from '../../../client/client.js';
 import type { Informer, Lister } from '../../../client/informer.js';
 import type { Disposal } from '../trash/trash.js';
-import { leaderOf, setText, type Member, type SnapshotSet } from './groups.js';
+import { leaderOf, setText, siblingsOf, type Member, type SnapshotSet } from './groups.js';
 import { finalSnapshotOf, lastHolderOf, LEASE_NAMESPACE, leaseNameOf, lineageOf, termOf } from './lease-plan.js';
 import { descendsFrom, positionOf, type Lineage } from './lineage.js';
 import type { ReplicaDisk } from './replica-disk.js';
@@ -47,6 +46,8 @@ export class LocalReplica {
   private readonly stagedFor = new Map<string, { readonly set: string; readonly removals: number }>();
   /** By volume, how often its copy was removed. A difference that was under way then has that copy's damage. */
   private readonly removals = new Map<string, number>();
+  /** The volumes whose group has begun to go to the trash. */
+  private readonly needed = new Set<string>();
 
   constructor(
     private readonly deps: LocalReplicaDeps,
@@ -289,14 +290,30 @@ export class LocalReplica {
     return descendsFrom(lineage, positionOf(await disk.lineageOf(volume), newest)) ? newest : undefined;
   }
 
-  /** The volume goes to the trash unless it is the same as `kept`, a snapshot whose data lives on. */
+  /**
+   * The volume goes to the trash unless it is the same as `kept`, a snapshot whose data lives on. A group goes there
+   * whole, because the writes that one volume has left behind are of no use without the others.
+   */
   private async removeVolume(volume: string, kept: SnapshotNumber | undefined, note: string): Promise<void> {
     const { disk } = this.deps;
-    const lease = this.deps.leases().leaseOf(volume);
-    // What a failover left behind in one volume of a group is of no use without the others.
-    const isNeeded = groupOf(lease).length > 0 && Boolean(lease?.metadata.annotations?.[LEFT_BEHIND]);
-    const isKept = !isNeeded && kept !== undefined && (await disk.isAllIn(volume, kept));
+    const isNeeded = this.needed.delete(volume);
+    const rest = (await disk.hasVolume(volume)) ? await this.restOfGroup(volume) : [];
+    let isKept = !isNeeded && kept !== undefined && (await disk.isAllIn(volume, kept));
+    for (const other of rest) {
+      const ancestor = await this.newestAncestor(other, this.deps.leases().leaseOf(other));
+      isKept &&= ancestor !== undefined && (await disk.isAllIn(other, ancestor));
+    }
+    if (!isKept) for (const other of rest) this.needed.add(other);
     await disk.removeVolume(volume, isKept ? undefined : staleWriter(`It may have writes that no copy has. ${note}`));
+  }
+
+  /** The other volumes of the group that this node still has from its time as their writer. */
+  private async restOfGroup(volume: string): Promise<string[]> {
+    const leases = this.deps.leases();
+    const rest = [];
+    for (const other of siblingsOf(volume, leases.leaseOf))
+      if (!leases.isMine(other) && (await this.deps.disk.hasVolume(other))) rest.push(other);
+    return rest;
   }
 
   private async newestElsewhere(volume: PersistentVolume, lineage: Lineage) {
