@@ -94,6 +94,9 @@ report(
   'features work on one namespace at a time',
   sources.flatMap((file) => tenantProblems(file, readFileSync(file, 'utf8'))),
 );
-report('no error is discarded where data is kept', sources.flatMap((file) => errorProblems(file, readFileSync(file, 'utf8'))));
+report(
+  'no error is discarded where data is kept',
+  sources.flatMap((file) => errorProblems(file, readFileSync(file, 'utf8'))),
+);
 report('regular expressions are linear', checkRegexes(sources));
 process.exit(failed ? 1 : 0);

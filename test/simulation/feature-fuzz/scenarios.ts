@@ -86,6 +86,7 @@ function backups(world: FeatureWorld): Scenario {
     clusterId: 'c',
     hasMajority: () => true,
     runHook: done,
+    holdInstant: () => Promise.resolve([]),
     open: () => Promise.resolve(target as OpenTarget),
   };
   return {
