@@ -5,6 +5,7 @@ import { PODS } from '../api/resource.js';
 import { pathOf } from '../client/http-client.js';
 import { credentialsFor, type ConnectionFlags } from './connection.js';
 import type { CliContext } from './context.js';
+import { trusting } from '../base/ca-bundle.js';
 
 const PROTOCOL = 'v5.channel.k8s.io';
 
@@ -17,7 +18,7 @@ export function execSocket(
   const { server, token, serverName, insecureSkipTlsVerify, ...tls } = credentialsFor(flags, context);
   const path = pathOf(PODS, metadata.namespace, metadata.name, query.has('command') ? 'exec' : 'attach');
   return new WebSocket(`${server.replace(/^http/, 'ws').replace(/\/$/, '')}${path}?${query.toString()}`, PROTOCOL, {
-    ...(tls.ca === undefined ? {} : { ca: tls.ca }),
+    ...trusting(tls.ca),
     ...(tls.cert === undefined ? {} : { cert: tls.cert }),
     ...(tls.key === undefined ? {} : { key: tls.key }),
     ...(serverName === undefined ? {} : { servername: serverName }),

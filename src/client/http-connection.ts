@@ -13,6 +13,7 @@ import { parseJson } from '../base/json.js';
 import { abortReason, type Clock } from '../base/clock.js';
 import { deferred, type Deferred } from '../base/deferred.js';
 import { ApiError, timeout, type Status, type StatusReason } from '../api/errors.js';
+import { trusting } from '../base/ca-bundle.js';
 
 export interface HttpConnectionOptions {
   /** `https://host:port`, with a path prefix if need be. */
@@ -367,7 +368,7 @@ export class HttpConnection {
 function tlsOptions(options: HttpConnectionOptions) {
   const { ca, cert, key, secureContext, serverName, insecureSkipTlsVerify } = options;
   return {
-    ...(ca === undefined ? {} : { ca }),
+    ...trusting(ca),
     ...(cert === undefined ? {} : { cert }),
     ...(key === undefined ? {} : { key }),
     ...(secureContext === undefined ? {} : { secureContext }),

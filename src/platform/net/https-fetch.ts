@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Clock } from '../../base/clock.js';
+import { trusting } from '../../base/ca-bundle.js';
 
 export interface FetchInit {
   readonly method?: string;
@@ -32,7 +33,7 @@ export function httpsFetch(clock: Clock, { ca, timeoutMs, maxBytes }: HttpsFetch
     const deadline = new AbortController();
     const cancel = clock.timer(timeoutMs, () => deadline.abort());
     try {
-      const sent = request(url, { method, headers, agent: false, signal: deadline.signal, ...(ca ? { ca } : {}) });
+      const sent = request(url, { method, headers, agent: false, signal: deadline.signal, ...trusting(ca) });
       // An error after the headers also ends the body, and is reported from there.
       sent.on('error', () => undefined).end(body?.toString());
       const [answer] = (await once(sent, 'response')) as [IncomingMessage];

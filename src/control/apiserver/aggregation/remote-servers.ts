@@ -10,6 +10,7 @@ import type { UserInfo } from '../../../security/authn/user.js';
 import { resolveService, type ResolverDeps } from '../proxy/service-resolver.js';
 import { frontProxyHeaders } from './front-proxy-headers.js';
 import type { RemoteApi } from './remote-apis.js';
+import { trusting } from '../../../base/ca-bundle.js';
 
 /** The user for skein's own requests, the same as kube-aggregator's. */
 export const AGGREGATOR: UserInfo = { name: 'system:kube-aggregator', groups: ['system:masters'] };
@@ -81,7 +82,7 @@ export class RemoteServers {
     const { certPem, keyPem } = await this.deps.frontProxy.credentials();
     const { host, port } = resolveService(this.deps, service);
     const servername = `${service.name}.${service.namespace}.svc`;
-    const trust = insecureSkipTlsVerify ? { rejectUnauthorized: false } : ca === undefined ? {} : { ca };
+    const trust = insecureSkipTlsVerify ? { rejectUnauthorized: false } : trusting(ca);
     const common = { host, port, servername, agent: this.agent, cert: certPem, key: keyPem, ...trust };
     return {
       url: `https://${host.includes(':') ? `[${host}]` : host}:${port}`,

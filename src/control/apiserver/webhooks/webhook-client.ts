@@ -11,6 +11,7 @@ import { traceHeaders } from '../../../base/tracing.js';
 import type { WebhookClientConfig } from '../../../api/types/admissionregistration-v1.js';
 import { connectionText } from '../proxy/connection-text.js';
 import { resolveService, type ResolverDeps } from '../proxy/service-resolver.js';
+import { trusting } from '../../../base/ca-bundle.js';
 
 export interface WebhookCall {
   readonly config: WebhookClientConfig;
@@ -109,7 +110,7 @@ export class WebhookClient implements Service {
     const key = `${host}:${port}/${serverName}/${caBundle ?? ''}`;
     let agent = this.agents.get(key);
     if (agent === undefined) {
-      const ca = caBundle ? { ca: Buffer.from(caBundle, 'base64').toString() } : {};
+      const ca = trusting(Buffer.from(caBundle ?? '', 'base64').toString());
       agent = new Agent({ keepAlive: true, maxSockets: this.options.socketsPerTarget, ...ca });
     } else this.agents.delete(key);
     this.agents.set(key, agent);

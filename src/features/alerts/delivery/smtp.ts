@@ -9,6 +9,7 @@ import { CONNECT_OPTIONS } from './connection.js';
 import { DeliveryError } from './failure.js';
 import { MAX_BYTES, subjectOf, textOf } from './formats.js';
 import type { Message } from './message.js';
+import { trusting } from '../../../base/ca-bundle.js';
 
 const MAX_ANSWER_BYTES = 65_536;
 
@@ -42,7 +43,7 @@ export async function sendMail(receiver: Receiver, message: Message, signal: Abo
     secure,
     ignoreTLS: isPlain,
     requireTLS: !isPlain,
-    tls: ca ? { ca } : {},
+    tls: trusting(ca),
     maxResponseSize: MAX_ANSWER_BYTES,
   });
   try {

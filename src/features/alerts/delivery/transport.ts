@@ -8,6 +8,7 @@ import { CONNECT_OPTIONS } from './connection.js';
 import { DeliveryError } from './failure.js';
 import { partsOf, requestOf } from './formats.js';
 import type { Message } from './message.js';
+import { trusting } from '../../../base/ca-bundle.js';
 
 /** Resolves when the receiver has accepted the message, and rejects soon after the signal aborts. */
 export type Transport = (receiver: Receiver, message: Message, signal: AbortSignal) => Promise<void>;
@@ -31,7 +32,7 @@ const request: Transport = async (receiver, message, signal) => {
     agent: false,
     ...CONNECT_OPTIONS,
     signal,
-    ...(receiver.ca ? { ca: receiver.ca } : {}),
+    ...trusting(receiver.ca),
   });
   try {
     sent.on('error', () => undefined).end(body && JSON.stringify(body));

@@ -3,6 +3,7 @@ import { Agent } from 'node:https';
 import { rootCertificates } from 'node:tls';
 import type { Client } from 'acme-client';
 import { errorText } from '../../../../base/log.js';
+import { trusting } from '../../../../base/ca-bundle.js';
 
 export interface IssuerSettings {
   /** URL of the issuer's directory. */
@@ -185,7 +186,7 @@ let configured = false;
 async function loadFor(ca: string | undefined) {
   const library = await load();
   const { axios } = library;
-  axios.defaults.httpsAgent = ca === undefined ? undefined : new Agent({ ca: [...rootCertificates, ca] });
+  axios.defaults.httpsAgent = ca === undefined ? undefined : new Agent(trusting(...rootCertificates, ca));
   if (configured) return library;
   configured = true;
   axios.defaults.timeout = TIMEOUT_MS;
