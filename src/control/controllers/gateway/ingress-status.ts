@@ -6,7 +6,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
-import { CONTROLLER, isServed } from '../../../api/skein/ingress-class.js';
+import { CONTROLLER, isServed, missingClassAdvice } from '../../../api/skein/ingress-class.js';
 import { keyOf, splitKey } from '../../../api/object.js';
 import { INGRESSCLASSES, INGRESSES, NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
@@ -16,6 +16,8 @@ import type { SharedDeps } from '../deps.js';
 import { stateOf } from '../loadbalancer/nodes.js';
 
 const CLASS_KEY = 'class';
+/** Events expire, after an hour by default. */
+const ADVICE_INTERVAL_MS = 30 * 60_000;
 const CLASS_NAME = 'skein';
 const DEFAULT = 'ingressclass.kubernetes.io/is-default-class';
 
@@ -59,10 +61,20 @@ export function ingressStatusController(deps: SharedDeps): Controller {
     }
   }
 
+  function advise(ingress: Ingress): void {
+    const advice = missingClassAdvice(ingress, classes.list());
+    // Some controllers serve the class annotation without an IngressClass; they write an address.
+    const isServedByOther = !ingress.spec?.ingressClassName && ingress.status?.loadBalancer?.ingress?.length;
+    if (advice === undefined || isServedByOther || ingress.metadata.deletionTimestamp) return;
+    deps.events('ingress-controller').event(ingress, 'Warning', 'IngressClassNotFound', advice);
+    controller.queue.addAfter(keyOf(ingress), ADVICE_INTERVAL_MS);
+  }
+
   async function putStatus(key: string): Promise<void> {
     const { namespace, name } = splitKey(key);
     const ingress = ingresses.get(namespace, name);
-    if (!ingress || !isServed(ingress, classes.list())) return;
+    if (!ingress) return;
+    if (!isServed(ingress, classes.list())) return advise(ingress);
     const ready = nodes
       .list()
       .map(stateOf)

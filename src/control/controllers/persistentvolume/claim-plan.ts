@@ -29,6 +29,7 @@ import { findMatchingVolume } from '../../../api/storage/match.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { EventType } from '../../../client/event-recorder.js';
+import { missingClassText } from './classes.js';
 
 export interface ClaimEvent {
   readonly type: EventType;
@@ -122,8 +123,7 @@ function planUnbound(claim: PersistentVolumeClaim, view: ClaimView): ClaimStep {
     return { type: 'wait', said: normal('FailedBinding', text) };
   }
   if (!storageClass) {
-    const text = `storageclass.storage.k8s.io "${className}" not found`;
-    return { type: 'wait', said: warning('ProvisioningFailed', text) };
+    return { type: 'wait', said: warning('ProvisioningFailed', missingClassText(className)) };
   }
   if (storageClass.provisioner === SKEIN_DRIVER && claim.spec?.volumeAttributesClassName) {
     return { type: 'wait', said: warning('ProvisioningFailed', NO_ATTRIBUTES_TEXT) };

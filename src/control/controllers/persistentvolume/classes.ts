@@ -4,6 +4,8 @@
  */
 import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
+import { dns1123Subdomain } from '../../../api/names.js';
+import { ALIAS_OF, ALIASES, aliasesOf } from '../../../api/skein/class-aliases.js';
 
 const skeinClass = (
   name: string,
@@ -24,3 +26,23 @@ export const STORAGE_CLASSES: readonly StorageClass[] = [
   skeinClass('skein-local', { 'storageclass.kubernetes.io/is-default-class': 'true' }, {}),
   skeinClass('skein-replicated', {}, { copies: '1', syncSeconds: '5' }),
 ];
+
+/** A copy of each of skein's classes under each of its aliases. */
+export const aliasClasses = (classes: readonly StorageClass[]): StorageClass[] =>
+  classes
+    .filter(({ provisioner }) => provisioner === SKEIN_DRIVER)
+    .flatMap((original) =>
+      aliasesOf(original)
+        .filter((name) => dns1123Subdomain(name).length === 0)
+        .map((name) => ({
+          ...original,
+          metadata: { name, annotations: { [ALIAS_OF]: original.metadata.name ?? '' } },
+        })),
+    );
+
+/** Upstream's message, with advice for the class that manifests from k3s name. */
+export function missingClassText(name: string): string {
+  const text = `storageclass.storage.k8s.io "${name}" not found`;
+  const command = `kubectl annotate storageclass skein-local ${ALIASES}=${name}`;
+  return name === 'local-path' ? `${text}; to use skein-local under that name, run: ${command}` : text;
+}

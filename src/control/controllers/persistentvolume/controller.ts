@@ -19,7 +19,7 @@ import { Controller, type ReconcileResult } from '../../../client/controller.js'
 import type { Lister } from '../../../client/informer.js';
 import type { SharedDeps } from '../deps.js';
 import { claimReconciler, isFit } from './claim-reconciler.js';
-import { STORAGE_CLASSES } from './classes.js';
+import { aliasClasses, STORAGE_CLASSES } from './classes.js';
 import { volumesOfClaim } from './reclaim.js';
 import { volumeReconciler } from './volume-reconciler.js';
 
@@ -80,7 +80,13 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
       if (spec?.claimRef) addClaim(keyOf({ metadata: spec.claimRef as KubeObject['metadata'] }));
     },
   });
-  classes.addHandler({ onUpsert: addUnbound, onDelete: () => queue.add(CLASSES_KEY) });
+  classes.addHandler({
+    onUpsert: (one) => {
+      if (aliasClasses([one]).length > 0) queue.add(CLASSES_KEY);
+      addUnbound();
+    },
+    onDelete: () => queue.add(CLASSES_KEY),
+  });
   pods.addHandler({
     onUpsert: (pod, previous) => {
       if (previous && previous.spec?.nodeName === pod.spec?.nodeName) return;
@@ -118,7 +124,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
 }
 
 async function ensureClasses(client: Client, classes: Lister<StorageClass>): Promise<void> {
-  for (const wanted of STORAGE_CLASSES) {
+  for (const wanted of [...STORAGE_CLASSES, ...aliasClasses(classes.list())]) {
     if (classes.get('', wanted.metadata.name ?? '')) continue;
     try {
       await client.create<StorageClass>(STORAGECLASSES, wanted);

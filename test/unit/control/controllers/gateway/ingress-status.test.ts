@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { INGRESSCLASSES, INGRESSES, NODES } from '../../../../../src/api/resource.js';
-import type { Node } from '../../../../../src/api/types/core-v1.js';
+import { EVENTS, INGRESSCLASSES, INGRESSES, NODES } from '../../../../../src/api/resource.js';
+import type { Event, Node } from '../../../../../src/api/types/core-v1.js';
 import type { Ingress, IngressClass } from '../../../../../src/api/types/networking-v1.js';
 import { ingressStatusController } from '../../../../../src/control/controllers/gateway/ingress-status.js';
 import { harness, type Harness } from '../harness.js';
@@ -44,6 +44,40 @@ describe('where Ingresses are served', () => {
     await create('theirs', { ingressClassName: 'nginx' });
     await h.clock.advance(10);
     assert.deepEqual(['ours', 'old', 'theirs'].map(addresses), [[{ ip: '10.0.0.1' }], [{ ip: '10.0.0.1' }], undefined]);
+  });
+
+  it('offers an alias for a missing class, which opens nothing that Traefik guards and yields to a real class', async () => {
+    await h.run(ingressStatusController(h));
+    const spec = { ingressClassName: 'traefik' };
+    const annotated = {
+      open: ['entrypoints', 'web, websecure'],
+      login: ['middlewares', 'auth@file'],
+      lan: ['entrypoints', 'lan'],
+    } as const;
+    for (const [name, [key, value]] of Object.entries(annotated)) {
+      const annotations = { [`traefik.ingress.kubernetes.io/router.${key}`]: value };
+      await h.client.create<Ingress>(INGRESSES, { metadata: { namespace: 'ns', name, annotations }, spec });
+    }
+    await h.clock.advance(5_000);
+    const advice = (name: string) =>
+      h.client.all<Event>(EVENTS).find((one) => one.involvedObject.name === name)?.message ?? '';
+    assert.match(advice('open'), /ingressclass skein skein.dev\/aliases=traefik$/);
+    assert.match(advice('login'), /cannot enforce the annotation .*middlewares/);
+    assert.equal(addresses('open'), undefined);
+
+    await h.client.patch(INGRESSCLASSES, '', 'skein', 'merge', {
+      metadata: { annotations: { 'skein.dev/aliases': 'traefik' } },
+    });
+    await h.clock.advance(10);
+    assert.deepEqual(Object.keys(annotated).filter(addresses), ['open']);
+
+    await h.client.create<IngressClass>(INGRESSCLASSES, {
+      metadata: { name: 'traefik' },
+      spec: { controller: 'traefik.io/ingress-controller' },
+    });
+    await create('later', spec);
+    await h.clock.advance(5_000);
+    assert.deepEqual([addresses('later'), advice('later')], [undefined, '']);
   });
 
   it('leaves a default class that was there before the default', async () => {
