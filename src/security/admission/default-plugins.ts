@@ -35,6 +35,7 @@ import { taintNodesByCondition } from './taint-nodes.js';
 import { cloudNodes } from './cloud-nodes.js';
 import { upstreamKubelets } from './upstream-kubelets.js';
 import { NO_WORKERS, type WorkerGuards } from './worker-guards.js';
+import { backendTlsWarning } from './backend-tls.js';
 
 export interface AdmissionOptions {
   readonly services: ServiceAllocationOptions;
@@ -86,6 +87,7 @@ export function createDefaultAdmission(
     podNode,
     certificateRequestAdmission,
     defaultIngressClass,
+    backendTlsWarning,
     ...more,
     localhostPorts,
     // Upstream allocates while it stores, so after all that may change a Service.

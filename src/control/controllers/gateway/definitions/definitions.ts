@@ -6,6 +6,7 @@ import type { CustomResourceDefinition } from '../../../../api/types/apiextensio
 import { gateway, gatewayClass, referenceGrant } from './gateways.js';
 import { grpcRoute, httpRoute, tlsRoute } from './routes.js';
 import { object, type Schema } from './schema.js';
+import { backendTlsPolicy } from './policies.js';
 
 /** The release whose objects these understand. */
 const RELEASE = 'v1.6.1';
@@ -70,6 +71,13 @@ const KINDS: readonly Kind[] = [
     shortNames: ['refgrant'],
     schema: referenceGrant,
     versions: ['v1beta1', 'v1'],
+  },
+  {
+    kind: 'BackendTLSPolicy',
+    plural: 'backendtlspolicies',
+    shortNames: ['btlspolicy'],
+    schema: backendTlsPolicy,
+    versions: ['v1'],
   },
 ];
 

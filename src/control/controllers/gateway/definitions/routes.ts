@@ -23,7 +23,7 @@ import {
   type Schema,
 } from './schema.js';
 
-const parentRef = object({
+export const parentRef = object({
   group: withDefault(group, GATEWAY_GROUP),
   kind: withDefault(kind, 'Gateway'),
   'name!': objectName,

@@ -27,6 +27,7 @@ describe('definitions of Gateway API', () => {
         ['grpcroutes.gateway.networking.k8s.io', 'v1'],
         ['tlsroutes.gateway.networking.k8s.io', 'v1'],
         ['referencegrants.gateway.networking.k8s.io', 'v1beta1,v1'],
+        ['backendtlspolicies.gateway.networking.k8s.io', 'v1'],
       ],
     );
   });
@@ -64,7 +65,7 @@ describe('definitions of Gateway API', () => {
         return found && contentHash(found.spec.versions) === metadata.annotations?.[CONTENT_HASH];
       });
     await h.clock.advance(1_000);
-    assert.deepEqual(upgraded(), [true, false, true, false, true, true]);
+    assert.deepEqual(upgraded(), [true, false, true, false, true, true, true]);
 
     await h.client.create<ConfigMap>(CONFIGMAPS, {
       metadata: { namespace: 'kube-system', name: 'skein-gateway' },
