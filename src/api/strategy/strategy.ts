@@ -359,11 +359,17 @@ export function prepareForUpdate(
   keepSystemFields(object.metadata, old.metadata);
   dropDisabledFields(info, object, old);
   if (subresource === 'status') return prepareStatusUpdate(info, object, old);
-  const result =
-    subresource === '' ? prepareWholeUpdate(info, object, old) : prepareOtherUpdate(subresource, object, old);
+  return subresource === '' ? prepareWholeUpdate(info, object, old) : prepareOtherUpdate(subresource, object, old);
+}
+
+/**
+ * Raises the generation of a prepared update, in place, if the desired state has changed. Call it after mutating
+ * admission, which may restore what the client left out.
+ */
+export function countGeneration(info: ResourceInfo, object: KubeObject, old: KubeObject, subresource: string): void {
+  if (subresource === 'status') return;
   // A CSIDriver has no generation until its first change.
-  if ((hasGeneration(info) || keyOf(info) === 'storage.k8s.io/CSIDriver') && asksForMore(info, result, old)) {
-    result.metadata.generation = (old.metadata.generation ?? 0) + 1;
+  if ((hasGeneration(info) || keyOf(info) === 'storage.k8s.io/CSIDriver') && asksForMore(info, object, old)) {
+    object.metadata.generation = (old.metadata.generation ?? 0) + 1;
   }
-  return result;
 }

@@ -6,7 +6,7 @@ import type { KubeObject } from '../../../src/api/object.js';
 import { decodeObject } from '../../../src/api/schema/decode.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import { fromScale, toScale } from '../../../src/api/strategy/scale.js';
-import { prepareForCreate, prepareForUpdate } from '../../../src/api/strategy/strategy.js';
+import { countGeneration, prepareForCreate, prepareForUpdate } from '../../../src/api/strategy/strategy.js';
 import { validateCreate, validateUpdate } from '../../../src/api/validation/validate.js';
 
 // Tests edit whatever field they like.
@@ -35,6 +35,7 @@ function change(group: string, kind: string, old: KubeObject, edit: (object: Loo
   const { object } = decodeObject(info, input, 'Strict');
   applyDefaults(info, object);
   const result = prepareForUpdate(info, object, old, subresource);
+  countGeneration(info, result, old, subresource);
   const errors = validateUpdate(info, result, old, subresource);
   return { object: result, errors: errors.map(({ field, message }) => `${field}: ${message}`) };
 }

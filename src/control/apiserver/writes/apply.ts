@@ -13,6 +13,7 @@ import type { KindInfo } from '../../../api/schema/registry.js';
 import { type WriteContext } from './context.js';
 import { managerOf, managersOf, versionsOf } from './ownership.js';
 import { isRecord } from '../../../base/is-record.js';
+import { yieldsFields } from './built-in-objects.js';
 
 export interface AppliedObject {
   /** The object before decoding; it may contain nulls. */
@@ -129,10 +130,11 @@ export function applyAs(context: WriteContext, kind: KindInfo, input: ApplyInput
     let result = run(request.force);
     if (!result.ok) {
       const type = versions.typeOf(by.apiVersion);
+      const conflicts = result.conflicts.filter(({ entry }) => !yieldsFields(context, live, entry.manager));
       const left =
         by.manager === KUBECTL_MANAGER && type !== undefined
-          ? withoutClientSideApply(result.conflicts, type, live, by.apiVersion)
-          : result.conflicts;
+          ? withoutClientSideApply(conflicts, type, live, by.apiVersion)
+          : conflicts;
       if (left.length > 0) throw applyConflict(left);
       result = run(true);
       if (!result.ok) throw new Error('a forced apply has no conflicts');

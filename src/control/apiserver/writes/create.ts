@@ -16,6 +16,7 @@ import { withoutInherited } from './inherited-errors.js';
 import { managersOfNew, setManagers } from './ownership.js';
 import { agreedObject } from './staged-admission.js';
 import { ensureSystemNamespace } from './system-namespaces.js';
+import { yieldsToCreate } from './built-in-objects.js';
 
 /** Attempts at a free generated name, as upstream. */
 const NAME_ATTEMPTS = 8;
@@ -89,7 +90,13 @@ export function storeNew(context: WriteContext, sent: KubeObject, managers?: Man
   // Upstream leaves this to its storage, so admission and validation speak first.
   if (hasVersion) throw badRequest('resourceVersion should not be set on objects to be created');
   const key = keyOf(info, request.namespace, name);
-  if (transaction.get(key)) throw alreadyExists(info, name);
+  const present = transaction.get(key);
+  if (present) {
+    if (!yieldsToCreate(context, present, object)) throw alreadyExists(info, name);
+    // To watches and merges, this is an update.
+    const { uid, creationTimestamp, generation } = present.metadata;
+    Object.assign(object.metadata, { uid, creationTimestamp }, generation && { generation: generation + 1 });
+  }
   if (request.dryRun) return asIfStored(info, object);
   const stored = transaction.put(key, object);
   deps.admission.committed(attributes, stored);

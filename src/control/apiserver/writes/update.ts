@@ -30,7 +30,7 @@ import { deriveFields } from '../../../api/strategy/derived-fields.js';
 import { heldBackWarnings } from '../../../api/strategy/disabled-fields.js';
 import { withoutReallocated } from '../../../api/strategy/reallocation.js';
 import { fromScale, toScale } from '../../../api/strategy/scale.js';
-import { prepareForUpdate } from '../../../api/strategy/strategy.js';
+import { countGeneration, prepareForUpdate } from '../../../api/strategy/strategy.js';
 import { warningsFor } from '../../../api/warnings/warnings.js';
 import { validateScale, validateUpdate } from '../../../api/validation/validate.js';
 import { configurationOf, applyToObject } from './apply.js';
@@ -43,6 +43,7 @@ import { creatableOnUpdate, requiresRevision } from './kind-rules.js';
 import { managersAfter, managersOf, setManagers } from './ownership.js';
 import { agreedObject } from './staged-admission.js';
 import type { Decoded } from '../../../api/schema/decoded.js';
+import { yielding } from './built-in-objects.js';
 
 function requirePresent({ transaction, info, request }: WriteContext): KubeObject {
   const present = transaction.get(keyOf(info, request.namespace, request.name));
@@ -132,9 +133,8 @@ function replace(context: WriteContext, next: KubeObject, present: KubeObject, a
   if (!info.custom && agreed) alignZeroValues(info.schema, agreed, present);
   const managers = applied ?? managersAfter(context, next, present);
   // What webhooks made of it is held to the same rules.
-  const before = request.reallocate ? withoutReallocated(present, next) : present;
+  const before = request.reallocate ? withoutReallocated(present, next) : yielding(context, present, agreed ?? next);
   const prepared = prepareForUpdate(info, agreed ?? next, before, through);
-  deriveFields(info, prepared, present, transaction.nowMs);
   if (present.metadata.uid !== undefined) prepared.metadata.uid = present.metadata.uid;
   if (present.metadata.creationTimestamp !== undefined) {
     prepared.metadata.creationTimestamp = present.metadata.creationTimestamp;
@@ -144,6 +144,8 @@ function replace(context: WriteContext, next: KubeObject, present: KubeObject, a
   const validate = () =>
     withoutInherited(context, prepared, validateUpdate(info, prepared, before, request.subresource));
   beforeValidation(info, prepared, validate, () => deps.admission.admit(attributes, context.lookups));
+  countGeneration(info, prepared, before, through);
+  deriveFields(info, prepared, present, transaction.nowMs);
   const errors = validate();
   if (errors.length > 0) throw invalid(info, request.name, errors);
   deps.admission.validate(attributes, context.lookups);
