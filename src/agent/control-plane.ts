@@ -44,9 +44,19 @@ import { VERSION } from '../control/apiserver/http/path-handler.js';
 import { nativeScript } from '../platform/host/native.js';
 import { dnsNetwork } from '../dns-providers/network.js';
 import { dnsIp, kubernetesIp } from '../api/service-addresses.js';
+import { controllerIdentity, SCHEDULER_IDENTITY } from '../client/identity.js';
 
 /** How long after startup an unknown node may take to appear before its pods are replaced, in milliseconds. */
 const UNKNOWN_GRACE_MS = 15_000;
+
+const CREATE_REQUEST = {
+  verb: 'create',
+  group: 'certificates.k8s.io',
+  version: '*',
+  resource: 'certificatesigningrequests',
+  namespace: '',
+  name: '',
+};
 
 /** What the roles need to know about the cluster, and what signs for it. */
 export interface Authority {
@@ -140,8 +150,10 @@ function roleFactories(
   const silentMs = settings.silentSeconds * 1_000;
   const scoped = (scope: string) => (base.supervisor ? { ...base, supervisor: { ...base.supervisor, scope } } : base);
   return {
-    scheduler: (epoch) =>
-      createScheduler({ ...scoped('scheduler'), client: api.clientFor('scheduler', epoch), unreachable, hasMajority }),
+    scheduler: (epoch) => {
+      const client = api.clientFor('scheduler', epoch).actingAs(SCHEDULER_IDENTITY);
+      return createScheduler({ ...scoped('scheduler'), client, unreachable, hasMajority });
+    },
     controllers: (epoch) => {
       const environment = { ...scoped('controllers'), client: api.clientFor('controllers', epoch) };
       const nodes = new Informer<Node>(environment, NODES);
@@ -169,16 +181,7 @@ function roleFactories(
         signSecretToken: (account, secretName) => api.serviceAccounts.issuer.issueForSecret(account, secretName),
         signCertificate: (csrPem, order) => keyring.ca.signRequest(csrPem, order),
         mayRequest: (user, subresource) =>
-          api.authorizer.authorize({
-            user,
-            verb: 'create',
-            group: 'certificates.k8s.io',
-            version: '*',
-            resource: 'certificatesigningrequests',
-            subresource,
-            namespace: '',
-            name: '',
-          }).decision === 'allow',
+          api.authorizer.authorize({ ...CREATE_REQUEST, user, subresource }).decision === 'allow',
         kinds: (group, version, resource) => registry.find(group, version, resource),
         deletableResources: () => deletable(registry),
         customResources: () => customResources(registry),
@@ -214,8 +217,9 @@ function roleFactories(
         },
       });
       const recorder = createEventRecorder(environment, { component: 'node-ipam' });
+      const client = environment.client.actingAs(controllerIdentity('node-controller'));
       const allocator = createPodCidrAllocator(
-        { ...environment, nodes, events: recorder, ...(ipv6 ? { ipv6 } : {}) },
+        { ...environment, client, nodes, events: recorder, ...(ipv6 ? { ipv6 } : {}) },
         { clusterCidr },
       );
       const features = api.features?.whileElected(environment) ?? [];

@@ -29,6 +29,7 @@ import type { AgentConfig } from './config.js';
 import { createMesh } from './mesh.js';
 import type { AgentBase } from './process.js';
 import { createStore } from './store.js';
+import { nodeIdentity } from '../client/identity.js';
 
 /** Where this machine is, and how that is noticed to change. */
 export interface Place {
@@ -117,7 +118,7 @@ export async function createPeer(
     ...store,
     base,
     supervised,
-    nodeDeps: { ...supervised, client: api.client, tokenKeys },
+    nodeDeps: { ...supervised, client: api.client.actingAs(nodeIdentity(config.name)), tokenKeys },
     config,
     identity,
     newCluster: enrolment.newCluster,

@@ -5,6 +5,7 @@
 import type { FeatureName, Features } from '../api/features/gates.js';
 import type { KubeObject } from '../api/object.js';
 import type { ResourceRef } from '../api/resource.js';
+import type { Identity } from './identity.js';
 
 export interface ListOptions {
   readonly namespace?: string;
@@ -65,6 +66,8 @@ export const servesFeature = (client: Pick<Client, 'features'>, feature: Feature
 export interface Client {
   /** The Kubernetes release that is served: see `servesFeature`. */
   readonly features?: Features | undefined;
+  /** A client whose writes policies and webhooks see as that component's. Absent where credentials decide. */
+  actingAs?(identity: Identity): Client;
   get<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string): Promise<T>;
   list<T extends KubeObject>(resource: ResourceRef, options?: ListOptions): Promise<ObjectList<T>>;
   /**

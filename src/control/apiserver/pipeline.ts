@@ -137,7 +137,7 @@ export interface ApiPipeline {
 
 export function createApiPipeline(deps: ApiPipelineDeps, options: ApiPipelineOptions = {}): ApiPipeline {
   const { clock, random, log, metrics, registry, store, writes } = deps;
-  const conversions = new WebhookConversions({ random, webhooks: { post: (call) => webhooks.client.post(call) } });
+  const conversions = new WebhookConversions({ ...deps, webhooks: { post: (call) => webhooks.client.post(call) } });
   const { heartbeats, overload } = deps;
   const reads = new ObjectReads({ store, clock, conversions, ...(heartbeats ? { heartbeats } : {}) });
   const lookups = {

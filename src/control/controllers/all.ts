@@ -72,6 +72,8 @@ import { cloudNodesController } from './cloudnodes/controller.js';
 import { bootstrapTokensController } from './kubeletnodes/bootstrap-tokens.js';
 import { kubeletNodesController, type KubeletNodesOptions } from './kubeletnodes/controller.js';
 import { policyWarningsController } from './kubeletnodes/policy-warnings.js';
+import { controllerIdentity } from '../../client/identity.js';
+import type { Client } from '../../client/client.js';
 
 export interface ControllersOptions
   extends
@@ -156,84 +158,96 @@ function builtIn(options: ControllersOptions): readonly ResourceRef[] {
   return options.deletableResources().filter((resource) => !custom.has(groupResourceOf(resource)));
 }
 
+type Guard = typeof pruningClient;
+
 function assemble(environment: ControllerEnvironment, options: ControllersOptions): ServiceGroup {
   const log = environment.log.child({ component: 'controllers' });
   const informers = new InformerSet({ ...environment, log });
   const shared = { ...environment, log, informers, events: eventRecorders({ ...environment, log }) };
   const configMaps = informers.of(CONFIGMAPS);
-  const client = salvageGuard(environment.client, configMaps);
-  const deps: SharedDeps = { ...shared, client: pruningClient(client, environment.majority) };
-  const cascading: SharedDeps = { ...shared, client: cascadingClient(client, environment.majority) };
-  const collecting: SharedDeps = { ...shared, client: salvageGuard(cascading.client, configMaps, new Set()) };
+  const collectingClient: Guard = (client, majority) =>
+    salvageGuard(cascadingClient(client, majority), configMaps, new Set());
+  const guarded = (client: Client, guard: Guard): SharedDeps => ({
+    ...shared,
+    client: guard(salvageGuard(client, configMaps), environment.majority),
+  });
+  const as = (account: string, guard: Guard = pruningClient) =>
+    guarded(environment.client.actingAs?.(controllerIdentity(account)) ?? environment.client, guard);
+  // What kube-apiserver does itself, and what only skein has, is done as `system:skein`.
+  const deps = guarded(environment.client, pruningClient);
   const liveness = new LeaseLiveness(deps, options.nodeLiveness);
   const controllers: Service[] = [
     lastEvents(deps),
     liveness,
     bootstrapController(deps, options),
-    bootstrapPolicyController(cascading),
-    clusterRoleAggregationController(deps),
-    serviceAccountController(deps, options),
-    serviceAccountTokensController(cascading, options),
-    certificateApproverController(deps, options),
-    certificateSignerController(deps, options),
-    certificateCleanerController(deps, options.certificateCleaner),
+    bootstrapPolicyController(guarded(environment.client, cascadingClient)),
+    clusterRoleAggregationController(as('clusterrole-aggregation-controller')),
+    serviceAccountController(as('service-account-controller'), options),
+    serviceAccountTokensController(as('service-account-controller', cascadingClient), options),
+    certificateApproverController(as('certificate-controller'), options),
+    certificateSignerController(as('certificate-controller'), options),
+    certificateCleanerController(as('certificate-controller'), options.certificateCleaner),
     serviceAllocationController(deps),
-    nodeLifecycleController(deps, liveness, options.nodeLifecycle),
-    taintEvictionController(deps, liveness, options.taintEviction),
+    nodeLifecycleController(as('node-controller'), liveness, options.nodeLifecycle),
+    taintEvictionController(as('node-controller'), liveness, options.taintEviction),
     cloudNodesController(deps),
     ...(options.more?.(deps) ?? []),
-    bootstrapTokensController(deps),
+    bootstrapTokensController(as('token-cleaner')),
     policyWarningsController(deps),
     ...(options.kubeletNodes ? [kubeletNodesController(deps, options.kubeletNodes)] : []),
-    ...(options.networks ? [serviceCidrController(deps, options.networks), ipAddressController(deps)] : []),
-    replicaSetController(deps, options.replicaSet),
-    replicationController(deps, options.replicaSet),
-    deploymentController(deps, options.deployment),
-    jobController(deps, options.job),
-    orphanedJobPodsController(deps),
-    cronJobController(cascading, options.cronJob),
-    ttlAfterFinishedController(deps),
-    statefulSetController(deps, options.statefulSet),
-    daemonSetController(deps, options.daemonSet),
-    disruptionController(deps),
-    staleDisruptionController(deps),
-    endpointsController(deps, options.endpoints),
-    endpointSliceController(deps, options.endpointSlice),
-    endpointsMirroringController(deps),
+    ...(options.networks
+      ? [serviceCidrController(as('service-cidrs-controller'), options.networks), ipAddressController(deps)]
+      : []),
+    replicaSetController(as('replicaset-controller'), options.replicaSet),
+    replicationController(as('replication-controller'), options.replicaSet),
+    deploymentController(as('deployment-controller'), options.deployment),
+    jobController(as('job-controller'), options.job),
+    orphanedJobPodsController(as('job-controller')),
+    cronJobController(as('cronjob-controller', cascadingClient), options.cronJob),
+    ttlAfterFinishedController(as('ttl-after-finished-controller')),
+    statefulSetController(as('statefulset-controller'), options.statefulSet),
+    daemonSetController(as('daemon-set-controller'), options.daemonSet),
+    disruptionController(as('disruption-controller')),
+    staleDisruptionController(as('disruption-controller')),
+    endpointsController(as('endpoint-controller'), options.endpoints),
+    endpointSliceController(as('endpointslice-controller'), options.endpointSlice),
+    endpointsMirroringController(as('endpointslicemirroring-controller')),
     ...(options.ingress ? [ingressStatusController(deps)] : []),
     ...(options.ingress && options.gateways
       ? [gatewayDefinitionsController(deps), gatewayStatusController(deps, options.gateways)]
       : []),
     ...(options.ingress && options.acme ? [acmeController(deps, options.acme)] : []),
-    ...(options.loadBalancer ? [loadBalancerController(deps, options.loadBalancer)] : []),
-    namespaceController(collecting, {
+    ...(options.loadBalancer ? [loadBalancerController(as('service-controller'), options.loadBalancer)] : []),
+    namespaceController(as('namespace-controller', collectingClient), {
       resources: () => options.deletableResources().filter(({ namespaced }) => namespaced),
       ...(options.emptyRemote ? { emptyRemote: options.emptyRemote } : {}),
     }),
-    garbageCollector(collecting, {
+    garbageCollector(as('generic-garbage-collector', collectingClient), {
       resources: builtIn(options),
       ...(options.customResources ? { customResources: options.customResources } : {}),
     }),
-    customResourceCleanupController(cascading, options.customResourceCleanup),
-    resourceQuotaController(deps, { resources: () => options.deletableResources() }),
-    persistentVolumeController(deps),
-    attachDetachController(deps),
+    customResourceCleanupController(guarded(environment.client, cascadingClient), options.customResourceCleanup),
+    resourceQuotaController(as('resourcequota-controller'), { resources: () => options.deletableResources() }),
+    persistentVolumeController(as('persistent-volume-binder')),
+    attachDetachController(as('attachdetach-controller')),
     snapshotDefinitionsController(deps),
-    volumeSnapshotController(deps),
-    ephemeralVolumeController(deps),
-    ...resourceClaimControllers(cascading),
-    claimProtectionController(deps),
-    snapshotSourceProtectionController(deps),
-    volumeProtectionController(deps),
-    attributesClassProtectionController(deps),
-    ...(options.podAutoscaler ? [podAutoscalerController(deps, options.podAutoscaler)] : []),
-    podGcController(deps, options.podGc),
+    volumeSnapshotController(as('snapshot-controller')),
+    ephemeralVolumeController(as('ephemeral-volume-controller')),
+    ...resourceClaimControllers(as('resource-claim-controller', cascadingClient)),
+    claimProtectionController(as('pvc-protection-controller')),
+    snapshotSourceProtectionController(as('snapshot-controller')),
+    volumeProtectionController(as('pv-protection-controller')),
+    attributesClassProtectionController(as('volumeattributesclass-protection-controller')),
+    ...(options.podAutoscaler ? [podAutoscalerController(as('horizontal-pod-autoscaler'), options.podAutoscaler)] : []),
+    podGcController(as('pod-garbage-collector'), options.podGc),
     eventTtlController(deps, options.eventTtl),
     flowControlController(deps),
     ...(options.groupVersions ? [apiServicesController(deps, options.groupVersions)] : []),
     ...(options.aggregatedServers ? [apiServiceAvailabilityController(deps, options.aggregatedServers)] : []),
     ...(options.frontProxy ? [extensionAuthenticationController(deps, options.caPem, options.frontProxy)] : []),
-    ...(options.kinds ? [validatingAdmissionPolicyStatusController(deps, options.kinds)] : []),
+    ...(options.kinds
+      ? [validatingAdmissionPolicyStatusController(as('validatingadmissionpolicy-status-controller'), options.kinds)]
+      : []),
   ];
   // Informers last to start: their first events find every handler in place. First to stop, so that nothing wakes any
   // more.

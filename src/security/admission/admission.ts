@@ -36,6 +36,8 @@ export interface AdmissionAttributes {
   readonly namespace: string;
   readonly name: string;
   readonly user: Requester;
+  /** The Kubernetes user of the component that writes: see `shownUser`. */
+  readonly actor?: string | undefined;
   readonly dryRun: boolean;
   /** Whether the object has already been through mutation once, before the webhooks were called. */
   readonly isReinvocation?: boolean;

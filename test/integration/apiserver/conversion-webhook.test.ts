@@ -86,7 +86,7 @@ describe('conversion webhooks', () => {
     const executor = createWriteExecutor({ registry, random: systemRandom, admission: chain });
     const store = new MemoryStore({ clock: systemClock, executor });
     await createKindObserver(store, registry, silentLogger).start();
-    const conversions = new WebhookConversions({ webhooks, random: systemRandom });
+    const conversions = new WebhookConversions({ webhooks, random: systemRandom, clock: systemClock });
     const reads = new ObjectReads({ store, clock: systemClock, conversions });
     client = new InProcessClient({ store, reads, random: systemRandom });
     await client.create(NAMESPACES, { metadata: { name: 'default' } });
@@ -110,6 +110,14 @@ describe('conversion webhooks', () => {
     assert.deepEqual((await client.get<Host>(kind('v1'), 'default', 'b')).spec, { hostPort: 'y:3' });
     await client.delete(kind('v2'), 'default', 'b');
     assert.equal((await client.list(kind('v1'))).items.length, 0);
+  });
+
+  it('applies all of many concurrent patches in another version', async () => {
+    await client.create(kind('v1'), host('a', { hostPort: 'x:1' }));
+    const label = (i: number) =>
+      client.patch(kind('v2'), 'default', 'a', 'merge', { metadata: { labels: { [`l${i}`]: 'x' } } });
+    await Promise.all(Array.from({ length: 30 }, (_, i) => label(i)));
+    assert.equal(Object.keys((await client.get(kind('v1'), 'default', 'a')).metadata.labels ?? {}).length, 30);
   });
 
   it('lets go of the last finalizer through another version', async () => {

@@ -17,6 +17,7 @@ import { connectSubject } from '../../../src/control/apiserver/webhooks/connecti
 import { ClusterCa } from '../../../src/security/ca/authority.js';
 import type { ObjectStore, WriteReply } from '../../../src/store/object-store.js';
 import { MemoryStore } from '../../simulator/memory-store.js';
+import { controllerIdentity, nodeIdentity } from '../../../src/client/identity.js';
 
 type Json = Record<string, unknown>;
 interface Review extends Json {
@@ -87,6 +88,7 @@ describe('admission webhooks and policies', function () {
   let server: Server;
   let port: number;
   let caBundle: string;
+  let servingPem: string;
   let store: MemoryStore;
   let staged: ObjectStore;
   let pipeline: ApiPipeline;
@@ -100,6 +102,7 @@ describe('admission webhooks and policies', function () {
     ca = await ClusterCa.create({ clock: systemClock, random: systemRandom }, 'hooks');
     caBundle = Buffer.from(ca.certPem).toString('base64');
     const serving = await ca.issueServing({ nodeName: 'hook.default.svc', addresses: ['127.0.0.1'] });
+    servingPem = serving.certPem;
     server = createServer({ key: serving.keyPem, cert: serving.certPem }, (request, response) => {
       const parts: Buffer[] = [];
       request.on('data', (part: Buffer) => parts.push(part));
@@ -459,6 +462,57 @@ describe('admission webhooks and policies', function () {
       client.update(CONFIGMAPS, { ...stored, metadata: { ...stored.metadata, resourceVersion: '1' } }),
     );
     assert.equal(stale.reason, 'Conflict');
+  });
+
+  it('applies all of many concurrent patches, and calls the webhook at most twice for most of them', async () => {
+    await client.create(CONFIGMAPS, configMap('x'));
+    handlers.set('/v', () => ({ allowed: true }));
+    await validating('v', hook('/v'));
+    const label = (i: number) =>
+      client.patch(CONFIGMAPS, 'default', 'x', 'merge', { metadata: { labels: { [`l${i}`]: 'x' } } });
+    await Promise.all(Array.from({ length: 30 }, (_, i) => label(i)));
+    assert.equal(Object.keys((await client.get(CONFIGMAPS, 'default', 'x')).metadata.labels ?? {}).length, 30);
+    assert(seen.length < 90, `${seen.length} calls`);
+  });
+
+  it('trusts a caBundle that holds only the serving certificate', async () => {
+    handlers.set('/v', () => ({ allowed: true }));
+    await validating(
+      'v',
+      hook('/v', { clientConfig: { url: `https://127.0.0.1:${port}/v`, caBundle: btoa(servingPem) } }),
+    );
+    await client.create(CONFIGMAPS, configMap('x'));
+    assert.equal(seen.length, 1);
+  });
+
+  it('keeps the generation of a pod if admission restores what an update left out', async () => {
+    const spec = { containers: [container], tolerations: [{ key: 'a', operator: 'Exists' }] };
+    const { metadata } = await client.create(PODS, { ...pod('p'), spec });
+    const same = await client.patch(PODS, 'default', 'p', 'strategic', { spec });
+    assert.deepEqual(same.metadata, metadata);
+    const changed = await client.patch(PODS, 'default', 'p', 'merge', { spec: { activeDeadlineSeconds: 9 } });
+    assert.equal(changed.metadata.generation, 2);
+  });
+
+  it('shows components as their Kubernetes users, and repeats only upkeep as an administrator', async () => {
+    const userOf = (request: Review) => request['userInfo'] as { username: string; groups: string[] };
+    await client.create(PODS, pod('old'));
+    handlers.set('/v', (request) => ({ allowed: userOf(request).groups.includes('system:masters') }));
+    await validating('v', hook('/v'));
+    await failure(client.actingAs(controllerIdentity('job-controller')).create(PODS, pod('new')));
+    await client.actingAs(nodeIdentity('a')).delete(PODS, 'default', 'old');
+    assert.deepEqual(
+      seen.map(({ request }) => [userOf(request).username, ...userOf(request).groups.slice(0, -1)]),
+      [
+        [
+          'system:serviceaccount:kube-system:job-controller',
+          'system:serviceaccounts',
+          'system:serviceaccounts:kube-system',
+        ],
+        ['system:node:a', 'system:nodes'],
+        ['system:skein', 'system:masters'],
+      ],
+    );
   });
 
   it('gives the refusal of the store itself without asking', async () => {

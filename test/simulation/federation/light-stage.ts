@@ -144,7 +144,7 @@ class LightSite implements StageSite {
     const { api } = this;
     const awake = () => (ended.aborted ? NEVER : clock.frozenForMs > 0 ? clock.sleep(0) : undefined);
     const gated =
-      (verb: Exclude<keyof Client, 'watch' | 'features'>) =>
+      (verb: Exclude<keyof Client, 'watch' | 'features' | 'actingAs'>) =>
       async (...args: readonly unknown[]): Promise<never> => {
         await awake();
         if (args[0] === LEASES && !this.hasMajority && verb !== 'get' && verb !== 'list')

@@ -15,6 +15,8 @@ import type { WebhookClientConfig } from '../../../api/types/admissionregistrati
 import type { WebhookConversion } from '../../../api/types/apiextensions-v1.js';
 import type { WriteReply } from '../../../store/object-store.js';
 import type { ConvertedObject, WriteRequest } from '../writes/write-request.js';
+import { Contention } from '../writes/contention.js';
+import type { Clock } from '../../../base/clock.js';
 
 /** Sends a review to a webhook and returns its answer's JSON. */
 export interface WebhookPoster {
@@ -30,14 +32,14 @@ export interface WebhookConversionLimits {
   readonly batch: number;
   /** How long a webhook may take, in milliseconds (upstream: 30 s). */
   readonly timeoutMs: number;
-  /** Times that a write is submitted again with more answers. */
-  readonly attempts: number;
+  /** Answers that a write carries; older ones belong to states that have been replaced. */
+  readonly answers: number;
 }
 
 export const DEFAULT_CONVERSION_LIMITS: WebhookConversionLimits = Object.freeze({
   batch: 500,
   timeoutMs: 30_000,
-  attempts: 10,
+  answers: 10,
 });
 
 const MISSING = 'ConversionMissing';
@@ -72,11 +74,14 @@ export class WebhookConversions {
   private readonly pending = new WeakMap<RemoteConversion, Map<KubeObject, Promise<void>>>();
   /** Entries go with the stored objects, and with a definition that is replaced. */
   private readonly known = new WeakMap<RemoteConversion, WeakMap<KubeObject, KubeObject>>();
+  private readonly contention: Contention;
 
   constructor(
-    private readonly deps: { readonly webhooks: WebhookPoster; readonly random: Random },
+    private readonly deps: { readonly webhooks: WebhookPoster; readonly random: Random; readonly clock: Clock },
     private readonly limits: WebhookConversionLimits = DEFAULT_CONVERSION_LIMITS,
-  ) {}
+  ) {
+    this.contention = new Contention(deps);
+  }
 
   /**
    * Stored objects as requests see them. Whoever asks for an object that is being converted waits for the same answer.
@@ -124,22 +129,20 @@ export class WebhookConversions {
 
   /** Submits a write, and again with the conversions that it turns out to need. */
   async write(request: WriteRequest, submit: (request: WriteRequest) => Promise<WriteReply>): Promise<WriteReply> {
-    let outcome = await settled(submit(request));
-    const conversions: ConvertedObject[] = [...(request.conversions ?? [])];
-    for (let attempt = 1; outcome.missing !== undefined; attempt++) {
-      if (attempt > this.limits.attempts) {
-        throw internalError(
-          new Error(`${request.resource} "${request.name}" changed too often while it was converted`),
-        );
-      }
-      const { webhook, object, to } = outcome.missing;
+    const first = await settled(submit(request));
+    if (first.missing === undefined) return first.answer();
+    let { missing } = first;
+    let conversions: readonly ConvertedObject[] = request.conversions ?? [];
+    return this.contention.retry(request, async (count) => {
+      const { webhook, object, to } = missing;
       const [converted] = await this.convert(webhook, [object], to);
-      conversions.push({ key: conversionKey(object, to), object: converted });
+      conversions = [...conversions, { key: conversionKey(object, to), object: converted }].slice(-this.limits.answers);
       // The refusal is remembered under the id that it was given for.
-      const next = { ...request, id: `${request.id}/${attempt}`, conversions: [...conversions] };
-      outcome = await settled(submit(next));
-    }
-    return outcome.answer();
+      const outcome = await settled(submit({ ...request, id: `${request.id}/${count}`, conversions }));
+      if (outcome.missing === undefined) return outcome.answer();
+      ({ missing } = outcome);
+      return undefined;
+    });
   }
 
   private remember(remote: RemoteConversion, stored: KubeObject, shown: KubeObject): void {

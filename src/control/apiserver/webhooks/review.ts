@@ -193,11 +193,6 @@ export class WebhookWarnings {
     this.annotations[key] = value;
   }
 
-  clear(): void {
-    this.warnings = [];
-    this.annotations = {};
-  }
-
   addedTo(reply: WriteReply): WriteReply {
     if (this.warnings.length === 0 && Object.keys(this.annotations).length === 0) return reply;
     return {

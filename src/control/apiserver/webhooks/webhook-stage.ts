@@ -33,6 +33,8 @@ import {
 } from './request-forms.js';
 import type { Rehearse } from './rehearsal.js';
 import { bodySubject, WebhookWarnings, type AdmissionSubject } from './review.js';
+import { Contention } from '../writes/contention.js';
+import { shownUser } from '../../../security/admission/component-users.js';
 
 /** What a request that writes nothing came to. */
 export interface AdmittedSubject {
@@ -50,13 +52,6 @@ export interface WebhookStageDeps extends DispatcherDeps {
   readonly clock: Clock;
 }
 
-export interface WebhookStageOptions {
-  /** How often one write is tried while its object keeps changing. */
-  readonly attempts: number;
-}
-
-export const DEFAULT_WEBHOOK_STAGE: WebhookStageOptions = Object.freeze({ attempts: 5 });
-
 /** What an attempt came to: the sequencer's reply, which may be that the webhooks saw an old state. */
 interface Attempt {
   readonly reply: WriteReply;
@@ -66,11 +61,10 @@ interface Attempt {
 
 export class WebhookStage {
   private readonly dispatcher: Dispatcher;
+  private readonly contention: Contention;
 
-  constructor(
-    private readonly deps: WebhookStageDeps,
-    private readonly options: WebhookStageOptions = DEFAULT_WEBHOOK_STAGE,
-  ) {
+  constructor(private readonly deps: WebhookStageDeps) {
+    this.contention = new Contention(deps);
     this.dispatcher = new Dispatcher(deps);
   }
 
@@ -114,23 +108,22 @@ export class WebhookStage {
   }
 
   private async write(store: ObjectStore, id: string, request: WriteRequest): Promise<WriteReply> {
-    const remarks = new WebhookWarnings();
-    for (let attempt = 0; ; attempt++) {
-      remarks.clear();
-      let outcome: Attempt;
+    const once = async (attemptId: string) => {
+      const remarks = new WebhookWarnings();
       try {
-        // Replies are remembered by id: a new attempt is another write.
-        outcome = await this.attempt(store, attempt === 0 ? id : `${id}~${attempt}`, request, remarks);
+        const { reply, nameTaken = false } = await this.attempt(store, attemptId, request, remarks);
+        return isStale(reply) || nameTaken ? undefined : remarks.addedTo(reply);
       } catch (error) {
         if (!(error instanceof ApiError)) throw error;
         return remarks.addedTo({ code: error.code, body: error.toStatus(), warnings: [] });
       }
-      const { reply, nameTaken = false } = outcome;
-      if ((!isStale(reply) && !nameTaken) || attempt + 1 >= this.options.attempts) {
-        return remarks.addedTo(reply);
-      }
+    };
+    const again = async (count: number) => {
       await store.barrier();
-    }
+      // Replies are remembered by id: a new attempt is another write.
+      return once(`${id}~${count}`);
+    };
+    return (await once(id)) ?? this.contention.retry(request, again);
   }
 
   private async attempt(
@@ -253,7 +246,7 @@ export class WebhookStage {
     const { configurations } = this.deps;
     const body = bodyOf(request);
     const { object } = decodeObject(kind, body, 'Ignore');
-    const { user, dryRun } = request;
+    const [user, { dryRun }] = [shownUser(request), request];
     const options = optionsOf(request);
     const subject = bodySubject(request, { operation: 'CREATE', user, dryRun, kind, options, object });
     const mutation = new Mutation(this.dispatcher, configurations.mutating, remarks);
@@ -299,7 +292,7 @@ export class WebhookStage {
       name,
       dryRun,
       kind: { group: kind.group, version: kind.version, kind: kind.kind },
-      user: request.user,
+      user: shownUser(request),
       options: optionsOf(request),
       object: isNew && object !== undefined ? unstored(object, name === '') : view(object),
       oldObject: view(oldObject),

@@ -73,6 +73,7 @@ export function attributesOf(
     namespace: info.namespaced ? request.namespace : '',
     name,
     user: request.user,
+    actor: request.actor,
     dryRun: request.dryRun,
     effects,
     ...(object === undefined ? {} : { object }),

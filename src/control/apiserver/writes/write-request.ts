@@ -52,6 +52,8 @@ export interface WriteRequest {
   /** Empty for create and deletecollection. */
   readonly name: string;
   readonly user: UserInfo;
+  /** The Kubernetes user of the component that writes. Requests over HTTP never carry it. */
+  readonly actor?: string;
   readonly dryRun: boolean;
   readonly fieldManager: string;
   readonly fieldValidation: FieldValidation;

@@ -16,6 +16,7 @@ import {
   type ResourceVersion,
 } from './matching.js';
 import type { CompiledBinding, CompiledMatch, CompiledPolicy } from './policy.js';
+import { shownUser } from '../component-users.js';
 
 export const GROUP = 'admissionregistration.k8s.io';
 
@@ -123,7 +124,8 @@ export function paramsOf(
 
 export function inputOf(subject: Subject, as: ResourceVersion, params: KubeObject | undefined): PolicyInput {
   const { attributes, lookups, deps } = subject;
-  const { group, version, resource, subresource, namespace, name, operation, user, dryRun } = attributes;
+  const { group, version, resource, subresource, namespace, name, operation, dryRun } = attributes;
+  const user = shownUser(attributes);
   const of = { group, version, resource };
   const kindOf = (by: ResourceVersion) => {
     const sent = deps.kinds.sent({ ...by, subresource }) ?? { ...by, kind: attributes.kind };
