@@ -1,5 +1,5 @@
 # For kube-prometheus, after its own manifests: scheduler, controllers and proxy are part of every peer, and tell of themselves at the API
-# server's port.
+# server's port. kube-prometheus-stack selects the label `release`, which must be the name of your Helm release.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -8,6 +8,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kube-scheduler
     app.kubernetes.io/part-of: kube-prometheus
+    release: kube-prometheus-stack
 spec:
   namespaceSelector:
     matchNames: [default]
@@ -34,6 +35,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kube-controller-manager
     app.kubernetes.io/part-of: kube-prometheus
+    release: kube-prometheus-stack
 spec:
   namespaceSelector:
     matchNames: [default]
@@ -60,6 +62,7 @@ metadata:
   labels:
     app.kubernetes.io/name: kube-proxy
     app.kubernetes.io/part-of: kube-prometheus
+    release: kube-prometheus-stack
 spec:
   namespaceSelector:
     matchNames: [default]
