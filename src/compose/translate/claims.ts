@@ -56,6 +56,7 @@ export const isBlank = ({ spec, status }: PersistentVolumeClaim): boolean =>
 
 export class Claims {
   private readonly claims = new Map<string, Claim>();
+  private readonly external = new Set<string>();
   private readonly directories = new Map<string, Set<string>>();
   private readonly imageVolumes = new Map<string, readonly ImageVolume[]>();
   /** The claims that have a volume and are not being deleted. */
@@ -99,6 +100,11 @@ export class Claims {
     });
   }
 
+  /** A claim that the project has made stays in its group of services when the files mark it as external. */
+  useExternal(name: string): void {
+    if (this.withData.has(name)) this.external.add(name);
+  }
+
   /** False for an external volume. */
   isOwn(name: string): boolean {
     return this.claims.has(name);
@@ -132,7 +138,7 @@ export class Claims {
 
   /** Whether it is a claim of the project whose pods must all be on one machine. */
   keepsTogether(name: string): boolean {
-    return this.claims.has(name) && KEEPS_PODS_TOGETHER.has(this.classOf(name));
+    return (this.claims.has(name) || this.external.has(name)) && KEEPS_PODS_TOGETHER.has(this.classOf(name));
   }
 
   /** The machine on which its volume was made, and whether it stays there. */

@@ -40,7 +40,10 @@ function driverSource(draft: Draft, options: Field): Source {
 
 function namedSource(draft: Draft, key: string, volume: Field): Source {
   const claimName = objectName(volume.get('name').text() ?? key);
-  if (volume.get('external').flag()) return { persistentVolumeClaim: { claimName } };
+  if (volume.get('external').flag()) {
+    draft.context.claims.useExternal(claimName);
+    return { persistentVolumeClaim: { claimName } };
+  }
   volume.get('driver').choice('local');
   if (volume.get('driver_opts').isSet) return driverSource(draft, volume.get('driver_opts'));
   warnOfSharedVolume(draft.context, key, volume);

@@ -62,6 +62,15 @@ describe('an everyday Compose file', () => {
     assert.deepEqual([b, c], ['3', '2x']);
   });
 
+  it('replaces no pod when a volume becomes external', () => {
+    const services = 'services: {app: {image: a, volumes: [data:/a]}, db: {image: a, volumes: [data:/a, ledger:/b]}}';
+    const file = (isExternal: boolean) => `${services}\nvolumes: {data: , ledger: {external: ${isExternal}}}`;
+    const before = translated(file(false));
+    const claims = before.all('PersistentVolumeClaim').map((one) => ({ ...one, status: { phase: 'Bound' } }));
+    const after = translated(file(true), {}, { claims });
+    assert.deepEqual([after.pod('app'), after.pod('db')], [before.pod('app'), before.pod('db')]);
+  });
+
   describe('with empty directories', () => {
     const compose = app('volumes: [./site:/site]');
 
