@@ -6,6 +6,8 @@ export const LAG_LIMIT_MS = 120;
 const SINGLE_LAG_MS = 500;
 /** How long lag and overload are remembered. */
 const MEMORY_MS = 10_000;
+/** Overload comes in waves, and the next one can stop the process before it has told anybody. */
+const WARY_MS = 60_000;
 /** The first samples are late because code is being loaded, which predicts nothing either. */
 const STARTING_SAMPLES = 12;
 
@@ -27,15 +29,19 @@ export class EventLoopLoad {
 
   /** Work is being held back for lack of CPU. That keeps the lag low, so the samples alone do not show it. */
   noteOverload(): void {
-    this.overloadedMs = this.sampledMs;
+    if (this.samples > STARTING_SAMPLES) this.overloadedMs = this.sampledMs;
   }
 
   get isOverloaded(): boolean {
     return this.sampledMs - this.overloadedMs < MEMORY_MS;
   }
 
+  get wasOverloaded(): boolean {
+    return this.sampledMs - this.overloadedMs < WARY_MS;
+  }
+
   /** For how much longer than usual the process may stand still without having failed. Callers set a limit. */
   get pauseMs(): number {
-    return this.isOverloaded ? Infinity : Math.max(0, Math.round(this.strainMs - SINGLE_LAG_MS));
+    return this.wasOverloaded ? Infinity : Math.max(0, Math.round(this.strainMs - SINGLE_LAG_MS));
   }
 }

@@ -101,10 +101,12 @@ describe('Membership', () => {
     for (const [crashed, afterMs, leastMs, mostMs] of [
       [0, 1_000, 2_800, 4_000],
       [1, 1_000, 500, 1_500],
-      [0, 11_000, 500, 1_500],
+      [0, 30_000, 2_800, 4_000],
+      [0, 61_000, 500, 1_500],
     ] as const) {
       const load = new EventLoopLoad();
       const { clock, untilSeen, crash } = await cluster(3, (index) => (index === 0 ? { load } : {}));
+      await clock.run(3_000);
       load.noteOverload();
       await clock.run(afterMs);
       crash(crashed, true);

@@ -42,12 +42,13 @@ export const EVENT_PATIENCE_MS = 1_000;
 const OWN_LANE = 'in process';
 
 /** The size of a window for the next interval. `wasFull`: work had to wait in the last one. */
-function nextSize(size: number, lagMs: number, wasFull: boolean, isOverloaded: boolean): number {
+function nextSize(size: number, lagMs: number, wasFull: boolean, load: EventLoopLoad): number {
   const { least, usual, most } = SIZES;
   if (lagMs > LAG_LIMIT_MS) return Math.max(least, Math.floor(size * (lagMs > 3 * LAG_LIMIT_MS ? 0.4 : 0.75)));
-  if (wasFull || size < usual) return Math.min(wasFull ? most : usual, Math.ceil(size * (isOverloaded ? 1.05 : 2)));
+  if (wasFull) return Math.min(most, Math.ceil(size * (load.isOverloaded ? 1.05 : load.wasOverloaded ? 1.25 : 2)));
   // Room that is not used would let the next burst in all at once.
-  return Math.max(usual, Math.floor(size * 0.95));
+  if (size > usual) return Math.max(usual, Math.floor(size * 0.95));
+  return load.wasOverloaded ? size : Math.min(usual, 2 * size);
 }
 
 type Subject = Pick<AuthorizationAttributes, 'verb' | 'group' | 'resource'>;
@@ -138,7 +139,7 @@ export class OverloadControl implements Service {
     for (const window of [common, leases]) {
       const wasFull = full.delete(window) || window.waiting > 0;
       if (wasFull && lagMs > LAG_LIMIT_MS) load.noteOverload();
-      const size = nextSize(window.size, lagMs, wasFull, load.isOverloaded);
+      const size = nextSize(window.size, lagMs, wasFull, load);
       window.size = window === leases ? Math.max(size, SIZES.usual) : size;
       window.review();
     }

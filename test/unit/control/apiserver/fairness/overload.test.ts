@@ -31,7 +31,7 @@ async function peer(lagMs = { own: 500, roles: 0 }) {
     rolesLagMs: () => lagMs.roles,
   });
   await control.start();
-  await clock.advance(4 * REVIEW_MS);
+  await clock.advance(16 * REVIEW_MS);
   const [started, refused, running]: [string[], string[], Release[]] = [[], [], []];
   const ask = async (name: string, count = 1, subject = POD, level = 'exempt', body = '') => {
     for (let left = count; left > 0; left--) {
@@ -74,6 +74,10 @@ describe('OverloadControl', () => {
       Object.assign(lagMs, { own: 0, roles: 0 });
       await finish();
       await clock.advance(11_000);
+      await ask('wave', 2 * SIZES.least);
+      assert.deepEqual([started.length, load.pauseMs], [SIZES.least, Infinity]);
+      await clock.advance(51_000);
+      await finish();
       await ask('admin', 1_000);
       assert.deepEqual([started.length, load.isOverloaded], [SIZES.usual, false]);
     });
