@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { diskProbe } from '../platform/host/disk-probe.js';
 import { NodeFaults } from '../node/kubelet/node-faults.js';
 import { createNodeFeatures } from '../features/node-feature.js';
+import { dnsIp } from '../api/service-addresses.js';
+import { createNodeCompose } from '../features/compose/node-feature.js';
 import { createNodeFederation } from '../features/federation/node-feature.js';
 import { createNodeShutdown } from '../features/shutdown/node-feature.js';
 import { createNodeReboots } from '../features/reboots/node-feature.js';
@@ -38,7 +40,11 @@ import { createPodManagement } from './pod-management.js';
 import { withExecGate } from '../node/runtime/overriding.js';
 
 /** The features that run on every node. They are listed here, so that no kind of node can be wired without them. */
-const nodeFeatures = ({ config }: NodeSettings) => [createNodeFederation, createNodeReboots(config)];
+const nodeFeatures = ({ config, serviceCidr }: NodeSettings, network: NodeNetwork | undefined) => [
+  createNodeCompose(network, dnsIp(serviceCidr)),
+  createNodeFederation,
+  createNodeReboots(config),
+];
 
 export async function createNode(base: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
   const { config, nodeName, roles, registeredPeers = () => undefined, hasMajority = () => true } = settings;
@@ -68,7 +74,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
   );
   // The features are inside the wait for policies, so that a permit to start is checked last.
   const inputs = { ...deps, runtime: withExecGate(engine, volumes.freezes), claims: volumes.claims };
-  const features = createNodeFeatures(nodeFeatures(settings), inputs, { nodeName, dataDir: config.dataDir });
+  const features = createNodeFeatures(nodeFeatures(settings, network), inputs, { nodeName, dataDir: config.dataDir });
   const runtime = policies ? guarded(features.runtime, policies) : features.runtime;
   const { images, kubelet, registration, eviction, devices } = createPodManagement(
     deps,

@@ -97,6 +97,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
     },
   );
   eviction.manage(kubelet);
+  parts.networking.dns.identifyBy(kubelet);
   return { images, kubelet, registration, eviction, devices };
 }
 

@@ -15,7 +15,7 @@ export interface KubeletInputs {
 }
 
 export interface NodeParts {
-  readonly kubelet: Pick<Kubelet, 'running'>;
+  readonly kubelet: Pick<Kubelet, 'running' | 'findByUid'>;
   readonly images: ImageManager;
   readonly volumes: NodeVolumes;
 }

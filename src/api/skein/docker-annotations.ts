@@ -50,6 +50,8 @@ export const AWAITED_PORTS = 'skein.dev/await-ports';
 export const STOP_SIGNAL = 'skein.dev/stop-signal';
 /** On a pod: resource limits as `nofile=SOFT:HARD`, separated by commas; -1 is no limit. */
 export const ULIMITS = 'skein.dev/ulimits';
+/** On a pod of a project: where its containers get the read-only Docker API, as paths separated by commas. */
+export const DOCKER_SOCKET = 'skein.dev/docker-socket';
 
 /**
  * `true` on a pod: an attach gets a container's output from its first byte. The start waits for the attach, for at most
@@ -59,7 +61,16 @@ export const AWAIT_ATTACH = 'skein.dev/await-attach';
 export const AWAIT_ATTACH_SECONDS = 30;
 
 /** Each of these may end in `.CONTAINER`, and is then for that container alone. */
-export const PER_CONTAINER = [IMAGE_USER, IMAGE_GROUPS, RESTART, MAX_RESTARTS, AWAITED_PORTS, STOP_SIGNAL, ULIMITS];
+export const PER_CONTAINER = [
+  IMAGE_USER,
+  IMAGE_GROUPS,
+  RESTART,
+  MAX_RESTARTS,
+  AWAITED_PORTS,
+  STOP_SIGNAL,
+  ULIMITS,
+  DOCKER_SOCKET,
+];
 
 export const containerAnnotation = ({ annotations }: ObjectMeta, key: string, container: string): string | undefined =>
   annotations?.[`${key}.${container}`] ?? annotations?.[key];

@@ -158,7 +158,7 @@ function findBelow(
   return port === undefined ? NOTHING : { addresses: [], srv };
 }
 
-function positive(question: Question, found: Found, options: ZoneOptions): ZoneAnswer {
+export function positive(question: Question, found: Found, options: ZoneOptions): ZoneAnswer {
   const { name, type } = question;
   const { ttl, maxAnswers } = options;
   const any = type === 'ANY';

@@ -10,13 +10,14 @@ import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
-import { CONFIGMAPS, ENDPOINTSLICES, SERVICES } from '../../api/resource.js';
-import type { ConfigMap, Service as KubeService } from '../../api/types/core-v1.js';
+import { CONFIGMAPS, ENDPOINTSLICES, NAMESPACES, SERVICES } from '../../api/resource.js';
+import type { ConfigMap, Namespace, Service as KubeService } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import { decode, encode, type Answer } from 'dns-packet';
-import { answer, answerRewritten, type ZoneAnswer, type ZoneOptions } from './answer.js';
+import { answer, answerRewritten, positive, type ZoneAnswer, type ZoneOptions } from './answer.js';
+import { containerAddresses, SERVICE_INDEXES, SLICE_INDEXES, type NameSources } from './container-names.js';
 import { Forwarder, type Address } from './forwarder.js';
 import { Listener } from './listener.js';
 import { decodeQuery, encodeError, encodeReply, RCODE, type Query, type Question, type Reply } from './message.js';
@@ -39,6 +40,7 @@ export interface DnsOptions {
    * The machine's resolvers as they are now, in order of preference. Those that are this server itself are left out.
    */
   readonly upstream: () => readonly Address[];
+  readonly podAt?: NameSources['podAt'];
   /** `cluster.local` by default. */
   readonly clusterDomain?: string;
   /** Lifetime of the cluster's records in seconds; 5. */
@@ -67,6 +69,8 @@ export class DnsServer implements Service {
   private readonly slices: Informer<EndpointSlice>;
   private readonly settingsMap: Informer<ConfigMap>;
   private settings = parseDnsSettings();
+  private readonly namespaces: Informer<Namespace>;
+  private readonly names: NameSources;
   private readonly requests;
 
   constructor(
@@ -89,10 +93,18 @@ export class DnsServer implements Service {
       maxPipelined: 64,
     };
     this.listeners = options.addresses.map(
-      (address) => new Listener(address, deps.clock, (message, transport) => this.respond(message, transport), limits),
+      (address) => new Listener(address, deps.clock, (...request) => this.respond(...request), limits),
     );
-    this.services = new Informer<KubeService>(deps, SERVICES);
-    this.slices = new Informer<EndpointSlice>(deps, ENDPOINTSLICES);
+    this.services = new Informer<KubeService>(deps, SERVICES, { indexes: SERVICE_INDEXES });
+    this.slices = new Informer<EndpointSlice>(deps, ENDPOINTSLICES, { indexes: SLICE_INDEXES });
+    this.namespaces = new Informer<Namespace>(deps, NAMESPACES);
+    this.names = {
+      services: this.services,
+      slices: this.slices,
+      namespaces: this.namespaces,
+      podAt: options.podAt ?? (() => undefined),
+      isInZone: (name) => Boolean(this.answerHere({ name, type: 'ANY' })?.answers.length),
+    };
     this.settingsMap = new Informer<ConfigMap>(deps, CONFIGMAPS, {
       namespace: KUBE_DNS.namespace,
       fieldSelector: `metadata.name=${KUBE_DNS.name}`,
@@ -110,7 +122,12 @@ export class DnsServer implements Service {
 
   /** Resolves after the Services are known. */
   get synced(): Promise<void> {
-    return Promise.all([this.services.synced, this.slices.synced, this.settingsMap.synced]).then(() => undefined);
+    return Promise.all([
+      this.services.synced,
+      this.slices.synced,
+      this.settingsMap.synced,
+      this.namespaces.synced,
+    ]).then(() => undefined);
   }
 
   /** Rejects when an address cannot be listened on. */
@@ -134,6 +151,7 @@ export class DnsServer implements Service {
       onDelete: () => (this.settings = parseDnsSettings()),
     });
     await this.settingsMap.start();
+    await this.namespaces.start();
     await this.services.start();
     await this.slices.start();
   }
@@ -144,9 +162,10 @@ export class DnsServer implements Service {
     await this.slices.stop();
     await this.services.stop();
     await this.settingsMap.stop();
+    await this.namespaces.stop();
   }
 
-  private async respond(message: Buffer, transport: 'udp' | 'tcp'): Promise<Buffer | undefined> {
+  private async respond(message: Buffer, transport: 'udp' | 'tcp', from: string): Promise<Buffer | undefined> {
     const decoded = decodeQuery(message);
     if (decoded.kind === 'drop') return undefined;
     if (decoded.kind === 'refused') {
@@ -155,7 +174,7 @@ export class DnsServer implements Service {
     }
     const { query } = decoded;
     try {
-      const { source, reply } = await this.answerQuery(query, message, transport);
+      const { source, reply } = await this.answerQuery(query, message, transport, from);
       this.requests.inc({ source, rcode: String((reply[3] ?? 0) & 0xf) });
       return reply;
     } catch (error) {
@@ -164,14 +183,20 @@ export class DnsServer implements Service {
     }
   }
 
-  private async answerQuery(query: Query, message: Buffer, transport: 'udp' | 'tcp') {
-    const reply = this.answerHere(query.question);
+  private async answerQuery(query: Query, message: Buffer, transport: 'udp' | 'tcp', from: string) {
+    const reply = this.answerContainer(query, from) ?? this.answerHere(query.question);
     if (!reply) return { source: 'upstream', reply: await this.forward(query, message, transport) };
     if (!this.services.hasSynced || !this.slices.hasSynced) {
       return { source: 'cluster', reply: encodeError(query, RCODE.SERVFAIL) };
     }
     const whole = reply.alias === undefined ? this.rotated(reply) : await this.withAlias(query, reply, reply.alias);
     return { source: 'cluster', reply: encodeReply(query, whole, transport) };
+  }
+
+  private answerContainer({ question }: Query, from: string): ZoneAnswer | undefined {
+    if (question.type !== 'A' && question.type !== 'AAAA') return undefined;
+    const addresses = containerAddresses(question.name.toLowerCase(), from, this.zoneOptions.clusterDomain, this.names);
+    return addresses.length > 0 ? positive(question, { addresses }, this.zoneOptions) : undefined;
   }
 
   private answerHere(question: Question): ZoneAnswer | undefined {

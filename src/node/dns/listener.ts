@@ -26,7 +26,7 @@ const RECEIVE_BUFFER_BYTES = 4 * 2 ** 20;
 const MAX_UNREAD_BYTES = 256 * 1024;
 
 /** Undefined: no reply. A rejection drops the datagram, or closes the TCP connection. */
-export type Respond = (message: Buffer, transport: 'udp' | 'tcp') => Promise<Buffer | undefined>;
+export type Respond = (message: Buffer, transport: 'udp' | 'tcp', from: string) => Promise<Buffer | undefined>;
 
 export class Listener {
   private udp: UdpSocket | undefined;
@@ -83,7 +83,7 @@ export class Listener {
   }
 
   private async answerDatagram(socket: UdpSocket, message: Buffer, from: Address): Promise<void> {
-    const reply = await this.respond(message, 'udp');
+    const reply = await this.respond(message, 'udp', from.ip);
     // A reply that cannot be sent is a lost datagram: the asker asks again.
     if (reply && this.udp === socket) socket.send(reply, from.port, from.ip, () => undefined);
   }
@@ -111,7 +111,7 @@ export class Listener {
           socket.destroy();
           return;
         }
-        this.respond(message, 'tcp')
+        this.respond(message, 'tcp', socket.remoteAddress ?? '')
           .then((reply) => {
             waiting -= 1;
             // A client that asks without reading would make the replies pile up here.

@@ -14,6 +14,7 @@ import { ENDPOINTSLICES } from '../../api/resource.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Client } from '../../client/client.js';
 import { Controller } from '../../client/controller.js';
+import type { NameSources } from './container-names.js';
 import { DnsServer } from './dns-server.js';
 import { SERVED_BY_AGENTS, type AgentHeartbeat } from '../proxy/agent-heartbeat.js';
 
@@ -32,6 +33,7 @@ export class NodeDns implements Service {
   readonly name = 'node-dns';
   private readonly controller: Controller;
   private gateway: string | undefined;
+  private pods: Pick<NameSources, 'podAt'> | undefined;
   private server: DnsServer | undefined;
 
   constructor(
@@ -60,6 +62,11 @@ export class NodeDns implements Service {
     this.controller.queue.add('dns');
   }
 
+  /** Sets what finds the pod behind a query. */
+  identifyBy(pods: Pick<NameSources, 'podAt'>): void {
+    this.pods = pods;
+  }
+
   start(): Promise<void> {
     return this.controller.start();
   }
@@ -80,6 +87,7 @@ export class NodeDns implements Service {
         aliases: [gateway, this.options.clusterIp].map((ip) => ({ ip, port: DNS_PORT })),
         upstream: () => this.options.resolvers().map((ip) => ({ ip, port: DNS_PORT })),
         clusterDomain: this.options.clusterDomain,
+        podAt: (address) => this.pods?.podAt(address),
       });
       await server.start();
       this.server = server;

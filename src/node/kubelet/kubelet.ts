@@ -255,6 +255,19 @@ export class Kubelet implements Service {
     return undefined;
   }
 
+  findByUid(uid: string): Readonly<Pick<PodState, 'pod' | 'observed'>> | undefined {
+    return this.states.get(uid);
+  }
+
+  /** The pod that has this address now. */
+  podAt(address: string): Pod | undefined {
+    for (const { pod, observed, removed } of this.states.values()) {
+      if (!removed && observed.sandboxes.some(({ state, ips }) => state === 'ready' && ips.includes(address)))
+        return pod;
+    }
+    return undefined;
+  }
+
   /** The pods that may still run something here, with what the runtime last showed of them. */
   running(): { readonly pod: Pod; readonly containers: Observed['containers'] }[] {
     return [...this.states.values()]

@@ -101,6 +101,8 @@ export class NetworkNotReadyError extends Error {
   readonly code = 'ERR_NETWORK_NOT_READY';
 }
 
+type AttachHook = (sandboxId: string, pid: number, address: string) => Promise<void> | undefined;
+
 const KEY = 'network';
 /** Time until a change is verified, in milliseconds. */
 const SETTLE_MS = 1000;
@@ -128,6 +130,7 @@ export class NodeNetwork implements Service, PathView {
   private reportedAddress6: string | undefined;
   /** The attachments of this run, by sandbox. */
   private readonly attached = new Map<string, { readonly pid: number; readonly addresses: readonly string[] }>();
+  private afterAttach: AttachHook | undefined;
   private readonly problems: ProblemReporter;
   private ignoreEvents: () => void = () => undefined;
 
@@ -221,6 +224,11 @@ export class NodeNetwork implements Service, PathView {
     return () => void this.pathListeners.delete(listener);
   }
 
+  /** Sets what runs when a network namespace has been connected, before its pod starts. It must not reject. */
+  onAttach(hook: AttachHook): void {
+    this.afterAttach = hook;
+  }
+
   /** True once pods can be attached. */
   get ready(): boolean {
     return this.identity !== undefined && this.mtu !== undefined;
@@ -271,6 +279,7 @@ export class NodeNetwork implements Service, PathView {
         throw error;
       }
       addresses = [address, ...(ipv6 ? [ipv6.address] : [])];
+      await this.afterAttach?.(sandboxId, pid, address);
     }
     this.attached.set(sandboxId, { pid, addresses });
     metrics

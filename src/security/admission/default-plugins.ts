@@ -25,6 +25,7 @@ import { resourceClaimAdmission } from './resource-claims.js';
 import { ResourceQuotaAdmission } from './resource-quota.js';
 import { runtimeClass } from './runtime-class.js';
 import { DEFAULT_SERVICE_ALLOCATION, ServiceAllocation, type ServiceAllocationOptions } from './service-allocation.js';
+import { sharedNetworkAdmission } from './shared-networks.js';
 import {
   defaultStorageClass,
   ownVolumeAttributes,
@@ -95,6 +96,7 @@ export function createDefaultAdmission(
     externalIps,
     // Upstream asks while it stores as well.
     rbacEscalation,
+    sharedNetworkAdmission,
     resourceClaimAdmission,
     authenticationConfiguration,
     // Last: what is refused is not charged.

@@ -16,6 +16,7 @@ import {
   PERSISTENTVOLUMES,
   type ResourceRef,
 } from '../../../api/resource.js';
+import { isNetworkLabel } from '../../../api/skein/compose-networks.js';
 import type { ConfigMap, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
@@ -96,7 +97,11 @@ export class ObjectRestore {
     const manifest = await this.target.manifestOf(backup);
     const stored = await this.target.objectsOf(backup, (one) => concerns(one, namespace));
     const [original = { metadata: {} }] = objectsOf(stored, NAMESPACES);
-    const home = await this.ensure(NAMESPACES, placed(original, undefined, toNamespace));
+    const wanted = placed(original, undefined, toNamespace);
+    // On the original's shared networks, a copy would get a part of its requests and write to its database.
+    const labels = Object.entries(wanted.metadata.labels ?? {}).filter(([key]) => !isNetworkLabel(key));
+    if (toNamespace !== namespace) wanted.metadata.labels = Object.fromEntries(labels);
+    const home = await this.ensure(NAMESPACES, wanted);
     if (home.object.metadata.deletionTimestamp)
       throw new BackupError(`the namespace ${toNamespace} is still being deleted`);
     if (home.isNew) await this.setMetadata(NAMESPACES, home.object, [], managersOf(original));

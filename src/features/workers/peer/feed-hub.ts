@@ -6,7 +6,8 @@
  * pod starts ahead of its NetworkPolicies or its Secrets.
  */
 import type { KubeObject } from '../../../api/object.js';
-import { CONFIGMAPS, NODES, PODS, SECRETS, type ResourceRef } from '../../../api/resource.js';
+import { CONFIGMAPS, NAMESPACES, NODES, PODS, SECRETS, SERVICES, type ResourceRef } from '../../../api/resource.js';
+import { hasDockerSocket } from '../../../api/skein/compose-networks.js';
 import { VOLUMESNAPSHOTCONTENTS, VOLUMESNAPSHOTS } from '../../../api/storage/snapshots.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { servesIngresses, workerIdOf, type WorkerName } from '../../../api/workers/nodes.js';
@@ -20,6 +21,7 @@ import { WorkerScope, type ScopeSources } from '../access/scope.js';
 import type { ObjectReader, StoreEvent } from '../../../store/object-store.js';
 import { ResourceObserver, type ObservedResource } from '../../../store/resource-observer.js';
 import { CatchUpQueue } from './catch-up-queue.js';
+import { describedServices } from './described-services.js';
 import { ingressObjects, ROUTING_RESOURCES } from './ingress-objects.js';
 import { keyIn, lineOf, SharedObjects } from './shared-objects.js';
 
@@ -48,6 +50,7 @@ interface Session {
   /** The version of each own object that was sent; undefined for an absent one. */
   sent: ReadonlyMap<string, string | undefined>;
   hasIngresses: boolean;
+  hasSockets: boolean;
   waitingBytes: number;
   /** How often the worker must hear something, and for about how long it has not. */
   beatMs: number;
@@ -95,7 +98,10 @@ export class FeedHub implements Service {
     });
     this.catchUps = new CatchUpQueue(deps.clock, ({ sink }) => sink.unreadBytes());
     const own = [NODES, PODS, SECRETS, CONFIGMAPS, VOLUMESNAPSHOTS, ...ASSIGNED.keys(), ...ROUTING_RESOURCES];
-    const followed = [...this.shared.followed, ...own.map((resource) => this.follow(resource))];
+    const followed = [
+      ...this.shared.followed,
+      ...[...own, SERVICES, NAMESPACES].map((resource) => this.follow(resource)),
+    ];
     this.observer = new ResourceObserver(this.name, deps.store, followed, deps.log);
   }
 
@@ -125,6 +131,7 @@ export class FeedHub implements Service {
       hello: { digests, observed },
       sent: new Map(),
       hasIngresses: false,
+      hasSockets: false,
       waitingBytes: 0,
       beatMs: BEAT_MS,
       quietMs: 0,
@@ -159,6 +166,7 @@ export class FeedHub implements Service {
       of === PODS ? [(object as Pod).spec?.nodeName] : (ASSIGNED.get(of)?.(object) ?? []);
     const changed = ({ object }: StoreEvent) => {
       if (ROUTING_RESOURCES.includes(of)) return touchAll(({ hasIngresses }) => hasIngresses);
+      if (of === SERVICES || of === NAMESPACES) return touchAll(({ hasSockets }) => hasSockets);
       // A new snapshot names its volume and no node.
       if (of === VOLUMESNAPSHOTCONTENTS) return touchAll(({ sent }) => hasVolumes(sent));
       for (const session of this.wanted.get(keyIn(of, object)) ?? []) this.touch(session);
@@ -256,7 +264,10 @@ export class FeedHub implements Service {
     const node = this.nodeOf(session.worker);
     if (!node) return this.end(session);
     session.hasIngresses = servesIngresses(node);
+    const viewers = [...scopes.pods.podsOn(name)].filter(hasDockerSocket);
+    session.hasSockets = viewers.length > 0;
     const objects = new Map([
+      ...(session.hasSockets ? describedServices(store, viewers) : []),
       ...(session.hasIngresses ? ingressObjects(store, this.tenants) : []),
       ...new WorkerScope(scopes, name).objects,
     ]);

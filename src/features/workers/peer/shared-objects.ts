@@ -6,6 +6,7 @@ import { KUBE_DNS } from '../../../api/skein/dns-settings.js';
 import { selectorSize } from '../../../api/selectors/size.js';
 import { ADDRESS_HOLDERS } from '../../../api/skein/address-holders.js';
 import { IPV6_NAME, IPV6_NAMESPACE } from '../../../api/skein/cluster-ipv6.js';
+import { DESCRIPTION } from '../../../api/skein/compose-networks.js';
 import { FENCED, FENCING_NAMESPACE } from '../../../api/federation/fencing.js';
 import type { KubeObject } from '../../../api/object.js';
 import { isShuttingDown } from '../../../api/skein/maintenance.js';
@@ -98,6 +99,14 @@ function reduceNode(object: KubeObject): object {
       ],
     },
   };
+}
+
+/** A worker may also get the whole Service, and informers tell the two apart by their versions. */
+function reduceService(object: KubeObject): object {
+  if (object.metadata.annotations?.[DESCRIPTION] === undefined) return withoutBookkeeping(object);
+  const { resourceVersion: _, ...metadata } = object.metadata;
+  const annotations = filtered(metadata.annotations, (key) => key !== DESCRIPTION);
+  return withoutBookkeeping({ ...object, metadata: { ...metadata, annotations } });
 }
 
 function reduceSlice(object: KubeObject): object {
@@ -212,7 +221,7 @@ export class SharedObjects {
     const reductions: [Resource, Reduce][] = [
       [NODES, reduceNode],
       [NAMESPACES, (object) => ({ metadata: named(object) })],
-      [SERVICES, withoutBookkeeping],
+      [SERVICES, reduceService],
       [ENDPOINTSLICES, reduceSlice],
       [NETWORKPOLICIES, withoutBookkeeping],
       [STORAGECLASSES, withoutBookkeeping],

@@ -7,6 +7,7 @@ import {
   ENDPOINTSLICES,
   INGRESSES,
   LEASES,
+  NAMESPACES,
   NETWORKPOLICIES,
   NODES,
   PODS,
@@ -87,6 +88,28 @@ describe("a worker's feed", () => {
     assert.deepEqual(names('pods'), ['a', 'b', 'c']);
     assert.deepEqual(JSON.stringify([...mirror.list('pods').objects]).match(/of-\w/g), ['of-a']);
     assert.deepEqual(JSON.stringify(messages).match(/of-\w/g), ['of-a']);
+  });
+
+  it("has a Compose service's labels only while a pod with docker.sock shares a network with it", async () => {
+    const labels = { 'networks.skein.dev/edge': 'member' };
+    const annotations = {
+      'compose.skein.dev/member': '{"networks":[{"name":"edge","isShared":true,"aliases":[]}]}',
+      'compose.skein.dev/description': 'a password hash',
+    };
+    await service('web');
+    await cluster.runPod('proxy', 'w1', {}, 'other');
+    connect();
+    for (const [resource, namespace, name, metadata, isSent] of [
+      [SERVICES, 'default', 'web', { annotations }, false],
+      [PODS, 'other', 'proxy', { labels, annotations: { 'skein.dev/docker-socket': '/s' } }, false],
+      [NAMESPACES, '', 'default', { labels }, false],
+      [NAMESPACES, '', 'other', { labels }, true],
+      [NAMESPACES, '', 'default', { labels: null }, false],
+    ] as const) {
+      await cluster.client.patch(resource, namespace, name, 'merge', { metadata });
+      await flush();
+      assert.equal(JSON.stringify(mirror.get('services', 'default', 'web')).includes('password'), isSent);
+    }
   });
 
   it('has TLS keys only while the worker is told to serve Ingresses', async () => {

@@ -1,0 +1,117 @@
+/**
+ * Docker's networks in a cluster (docs/apps/compose-networks.md). A service's Service says which networks it is on.
+ * Anybody may write that, so between namespaces it counts only where both have the network's label.
+ */
+import { createHash } from 'node:crypto';
+import { isRecord } from '../../base/is-record.js';
+import type { KubeObject } from '../object.js';
+import { PROJECT_LABEL } from './compose-labels.js';
+import { DOCKER_SOCKET, isDnsAlias, MAX_DNS_ALIASES } from './docker-annotations.js';
+
+/** With a network's name, on a namespace: it may use that shared network. On a pod: it is on that network. */
+export const NETWORK_LABEL_PREFIX = 'networks.skein.dev/';
+/** On a Service: its {@link Member} as JSON. */
+export const MEMBER = 'compose.skein.dev/member';
+/** On a Service: its {@link Description} as JSON. Labels hold password hashes, so not every worker gets it. */
+export const DESCRIPTION = 'compose.skein.dev/description';
+
+export const MAX_NETWORKS = 64;
+/** The longest value of either JSON annotation, in characters. */
+export const MAX_NOTE_LENGTH = 65_536;
+
+export interface JoinedNetwork {
+  /** Docker's name for the network, such as `shop_default`. */
+  readonly name: string;
+  /** Whether other projects may be on it. */
+  readonly isShared: boolean;
+  /** The service's names on it. */
+  readonly aliases: readonly string[];
+}
+
+export interface Member {
+  readonly networks: readonly JoinedNetwork[];
+  /** Which queries get the address of each replica in place of the Service's: all, or those without a search domain. */
+  readonly replicas?: 'all' | 'bare' | undefined;
+}
+
+/** What the Docker API shows of a service's containers. */
+export interface Description {
+  /** The `container_name`. */
+  readonly name?: string | undefined;
+  readonly image: string;
+  readonly labels: Readonly<Record<string, string>>;
+  /** Only the variables that are meant for a proxy, as `NAME=value`. */
+  readonly env: readonly string[];
+  /** Such as `80/tcp`. */
+  readonly ports: readonly string[];
+}
+
+export const isNetworkLabel = (key: string): boolean => key.startsWith(NETWORK_LABEL_PREFIX);
+
+export function networkLabel(name: string): string {
+  const isValid = /^[a-z0-9][\w.-]{0,62}$/i.test(name) && /[a-z0-9]$/i.test(name);
+  return NETWORK_LABEL_PREFIX + (isValid ? name : createHash('sha256').update(name).digest('hex').slice(0, 32));
+}
+
+export const hasDockerSocket = ({ metadata }: KubeObject): boolean =>
+  Object.keys(metadata.annotations ?? {}).some((key) => key.startsWith(DOCKER_SOCKET));
+
+const isText = (value: unknown): value is string => typeof value === 'string';
+const isListOf = (value: unknown, limit: number, holds: (item: unknown) => boolean) =>
+  Array.isArray(value) && value.length <= limit && value.every(holds);
+
+/** Parses an annotation once for each object. An invalid one counts as absent: a part of it might lack a password. */
+function reader<T>(key: string, isValid: (value: Record<string, unknown>) => boolean) {
+  const known = new WeakMap<KubeObject, T | undefined>();
+  const parse = (text: string) => {
+    try {
+      const value: unknown = JSON.parse(text);
+      return isRecord(value) && isValid(value) ? (value as T) : undefined;
+    } catch {
+      return undefined;
+    }
+  };
+  return (service: KubeObject): T | undefined => {
+    const text = service.metadata.annotations?.[key];
+    if (text === undefined || text.length > MAX_NOTE_LENGTH) return undefined;
+    if (!known.has(service)) known.set(service, parse(text));
+    return known.get(service);
+  };
+}
+
+export const memberOf = reader<Member>(MEMBER, ({ networks }) =>
+  isListOf(
+    networks,
+    MAX_NETWORKS,
+    (one) =>
+      isRecord(one) &&
+      isText(one['name']) &&
+      isListOf(one['aliases'], MAX_DNS_ALIASES, (alias) => isText(alias) && isDnsAlias(alias)),
+  ),
+);
+
+export const descriptionOf = reader<Description>(
+  DESCRIPTION,
+  ({ name = '', image, labels, env, ports }) =>
+    isText(name) &&
+    isText(image) &&
+    isRecord(labels) &&
+    Object.values(labels).every(isText) &&
+    isListOf(env, Infinity, isText) &&
+    isListOf(ports, Infinity, (port) => isText(port) && /^\d{1,5}\/[a-z]{3,4}$/.test(port)),
+);
+
+export type NamespaceLookup = (name: string) => KubeObject | undefined;
+
+export const isSameProject = ({ metadata: one }: KubeObject, { metadata: other }: KubeObject): boolean =>
+  one.namespace === other.namespace && one.labels?.[PROJECT_LABEL] === other.labels?.[PROJECT_LABEL];
+
+/** The shared networks on which a pod meets a Service. */
+export function sharedNetworks(pod: KubeObject, service: KubeObject, namespaceOf: NamespaceLookup): JoinedNetwork[] {
+  const [own = '', other = ''] = [pod.metadata.namespace, service.metadata.namespace];
+  const parties = own === other ? [pod] : [pod, namespaceOf(own), namespaceOf(other)];
+  return (memberOf(service)?.networks ?? []).filter(
+    ({ name, isShared }) =>
+      isShared && parties.every((one) => one?.metadata.labels?.[networkLabel(name)] !== undefined),
+  );
+}

@@ -1,0 +1,101 @@
+/** The containers that a pod sees through `docker.sock`: those on the networks that it has joined. Pure. */
+import { createHash } from 'node:crypto';
+import { keyOf, type KubeObject } from '../../api/object.js';
+import { SERVICE_LABEL } from '../../api/skein/compose-labels.js';
+import {
+  DESCRIPTION,
+  descriptionOf,
+  isSameProject,
+  MEMBER,
+  memberOf,
+  sharedNetworks,
+  type Description,
+  type JoinedNetwork,
+  type NamespaceLookup,
+} from '../../api/skein/compose-networks.js';
+import type { Replica } from '../../api/skein/compose-replicas.js';
+import type { Pod } from '../../api/types/core-v1.js';
+
+export interface Container extends Description, Replica {
+  readonly id: string;
+  readonly name: string;
+  /** When its service was created. */
+  readonly created: string;
+  /** Only those that the viewer is on. */
+  readonly networks: readonly JoinedNetwork[];
+  /** Is known only for the viewer itself. */
+  readonly hostname?: string | undefined;
+}
+
+export interface Viewer {
+  readonly pod: Pod;
+  readonly container: string;
+  /** The runtime's id, which proxies read from `/proc` to find themselves. */
+  readonly id: string | undefined;
+  readonly address: string | undefined;
+}
+
+export interface World {
+  readonly services: readonly KubeObject[];
+  readonly namespaceOf: NamespaceLookup;
+  readonly replicasOf: (service: KubeObject) => readonly Replica[];
+}
+
+/** What one namespace may add to a view. Past that, all of it is left out: the rest might lack a password. */
+export const NAMESPACE_LIMITS = { containers: 500, characters: 2 ** 20 };
+
+export const idOf = (...parts: unknown[]): string => createHash('sha256').update(JSON.stringify(parts)).digest('hex');
+
+/** Undefined for a service that the pod does not see. One with the host's network meets all of its own project. */
+function meeting(pod: Pod, joined: ReadonlySet<string>, service: KubeObject, { namespaceOf }: World) {
+  const all = memberOf(service)?.networks ?? [];
+  const isOwn = isSameProject(pod, service);
+  if (isOwn && pod.spec?.hostNetwork) return all;
+  const networks = isOwn ? all.filter(({ name }) => joined.has(name)) : sharedNetworks(pod, service, namespaceOf);
+  return networks.length > 0 ? networks : undefined;
+}
+
+export function containersFor(viewer: Viewer, world: World): { containers: Container[]; oversized: string[] } {
+  const { pod, address } = viewer;
+  const self = world.services.find(
+    (one) => isSameProject(pod, one) && one.metadata.labels?.[SERVICE_LABEL] === viewer.container && memberOf(one),
+  );
+  const joined = new Set((self && memberOf(self))?.networks.map(({ name }) => name));
+  const groups = new Map<string, { count: number; characters: number; readonly containers: Container[] }>();
+  const oversized = new Set<string>();
+  for (const service of world.services) {
+    const { namespace = '', annotations = {}, creationTimestamp } = service.metadata;
+    const networks = oversized.has(namespace) ? undefined : meeting(pod, joined, service, world);
+    const description = networks && descriptionOf(service);
+    if (!networks || !description) continue;
+    const replicas = [...world.replicasOf(service)];
+    if (service === self && address && !replicas.some((one) => one.address === address))
+      replicas.push({ address, isReady: true });
+    const group = groups.get(namespace) ?? { count: 0, characters: 0, containers: [] };
+    groups.set(namespace, group);
+    group.count += replicas.length;
+    group.characters += replicas.length * `${annotations[DESCRIPTION]}${annotations[MEMBER]}`.length;
+    if (group.count > NAMESPACE_LIMITS.containers || group.characters > NAMESPACE_LIMITS.characters) {
+      oversized.add(namespace);
+      groups.delete(namespace);
+      continue;
+    }
+    const { 'com.docker.compose.project': project, 'com.docker.compose.service': key } = description.labels;
+    for (const [index, replica] of replicas.entries()) {
+      const isViewer = service === self && replica.address === address;
+      group.containers.push({
+        ...description,
+        id: (isViewer && viewer.id) || idOf(keyOf(service), replica.address, annotations[DESCRIPTION]),
+        name: description.name ?? `${project}-${key}-${index + 1}`,
+        labels: { ...description.labels, 'com.docker.compose.container-number': String(index + 1) },
+        address: replica.address,
+        // A proxy skips unhealthy containers, and its own labels often define the passwords of all others.
+        isReady: isViewer || replica.isReady,
+        created: creationTimestamp ?? '',
+        networks,
+        hostname: isViewer ? (pod.spec?.hostnameOverride ?? pod.metadata.name) : undefined,
+      });
+    }
+  }
+  return { containers: [...groups.values()].flatMap(({ containers }) => containers), oversized: [...oversized] };
+}

@@ -1,0 +1,142 @@
+/** Serves `docker.sock` to this node's containers. A socket is in its pod's directory, and ends with that. */
+import { existsSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { keyOf, type KubeObject } from '../../api/object.js';
+import { ENDPOINTSLICES, NAMESPACES, SERVICES } from '../../api/resource.js';
+import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
+import { composeServiceKeys, replicasOf } from '../../api/skein/compose-replicas.js';
+import type { EndpointSlice } from '../../api/types/discovery-v1.js';
+import type { Cancel } from '../../base/clock.js';
+import { errorText } from '../../base/log.js';
+import { Informer, type InformerDeps } from '../../client/informer.js';
+import type { Kubelet } from '../../node/kubelet/kubelet.js';
+import { newestSandbox } from '../../node/kubelet/pod-model.js';
+import type { Command } from '../../platform/host/command.js';
+import { containersFor, type Container } from './containers.js';
+import { mountSocket, remountSocket } from './socket-mount.js';
+import { SocketServer } from './socket-server.js';
+
+export interface SocketDeps extends InformerDeps {
+  readonly command: Command;
+  readonly find: Kubelet['findByUid'];
+  readonly directoryOf: (uid: string) => string;
+}
+
+const GATHER_MS = 50;
+const SWEEP_MS = 10_000;
+const MAX_SOCKETS_OF_POD = 8;
+
+export class DockerSockets {
+  private readonly services: Informer<KubeObject>;
+  private readonly slices: Informer<EndpointSlice>;
+  private readonly namespaces: Informer<KubeObject>;
+  /** The servers by their directories. */
+  private readonly servers = new Map<string, SocketServer>();
+  /** Counts the changes of the cluster. */
+  private version = 0;
+  private gatherMs = GATHER_MS;
+  private cancelGather: Cancel | undefined;
+  private cancelSweep: Cancel | undefined;
+
+  constructor(private readonly deps: SocketDeps) {
+    const labelSelector = PROJECT_LABEL;
+    this.services = new Informer(deps, SERVICES, { labelSelector });
+    this.slices = new Informer<EndpointSlice>(deps, ENDPOINTSLICES, {
+      labelSelector,
+      indexes: { service: composeServiceKeys },
+    });
+    this.namespaces = new Informer(deps, NAMESPACES);
+    const changed = () => this.changed();
+    for (const informer of this.informers) informer.addHandler({ onUpsert: changed, onDelete: changed });
+  }
+
+  /** Returns the path to mount in a container that is about to be created. */
+  async create(uid: string, container: string): Promise<string> {
+    const others = (await this.containersOf(uid)).filter((name) => name !== container);
+    if (others.length >= MAX_SOCKETS_OF_POD)
+      throw new Error(`at most ${MAX_SOCKETS_OF_POD} containers of a pod can have docker.sock`);
+    const { server, directory } = await this.open(uid, container);
+    return mountSocket(this.deps.command, server, directory);
+  }
+
+  /** Serves the containers that an earlier agent has started. */
+  async adopt(uid: string): Promise<void> {
+    for (const container of await this.containersOf(uid)) {
+      const { server, directory } = await this.open(uid, container);
+      await remountSocket(this.deps.command, server, directory).catch((error: unknown) =>
+        this.deps.log.warn('a container has lost docker.sock; restart it', { uid, container, error: errorText(error) }),
+      );
+    }
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.informers.map((informer) => informer.stop()));
+    this.cancelGather?.();
+    this.cancelSweep?.();
+    for (const server of this.servers.values()) server.close();
+  }
+
+  private get informers() {
+    return [this.services, this.slices, this.namespaces];
+  }
+
+  private containersOf(uid: string): Promise<string[]> {
+    return readdir(this.deps.directoryOf(uid)).catch(() => []);
+  }
+
+  private async open(uid: string, container: string) {
+    for (const informer of this.informers) await informer.start();
+    this.cancelSweep ??= this.deps.clock.interval(SWEEP_MS, () => this.sweep());
+    const directory = join(this.deps.directoryOf(uid), container);
+    const served = new SocketServer(this.deps.clock, this.viewOf(uid, container));
+    this.servers.get(directory)?.close();
+    this.servers.set(directory, served);
+    return { server: served.server, directory };
+  }
+
+  private viewOf(uid: string, container: string): () => readonly Container[] | undefined {
+    let last: { key: string; containers: readonly Container[]; oversized: readonly string[] } | undefined;
+    return () => {
+      const found = this.deps.find(uid);
+      if (!found || !this.informers.every(({ hasSynced }) => hasSynced)) return undefined;
+      const { pod, observed } = found;
+      const address = newestSandbox(observed)?.ips[0] ?? pod.status?.podIP;
+      const id = observed.containers.find(({ name, state }) => name === container && state !== 'exited')?.id;
+      const key = [this.version, pod.metadata.resourceVersion, id, address].join();
+      if (last?.key === key) return last.containers;
+      const view = containersFor(
+        { pod, container, id, address },
+        {
+          services: this.services.list(),
+          namespaceOf: (name) => this.namespaces.get('', name),
+          replicasOf: (service) => replicasOf(this.slices.byIndex('service', keyOf(service))),
+        },
+      );
+      for (const namespace of view.oversized.filter((name) => !last?.oversized.includes(name)))
+        this.deps.log.warn('docker.sock leaves out a namespace that is over the limit', { namespace, pod: keyOf(pod) });
+      last = { key, ...view };
+      return view.containers;
+    };
+  }
+
+  /** Events take at most a tenth of the agent's time. */
+  private changed(): void {
+    const { clock } = this.deps;
+    this.version++;
+    this.cancelGather ??= clock.timer(this.gatherMs, () => {
+      this.cancelGather = undefined;
+      const beganMs = clock.monotonicMs();
+      for (const server of this.servers.values()) server.notify();
+      this.gatherMs = Math.min(SWEEP_MS, Math.max(GATHER_MS, 9 * (clock.monotonicMs() - beganMs)));
+    });
+  }
+
+  private sweep(): void {
+    for (const [directory, server] of this.servers) {
+      if (existsSync(join(directory, '../..'))) continue;
+      server.close();
+      this.servers.delete(directory);
+    }
+  }
+}
