@@ -4,6 +4,7 @@ import { compare, readRecord } from './comparison/compare.js';
 import { skeinEngine } from './comparison/engines.js';
 import { SAMPLE } from './comparison/projects.js';
 import { useCluster } from './harness/cluster.js';
+import { must } from './harness/command.js';
 import { useProject } from './harness/compose.js';
 import { eventually } from '../support/eventually.js';
 
@@ -152,6 +153,21 @@ describe('a Compose project', function () {
     const script = 'cat /rows/row /site/index.html; stat -c %u:%g /rows/row';
     const seen = await cluster.kubectlMust(1, ['-n', 'moved', 'exec', 'app-0', '--', 'sh', '-c', script]);
     assert.equal(seen, 'one\nmoved\n70:71\n');
+  });
+
+  it("has Docker's resolver, and a docker.sock that outlives the agent", async () => {
+    const volumes = ['/var/run/docker.sock:/docker.sock:ro'];
+    const viewer = { image: 'busybox:skein', command: 'sleep 9999', stop_grace_period: '0s', volumes };
+    await project.write({ 'compose.yaml': JSON.stringify({ name: 'seen', services: { viewer } }) });
+    await project.must('up');
+    await project.must('exec', 'viewer', 'nslookup', '-type=a', 'seen-viewer-1.', '127.0.0.11');
+    const [pod] = await cluster.readyPods(1, 'seen', 'compose.skein.dev/service=viewer');
+    const pid = await cluster.lab.pidOf(1, pod.status.containerStatuses[0].containerID.split('//')[1]);
+    await cluster.agent(1).kill();
+    await cluster.restore();
+    const list = ['-H', `unix:///proc/${pid}/root/docker.sock`, 'ps', '--format', '{{.Names}}'];
+    await eventually('the socket answers', 30_000, async () => (await must('docker', list)) === 'seen-viewer-1\n');
+    await project.must('down');
   });
 
   it('does what Docker Compose was recorded to do, or announces the difference', async () => {

@@ -125,7 +125,7 @@ describe('the behaviour of Compose projects on two hosts', function () {
       { shop: { ...serving('shop', 3000), labels }, blog: { ...serving('blog', 4000), environment } },
       { networks: { default: { name: 'proxy', external: true } } },
     );
-    await up();
+    await project.must('up', '--routes', 'ingress');
     for (const site of ['shop', 'blog']) {
       const curl = ['-s', '-m', '5', '-H', `Host: ${site}.example.test`, `http://${cluster.agent(2).address}/`];
       await eventually(`${site} answers`, 60_000, async () => (await must('curl', curl)) === `${site}\n`);

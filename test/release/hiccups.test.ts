@@ -118,7 +118,8 @@ describe('six web replicas, a mailer and a database on three hosts', function ()
   before(async () => {
     api = await cluster.api(1);
     await project.write(FILES);
-    await project.must('up');
+    // The hosts themselves are clients of the database.
+    await project.must('up', '--no-isolate');
     await cluster.kubectlMust(1, [
       '-n',
       'shop',

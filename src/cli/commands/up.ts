@@ -1,6 +1,7 @@
 /** `skein up`: deploys a Compose project, or brings a deployed one up to date. */
 import { Option, type Command } from 'commander';
 import { ReportedError } from '../../compose/deploy/environment.js';
+import { chosenExposure, missingLabels, type ExposureFlags } from '../../compose/deploy/exposure.js';
 import { namespaceObject } from '../../compose/deploy/project-client.js';
 import { partOf } from '../../compose/deploy/resolve.js';
 import { neededIn, up, type UpRequest } from '../../compose/deploy/up.js';
@@ -20,7 +21,7 @@ import { jsonText, yamlText } from '../printers/documents.js';
 import { printable } from '../printers/printable.js';
 import { printProblems } from '../problems.js';
 
-interface Flags extends SessionFlags {
+interface Flags extends SessionFlags, ExposureFlags {
   readonly dryRun?: 'client' | 'server';
   readonly output?: 'yaml' | 'json';
   readonly storageClass: string;
@@ -51,6 +52,15 @@ export function configure(command: Command, context: CliContext): void {
     .option('--remove-orphans', 'Also remove services that were deployed from another directory')
     .addOption(new Option('--wait-timeout <seconds>').hideHelp())
     .addOption(stopTimeOption())
+    .option('--isolate', "Let only a service's networks reach its unpublished ports (default for a new project)")
+    .option('--no-isolate', 'Let all pods reach the project')
+    .option('--share-network <key>', 'Let other projects join a network that has no name; repeatable', repeated)
+    .addOption(
+      new Option(
+        '--routes <server>',
+        "What serves the host names in a proxy's labels; an Ingress lacks its passwords",
+      ).choices(['proxy', 'ingress']),
+    )
     .option('--storage-class <name>', 'Storage class of new volumes', DEFAULT_STORAGE_CLASS)
     .option('--timeout <duration>', 'How long services may take to become healthy', '5m')
     .option('--pull [always]', 'Pull all images, and update the services whose tags have moved')
@@ -99,14 +109,20 @@ async function run(services: readonly string[], flags: Flags, context: CliContex
   if (flags.forceRecreate && !flags.recreate)
     throw new UsageError('--force-recreate cannot be used with --no-recreate');
   if (flags.import && services.length > 0) throw new UsageError('--import moves a whole project; name no services');
+  if ((flags.isolate ?? flags.routes ?? flags.shareNetwork) !== undefined && (services.length > 0 || !flags.recreate))
+    throw new UsageError('--isolate, --routes and --share-network update a whole project');
   const warnings = new Warnings();
   const project = (flags.scale ?? []).reduce(scaled, projectWith(services, flags, context, warnings.add));
   const namespace = namespaceOf(flags, project.name);
   const isDryRun = flags.dryRun !== undefined;
   const common = { namespace, storageClass: flags.storageClass, isDryRun, importsDirectories: flags.import === true };
   if (flags.dryRun === 'client') {
-    const whole = explained(() => translate(project, diskFiles, { ...common, knownImages: new Map() }, warnings.add));
-    const items = [namespaceObject(namespace), ...objectsOf(partOf(whole, neededIn(whole, { ...flags, services })))];
+    const options = { ...common, knownImages: new Map(), exposure: chosenExposure(flags) };
+    const whole = explained(() => translate(project, diskFiles, options, warnings.add));
+    const items = [
+      namespaceObject(namespace, missingLabels(whole)),
+      ...objectsOf(partOf(whole, neededIn(whole, { ...flags, services }))),
+    ];
     printWarnings(warnings, context);
     context.stdout.write(
       flags.output === 'json' ? jsonText({ apiVersion: 'v1', kind: 'List', items }) : items.map(yamlText).join('---\n'),
@@ -128,7 +144,7 @@ async function run(services: readonly string[], flags: Flags, context: CliContex
     dockerData: async (claims) => (imports ? [] : dockerDataFor(project, claims, context)),
   };
   try {
-    await up(session, sourceOf(project, deployed, context, common), request);
+    await up(session, sourceOf(project, deployed, context, common, flags), request);
   } catch (error) {
     if (error instanceof ReportedError) await printProblems(deployed.http, namespace, context);
     throw error;

@@ -1,4 +1,5 @@
 /** Connects a command line to the deployment engine. */
+import { chosenExposure, type ExposureFlags } from '../../compose/deploy/exposure.js';
 import type { Session } from '../../compose/deploy/session.js';
 import type { LifecycleRequest } from '../../compose/deploy/lifecycle.js';
 import type { Source } from '../../compose/deploy/resolve.js';
@@ -31,11 +32,19 @@ export function sourceOf(
   { http, client: { namespace } }: DeployedProject,
   context: CliContext,
   common: Partial<TranslateOptions> = {},
+  choices: ExposureFlags = {},
 ): Source {
   return {
     project,
     translate: (options, warn = () => undefined) =>
-      explained(() => translate(project, diskFiles, { namespace, ...common, ...options }, warn)),
+      explained(() =>
+        translate(
+          project,
+          diskFiles,
+          { namespace, ...common, ...options, exposure: chosenExposure(choices, options.exposure) },
+          warn,
+        ),
+      ),
     build: async (builds) => (await import('./images.js')).buildImages(builds, http.connection, namespace, context),
   };
 }

@@ -86,7 +86,7 @@ export function planDown({ existing, machines }: Observed, request: DownRequest)
   return {
     ...EMPTY_PLAN,
     // The pods of an earlier release are the only record of where their host paths are.
-    before: [{ type: 'record-homes', homes: [] }, ...groups.flatMap(announced)],
+    before: [{ type: 'record-homes', homes: [] }, { type: 'record-choices' }, ...groups.flatMap(announced)],
     after: lines.map((text) => ({ type: 'say', text })),
     warnings: foreign.map(orphanText),
   };

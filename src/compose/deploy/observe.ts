@@ -3,10 +3,12 @@ import type { KubeObject } from '../../api/object.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
 import { objectName } from '../translate/names.js';
+import type { Exposure } from '../translate/exposure.js';
 import type { Machines } from '../translate/options.js';
 import type { Translation } from '../translate/translate.js';
 import { claimsOf, containersOf } from './changes.js';
 import { DeployError } from './environment.js';
+import { readExposure } from './exposure.js';
 import { readMachines } from './machines.js';
 import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
 
@@ -18,13 +20,14 @@ export interface Observed {
   readonly claims: readonly PersistentVolumeClaim[];
   readonly foreignClaims?: readonly PersistentVolumeClaim[] | undefined;
   readonly machines: Machines;
+  readonly exposure?: Exposure;
 }
 
 export async function observe(client: ProjectClient): Promise<Observed> {
   const existing = await client.objects();
-  const machines = await readMachines(client);
+  const [machines, exposure] = await Promise.all([readMachines(client), readExposure(client, existing)]);
   const claims = [...existing.filter(isClaim), ...(await client.restoredClaims())];
-  return { existing, machines, claims, foreignClaims: await client.foreignClaims() };
+  return { existing, machines, exposure, claims, foreignClaims: await client.foreignClaims() };
 }
 
 /** The claims that the services mount, and that neither exist nor will be created. */

@@ -12,6 +12,7 @@ import { Warnings } from '../warnings.js';
 import { changesText, planChanges, serviceOf } from './changes.js';
 import { DeployError } from './environment.js';
 import { check, execute } from './execute.js';
+import { joining } from './exposure.js';
 import { refuseUnfinished } from './import-marks.js';
 import { isSuspended, planStart } from './lifecycle-plan.js';
 import { withLock } from './lock.js';
@@ -70,7 +71,7 @@ function lackOf({ random }: Session, source: Source, request: SetupRequest, obse
   const homes = partOf(translation, all).homes.filter((home) => !isHoused(home.service));
   const warnings = new Warnings();
   for (const warning of found) if (isAbout(all, warning[2]?.key)) warnings.add(...warning);
-  const isComplete = [absent, claims, homes, stopped].every(({ length }) => length === 0);
+  const isComplete = [absent, claims, homes, stopped, joining(translation)].every(({ length }) => length === 0);
   return {
     setup: { translation, service, claims },
     part: { ...started, claims, homes },

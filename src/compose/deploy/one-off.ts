@@ -12,6 +12,7 @@ import {
   MAX_RESTARTS,
   RESTART,
 } from '../../api/skein/docker-annotations.js';
+import { isNetworkLabel } from '../../api/skein/compose-networks.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Container, Pod, PodSpec, Volume, VolumeMount } from '../../api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer } from '../../api/types/networking-v1.js';
@@ -141,13 +142,14 @@ export function oneOffPod(service: ServicePlan, wish: OneOffWish, pods: readonly
   if (filled.length > 0)
     annotations.push([FILLED_VOLUMES, [metadata?.annotations?.[FILLED_VOLUMES] ?? [], filled].flat().join(',')]);
   const volumes = oneOffVolumes(service);
+  const labels = Object.entries(metadata?.labels ?? {}).filter(([key]) => key === PROJECT_LABEL || isNetworkLabel(key));
   return {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
       name: wish.name,
       namespace: workload.metadata.namespace ?? '',
-      labels: { [PROJECT_LABEL]: metadata?.labels?.[PROJECT_LABEL] ?? '', [ONE_OFF_LABEL]: wish.name },
+      labels: { ...Object.fromEntries(labels), [ONE_OFF_LABEL]: wish.name },
       annotations: { ...Object.fromEntries(annotations), ...(wish.isAttached && { [AWAIT_ATTACH]: 'true' }) },
     },
     spec: {

@@ -21,6 +21,8 @@ export type Operation =
   /** Replaces a claim that has no volume. */
   | { readonly type: 'renew-claim'; readonly object: PersistentVolumeClaim }
   | { readonly type: 'record-homes'; readonly homes: readonly Home[] }
+  | { readonly type: 'record-choices' }
+  | { readonly type: 'label-namespace'; readonly labels: Readonly<Record<string, string>> }
   /** Narrows the NetworkPolicies of one-off containers to those among `objects`. */
   | { readonly type: 'trim-extensions'; readonly objects: readonly KubeObject[] }
   | { readonly type: 'say'; readonly text: string };

@@ -164,6 +164,33 @@ export class ProjectClient {
     }
   }
 
+  /** All namespaces, or the project's own if the user may read no more. */
+  async namespaces(): Promise<readonly KubeObject[]> {
+    const all = await this.retried(() => this.client.list(resources.NAMESPACES)).catch(unless(isForbidden));
+    if (all) return all.items;
+    const own = this.retried(() => this.client.get(resources.NAMESPACES, '', this.namespace));
+    return [(await own.catch(unless((error) => isForbidden(error) || isNotFound(error)))) ?? []].flat();
+  }
+
+  async mayLabelNamespaces(): Promise<boolean> {
+    const apiVersion = 'authorization.k8s.io/v1';
+    const spec = { resourceAttributes: { verb: 'patch', resource: resources.NAMESPACES.resource } };
+    const request = {
+      method: 'POST',
+      path: `/apis/${apiVersion}/selfsubjectaccessreviews`,
+      contentType: 'application/json',
+      body: JSON.stringify({ apiVersion, kind: 'SelfSubjectAccessReview', spec }),
+    };
+    const review = this.retried(() => this.client.connection.json<{ status?: { allowed?: boolean } }>(request));
+    return (await review.catch(unless(isForbidden)))?.status?.allowed === true;
+  }
+
+  async labelNamespace(labels: Readonly<Record<string, string>>): Promise<void> {
+    await this.retried(() =>
+      this.client.patch(resources.NAMESPACES, '', this.namespace, 'merge', { metadata: { labels } }),
+    );
+  }
+
   async createNamespace(): Promise<void> {
     await this.client.create(resources.NAMESPACES, namespaceObject(this.namespace)).catch(unless(isAlreadyExists));
   }
@@ -284,10 +311,10 @@ export class ProjectClient {
   }
 }
 
-export const namespaceObject = (name: string): KubeObject => ({
+export const namespaceObject = (name: string, labels?: Record<string, string>): KubeObject => ({
   apiVersion: 'v1',
   kind: 'Namespace',
-  metadata: { name },
+  metadata: { name, ...(labels && { labels }) },
 });
 
 export const unless =

@@ -1,5 +1,6 @@
 /** What a rollback deploys, and when it must refuse. Pure. */
 import type { KubeObject } from '../../api/object.js';
+import { isNetworkLabel } from '../../api/skein/compose-networks.js';
 import type { Container } from '../../api/types/core-v1.js';
 import { imageRecord, recordedImages } from '../translate/images.js';
 import {
@@ -41,7 +42,10 @@ function pinned({ workload, imageIds }: RecordedService): KubeObject {
   });
   if (pins.length === 0 || !template?.metadata?.annotations) return workload;
   const { [VERSION_ANNOTATION]: _, ...annotations } = template.metadata.annotations;
-  template.metadata.annotations[VERSION_ANNOTATION] = shortHash([annotations, template.spec]);
+  const networks = Object.keys(template.metadata.labels ?? {})
+    .filter(isNetworkLabel)
+    .sort();
+  template.metadata.annotations[VERSION_ANNOTATION] = shortHash([annotations, template.spec, ...networks]);
   const records = Array.from(known, ([key, image]) => {
     const id = pins.includes(objectName(key)) ? imageIds[objectName(key)] : undefined;
     return [key, imageRecord(id === undefined ? image : { ...image, id, isPinned: true })] as const;
@@ -68,7 +72,7 @@ export function translationOf(version: Version, existing?: readonly KubeObject[]
     const unrecorded = { devices: new Map(), unnamedPaths: [], hasRestartPolicy: true };
     return { ...service, ...unrecorded, workload: candidate, images, dependencies };
   });
-  return { claims: [], services, builds: [], homes: [] };
+  return { claims: [], services, builds: [], homes: [], networks: [] };
 }
 
 /** What waited for `job` now waits for what that waited for. */

@@ -7,6 +7,7 @@ import { identityOf } from '../translate/translate.js';
 import { serviceOf, storageOf } from './changes.js';
 import { ClaimWatch } from './claim-watch.js';
 import { DeployError } from './environment.js';
+import { recordChoices } from './exposure.js';
 import { Journal } from './journal.js';
 import { isSuspended } from './lifecycle-plan.js';
 import { recordHomes } from './machines.js';
@@ -136,6 +137,10 @@ export class Rollout {
         return this.claims.renew(operation.object);
       case 'record-homes':
         return recordHomes(client, this.observed.machines, operation.homes);
+      case 'record-choices':
+        return recordChoices(client, this.observed.existing);
+      case 'label-namespace':
+        return client.labelNamespace(operation.labels);
       case 'trim-extensions':
         return trimExtensions(client, operation.objects);
       case 'say':

@@ -62,6 +62,9 @@ export function summaryOf(translation: Translation, live: readonly KubeObject[],
   const restarted = translation.services.filter((one) => !one.hasRestartPolicy).map(({ name }) => name);
   return [
     ...translation.services.flatMap((service) => addressesOf(service, live, pods)),
+    ...translation.networks.map(
+      ({ name, others }) => `network ${name}: shared${others.length > 0 ? ` with ${others.join(', ')}` : ''}`,
+    ),
     ...volumesOf(translation, live),
     ...(translation.claims.some(({ object }) => object.spec?.storageClassName === DEFAULT_STORAGE_CLASS)
       ? [

@@ -14,6 +14,7 @@ import {
   storageOf,
   type Changes,
 } from './changes.js';
+import { joining, openingWarnings } from './exposure.js';
 import { exitedPods, isSuspended, restarting, resumption, stopOrder } from './lifecycle-plan.js';
 import type { Observed } from './observe.js';
 import { annotated } from './origins.js';
@@ -44,6 +45,8 @@ export function predecessorsOf(workload: KubeObject, { services }: Translation, 
     return serviceOf(other) === serviceOf(workload) || isMoving || handedOver.some((one) => storage.includes(one));
   });
 }
+
+const isBalancer = (one: KubeObject) => (one as Service).spec?.type === 'LoadBalancer';
 
 const liveOf = (object: KubeObject, { existing }: Observed) =>
   existing.find((one) => identityOf(one) === identityOf(object));
@@ -95,10 +98,12 @@ export function planUpdate(update: Update, observed: Observed): Plan {
     (one) => !changes.obsolete.includes(one) && !changes.changed.has(identityOf(one)),
   );
   const written = Array.from(changes.changed.values(), ({ wanted }) => wanted);
-  // A published port may pass from one service to another. A service that leaves keeps its policy until it has stopped.
+  // A published port may pass from one service to another, or from the Ingress to a proxy. A service that leaves keeps
+  // its policy until it has stopped.
   const inTheWay = changes.obsolete.filter(
     (one) =>
-      (one as Service).spec?.type === 'LoadBalancer' ||
+      isBalancer(one) ||
+      (one.kind === 'Ingress' && written.some(isBalancer)) ||
       (one.kind === 'NetworkPolicy' && services.some(({ workload }) => serviceOf(workload) === serviceOf(one))),
   );
   // Names must resolve before anything starts.
@@ -119,6 +124,7 @@ export function planUpdate(update: Update, observed: Observed): Plan {
   return {
     before: [
       { type: 'record-homes', homes },
+      ...joining(translation),
       { type: 'trim-extensions', objects: [...staying, ...written] },
       { type: 'remove', objects: inTheWay },
       ...early.flatMap((one) => writing(one, update, observed)),
@@ -129,8 +135,11 @@ export function planUpdate(update: Update, observed: Observed): Plan {
       changes.obsolete.filter((one) => !isWorkload(one) && !inTheWay.includes(one)),
     ].flatMap(removal),
     claims,
-    warnings: skipped.map(
-      ({ name }) => `Warning: ${name} has not changed, so it is not run again; skein up ${name} runs it`,
-    ),
+    warnings: [
+      ...openingWarnings(observed.existing, [...staying, ...written]),
+      ...skipped.map(
+        ({ name }) => `Warning: ${name} has not changed, so it is not run again; skein up ${name} runs it`,
+      ),
+    ],
   };
 }

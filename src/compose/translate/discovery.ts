@@ -1,12 +1,13 @@
 /**
- * Traefik and nginx-proxy find containers through Docker's socket, which shows them nothing of a cluster. The host
- * names that a project gives them in labels and variables become Ingresses instead. A route that may be protected or
- * restricted in a way that an Ingress would not be is left out with a warning, never published without that.
+ * Turns the host names that services give to Traefik and nginx-proxy into Ingresses. A proxy's rules can also be in its
+ * files, its image and other projects, so this happens only if the user asks for it, and for the hosts that an earlier
+ * release has published. Even then, a host is left out if a label shows that it is protected.
  */
 import { isIP } from 'node:net';
 import { dns1123Subdomain } from '../../api/names.js';
 import { quote } from '../problems.js';
 import { child, itemsOf, textAt } from '../read/tree.js';
+import { isProxy, isSocketMount, socketMountsOf } from './docker-socket.js';
 import type { Context } from './draft.js';
 import type { Field } from './field.js';
 
@@ -26,6 +27,10 @@ const HTTP_PORTS = [80, 443];
 const ENTRY_POINTS = ['web', 'http', 'websecure', 'web-secure', 'https'];
 /** An Ingress with a certificate redirects by itself, and compression changes no content. */
 const DISPENSABLE = ['redirectscheme', 'compress'];
+const ANY_HOST = '*';
+/** The arguments of Traefik that restrict no request. */
+const HARMLESS =
+  /^--(api|log|accesslog|ping|metrics|global|certificatesresolvers|providers\.docker(=|$|\.(exposedbydefault|network|watch))|entrypoints\.[\w-]{1,40}\.(address=:(80|443)$|http\.redirections))/;
 const MAX_RULE_LENGTH = 2_000;
 
 const listOf = (text = '') =>
@@ -97,25 +102,59 @@ function routerRoutes(
   return matches.map((match) => ({ ...match, port: server('port')?.integer(1, 65_535), isTls }));
 }
 
-function traefikRoutes(service: Field, all: readonly string[], needsEnable: boolean): FoundRoute[] {
+/** Adds the hosts of the routers that it leaves out to `refused`: another router would serve what they protect. */
+function traefikRoutes(
+  service: Field,
+  all: readonly string[],
+  needsEnable: boolean,
+  refused: Set<string>,
+): FoundRoute[] {
   const labels = labelsOf(service);
   if (!(labels.get('traefik.enable')?.flag() ?? !needsEnable)) return [];
-  const refused = new Set<string>();
-  const routes = [...labels].flatMap(([key, field]) => {
+  return [...labels].flatMap(([key, field]) => {
     if (/^traefik\.(frontend\.rule|(tcp|udp)\.routers\.[^.]*\.(rule|entrypoints))$/.test(key))
       field.warn('has no effect: only HTTP routers of Traefik 2 and 3 become an Ingress; use x-skein or ports');
     const [, router] = /^traefik\.http\.routers\.([^.]*)\.rule$/.exec(key) ?? [];
     const found = router === undefined ? [] : routerRoutes(router, labels, all);
     if (typeof found !== 'string') return found;
     field.warn(`this route is not published: ${found}; x-skein publishes a host without that`);
-    // Another router of the same host would serve what this one protects.
-    for (const word of field.text()?.toLowerCase().split(/[`"]/) ?? []) refused.add(word);
+    for (const { host } of matchesOf(field.text() ?? '') ?? hostsIn(field.text() ?? '')) refused.add(host);
     return [];
   });
-  const open = routes.filter(({ host }) => !refused.has(host));
-  if (open.length < routes.length) service.get('labels').warn('the other routes of that host are not published either');
-  return open;
 }
+
+/** The hosts that a rule with other matchers may apply to. */
+function hostsIn(rule: string): { host: string }[] {
+  const isBound = /^Host\([^()]{1,2000}\) ?&&/.test(rule) && !/\|\||\*/.test(rule);
+  return (isBound ? rule.toLowerCase().split(/[`"]/) : [ANY_HOST]).map((host) => ({ host }));
+}
+
+/** Whether the proxy is public, and the file shows that it has no rules of its own. */
+function isPlainProxy(proxy: Field): boolean {
+  const isPublic = (port: Field) => ['', '0.0.0.0', '::'].includes(port.get('host_ip').text() ?? '');
+  const ports = proxy
+    .get('ports')
+    .items()
+    .filter((port) => HTTP_PORTS.includes(Number(port.get('published').text())));
+  const isForCertificates = (mount: Field) =>
+    /acme|letsencrypt|certs|html|localtime/.test(mount.get('target').text() ?? '');
+  return (
+    ports.length > 0 &&
+    ports.every(isPublic) &&
+    !['build', 'configs', 'entrypoint', 'volumes_from'].some((key) => proxy.has(key)) &&
+    proxy
+      .get('volumes')
+      .items()
+      .every((mount) => isSocketMount(mount) || isForCertificates(mount)) &&
+    proxy
+      .get('command')
+      .texts()
+      .every((word) => HARMLESS.test(word.toLowerCase())) &&
+    [...textsOf(proxy.get('environment')).keys()].every((name) => !name.startsWith('TRAEFIK_'))
+  );
+}
+
+const hasRoutes = (service: Field) => [...labelsOf(service).keys()].some((key) => key.endsWith('.rule'));
 
 function nginxRoutes(service: Field, hasPasswords: boolean): FoundRoute[] {
   const environment = service.get('environment');
@@ -143,16 +182,36 @@ export class Discovery {
   private readonly routes = new Map<string, FoundRoute[]>();
   private readonly proxies = new Set<string>();
 
-  constructor({ root, project }: Context) {
+  /** Whether it keeps hosts of an earlier release published. */
+  readonly keepsHosts: boolean;
+  private readonly isServed: boolean;
+
+  constructor(context: Context) {
+    const { translatesRoutes, keptHosts } = context.exposure;
+    const services = context.root.get('services').entries();
+    const proxies = services.filter(([, service]) => isProxy(service));
+    for (const [key, service] of proxies) if (socketMountsOf(service).length > 0) this.proxies.add(key);
+    const [, opaque] = proxies.find(([, service]) => !isPlainProxy(service)) ?? [];
+    if (translatesRoutes || (keptHosts.length > 0 && !opaque)) this.translate(context, proxies);
+    else if (keptHosts.length > 0)
+      opaque?.warn('an Ingress would bypass its configuration, so it now serves its hosts itself; see --routes');
+    this.keepsHosts = !translatesRoutes && this.routes.size > 0;
+    this.isServed = translatesRoutes || this.keepsHosts || proxies.length > 0;
+  }
+
+  /** `hasNeighbours`: another project, which may have the proxy, is on one of the service's networks. */
+  warnIfUnserved(service: Field, hasNeighbours: boolean): void {
+    if (this.isServed || hasNeighbours || service.has('x-skein')) return;
+    if (hasRoutes(service) || service.get('environment').has('VIRTUAL_HOST'))
+      service.warn('its host names need a proxy on one of its networks; without one, use x-skein or --routes ingress');
+  }
+
+  private translate({ root, project, exposure }: Context, proxies: readonly [string, Field][]): void {
     const services = root.get('services').entries();
     const valuesOf = (key: string, section: string, name: string) =>
       itemsOf(child(child(child(project.model, 'services'), key), section), section).map((item) => textAt(item, name));
     const imageOf = (service: Field) => service.get('image').text() ?? '';
-    const users = services.filter(([key]) =>
-      valuesOf(key, 'volumes', 'source').some((path) => path.endsWith('/docker.sock')),
-    );
-    const proxies = services.filter(([, service]) => /(^|\/)(traefik|nginx-proxy)([:@]|$)/.test(imageOf(service)));
-    for (const [key] of proxies) if (users.some(([user]) => user === key)) this.proxies.add(key);
+    const refused = new Set<string>();
     const rival = services.find(
       ([key]) =>
         !this.proxies.has(key) && valuesOf(key, 'ports', 'published').some((port) => HTTP_PORTS.includes(Number(port))),
@@ -177,7 +236,7 @@ export class Discovery {
       );
       const isProxied = hasNginx || isOutside || service.get('environment').has('LETSENCRYPT_HOST');
       const found = [
-        ...traefikRoutes(service, labels, commands.includes('exposedbydefault=false')),
+        ...traefikRoutes(service, labels, commands.includes('exposedbydefault=false'), refused),
         ...(isProxied ? nginxRoutes(service, hasPasswords) : []),
       ].toSorted((a, b) => Number(a.isTls) - Number(b.isTls));
       if (found.length === 0) continue;
@@ -188,19 +247,20 @@ export class Discovery {
         service.warn(`its host names do not become an Ingress: ${why}`);
         continue;
       }
-      service.warn(
-        "its host names become an Ingress; the proxy's own settings, certificates and passwords do not apply to that",
-      );
       this.routes.set(key, [...new Map(found.map((route) => [route.host + route.path, route])).values()]);
     }
-    for (const [key, service] of users) {
-      const ports = this.isReplaced(key, 80)
-        ? '. The Ingress serves ports 80 and 443 in its place, unless you remove this mount'
-        : '';
-      service
-        .get('volumes')
-        .warn(
-          `docker.sock does not show the project's containers, so nothing can be discovered, updated or controlled through it${ports}`,
+    for (const [key, routes] of this.routes) {
+      const service = root.get('services').get(key);
+      const open = routes.filter(({ host }) => !refused.has(host) && !refused.has(ANY_HOST));
+      const kept = open.filter(({ host }) => exposure.translatesRoutes || exposure.keptHosts.includes(host));
+      if (open.length < routes.length) service.warn('the other routes of that host are not published either');
+      if (kept.length < open.length) service.warn('its new host names are published only with --routes ingress');
+      this.routes.set(key, kept);
+      if (kept.length === 0) this.routes.delete(key);
+      else
+        service.warn(
+          "its host names become an Ingress, without the proxy's own settings, certificates and passwords; " +
+            'with --routes proxy, the proxy serves them',
         );
     }
   }

@@ -5,6 +5,7 @@ import type { Files } from '../files.js';
 import type { Project } from '../read/project.js';
 import type { Claims } from './claims.js';
 import type { Data } from './data-names.js';
+import type { Exposure } from './exposure.js';
 import type { Field } from './field.js';
 import { objectName, PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from './names.js';
 import type { KnownImage, TranslateOptions } from './options.js';
@@ -17,6 +18,7 @@ export interface Context {
   readonly namespace: string;
   readonly claims: Claims;
   readonly options: TranslateOptions;
+  readonly exposure: Exposure;
   /** Bytes of project files that may still be put into objects. */
   readonly room: { bytes: number };
   /** The tmpfs volumes that have been mounted so far. */
@@ -29,6 +31,8 @@ export class Draft {
   readonly labels: Readonly<Record<string, string>>;
   readonly container: Container;
   readonly pod: PodSpec;
+  /** The labels of its pods that are not part of the selector. */
+  readonly podLabels: Record<string, string> = {};
   readonly podAnnotations: Record<string, string> = {};
   readonly objects: KubeObject[] = [];
   /**

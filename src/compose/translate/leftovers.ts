@@ -18,7 +18,7 @@ export const WITHOUT_EFFECT: readonly (readonly [why: string, prefix: string, ke
       'cpu_rt_period cpu_rt_runtime cpuset blkio_config cgroup cgroup_parent storage_opt isolation domainname mac_address userns_mode uts ' +
       'device_cgroup_rules',
   ],
-  ['services of other projects are reached as SERVICE.NAMESPACE', 'services.*', 'external_links'],
+  ['services on a shared network are reached by their own names', 'services.*', 'external_links'],
   [TUNING, 'services.*.deploy', 'endpoint_mode rollback_config'],
   [TUNING, 'services.*.deploy.resources.limits', 'pids'],
   [TUNING, 'services.*.deploy.restart_policy', 'delay window'],

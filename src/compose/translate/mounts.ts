@@ -1,10 +1,11 @@
 /** `volumes`, `tmpfs`, `shm_size`, `secrets` and `configs` of a service as volumes of its pod. */
 import { posix } from 'node:path';
-import { COPIED_VOLUMES, FILLED_VOLUMES } from '../../api/skein/docker-annotations.js';
+import { COPIED_VOLUMES, DOCKER_SOCKET, FILLED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import { quote } from '../problems.js';
 import { attach, isMounted, type Placement, type Source } from './attach.js';
 import { addEmptyDirectories, addInnerVolumes, bindMount, noteHostPath, type ProjectDirectories } from './binds.js';
 import { donorsOf } from './dependencies.js';
+import { addStandIn, isSocketMount, socketMountsOf } from './docker-socket.js';
 import { definitionOf, present, type Draft } from './draft.js';
 import { bytesOf, sizeText, type Field } from './field.js';
 import { objectName } from './names.js';
@@ -106,6 +107,8 @@ function grant(draft: Draft, section: 'secrets' | 'configs', item: Field): void 
 /** `volumes_from`: the other service's mounts, except those in memory and those whose place is taken. */
 function inherit(draft: Draft, donor: Draft, item: Field): void {
   const isReadOnly = item.required().endsWith(':ro');
+  const socket = donor.podAnnotations[DOCKER_SOCKET];
+  if (socket !== undefined && socketMountsOf(draft.service).length === 0) draft.podAnnotations[DOCKER_SOCKET] = socket;
   const listed = (key: string, entry: string) => donor.podAnnotations[key]?.split(',').includes(entry) === true;
   for (const { name, subPathExpr, ...mount } of donor.container.volumeMounts ?? []) {
     const { name: _, ...source } = donor.pod.volumes?.find((one) => one.name === name) ?? { name };
@@ -130,6 +133,7 @@ export function addMounts(draft: Draft, directories: ProjectDirectories, drafts:
     if (!mountPath.startsWith('/')) throw mount.error(`the target ${quote(mountPath)} is not an absolute path`);
     const placement = { mountPath, ...(mount.get('read_only').flag() ? { readOnly: true } : {}) };
     const type = mount.get('type').choice('volume', 'bind', 'tmpfs', 'image') ?? mount.get('type').required();
+    if (isSocketMount(mount) && addStandIn(draft, mount)) continue;
     if (type === 'bind') binds.push([mount, placement]);
     if (type === 'volume') volumeMount(draft, mount, placement);
     else if (type === 'bind') bindMount(draft, mount, directories, placement);

@@ -3,6 +3,7 @@ import type { KubeObject } from '../../api/object.js';
 import type { ImageReport } from '../../api/skein/image-settings.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import type { DataNames } from './data-names.js';
+import type { Exposure } from './exposure.js';
 
 export interface KnownImage extends ImageReport {
   /** The image reference as written in the service. */
@@ -32,6 +33,8 @@ export interface Machines {
 
 export interface TranslateOptions {
   readonly namespace: string;
+  /** If absent, that of a new project. */
+  readonly exposure?: Exposure | undefined;
   readonly storageClass?: string | undefined;
   /**
    * Pushed images by the service that builds them. Without one, a service names its image's tag in the cluster's

@@ -6,8 +6,10 @@ import type { Ingress } from '../../api/types/networking-v1.js';
 import { quote } from '../problems.js';
 import { MAX_PORTS, portRange } from '../read/short-forms.js';
 import { isHostName, type Discovery, type FoundRoute, type Route } from './discovery.js';
+import { isProxy, socketMountsOf } from './docker-socket.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';
+import type { Membership } from './membership.js';
 import { objectName } from './names.js';
 
 export interface Port {
@@ -36,6 +38,10 @@ export interface Listening {
 export interface Reach extends Listening {
   /** Ports that clients outside the project may use. */
   readonly open: readonly Port[];
+  /** Ports that only the Ingress proxies may use. */
+  readonly routed: readonly Port[];
+  /** The ports in `ports` and `expose`. */
+  readonly declared: readonly Port[];
   readonly urls: readonly string[];
 }
 
@@ -106,7 +112,8 @@ function addLoopback(draft: Draft, { target, port, ip, item }: Published): void 
       `a port ${why} is not published; reach it with kubectl port-forward service/${name} ${port ?? ''}:${target.port}`,
     );
   }
-  item.warn(`a port on ${ip} is open only on the machine that runs the pod`);
+  if (draft.context.options.machines?.nodes?.length !== 1)
+    item.warn(`a port on ${ip} is open only on the machine that runs the pod`);
   (container.ports ??= []).push({ containerPort: target.port, protocol: target.protocol, hostIP: ip, hostPort: port });
   draft.isExclusive = true;
 }
@@ -141,7 +148,7 @@ function addService(draft: Draft, name: string, spec: ServiceSpec, annotations: 
 }
 
 /** One Service for each way of publishing. */
-function addPublished(draft: Draft, published: readonly Published[]): void {
+function addPublished(draft: Draft, published: readonly Published[], checksClients: boolean): void {
   const suffixOf = ({ ip, port }: Published) =>
     port === undefined ? 'node-ports' : ip === '' ? 'published' : objectName(`at-${ip}`).slice(0, 20);
   for (const suffix of new Set(published.map(suffixOf))) {
@@ -157,7 +164,9 @@ function addPublished(draft: Draft, published: readonly Published[]): void {
           : { externalIPs: [...new Set(group.map(({ ip }) => ip))] };
     const local = group.every(({ isOfHost }) => isOfHost)
       ? { externalTrafficPolicy: 'Local' as const, publishNotReadyAddresses: true }
-      : {};
+      : checksClients
+        ? { externalTrafficPolicy: 'Local' as const }
+        : {};
     for (const { item, isOfHost } of group)
       if (isOfHost && !local.externalTrafficPolicy) item.warn('mode: host has no effect unless all ports have it');
     const named = ports.map((one) => ({ name: nameOf(one), ...one }));
@@ -166,8 +175,14 @@ function addPublished(draft: Draft, published: readonly Published[]): void {
   }
 }
 
-export function addPorts(draft: Draft, aliases: readonly string[], discovery: Discovery): Reach {
+export function addPorts(
+  draft: Draft,
+  aliases: readonly string[],
+  discovery: Discovery,
+  { isInternal }: Membership,
+): Reach {
   const { service } = draft;
+  const { isIsolated } = draft.context.exposure;
   const all = service
     .get('ports')
     .items()
@@ -188,16 +203,40 @@ export function addPorts(draft: Draft, aliases: readonly string[], discovery: Di
     { [ALL_PORTS]: 'true', ...(aliases.length > 0 ? { [DNS_ALIASES]: aliases.join() } : {}) },
   );
   if (draft.pod.hostNetwork && all.length > 0) service.get('ports').warn("has no effect with the host's network");
-  const wanted = draft.pod.hostNetwork ? [] : all;
+  const isClosed = isInternal && isIsolated;
+  if (isInternal && all.length > 0) {
+    const text = isClosed
+      ? 'has no effect, as in Docker'
+      : 'they are published until you use --isolate, unlike in Docker';
+    service.get('ports').warn(`${text}: none of the service's networks leads outside`);
+  }
+  const wanted = draft.pod.hostNetwork || isClosed ? [] : all;
   for (const one of wanted.filter(({ ip }) => isLoopback(ip))) addLoopback(draft, one);
   const published = wanted.filter(({ ip, port }) => !isLoopback(ip) && !discovery.isReplaced(draft.key, port));
-  addPublished(draft, published);
+  // A forwarding node replaces the client's address with its own, which an allow list for the LAN would accept.
+  const checksClients =
+    isProxy(service) && !discovery.isReplaced(draft.key, 80) && (isIsolated || socketMountsOf(service).length > 0);
+  const nodes = draft.context.options.machines?.nodes?.length;
+  const forwarded = published.find(({ port, isOfHost }) => !isOfHost && (port === 80 || port === 443));
+  if (!checksClients && nodes !== undefined && nodes > 1)
+    forwarded?.item.warn(
+      'other nodes forward clients under their own address, which an allow list may accept; mode: host prevents that',
+    );
+  if (checksClients && published.length > 0 && nodes !== 1)
+    service
+      .get('ports')
+      .warn(
+        "a proxy must see its clients' addresses, so only its own machine opens these; use an address pool for an address that follows it",
+      );
+  addPublished(draft, published, checksClients);
   draft.isPublished = wanted.length > 0;
   if (routes.length > 0) addIngress(draft, routes);
   return {
     awaited: ports.filter(({ protocol }) => protocol === 'TCP').map(({ port }) => port),
     isNamed: options.isSet,
-    open: distinct([...routed, ...published.map(({ target }) => target)]),
+    declared,
+    routed: isIsolated ? distinct(routed) : [],
+    open: distinct([...(isIsolated ? [] : routed), ...published.map(({ target }) => target)]),
     urls: routes.map(({ host, path, isTls }) => `${isTls ? 'https' : 'http'}://${host}${path}`),
   };
 }

@@ -13,16 +13,20 @@ import { Claims, DEFAULT_STORAGE_CLASS, type ClaimPlan } from './claims.js';
 import { addConstraints } from './constraints.js';
 import { addEnvironment, addProbes, addProgram } from './container.js';
 import { dependenciesOf, networkOwnerOf, startOrder, type Condition, type Dependency } from './dependencies.js';
+import { describeServices } from './descriptions.js';
 import { Discovery } from './discovery.js';
 import { Draft, type Context } from './draft.js';
+import { NEW_PROJECT } from './exposure.js';
 import { Field } from './field.js';
 import { addImage, type ImageWish } from './images.js';
 import { reportLeftovers } from './leftovers.js';
+import { hasNeighbours, membershipOf, sharedNetworksOf, type SharedNetwork } from './membership.js';
 import { addMounts } from './mounts.js';
 import { objectName } from './names.js';
-import { addNames, addPolicies, linkedNames, membershipOf } from './networks.js';
+import { addNames, linkedNames } from './networks.js';
 import type { Home, TranslateOptions } from './options.js';
 import { place } from './placement.js';
+import { addPolicies } from './policies.js';
 import { addPorts } from './ports.js';
 import { addPrivileges, addProcessSettings, addResources } from './privileges.js';
 import { MAX_PROJECT_BYTES } from './project-files.js';
@@ -64,6 +68,7 @@ export interface Translation {
   readonly services: readonly ServicePlan[];
   readonly builds: readonly Build[];
   readonly homes: readonly Home[];
+  readonly networks: readonly SharedNetwork[];
 }
 
 export const objectsOf = ({ claims, services }: Translation): KubeObject[] => [
@@ -167,9 +172,10 @@ function draftAll(context: Context, dependencies: Dependencies, builds: readonly
     service.get('profiles').texts();
     const image = addImage(draft, builds);
     const membership = membershipOf(draft);
+    discovery.warnIfUnserved(service, hasNeighbours(membership, context));
     draft.isExclusive = draft.pod.hostNetwork === true;
     const aliases = addNames(draft, linked.get(key) ?? []);
-    const reach = addPorts(draft, aliases, discovery);
+    const reach = addPorts(draft, aliases, discovery, membership);
     for (const add of [addProgram, addEnvironment, addPrivileges, addProcessSettings, addResources, addConstraints])
       add(draft);
     addMounts(draft, directories, drafts);
@@ -178,6 +184,7 @@ function draftAll(context: Context, dependencies: Dependencies, builds: readonly
     host?.guests.push(draft);
     return { draft, image, aliases, unhealthySeconds, ...membership, ...reach };
   });
+  describeServices([...drafted.values()], discovery.keepsHosts);
   return [...drafted.values()];
 }
 
@@ -205,7 +212,7 @@ function planOf(members: readonly Drafted[], draft: Draft, dependencies: Depende
 
 export function translate(project: Project, files: Files, options: TranslateOptions, warn: Warn): Translation {
   const root = new Field(project.model, [], warn);
-  const { namespace } = options;
+  const { namespace, exposure = NEW_PROJECT } = options;
   const claims = new Claims(options.storageClass ?? DEFAULT_STORAGE_CLASS, options.claims ?? []);
   const context: Context = {
     project,
@@ -214,6 +221,7 @@ export function translate(project: Project, files: Files, options: TranslateOpti
     namespace,
     claims,
     options,
+    exposure,
     room: { bytes: MAX_PROJECT_BYTES },
     memoryVolumes: new Set(),
   };
@@ -237,7 +245,11 @@ export function translate(project: Project, files: Files, options: TranslateOpti
   const membersOf = (draft: Draft) => all.filter((one) => (one.draft.host ?? one.draft) === draft);
   const owners = all.filter(({ draft }) => !draft.host);
   addPolicies(
-    owners.map((one) => ({ ...one, open: membersOf(one.draft).flatMap(({ open }) => open) })),
+    owners.map((one) => ({
+      ...one,
+      open: membersOf(one.draft).flatMap(({ open }) => open),
+      routed: membersOf(one.draft).flatMap(({ routed }) => routed),
+    })),
     context,
   );
   checkNames(all);
@@ -267,5 +279,6 @@ export function translate(project: Project, files: Files, options: TranslateOpti
     services: planned.map(({ plan }) => plan),
     builds,
     homes,
+    networks: sharedNetworksOf(all, context),
   };
 }

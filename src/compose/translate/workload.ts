@@ -64,8 +64,11 @@ export function workloadOf(draft: Draft): Workload {
   const isLimited = mayFinish && when !== undefined && maxRestarts !== undefined;
   if (isLimited && !isJob) draft.podAnnotations[MAX_RESTARTS] = String(maxRestarts);
   const annotations = { ...annotationsOf(...written), ...draft.podAnnotations };
-  const version = { [VERSION_ANNOTATION]: shortHash([annotations, pod]) };
-  const template = { metadata: { labels: { ...labels }, annotations: { ...annotations, ...version } }, spec: pod };
+  const version = { [VERSION_ANNOTATION]: shortHash([annotations, pod, ...Object.keys(draft.podLabels).sort()]) };
+  const template = {
+    metadata: { labels: { ...labels, ...draft.podLabels }, annotations: { ...annotations, ...version } },
+    spec: pod,
+  };
   const records = members.flatMap(({ key, image }) => (image ? [[key, imageRecord(image)] as const] : []));
   const images = { [IMAGES_ANNOTATION]: JSON.stringify(Object.fromEntries(records)) };
   const notes = {

@@ -69,7 +69,7 @@ networks: {front: , back: {internal: true}}`);
       oneOffObjects(podFor(name), planOf(name), translation, existing).map(
         ({ kind, metadata, spec }: Json) => `${spec?.policyTypes ?? kind} ${metadata.name}`,
       );
-    assert.deepEqual(owned('web'), ['Ingress,Egress once.db', 'Ingress once.proxy']);
+    assert.deepEqual(owned('web'), ['Ingress,Egress once.db', 'Ingress once', 'Ingress once.proxy']);
     assert.deepEqual(owned('db', []), ['Secret db-env-1', 'Ingress,Egress once']);
   });
 });

@@ -222,6 +222,8 @@ describe('the data of a Compose project on an API server', function () {
     await up(`${divided}{back: }`);
     assert.deepEqual(await types(), [['Ingress']]);
     await up('services: {db: {image: x}, web: {image: x}}');
+    assert.deepEqual(await types(), [['Ingress']]);
+    await cli('up --timeout 1ms --no-rollback --no-isolate', 'services: {db: {image: x}, web: {image: x}}');
     assert.deepEqual(await types(), []);
   });
 

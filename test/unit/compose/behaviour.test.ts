@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { NEW_PROJECT } from '../../../src/compose/translate/exposure.js';
 import { imagesWith, translated, type Json } from './project.js';
 
 const project = (services: object, more: object = {}, images?: Record<string, object>) =>
@@ -154,7 +155,10 @@ describe("Docker's behaviour in a translated project", () => {
     });
   });
 
-  describe('host names for Traefik and nginx-proxy', () => {
+  describe('host names for Traefik and nginx-proxy, with --routes ingress', () => {
+    const exposure = { ...NEW_PROJECT, translatesRoutes: true };
+    const routed = (services: object, images: Record<string, object> = {}) =>
+      translated(JSON.stringify({ services }), {}, { exposure, knownImages: imagesWith(images) });
     const proxy = (image: string, volumes: string[] = []) => ({
       image,
       ports: ['80:80', '443:443', '8080:8080'],
@@ -174,9 +178,8 @@ describe("Docker's behaviour in a translated project", () => {
       );
     const traefik = (labels: Record<string, string>) => {
       const prefixed = Object.entries(labels).map(([key, value]) => `traefik.http.${key}=${value}`);
-      return project(
+      return routed(
         { proxy: proxy('traefik:v3'), web: { image: 'web', labels: prefixed } },
-        {},
         { web: { ExposedPorts: { '3000/tcp': {} } } },
       );
     };
@@ -196,7 +199,7 @@ describe("Docker's behaviour in a translated project", () => {
         result.all('Service')[1].spec.ports.map(({ port }: Json) => port),
         [8080],
       );
-      assert.match(result.warnings.join(), /docker.sock does not show the project's containers/);
+      assert.match(result.warnings.join(), /without the proxy's own settings/);
       assert.deepEqual(urls(traefik(rule)), ['http://a.example/ 3000']);
     });
 
@@ -216,9 +219,12 @@ describe("Docker's behaviour in a translated project", () => {
     it('are read from variables only where nginx-proxy is meant', () => {
       const environment = { VIRTUAL_HOST: 'a.example, b.example', VIRTUAL_PORT: '81', ACME_HOST: 'a.example' };
       const behind = (...volumes: string[]) =>
-        project({ proxy: proxy('nginxproxy/nginx-proxy', volumes), web: { image: 'web', environment } });
+        routed({ proxy: proxy('nginxproxy/nginx-proxy', volumes), web: { image: 'web', environment } });
       assert.deepEqual(urls(behind()), ['http://b.example/ 81', 'https://a.example/ 81']);
-      assert.deepEqual([urls(behind('/srv/passwords:/etc/nginx/htpasswd')), urls(web({ environment }))], [[], []]);
+      assert.deepEqual(
+        [urls(behind('/srv/passwords:/etc/nginx/htpasswd')), urls(routed({ web: { image: 'web', environment } }))],
+        [[], []],
+      );
     });
   });
 });

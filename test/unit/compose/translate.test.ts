@@ -151,8 +151,12 @@ describe('translating a Compose project', () => {
   db: {image: a, networks: [back]}
 networks: {front: , back: {internal: true}}`);
     const summary = ({ metadata, spec }: Json) =>
-      `${metadata.name} ${spec.policyTypes} ${spec.ingress[0].from[0].podSelector.matchExpressions[0].values}`;
-    assert.deepEqual(all('NetworkPolicy').map(summary), ['web Ingress web,api', 'db Ingress,Egress api,db']);
+      `${metadata.name} ${spec.policyTypes} ${spec.ingress[0].from[0].podSelector.matchExpressions?.[0].values ?? 'all'}`;
+    assert.deepEqual(all('NetworkPolicy').map(summary), [
+      'web Ingress web,api',
+      'api Ingress all',
+      'db Ingress,Egress api,db',
+    ]);
   });
 
   it('requests devices and reserves nothing for a limit', () => {

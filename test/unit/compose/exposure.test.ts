@@ -1,0 +1,125 @@
+/** A project is never more exposed than in Docker, and one of an earlier release keeps its reach. */
+import assert from 'node:assert/strict';
+import { choicesOf, chosenExposure } from '../../../src/compose/deploy/exposure.js';
+import { NEW_PROJECT, type Exposure } from '../../../src/compose/translate/exposure.js';
+import { translated, type Json } from './project.js';
+
+const project = (services: object, more: object = {}, exposure: Partial<Exposure> = {}) =>
+  translated(JSON.stringify({ services, ...more }), {}, { exposure: { ...NEW_PROJECT, ...exposure } });
+type Result = ReturnType<typeof project>;
+const balancers = (result: Result) => result.all('Service').filter(({ spec }) => spec.type === 'LoadBalancer');
+const hosts = (result: Result) => result.all('Ingress').flatMap(({ spec }) => spec.rules.map(({ host }: Json) => host));
+
+const SOCKET = '/var/run/docker.sock:/var/run/docker.sock';
+const proxy = { image: 'traefik:3', command: ['--providers.docker'], ports: ['80:80'], volumes: [SOCKET] };
+const routed = (host: string) => ({ image: 'a', labels: [`traefik.http.routers.a.rule=Host(\`${host}\`)`] });
+const panel = routed('panel.test');
+const EARLIER = { isIsolated: false, keptHosts: ['panel.test'] };
+
+describe('the exposure of a Compose project', () => {
+  it("leaves host names to the project's proxy, which sees its clients' addresses", () => {
+    const result = project({ proxy, panel });
+    assert.deepEqual([hosts(result), balancers(result)[0].spec.externalTrafficPolicy], [[], 'Local']);
+    assert.deepEqual(hosts(project({ panel })), []);
+    assert.match(project({ panel }).warnings.join(), /its host names need a proxy/);
+  });
+
+  it("keeps an earlier release's hosts, also once it is isolated, and adds none", () => {
+    const result = project({ proxy, panel, blog: routed('blog.test') }, {}, { ...EARLIER, isIsolated: true });
+    assert.deepEqual([hosts(result), balancers(result)], [['panel.test'], []]);
+    assert.deepEqual(choicesOf(result.objects)?.keptHosts, ['panel.test']);
+    const handedOver = chosenExposure({ routes: 'proxy' }, { ...NEW_PROJECT, ...EARLIER });
+    assert.deepEqual(hosts(project({ proxy, panel }, {}, handedOver)), []);
+  });
+
+  it('withdraws those hosts if the proxy may protect them', () => {
+    const guard = (rule: string) => ({
+      guard: {
+        image: 'a',
+        labels: [`traefik.http.routers.b.rule=${rule}`, 'traefik.http.routers.b.middlewares=login'],
+      },
+    });
+    const cases = [
+      ...['PathPrefix(`/admin`)', 'Host(`panel.test`) && Path(`/a`)', 'Host(`x`) && Path(`/a`) || Path(`/b`)'].map(
+        guard,
+      ),
+      ...[
+        { ports: ['127.0.0.1:80:80'] },
+        { ports: ['8088:80'] },
+        { configs: ['static'] },
+        { volumes: [SOCKET, '/etc/traefik:/etc/traefik'] },
+        { environment: { TRAEFIK_ENTRYPOINTS_WEB_HTTP_MIDDLEWARES: 'office' } },
+        { command: ['--providers.docker.constraints=Label(`a`,`b`)'] },
+      ].map((change) => ({ proxy: { ...proxy, ...change } })),
+    ];
+    for (const services of cases) {
+      const result = project({ proxy, panel, ...services }, { configs: { static: { content: 'a' } } }, EARLIER);
+      assert.deepEqual(hosts(result), [], JSON.stringify(services));
+    }
+  });
+
+  it("gives the machine's socket only to a service that may write to it, or has had it", () => {
+    const isReal = (image: string, mount: unknown, exposure = {}) =>
+      project({ a: { image, volumes: [mount] } }, {}, exposure).pod('a').volumes !== undefined;
+    const long = { type: 'bind', source: '/run/docker.sock', target: '/s', 'x-skein': { socket: 'machine' } };
+    assert.deepEqual([isReal('traefik', SOCKET, EARLIER), isReal('viewer', `${SOCKET}:ro`)], [false, false]);
+    assert.ok(isReal('runner', SOCKET) && isReal('viewer', `${SOCKET}:ro`, EARLIER) && isReal('traefik', long));
+  });
+
+  it('admits other projects only at published ports, and the nodes at routed ones', () => {
+    const web = { image: 'a', ports: ['127.0.0.1:1:1', '8080:2'], 'x-skein': { host: 'a.test', port: 3 } };
+    const [own, open, ingress] = project({ web }).all('NetworkPolicy')[0].spec.ingress;
+    assert.deepEqual(own, { from: [{ podSelector: { matchLabels: { 'compose.skein.dev/project': 'shop' } } }] });
+    assert.deepEqual(open, { ports: [{ port: 2, protocol: 'TCP' }] });
+    assert.deepEqual([ingress.from.length, ingress.ports], [1, [{ port: 3, protocol: 'TCP' }]]);
+  });
+
+  it('stays open after an earlier release, and says how to close it', () => {
+    const open = project({ panel }, {}, EARLIER);
+    assert.deepEqual([open.all('NetworkPolicy'), choicesOf(open.objects)?.isIsolated], [[], false]);
+    assert.match(open.warnings.join(), /close them with --isolate/);
+    assert.equal(choicesOf(project({ panel }).objects)?.isIsolated, true);
+  });
+
+  it("replaces an earlier release's pods for a shared network only once the user has chosen", () => {
+    const earlier = { ...NEW_PROJECT, isIsolated: false, keepsPods: true };
+    const outcomes = [{}, { isolate: false }].map((flags) => {
+      const result = project({ panel }, { networks: { default: { name: 'edge' } } }, chosenExposure(flags, earlier));
+      const { labels } = result.workload('panel').spec.template.metadata;
+      return [labels['networks.skein.dev/edge'], choicesOf(result.objects)?.keepsPods];
+    });
+    assert.deepEqual(outcomes, [
+      [undefined, true],
+      ['member', false],
+    ]);
+  });
+
+  it("publishes no port of an internal network, nor of another project's", () => {
+    const services = { vault: { image: 'a', ports: ['1:1'], networks: ['closed'] } };
+    const members = new Map([['networks.skein.dev/closed', new Map([['owner', 'internal']])]]);
+    const count = (closed: object, exposure = {}) =>
+      balancers(project(services, { networks: { closed } }, exposure)).length;
+    assert.deepEqual(
+      [count({ internal: true }), count({ external: true }, { members }), count({ internal: true }, EARLIER)],
+      [0, 0, 1],
+    );
+  });
+
+  it('opens a network to other namespaces only if the project offers it and may join it', () => {
+    const opened = (network: object, exposure = {}) => {
+      const { translation, all } = project({ panel }, { networks: { default: network } }, exposure);
+      assert.equal(JSON.stringify(all('NetworkPolicy')).includes('namespaceSelector'), translation.networks.length > 0);
+      return translation.networks.map(({ name }) => name).join();
+    };
+    const members = new Map([['networks.skein.dev/edge', new Map([['shop', 'member']])]]);
+    assert.deepEqual([opened({}), opened({ name: 'edge' }, { mayJoin: false })], ['', '']);
+    assert.deepEqual(
+      [
+        opened({}, { offered: ['default'] }),
+        opened({ name: 'edge' }),
+        opened({ name: 'edge' }, { mayJoin: false, members }),
+      ],
+      ['shop_default', 'edge', 'edge'],
+    );
+  });
+});
