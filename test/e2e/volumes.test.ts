@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict';
 import { Database } from '../chaos/database.js';
 import { rowsFile } from '../chaos/rows-file.js';
+import { summaryOf, webhookServer } from '../support/alert-servers.js';
 import type { Json } from './harness/api.js';
 import { useCluster } from './harness/cluster.js';
+import { giveHarmlessCommands, nodesAreClean, skein, withInit } from './harness/reboots.js';
 import { loudlySkipped, note } from './harness/report.js';
 import { eventually } from '../support/eventually.js';
 import { loopbackAddressOf, SERVER_PORT, TUNNEL_PORT } from '../../src/node/volumes/nfs/plan.js';
@@ -13,7 +15,7 @@ const POD = '/api/v1/namespaces/default/pods/database-0';
 
 describe('a database on a volume with copies', function () {
   this.timeout(180_000);
-  const cluster = useCluster(3);
+  const cluster = useCluster(3, { agents: false });
   const ending = new AbortController();
   const database = new Database(cluster, rowsFile);
   let running: Promise<void> = Promise.resolve();
@@ -24,6 +26,8 @@ describe('a database on a volume with copies', function () {
       loudlySkipped(reason);
       this.skip();
     }
+    giveHarmlessCommands(cluster);
+    await cluster.startAgents();
     await database.open(60_000);
     running = database.run(ending.signal);
   });
@@ -65,6 +69,29 @@ describe('a database on a volume with copies', function () {
       });
     }
   });
+
+  it('loses no row and raises no alert when its machine is rebooted', async () => {
+    const { host } = await place();
+    // This is the address of the lab's bridge.
+    const receiver = await webhookServer(undefined, cluster.agent(1).address.replace(/\d+$/, '254'));
+    try {
+      const added = await skein(cluster, ['alerts', 'add', 'hook', '--type', 'webhook'], `${receiver.url}/\n`);
+      assert.equal(added.code, 0, added.stderr);
+      const sinceMs = performance.now();
+      const { result, order } = await withInit(cluster, skein(cluster, ['reboot', `h${host}`, '--yes']));
+      assert.deepEqual([result.code, order], [0, [host]], result.stderr);
+      cluster.closeConnections();
+      await database.settled(60_000);
+      await database.judge(sinceMs, false, 0);
+      assert.deepEqual(database.broken, []);
+      await nodesAreClean(cluster);
+      assert.deepEqual(receiver.notifications('/').flatMap(summaryOf), []);
+      await skein(cluster, ['alerts', 'test']);
+      assert.equal(receiver.notifications('/').length, 1, 'an alert would have arrived');
+    } finally {
+      await receiver.close();
+    }
+  }).timeout(360_000);
 
   it('is joined by a Deployment whose replicas share a claim and a subPath through a rolling update', async () => {
     const api = await cluster.api(1);

@@ -1,20 +1,12 @@
-/**
- * `skein reboot` on real hosts. An agent's reboot command only creates a file, and the test plays the init system: it
- * shuts that agent down, reboots its host in the lab and starts the agent again.
- */
+/** Whole rounds of `skein reboot` on real hosts. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
 import { rm, symlink, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Database } from '../chaos/database.js';
 import { postgres } from '../chaos/postgres.js';
 import { rowsFile } from '../chaos/rows-file.js';
-import type { Json } from '../e2e/harness/api.js';
-import { useCluster, type Cluster } from '../e2e/harness/cluster.js';
-import { run } from '../e2e/harness/command.js';
+import { useCluster } from '../e2e/harness/cluster.js';
 import { describeGets, HttpLoad, type GetNote } from '../e2e/harness/http-load.js';
-import { commandLine, MAIN } from '../e2e/harness/program.js';
+import { fileOf, giveHarmlessCommands, nodesAreClean, skein, withInit } from '../e2e/harness/reboots.js';
 import { summaryOf, webhookServer, type WebhookServer } from '../support/alert-servers.js';
 import { eventually } from '../support/eventually.js';
 
@@ -40,60 +32,6 @@ spec:
           command: [httpd, -f, -p, '80', -h, /www]
           readinessProbe: { httpGet: { port: 80 }, periodSeconds: 1, timeoutSeconds: 5 }
 `;
-
-const fileOf = (cluster: Cluster, host: number, name: string) => join(cluster.logDir, `h${host}.${name}`);
-
-function giveHarmlessCommands(cluster: Cluster): void {
-  for (const { env, host } of cluster.agents) env['SKEIN_REBOOT_COMMAND'] = `touch ${fileOf(cluster, host, 'reboot')}`;
-}
-
-/** Runs the CLI outside the hosts. It asks the first peer, which reboots too. */
-function skein(cluster: Cluster, args: readonly string[], input = '') {
-  const [program, ...rest] = commandLine(MAIN, ...args, '--kubeconfig', cluster.kubeconfig);
-  return run(program, rest, { input, timeoutMs: 500_000 });
-}
-
-interface Hooks {
-  down?(host: number): Promise<void>;
-  off?(): Promise<void>;
-  up?(host: number): Promise<void>;
-}
-
-/** Reboots the hosts that ask for it until `work` ends. Resolves with its result and the hosts in their order. */
-async function withInit<T>(cluster: Cluster, work: Promise<T>, hooks: Hooks = {}) {
-  const ended = new AbortController();
-  const end = () => ended.abort();
-  work.then(end, end);
-  const asking = () => cluster.agents.filter(({ host }) => existsSync(fileOf(cluster, host, 'reboot')));
-  const order: number[] = [];
-  while (!ended.signal.aborted) {
-    const [agent] = asking();
-    if (!agent) {
-      await sleep(100);
-      continue;
-    }
-    order.push(agent.host);
-    await hooks.down?.(agent.host);
-    await agent.shutDown();
-    await cluster.lab.run('reboot', agent.host);
-    await hooks.off?.();
-    assert.deepEqual(asking(), [agent], 'one machine at a time');
-    await rm(fileOf(cluster, agent.host, 'reboot'));
-    await agent.start();
-    await hooks.up?.(agent.host);
-  }
-  return { result: await work, order };
-}
-
-const nodesAreClean = (cluster: Cluster) =>
-  eventually('no cordon, mark or failure is left', 30_000, async () => {
-    for (const { metadata, spec, status } of await (await cluster.api(1)).list('/api/v1/nodes')) {
-      const marks = Object.keys(metadata.annotations ?? {}).filter((key) => /reboot|maintenance/.test(key));
-      const conditions = status.conditions.filter(({ type }: Json) => type.startsWith('Reboot'));
-      assert.deepEqual([spec.unschedulable, marks, conditions], [undefined, [], []], metadata.name);
-    }
-    return true;
-  });
 
 describe('three machines that reboot in turn', function () {
   this.timeout(900_000);
