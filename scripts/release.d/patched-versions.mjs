@@ -2,8 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** src/p2p/libp2p/batched-sends.ts replaces `sendData` and `sendWindowUpdate` of their streams. */
 const PACKAGES = {
+  // src/store/crdt reads and writes its document format, and uses its backend.
+  '@automerge/automerge': '3.5.0',
+  // src/p2p/libp2p/batched-sends.ts replaces `sendData` and `sendWindowUpdate` of their streams.
   '@libp2p/noise': '17.0.3',
   '@libp2p/tcp': '11.0.28',
   '@libp2p/utils': '7.4.1',
