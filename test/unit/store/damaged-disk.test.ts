@@ -1,8 +1,10 @@
 /** A data directory on which bytes rot, files are cut off or vanish: found before anything is served from it. */
 import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
 import { cp, mkdtemp, readdir, readFile, rename, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import fc from 'fast-check';
 import { DiskCorrupt, type Disk } from '../../../src/store/disk.js';
 import { crc32c } from '../../../src/base/crc32c.js';
@@ -257,13 +259,18 @@ describe('a view of a store', () => {
     assert.deepEqual(await bytes(), before);
   });
 
-  it('takes the place of whoever has it open', async () => {
+  it('keeps other processes out while it is locked', async () => {
     const path = join(dir, 'store');
     const disk = new LevelDisk(path);
     await disk.open();
     await disk.close();
+    // The lock is a POSIX record lock, which does not keep out the process that holds it.
+    const opening = "new (require('classic-level').ClassicLevel)(process.argv[1]).open()";
+    const openElsewhere = () => promisify(execFile)(process.execPath, ['-e', opening, path]);
     const unlock = await lockStore(path);
+    await assert.rejects(openElsewhere(), /LEVEL_LOCKED/);
     await unlock();
+    await openElsewhere();
     await disk.open();
     await disk.close();
   });
