@@ -1,6 +1,8 @@
 /** Entry point of the thread in which the agent runs, under the watchdog that `watched-agent.ts` starts. */
 import { getHeapStatistics } from 'node:v8';
 import { parentPort, resourceLimits, workerData } from 'node:worker_threads';
+import { setMemoryBudget } from '../base/memory-budget.js';
+import { usableMemoryBytes } from '../platform/host/machine-facts.js';
 import { systemClock } from '../base/clock.js';
 import { errorText } from '../base/log.js';
 import { keepCompiledCode } from '../platform/host/compiled-code.js';
@@ -20,6 +22,7 @@ async function run(): Promise<void> {
   const stop = new AbortController();
   port.on('message', (message) => message === STOP && stop.abort(new Error('the agent was asked to stop')));
   port.on('message', (message) => message === SHUT_DOWN && stop.abort(new MachineShutdown()));
+  setMemoryBudget(usableMemoryBytes());
   keepCompiledCode(config.dataDir);
   const { runAgent } = await import('./agent.js');
 

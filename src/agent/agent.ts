@@ -165,6 +165,7 @@ function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown
     ...features.services('beforeMesh'),
     ...mesh.services,
     replica,
+    peer.quota,
     api.release,
     search,
     gatekeeper,

@@ -1,4 +1,5 @@
 /** The audit log of this peer's API, where a policy asks for one. */
+import { shareOf } from '../base/memory-budget.js';
 import type { Service } from '../base/lifecycle.js';
 import { join } from 'node:path';
 import { AuditLog } from '../control/apiserver/audit/audit-log.js';
@@ -6,9 +7,6 @@ import { AuditFile } from '../control/apiserver/audit/log-file.js';
 import { readAuditPolicy } from '../control/apiserver/audit/policy.js';
 import type { AgentConfig } from './config.js';
 import type { AgentBase } from './process.js';
-
-/** The buffer for events that wait for a slow disk, in bytes. Further events are dropped and counted. */
-const BUFFER_BYTES = 16 * 2 ** 20;
 
 export interface Audit {
   readonly log: AuditLog;
@@ -24,7 +22,7 @@ export function createAudit({ clock, log, metrics }: AgentBase, config: AgentCon
       path: config.auditLogPath ?? join(config.dataDir, 'audit.log'),
       maxSizeMegabytes: config.auditLogMegabytes,
       maxBackups: config.auditLogBackups,
-      bufferBytes: BUFFER_BYTES,
+      bufferBytes: shareOf('audit_log'),
     },
     log,
     metrics,

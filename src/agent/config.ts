@@ -330,12 +330,28 @@ export const agentConfigSchema = z.strictObject({
     .max(45)
     .default(10)
     .describe('How long peers without a majority hold requests before they go on alone, in seconds'),
+  storeQuotaMegabytes: positive
+    .optional()
+    .describe(
+      'Size of the objects that this peer can hold, in MiB; the lowest among the peers is the store quota. Default: an eighth of its memory, at most 1024',
+    ),
+  maxPods: positive.max(253, 'must be 253 or less').default(110).describe('Number of pods that this node runs at most'),
+  reservedMegabytes: integer
+    .min(0, 'must be 0 or more')
+    .optional()
+    .describe(
+      "Memory that pods cannot request, in MiB. Default: the agent's share, or 0 on a Node that has none reserved yet",
+    ),
+  reservedMillicores: integer
+    .min(0, 'must be 0 or more')
+    .default(0)
+    .describe('CPU that pods cannot request, in thousandths of a core'),
   historyEvents: positive.default(10_000).describe('Number of events kept for watches to resume from'),
   changesPerObject: positive.default(50).describe('Number of changes per object kept for `skein history`'),
   changesMegabytes: positive
     .default(32)
     .describe(
-      'Total size of the changes kept for `skein history`, in memory and on disk, in MiB; those of the least recently changed objects are dropped first',
+      'Total size of the changes kept for `skein history`, on disk, in MiB; those of the least recently changed objects are dropped first',
     ),
   conflictsKept: positive
     .default(2_000)
@@ -343,7 +359,7 @@ export const agentConfigSchema = z.strictObject({
   conflictsMegabytes: positive.default(16).describe('Total size of the merge conflicts kept, in MiB'),
   logMegabytes: positive
     .default(64)
-    .describe('Size of the replication log kept in memory and on disk for peers that catch up, in MiB'),
+    .describe('Size of the replication log kept on disk for peers that catch up, in MiB'),
   tombstoneRetentionHours: positive.default(24).describe('How long tombstones of deleted objects are kept, in hours'),
   certificateHours: positive
     .default(8_760)

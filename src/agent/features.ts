@@ -89,8 +89,9 @@ export function createFeatures(peer: Peer, onFailure: (error: unknown) => void) 
   };
 }
 
-const coreWarnings = ({ config, identity, replica, sites, containment, mesh, api }: Peer): PeerWarnings[] => [
+const coreWarnings = ({ config, identity, replica, sites, containment, mesh, api, quota }: Peer): PeerWarnings[] => [
   storeWarnings(config.dataDir, replica),
+  quota.warnings(),
   {
     PodsUnreachable: sites.warnings(),
     PodRangeOverlap: nodeRangeWarnings(identity.clusterCidr, replica.list('', 'nodes') as readonly Node[]),

@@ -6,8 +6,6 @@ import type { Certificates } from '../security/identity/certificates.js';
 import { logDirectoryOf } from './config-values.js';
 import type { AgentConfig } from './config.js';
 
-const MAX_PODS = 110;
-
 export const kubeletConfiguration = (config: AgentConfig, clusterDns: readonly string[]): object => ({
   kind: 'KubeletConfiguration',
   apiVersion: 'kubelet.config.k8s.io/v1beta1',
@@ -15,7 +13,7 @@ export const kubeletConfiguration = (config: AgentConfig, clusterDns: readonly s
   readOnlyPort: config.readOnlyPort,
   clusterDomain: config.clusterDomain,
   clusterDNS: clusterDns,
-  maxPods: MAX_PODS,
+  maxPods: config.maxPods,
   containerLogMaxSize: `${config.containerLogMegabytes}Mi`,
   containerLogMaxFiles: config.containerLogFiles,
   podLogsDir: `${logDirectoryOf(config)}/pods`,
@@ -27,7 +25,7 @@ export const kubeletConfiguration = (config: AgentConfig, clusterDns: readonly s
 
 /** The API server's `/metrics` exports the other metrics, because all components share one process. */
 export const isKubeletMetric = (name: string): boolean =>
-  /^(?:kubelet|storage|process|nodejs|rest_client|skein_dns|skein_volume)_/.test(name);
+  /^(?:kubelet|storage|process|nodejs|rest_client|skein_dns|skein_memory|skein_volume)_/.test(name);
 
 /** This kubelet uses one certificate as both server and client. */
 export function certificateLife({ tls }: Pick<Certificates, 'tls'>, clock: Clock): string {

@@ -1,5 +1,7 @@
 /** The parts of a full peer on which its features, its control plane and its node are built. */
 import { join } from 'node:path';
+import { ownQuotaBytes } from '../cluster/store-quota.js';
+import { shareOf } from '../base/memory-budget.js';
 import { withRelease } from '../api/features/version.js';
 import { packageVersion } from '../platform/host/package-version.js';
 import { CAPABILITIES } from '../api/capabilities.js';
@@ -56,13 +58,14 @@ export async function createPeer(
   const mesh = createMesh(base, config, address, listenHost, enrolment, gate, {
     apiPort: config.apiPort,
     kubeletPort: config.kubeletPort,
+    storeQuotaBytes: ownQuotaBytes(config.storeQuotaMegabytes),
     version: withRelease(VERSION.gitVersion, packageVersion()),
     ...(config.safeMode ? { safeMode: true } : {}),
   });
   // This is set before connecting, because an agent without this attribute is treated as a release that cannot encrypt.
   mesh.peerMesh.setAttribute(CAPABILITIES.encryptedPaths, config.podNetwork);
   const disk = new SealedDisk(
-    new LevelDisk(join(config.dataDir, 'store')),
+    new LevelDisk(join(config.dataDir, 'store'), base.clock, shareOf('disk_buffer'), base.log),
     await storeKeyFor(config.dataDir),
     await readNextStoreKey(config.dataDir),
   );

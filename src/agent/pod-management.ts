@@ -11,6 +11,7 @@ import { HttpPeerImages, peerLabel } from '../node/images/peer-images.js';
 import { kubeletViewOf } from '../node/volumes/mounts/kubelet-view.js';
 import { EndpointDrain } from '../node/kubelet/endpoint-drain.js';
 import type { MachineFacts } from '../platform/host/machine-facts.js';
+import { capacityOptionsOf } from '../node/kubelet/node-capacity.js';
 import { nodeOptionsOf } from '../node/kubelet/node-options.js';
 import { hasAppArmor } from '../node/kubelet/node-security.js';
 import type { Runtime } from '../node/runtime/runtime.js';
@@ -84,6 +85,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
       },
       kubeletPort: config.kubeletPort,
       node: nodeOptionsOf(config, address),
+      capacity: capacityOptionsOf(config, settings.isWorker),
       root: config.dataDir,
       tmpfs: process.getuid?.() === 0,
       get clusterDns() {

@@ -1,5 +1,5 @@
 /** The replica's settings as the configuration has them. */
-import { usableMemoryBytes } from '../platform/host/machine-facts.js';
+import { shareOf } from '../base/memory-budget.js';
 import { HISTORY_LIMITS } from '../store/object-history.js';
 import { DEFAULT_REPLICA_OPTIONS } from '../store/replication/context.js';
 import type { ReplicaSettings } from '../store/replication/replica.js';
@@ -16,8 +16,6 @@ const REPLIES = 10_000;
 const FLUSH_DELAY_MS = 500;
 /** Events expire as in Kubernetes, unless the administrator has asked for more of them than the default. */
 const EXPIRING_HISTORY = { events: 10_000, ms: 5 * 60_000 };
-/** The share of the memory for the earlier states of objects that those events hold. */
-const HISTORY_SHARE = 1 / 64;
 
 export type ReplicaConfig = Pick<
   AgentConfig,
@@ -39,7 +37,7 @@ export const replicaSettings = (config: ReplicaConfig, mayFound: boolean): Repli
   fsync: config.fsync,
   holdMs: config.minorityHoldSeconds * 1000,
   historyEvents: config.historyEvents,
-  historyBytes: usableMemoryBytes() * HISTORY_SHARE,
+  historyBytes: shareOf('watch_history'),
   ...(config.historyEvents <= EXPIRING_HISTORY.events ? { historyMs: EXPIRING_HISTORY.ms } : {}),
   objectHistory: {
     ...HISTORY_LIMITS,

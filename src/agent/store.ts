@@ -1,4 +1,6 @@
 /** The replica of this peer, with the API's write pipeline as what its sequencer executes. */
+import { quotaExecutor } from '../cluster/quota-guard.js';
+import { StoreQuota } from '../cluster/store-quota.js';
 import type { MeshView } from '../cluster/mesh.js';
 import { olderPeersExecutor } from '../cluster/older-peers.js';
 import type { KindRegistry } from '../api/schema/registry.js';
@@ -27,6 +29,7 @@ export interface Store {
   readonly replica: Replica;
   /** What the replica executes; to be reset when the sequencer changes. */
   readonly writes: WritePipeline;
+  readonly quota: StoreQuota;
 }
 
 export type StoreSettings = ReplicaConfig & Pick<AgentConfig, 'tolerationSeconds'>;
@@ -48,7 +51,8 @@ export function createStore(
       workers: workerGuards,
     },
   );
-  const executor = olderPeersExecutor(writes.executor, membership, registry);
+  const quota: StoreQuota = new StoreQuota(base, membership, () => replica);
+  const executor = quotaExecutor(olderPeersExecutor(writes.executor, membership, registry), quota, () => replica);
   const outOfReach = deadNodes(membership);
   const kinds = createKindPolicies(registry);
   const handicap = () => readOnlyWarning(majorityState(replica.registry, replica.view?.voters ?? []));
@@ -70,7 +74,7 @@ export function createStore(
         base.tracer,
       ),
     },
-    replicaSettings(config, founded),
+    { ...replicaSettings(config, founded), tombstoneBytes: () => quota.tombstoneBytes },
   );
-  return { replica, writes };
+  return { replica, writes, quota };
 }

@@ -60,7 +60,7 @@ export async function runWitness(config: AgentConfig, { signal, onProgress, onRe
   const replica = new Replica(
     {
       ...base,
-      disk: new LevelDisk(store, base.clock, DISK_BUFFER_BYTES),
+      disk: new LevelDisk(store, base.clock, DISK_BUFFER_BYTES, log),
       network: witnessNetwork(createPeerNetwork(transport, membership)),
       policies: witnessPolicies(),
       executor: () => {

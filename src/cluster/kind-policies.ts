@@ -1,4 +1,5 @@
 /** How each kind is kept and merged (`KindPolicies`), from its schema and the table in the design. */
+import { forgetOldest } from '../base/oldest-first.js';
 import { OLDEST_MINOR } from '../api/features/gates.js';
 import { KUBELET_LABEL } from '../api/skein/node-kinds.js';
 import { controllerOf, type KubeObject } from '../api/object.js';
@@ -81,6 +82,9 @@ const contactWith: NonNullable<KindPolicies['contactWith']> = (name, get) => {
 
 const REGISTER: KindPolicy = { merge: 'register', layout: GENERIC_LAYOUT, tombstones: true };
 
+/** Custom kinds come and go. */
+const MAX_POLICIES = 1_024;
+
 /** Layouts are compiled when a kind is first merged. */
 export function createKindPolicies(registry: Pick<KindRegistry, 'all'>): KindPolicies {
   const known = new Map<string, KindPolicy>();
@@ -91,6 +95,7 @@ export function createKindPolicies(registry: Pick<KindRegistry, 'all'>): KindPol
       const name = `${group}/${resource}`;
       let policy = known.get(name);
       if (!policy) known.set(name, (policy = makePolicy(registry, group, resource)));
+      forgetOldest(known, MAX_POLICIES);
       return policy;
     },
   };

@@ -33,6 +33,8 @@ export interface PeerAttributes {
   readonly leaving?: boolean;
   /** Why its disk is unusable, or empty. This is no Node condition, because that disk may hold up all writes. */
   readonly diskFault?: string;
+  /** The size of the objects that it has memory for. */
+  readonly storeQuotaBytes?: number;
   /** A neighbour sees it at an address that its machine does not have. */
   readonly behindNat?: boolean;
   /** Silent peers whose machines answer this one. */

@@ -9,6 +9,8 @@ export type DiskOperation =
 export interface Disk {
   open(): Promise<void>;
   get(key: string): Promise<Uint8Array | undefined>;
+  /** The same, but it blocks the thread: for what is kept for later and rarely read. */
+  getSync(key: string): Uint8Array | undefined;
   /** Entries with `from <= key < to`, in key order. */
   scan(from: string, to: string): AsyncIterable<readonly [key: string, value: Uint8Array]>;
   /**

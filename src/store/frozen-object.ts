@@ -1,4 +1,5 @@
 /** Freezes objects on their way into the store: readers share them. */
+import { RecentMap } from '../base/recent-map.js';
 import type { KubeObject } from '../api/object.js';
 
 /** Freezes a JSON value deeply and returns it; already frozen branches are not entered. */
@@ -23,12 +24,8 @@ export function freezeObject(object: KubeObject): KubeObject {
 
 type Fields = Record<string, unknown>;
 
-/**
- * Sets of fields that are found again, at most, by their JSON; the same twice over for those that were there before.
- */
-const MAX_SHARED = 1_024;
-let recent = new Map<string, Fields>();
-let earlier = new Map<string, Fields>();
+/** Sets of fields by their JSON. */
+const known = new RecentMap<string, Fields>('managed_fields', 2_048);
 
 /**
  * The one set of owned fields for all objects that have the same: what was made from one template has, and as thousands
@@ -37,11 +34,7 @@ let earlier = new Map<string, Fields>();
 function sharedFields(fields: Fields): Fields {
   if (Object.isFrozen(fields)) return fields;
   const text = JSON.stringify(fields);
-  const shared = recent.get(text) ?? earlier.get(text) ?? deepFreeze(fields);
-  recent.set(text, shared);
-  if (recent.size >= MAX_SHARED) {
-    earlier = recent;
-    recent = new Map();
-  }
+  const shared = known.get(text) ?? deepFreeze(fields);
+  known.set(text, shared, text.length);
   return shared;
 }

@@ -10,6 +10,8 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
+import { errorText, silentLogger, type Logger } from '../base/log.js';
+import { meterMemory, shareOf } from '../base/memory-budget.js';
 import { systemClock, type Clock } from '../base/clock.js';
 import { deferred, type Deferred } from '../base/deferred.js';
 import { WorkSlices } from '../base/work-slices.js';
@@ -19,7 +21,7 @@ import { checkFiles } from './level/files.js';
 import { LARGE_BATCH_BYTES, writeLargeBatch } from './level/large-batch.js';
 import { Mark, markOf, readMark } from './level/mark.js';
 import { lockStore, viewPrefix, viewStore } from './level/view.js';
-import { BUFFER_BYTES, bytesOf, WriteBuffer } from './level/write-buffer.js';
+import { bytesOf, WriteBuffer } from './level/write-buffer.js';
 
 export { markOf } from './level/mark.js';
 
@@ -41,12 +43,9 @@ const PROBLEMS_TOLD = 5;
 /** Entries read in one go, and about how many bytes of them: each time costs a way to LevelDB's thread and back. */
 const SCAN_ENTRIES = 1_000;
 const SCAN_BYTES = 256 * 1024;
-/**
- * The block size of LevelDB's files: each block is compressed, checked and written separately, and none is ever read on
- * its own.
- */
+/** The block size of LevelDB's files: each is compressed, checked and written separately, and rarely read alone. */
 const BLOCK_BYTES = 64 * 1024;
-/** The cache of blocks that were read: the store is read once, from end to end. */
+/** The cache of blocks that were read: the store is mostly read once, from end to end. */
 const CACHE_BYTES = 256 * 1024;
 /** No key is this one. */
 const NO_KEY = '\0';
@@ -75,7 +74,8 @@ export class LevelDisk implements Disk {
     readonly path: string,
     private readonly clock: Clock = systemClock,
     /** What LevelDB buffers of writes at most, in bytes. */
-    bufferBytes = BUFFER_BYTES,
+    bufferBytes = shareOf('disk_buffer'),
+    private readonly log: Logger = silentLogger,
   ) {
     this.buffer = new WriteBuffer(bufferBytes);
   }
@@ -95,7 +95,8 @@ export class LevelDisk implements Disk {
       );
     }
     this.closing = false;
-    this.mark = await Mark.open(this.path, this.batches, this.clock);
+    meterMemory('disk_buffer', () => this.buffer.usedBytes);
+    this.mark = await Mark.open(this.path, this.batches, this.clock, this.log);
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
@@ -106,13 +107,18 @@ export class LevelDisk implements Disk {
     }
   }
 
+  getSync(key: string): Uint8Array | undefined {
+    return this.db.getSync(key);
+  }
+
   async *scan(from: string, to: string): AsyncGenerator<readonly [string, Uint8Array]> {
     try {
       const entries = this.db.iterator({ gte: from, lt: to, highWaterMarkBytes: SCAN_BYTES });
       try {
         const read = () => {
           const some = entries.nextv(SCAN_ENTRIES);
-          some.catch(() => undefined); // Told when it is waited for, if it is.
+          // A read ahead is not awaited if the caller ends the scan.
+          some.catch((error: unknown) => this.log.debug('a read of the store failed', { error: errorText(error) }));
           return some;
         };
         let next = read();
@@ -147,7 +153,7 @@ export class LevelDisk implements Disk {
     this.closing = true;
     await this.writing;
     // Sync once, so that the mark may count the batches that were not synced individually.
-    if (this.level && this.durable < this.batches) await this.put([], true).catch(() => undefined);
+    if (this.level && this.durable < this.batches) await this.put([], true).catch(this.warn('sync the store'));
     await this.mark?.close();
     this.mark = undefined;
     await this.closeLevel();
@@ -301,7 +307,7 @@ export class LevelDisk implements Disk {
     // While the buffer is emptied, any batch may be the last of the old log.
     const sync = isForced || isLast || this.emptying !== undefined;
     const { db } = this;
-    const isWritten = bytes >= LARGE_BATCH_BYTES && (await writeLargeBatch(db.location, all, sync));
+    const isWritten = bytes >= LARGE_BATCH_BYTES && (await writeLargeBatch(db.location, all, sync, this.log));
     if (!isWritten) await this.writeBatch(all, sync);
     this.batches = batches;
     if (isLast && !this.closing) this.emptying ??= this.emptyBuffer(db);
@@ -333,7 +339,11 @@ export class LevelDisk implements Disk {
    */
   private async emptyBuffer(level: ClassicLevel<string, Uint8Array>): Promise<void> {
     this.buffer.renew();
-    await level.compactRange(NO_KEY, NO_KEY).catch(() => undefined);
+    await level.compactRange(NO_KEY, NO_KEY).catch(this.warn('empty the write buffer'));
     this.emptying = undefined;
+  }
+
+  private warn(what: string): (error: unknown) => void {
+    return (error) => this.log.warn(`cannot ${what}`, { error: errorText(error) });
   }
 }

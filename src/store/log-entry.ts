@@ -128,11 +128,19 @@ export class UnreadableData extends Error {
 export const formatOf = (bytes: Uint8Array): number => bytes[0] ?? 0;
 
 /** The inverse of {@link seal}; throws {@link UnreadableData} for a format that is not known or a wrong checksum. */
-export const unseal = (bytes: Uint8Array, known?: VersionRange): unknown => unpackr.unpack(unsealed(bytes, known));
+export function unseal(bytes: Uint8Array, known?: VersionRange): unknown {
+  const body = unsealed(bytes, known);
+  try {
+    return unpackr.unpack(body);
+  } catch (cause) {
+    throw new UnreadableData('malformed content', { cause });
+  }
+}
 
 /** What {@link unseal} reads, packed. */
 export function unsealed(bytes: Uint8Array, known: VersionRange = FORMATS): Uint8Array {
   if (!isWithin(formatOf(bytes), known)) throw new UnreadableData(`unknown format ${formatOf(bytes)}`);
+  if (bytes.length < 5) throw new UnreadableData('cut off');
   const body = bytes.subarray(5);
   const expected = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(1);
   if (crc32(body) !== expected) throw new UnreadableData('checksum mismatch');

@@ -2,11 +2,10 @@
  * The last changes of each object, as this peer applied them: when, by whom, which fields, with the values before and
  * after. Fed by the table and bounded by {@link HistoryLimits}. Kept on disk together with the records, so that a
  * restarted peer knows what it knew; a peer that is brought over to another line of the log gets, with each object,
- * what is known of it there. The changes of objects that have not changed lately are compressed in memory.
+ * what is known of it there. Memory holds an index and the newest changes; the others are read from the disk.
  *
  * The changes are also the way back to earlier states: undone one by one, from the present state.
  */
-import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { parseJson, stringifyJson } from '../base/json.js';
 import { lowMark } from '../base/oldest-first.js';
 import type { WorkSlices } from '../base/work-slices.js';
@@ -53,30 +52,22 @@ export interface ObjectPast {
   at(moment: Moment): KubeObject | undefined;
 }
 
-/** Changes that were compressed, or received from a peer, stay encoded until they are requested, which is rare. */
-interface Packed {
-  /** A string holds deflated bytes as Latin-1: V8 compacts its heap, whereas small buffers fragment that of C. */
-  readonly encoded: Uint8Array | string;
-  /** The revisions under which the changes are on disk. */
-  readonly revisions: readonly Revision[];
+/** One value on the disk: a change, or all that a peer sent of one object, which stay encoded. */
+interface Stored {
+  readonly revision: Revision;
+  readonly bytes: number;
+  /** Undefined once it is only on the disk. */
+  content: ObjectChange | Uint8Array | undefined;
 }
 
-/** Below this size, compression saves less than it costs. */
-const MIN_COMPRESSED_BYTES = 512;
-/** Compressing an object's changes counts as this many bytes besides their own, for setting up zlib. */
-const COMPRESSION_COST_BYTES = 4096;
+/** Returns the changes under a key of the disk, or undefined if it cannot. */
+export type ReadChanges = (place: string) => readonly ObjectChange[] | undefined;
 
-interface Kept {
-  changes: ObjectChange[] | Packed;
-  bytes: number;
-}
-
-const isPacked = (changes: Kept['changes']): changes is Packed => 'encoded' in changes;
+const bytesOf = (stored: readonly Stored[]) => stored.reduce((sum, { bytes }) => sum + bytes, 0);
 
 /**
  * Changes are stored on disk below the object's key (which contains no space), in revision order. Changes received
- * together from a peer are stored under the newest one's revision until that is discarded; when they are loaded again,
- * the excess is discarded again.
+ * together from a peer are stored under the newest one's revision, and are discarded together.
  */
 const DISK_PREFIX = 'h/';
 export const HISTORY_RANGE = [DISK_PREFIX, 'h0'] as const;
@@ -95,6 +86,8 @@ function sizeOf(change: ObjectChange): number {
   return bytes;
 }
 
+const storedOf = (content: ObjectChange): Stored => ({ revision: content.revision, bytes: sizeOf(content), content });
+
 type Unwritten = Map<string, ObjectChange | Uint8Array | undefined>;
 
 function* diskOperations(unwritten: Unwritten): Generator<DiskOperation> {
@@ -106,26 +99,35 @@ function* diskOperations(unwritten: Unwritten): Generator<DiskOperation> {
 
 export class ObjectHistory {
   /** The least recently changed object comes first. */
-  private objects = new Map<string, Kept>();
-  /** The keys whose changes {@link compress} has yet to look at, the least recently used first. */
-  private uncompressed = new Set<string>();
+  private objects = new Map<string, readonly Stored[]>();
   private total = 0;
+  /** What has its content in memory, oldest first. The first `saved` of them are on the disk. */
+  private resident: Stored[] = [];
+  private saved = 0;
+  private released = 0;
+  private bytesInMemory = 0;
   /** What differs from the disk: changes to be written, or undefined for what is to be removed. */
   private unwritten: Unwritten = new Map();
 
-  constructor(private readonly limits: HistoryLimits = HISTORY_LIMITS) {}
+  constructor(
+    private readonly limits: HistoryLimits = HISTORY_LIMITS,
+    private readonly read: ReadChanges = () => undefined,
+  ) {}
 
   /** Bytes kept. */
   get bytes(): number {
     return this.total;
   }
 
+  get residentBytes(): number {
+    return this.bytesInMemory;
+  }
+
   add(before: ObjectRecord | undefined, after: ObjectRecord, isMerge: boolean): void {
     if (this.limits.changes === 0) return;
     const change = changeOf(before, after, isMerge);
     if (!change) return;
-    this.unwritten.set(diskKey(after.key, change), change);
-    this.keep(after.key, [change]);
+    this.keep(after.key, storedOf(change));
     this.trim();
   }
 
@@ -136,18 +138,11 @@ export class ObjectHistory {
   replace(key: string, encoded: Uint8Array | undefined, revision: Revision): void {
     this.forget(key);
     if (!encoded) return;
-    // Where it is on disk follows from the newest change.
-    if (Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length).includes(`{"revision":${revision},"atMs"`)) {
-      const changes = { encoded: new Uint8Array(encoded), revisions: [revision] };
-      this.unwritten.set(diskKey(key, { revision }), changes.encoded);
-      this.objects.set(key, { changes, bytes: encoded.length });
-      this.total += encoded.length;
-    } else {
-      const changes = decodeChanges(encoded);
-      if (changes.length === 0) return;
-      for (const change of changes) this.unwritten.set(diskKey(key, change), change);
-      this.keep(key, changes);
-    }
+    const text = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.length);
+    // Where it is on disk follows from the newest change. Large ones are split, so that they can go one by one.
+    if (text.length < this.limits.bytes / 8 && text.includes(`{"revision":${revision},"atMs"`)) {
+      this.keep(key, { revision, bytes: encoded.length, content: new Uint8Array(encoded) });
+    } else for (const change of decodeChanges(encoded)) this.keep(key, storedOf(change));
     this.trim();
   }
 
@@ -156,10 +151,9 @@ export class ObjectHistory {
    * meanwhile.
    */
   async staged(slices: WorkSlices): Promise<ObjectHistory> {
-    const copy = new ObjectHistory(this.limits);
-    for (const [key, { changes, bytes }] of this.objects) {
-      copy.objects.set(key, { changes: isPacked(changes) ? changes : [...changes], bytes });
-      if (!isPacked(changes)) copy.uncompressed.add(key);
+    const copy = new ObjectHistory(this.limits, this.read);
+    for (const [key, stored] of this.objects) {
+      copy.objects.set(key, stored);
       if (slices.isOver()) await slices.pause();
     }
     copy.total = this.total;
@@ -170,43 +164,22 @@ export class ObjectHistory {
   /** Takes over what the other, which is not used any more, knows and has not written. */
   adopt(other: ObjectHistory): void {
     this.objects = other.objects;
-    this.uncompressed = other.uncompressed;
     this.total = other.total;
     this.unwritten = other.unwritten;
+    this.resident = this.resident.concat(other.resident);
+    this.bytesInMemory += other.bytesInMemory;
   }
 
   /** There are no objects, so there is no past either; on the disk neither. */
   clear(): void {
     this.objects.clear();
-    this.uncompressed.clear();
     this.unwritten.clear();
     this.total = 0;
   }
 
   forget(key: string): void {
-    const kept = this.objects.get(key);
-    if (!kept) return;
-    this.total -= kept.bytes;
+    for (const stored of this.objects.get(key) ?? []) this.discard(key, stored);
     this.objects.delete(key);
-    this.uncompressed.delete(key);
-    const { changes } = kept;
-    const revisions = isPacked(changes) ? changes.revisions : changes.map(({ revision }) => revision);
-    for (const revision of revisions) this.unwritten.set(diskKey(key, { revision }), undefined);
-  }
-
-  /** Compresses about `budgetBytes` of changes, and leaves those of the `recent` objects that were used last. */
-  compress(recent: number, budgetBytes: number): void {
-    let left = budgetBytes;
-    for (const key of this.uncompressed) {
-      if (left <= 0 || this.uncompressed.size <= recent) return;
-      this.uncompressed.delete(key);
-      const kept = this.objects.get(key);
-      left -= kept?.bytes ?? 0;
-      if (!kept || isPacked(kept.changes) || kept.bytes < MIN_COMPRESSED_BYTES) continue;
-      const encoded = deflateRawSync(encodeChanges(kept.changes), { level: 1 }).toString('latin1');
-      kept.changes = { encoded, revisions: kept.changes.map(({ revision }) => revision) };
-      left -= COMPRESSION_COST_BYTES;
-    }
   }
 
   /** Returns, once, the operations that bring the disk up to date. They are encoded lazily, one by one. */
@@ -216,65 +189,80 @@ export class ObjectHistory {
     return diskOperations(unwritten);
   }
 
-  /**
-   * Takes back what is on disk. Changes that do not lead up to the object's present state mean nothing: a build that
-   * kept none has written since.
-   */
-  load(
-    stored: Iterable<readonly [place: string, changes: readonly ObjectChange[]]>,
-    record: (key: string) => { readonly revision: Revision } | undefined,
-  ): void {
-    const objects = new Map<string, ObjectChange[]>();
-    for (const [place, changes] of stored) {
-      const key = place.slice(DISK_PREFIX.length, place.lastIndexOf(' '));
-      objects.set(key, [...(objects.get(key) ?? []), ...changes]);
+  /** Returns the function to call once all changes up to now are on the disk. */
+  saving(): () => void {
+    const count = this.released + this.resident.length;
+    return () => void (this.saved = Math.max(this.saved, count - this.released));
+  }
+
+  /** Frees the memory of the oldest changes that are on the disk, down to `limitBytes`. */
+  release(limitBytes: number): void {
+    let count = 0;
+    for (; count < this.saved && this.bytesInMemory > limitBytes; count++) {
+      const stored = this.resident[count] as Stored;
+      stored.content = undefined;
+      this.bytesInMemory -= stored.bytes;
     }
-    const newest = (changes: readonly ObjectChange[]) => changes.at(-1) as ObjectChange;
-    for (const [key, changes] of [...objects].toSorted(([, a], [, b]) => newest(a).revision - newest(b).revision)) {
-      const { revision, kind } = newest(changes);
+    this.resident.splice(0, count);
+    this.saved -= count;
+    this.released += count;
+  }
+
+  /**
+   * Indexes what is on disk. Changes that do not lead up to the object's present state mean nothing: a build that kept
+   * none has written since.
+   */
+  async load(
+    values: AsyncIterable<readonly [place: string, changes: readonly ObjectChange[]]>,
+    record: (key: string) => { readonly revision: Revision } | undefined,
+  ): Promise<void> {
+    const objects = new Map<string, Pick<ObjectChange, 'revision' | 'kind'> & { readonly stored: Stored[] }>();
+    for await (const [place, changes] of values) {
+      const key = place.slice(DISK_PREFIX.length, place.lastIndexOf(' '));
+      const { revision, kind } = changes.at(-1) as ObjectChange;
+      const stored = objects.get(key)?.stored ?? [];
+      stored.push({ revision, bytes: bytesOf(changes.map(storedOf)), content: undefined });
+      objects.set(key, { revision, kind, stored });
+    }
+    for (const [key, { revision, kind, stored }] of [...objects].toSorted(([, a], [, b]) => a.revision - b.revision)) {
       const present = record(key);
-      this.keep(key, changes);
+      for (const one of stored) this.keep(key, one);
       if (present ? present.revision !== revision : kind !== 'deleted') this.forget(key);
     }
     this.trim();
   }
 
-  private keep(key: string, more: readonly ObjectChange[]): void {
-    const kept: Kept = this.objects.get(key) ?? { changes: [], bytes: 0 };
-    const changes = this.unpacked(key, kept);
-    this.total -= kept.bytes;
-    for (const change of more) {
-      changes.push(change);
-      kept.bytes += sizeOf(change);
+  private keep(key: string, added: Stored): void {
+    // Unlike `push`, this leaves no spare room in the array.
+    const all = this.objects.get(key)?.concat([added]) ?? [added];
+    this.total += added.bytes;
+    for (let bytes = bytesOf(all); all.length > this.limits.changes || bytes > this.limits.bytes;) {
+      const oldest = all.shift() as Stored;
+      bytes -= oldest.bytes;
+      this.discard(key, oldest);
     }
-    while (changes.length > this.limits.changes || kept.bytes > this.limits.bytes) {
-      const oldest = changes.shift();
-      if (!oldest) break;
-      kept.bytes -= sizeOf(oldest);
-      this.unwritten.set(diskKey(key, oldest), undefined);
-    }
-    this.total += kept.bytes;
     // Behind all others: changed last.
     this.objects.delete(key);
-    this.uncompressed.delete(key);
-    if (changes.length === 0) return;
-    this.objects.set(key, kept);
-    this.uncompressed.add(key);
+    if (all.length === 0) return;
+    this.objects.set(key, all);
+    if (!added.content) return;
+    this.unwritten.set(diskKey(key, added), added.content);
+    this.resident.push(added);
+    this.bytesInMemory += added.bytes;
   }
 
-  private unpacked(key: string, kept: Kept): ObjectChange[] {
-    if (!isPacked(kept.changes)) return kept.changes;
-    this.uncompressed.add(key);
-    const held = kept.changes.encoded;
-    const encoded = typeof held === 'string' ? inflateRawSync(Buffer.from(held, 'latin1')) : held;
+  private discard(key: string, stored: Stored): void {
+    this.total -= stored.bytes;
+    this.unwritten.set(diskKey(key, stored), undefined);
+  }
+
+  private changesIn(key: string, stored: Stored): readonly ObjectChange[] | undefined {
+    const { content } = stored;
+    if (!content) return this.read(diskKey(key, stored));
+    if (!(content instanceof Uint8Array)) return [content];
     // Whether this build supports the format was checked on receipt.
-    const format = formatOf(encoded);
-    const changes = decodeChanges(encoded, { oldest: format, newest: format });
-    const bytes = changes.reduce((sum, change) => sum + sizeOf(change), 0);
-    this.total += bytes - kept.bytes;
-    kept.bytes = bytes;
-    kept.changes = changes;
-    return changes;
+    const format = formatOf(content);
+    return decodeChanges(content, { oldest: format, newest: format });
   }
 
   private trim(): void {
@@ -290,7 +278,14 @@ export class ObjectHistory {
   deletedIn(namespace: string, from: Revision, to: Revision, records: Iterable<HeldRecord>): ObjectKey[] {
     const isBetween = ({ revision }: { readonly revision: Revision }) => revision >= from && revision <= to;
     const isInside = (key: string) => parseKey(key).namespace === namespace;
-    const wasDeleted = (key: string) => this.changesOf(key).some((one) => one.kind === 'deleted' && isBetween(one));
+    const wasDeleted = (key: string) =>
+      this.objects
+        .get(key)
+        ?.some(
+          (stored) =>
+            stored.revision >= from &&
+            this.changesIn(key, stored)?.some((one) => one.kind === 'deleted' && isBetween(one)),
+        );
     const keys = new Set([...this.objects.keys()].filter(isInside).filter(wasDeleted));
     for (const record of records)
       if (isBetween(record) && !isLive(record) && isInside(record.key)) keys.add(record.key);
@@ -299,8 +294,14 @@ export class ObjectHistory {
 
   /** Oldest first. */
   changesOf(key: string): readonly ObjectChange[] {
-    const kept = this.objects.get(key);
-    return kept ? this.unpacked(key, kept) : [];
+    const changes: ObjectChange[] = [];
+    for (const stored of this.objects.get(key) ?? []) {
+      const more = this.changesIn(key, stored);
+      // Changes before a gap cannot be undone.
+      if (more) changes.push(...more);
+      else changes.length = 0;
+    }
+    return changes.slice(-this.limits.changes);
   }
 
   /** The state at a moment; undefined when there was no such object. Throws {@link HistoryGone}. */
@@ -314,7 +315,7 @@ export class ObjectHistory {
     const [first] = changes;
     // The object is not known to have existed before its first creation; before a later one it may have.
     if (!value && !(first && first.beforeMs > 0)) return undefined;
-    const reaches = value ? this.reaches(value, record, key) : (first as ObjectChange);
+    const reaches = value ? this.reaches(value, record, first) : (first as ObjectChange);
     if (isAfter(reaches, moment)) throw new HistoryGone(reaches);
     return value;
   }
@@ -322,14 +323,15 @@ export class ObjectHistory {
   /** Returns the point from which all changes are known; undefined for an unknown object. */
   reachOf(record: ObjectRecord | undefined, key: string): { revision: Revision; atMs: number } | undefined {
     let value = record?.value;
-    for (const change of this.changesOf(key).toReversed()) value = undone(change, value);
-    const [first] = this.changesOf(key);
-    if (value) return this.reaches(value, record, key);
+    const changes = this.changesOf(key);
+    for (const change of changes.toReversed()) value = undone(change, value);
+    const [first] = changes;
+    if (value) return this.reaches(value, record, first);
     return first && { revision: first.revision, atMs: first.atMs };
   }
 
-  private reaches(oldest: KubeObject, record: ObjectRecord | undefined, key: string) {
-    const atMs = this.changesOf(key)[0]?.beforeMs ?? (record ? stampMs(record.version) : 0);
+  private reaches(oldest: KubeObject, record: ObjectRecord | undefined, first: ObjectChange | undefined) {
+    const atMs = first?.beforeMs ?? (record ? stampMs(record.version) : 0);
     return { revision: Number(oldest.metadata.resourceVersion), atMs };
   }
 }

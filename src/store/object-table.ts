@@ -8,6 +8,7 @@ import type { ObjectHistory } from './object-history.js';
 import type { DigestTree } from './digest-tree.js';
 import type { ObjectRecord } from './record.js';
 import { isLive, type HeldRecord } from './packed-record.js';
+import type { StoreUsage } from './store-usage.js';
 import { TableContents } from './table-contents.js';
 import { Watchers } from './watchers.js';
 import { weightOf } from './weight.js';
@@ -15,8 +16,16 @@ import { weightOf } from './weight.js';
 export interface TableLimits {
   /** Events kept for watches to resume from. */
   readonly historyEvents: number;
-  /** The size of the earlier states that those events hold, in bytes of JSON; unlimited by default. */
+  /** The size of the earlier states that those events hold, in bytes; unlimited by default. */
   readonly historyBytes?: number;
+}
+
+export interface TableChange {
+  readonly record: ObjectRecord;
+  readonly keepTombstone: boolean;
+  readonly isMerge?: boolean;
+  /** The length of what was written, if that is at hand. */
+  readonly length?: number;
 }
 
 /** Takeovers that a watch may reach back over. */
@@ -60,6 +69,15 @@ export class ObjectTable {
 
   get size(): number {
     return this.contents.size;
+  }
+
+  get usage(): StoreUsage {
+    return this.contents.usage;
+  }
+
+  /** See {@link TableLimits.historyBytes}. */
+  get historyBytes(): number {
+    return this.weight;
   }
 
   record(key: string): ObjectRecord | undefined {
@@ -114,36 +132,43 @@ export class ObjectTable {
     if (this.contents.held(record.key) === record) this.contents.place(packed);
   }
 
-  /** Forgets a tombstone. */
-  forget(key: string): void {
+  /** Notes the encoded length of an object's record, if that is still there. */
+  measured(record: ObjectRecord, length: number): void {
+    if (this.contents.held(record.key) === record) this.usage.set(record.key, length);
+  }
+
+  /** Forgets a tombstone; false if the key has an object. */
+  forget(key: string): boolean {
     const held = this.contents.held(key);
-    if (held && !isLive(held)) this.contents.remove(key);
+    if (held && isLive(held)) return false;
+    this.contents.remove(key);
+    return true;
   }
 
   /**
    * Applies records in revision order and notifies the watchers, one batch each. A record without a value is a
    * deletion; with `keepTombstone` false nothing is remembered of it.
    */
-  apply(
-    changes: readonly {
-      readonly record: ObjectRecord;
-      readonly keepTombstone: boolean;
-      readonly isMerge?: boolean;
-    }[],
-    revision: Revision,
-  ): void {
+  apply(changes: readonly TableChange[], revision: Revision): void {
     const events: StoreEvent[] = [];
-    for (const { record, keepTombstone, isMerge = false } of changes) {
+    for (const { record, keepTombstone, isMerge = false, length = weightOf(record.value) } of changes) {
+      const weight = this.usage.lengths.get(record.key) ?? 0;
+      // This is an estimate until the record is `measured`.
+      if (record.value && length > weight) this.usage.set(record.key, length);
       const before = this.contents.record(record.key);
       if (record.value || keepTombstone) this.contents.place(record);
       else this.contents.remove(record.key);
       if (keepTombstone) this.changes?.add(before, record, isMerge);
       const event = eventOf(record, before?.value);
-      if (event) events.push(event);
+      if (!event) continue;
+      events.push(event);
+      this.history.push(event);
+      this.weights.push(weight);
+      this.weight += weight;
     }
     this.appliedRevision = revision;
     if (events.length === 0) return;
-    this.remember(events);
+    this.trimHistory(this.history.length - events.length);
     this.watchers.notify(events);
   }
 
@@ -228,15 +253,8 @@ export class ObjectTable {
     return low;
   }
 
-  private remember(events: readonly StoreEvent[]): void {
+  private trimHistory(earlier: number): void {
     const { historyEvents, historyBytes = Infinity } = this.limits;
-    const earlier = this.history.length;
-    for (const event of events) {
-      const weight = weightOf(event.previous);
-      this.history.push(event);
-      this.weights.push(weight);
-      this.weight += weight;
-    }
     // Trimmed in large steps, so that the cost per event stays constant.
     let count = 0;
     if (this.weight > historyBytes) {

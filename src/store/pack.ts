@@ -1,10 +1,19 @@
-/** Sealed records or frames, compressed a few at a time. Neighbours are alike, so that saves about nine tenths. */
+/** Sealed records, compressed a few at a time. Neighbours are alike, so that saves about nine tenths. */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { formatOf } from './log-entry.js';
 
 /** A pack is full with this many records, or this many bytes of them: reading one of them unpacks all. */
 const PACK_RECORDS = 16;
 const PACK_BYTES = 64 * 1024;
+
+const SAMPLE_BYTES = 4096;
+
+/** Large Secrets mostly hold data that is compressed already, and trying again would take most of a peer's start. */
+function isWorthCompressing(bytes: Uint8Array): boolean {
+  if (bytes.length < 2 * PACK_BYTES) return true;
+  const middle = bytes.length >> 1;
+  return deflateRawSync(bytes.subarray(middle, middle + SAMPLE_BYTES), { level: 1 }).length < 0.7 * SAMPLE_BYTES;
+}
 
 /** Packed records as they go to a peer that can keep them so. */
 export interface PackedRecords {
@@ -38,8 +47,9 @@ export class Pack {
     const end = (this.ends.at(-1) ?? 0) + encoded.length;
     this.ends.push(end);
     if (parts.length === PACK_RECORDS || end >= PACK_BYTES) {
+      const all = Buffer.concat(parts, end);
       // The result is copied too, because it arrives in a buffer many times its size.
-      this.content = new Uint8Array(deflateRawSync(Buffer.concat(parts, end), { level: 1 }));
+      this.content = new Uint8Array(deflateRawSync(all, { level: isWorthCompressing(all) ? 1 : 0 }));
     }
     return this.ends.length - 1;
   }
@@ -61,6 +71,10 @@ export class Pack {
   packedIn(format: number): PackedRecords | undefined {
     const { content, ends } = this;
     return Array.isArray(content) || this.format !== format ? undefined : { content, ends };
+  }
+
+  lengthOf(place: number): number {
+    return (this.ends[place] ?? 0) - (this.ends[place - 1] ?? 0);
   }
 
   get(place: number): Uint8Array {

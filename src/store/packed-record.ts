@@ -27,6 +27,11 @@ export class PackedRecord {
     ({ key: this.key, revision: this.revision, version: this.version, hasValue: this.hasValue } = head);
   }
 
+  /** The length of the encoded record. */
+  get length(): number {
+    return this.pack?.lengthOf(this.place) ?? encodeRecord(this.read()).length;
+  }
+
   read(): ObjectRecord {
     if (this.pack) {
       const encoded = this.pack.get(this.place);

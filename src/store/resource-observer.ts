@@ -59,7 +59,8 @@ export class ResourceObserver implements Service {
   private reset(followed: ObservedResource, objects: readonly KubeObject[]): void {
     try {
       followed.reset(objects);
-    } catch {
+    } catch (error) {
+      this.log.warn('objects cannot be followed together', { follower: this.name, error: errorText(error) });
       // Deliver the objects one by one, skipping those that the observer cannot accept.
       const { group, resource } = followed;
       followed.reset([]);

@@ -43,6 +43,11 @@ export class SealedDisk implements Disk {
     return this.sealing ? this.sealing.open(key, value) : value;
   }
 
+  getSync(key: string): Uint8Array | undefined {
+    const value = this.disk.getSync(key);
+    return value && this.sealing ? this.sealing.open(key, value) : value;
+  }
+
   scan(from: string, to: string): AsyncIterable<readonly [string, Uint8Array]> {
     return openedEntries(this.disk.scan(from, to), this.sealing);
   }

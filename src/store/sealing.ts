@@ -107,12 +107,16 @@ export class Sealing {
 const checkOf = (secret: Uint8Array) => createHmac('sha256', secret).update('skein store').digest().subarray(0, 8);
 
 function decrypt(secret: Uint8Array, key: string, value: Uint8Array): Uint8Array | undefined {
+  if (value.length < HEAD) return undefined;
+  const cipher = createDecipheriv('aes-256-gcm', secret, value.subarray(1, 1 + NONCE));
+  cipher.setAAD(Buffer.from(key));
+  cipher.setAuthTag(value.subarray(1 + NONCE, HEAD));
+  const plain = cipher.update(value.subarray(HEAD));
   try {
-    const cipher = createDecipheriv('aes-256-gcm', secret, value.subarray(1, 1 + NONCE));
-    cipher.setAAD(Buffer.from(key));
-    cipher.setAuthTag(value.subarray(1 + NONCE, HEAD));
-    return Buffer.concat([cipher.update(value.subarray(HEAD)), cipher.final()]);
+    cipher.final();
+    return plain;
   } catch {
+    // error-exempt: only a wrong tag fails here, and Node.js gives that error no code.
     return undefined;
   }
 }
@@ -120,9 +124,10 @@ function decrypt(secret: Uint8Array, key: string, value: Uint8Array): Uint8Array
 /** Undefined for the note of a store without a key, or one that cannot be read. */
 export function guardIn(value: Uint8Array): Guard | undefined {
   try {
-    const content = unseal(value, { oldest: FIRST_FORMAT, newest: FIRST_FORMAT }) as Partial<Guard>;
-    return content.sealed && content.check ? (content as Guard) : undefined;
-  } catch {
-    return undefined;
+    const content = unseal(value, { oldest: FIRST_FORMAT, newest: FIRST_FORMAT }) as Partial<Guard> | null;
+    return content?.sealed && content.check ? (content as Guard) : undefined;
+  } catch (error) {
+    if (error instanceof UnreadableData) return undefined;
+    throw error;
   }
 }

@@ -5,8 +5,9 @@ import type { KubeObject } from '../api/object.js';
 import { DigestTree } from './digest-tree.js';
 import { parseKey, type ObjectKey } from './object-store.js';
 import type { ObjectRecord } from './record.js';
-import { isLive, recordOf, type HeldRecord } from './packed-record.js';
+import { isLive, PackedRecord, recordOf, type HeldRecord } from './packed-record.js';
 import { SortedKeys } from './sorted-keys.js';
+import { StoreUsage } from './store-usage.js';
 
 /** Sorts like (namespace, name): a namespace that is another's prefix must not mix with it. */
 const sortKeyOf = (key: ObjectKey) => `${key.namespace}\u0000${key.name}`;
@@ -21,6 +22,10 @@ class ResourceIndex {
   /** Copies the keys of `from`, whose objects must then be {@link put}. */
   constructor(from?: ResourceIndex) {
     this.keys = from ? from.keys.copy() : new SortedKeys();
+  }
+
+  get isEmpty(): boolean {
+    return this.objects.size === 0;
   }
 
   all(): Iterable<readonly [sortKey: string, object: HeldRecord]> {
@@ -65,6 +70,8 @@ async function inSlices<T>(things: Iterable<T>, pause: () => Promise<void>, use:
 }
 
 export class TableContents {
+  /** The length of a record that is not packed is for the caller to set. */
+  readonly usage = new StoreUsage();
   private readonly records = new Map<string, HeldRecord>();
   private readonly indexes = new Map<string, ResourceIndex>();
   private tree = new DigestTree();
@@ -100,6 +107,8 @@ export class TableContents {
     this.tree.change(this.records.get(record.key), record);
     this.records.set(record.key, record);
     this.index(record.key, isLive(record) ? record : undefined);
+    if (!isLive(record)) this.usage.set(record.key, 0);
+    else if (record instanceof PackedRecord) this.usage.set(record.key, record.length);
   }
 
   remove(key: string): void {
@@ -107,6 +116,7 @@ export class TableContents {
     if (!before) return;
     this.tree.change(before, undefined);
     this.records.delete(key);
+    this.usage.set(key, 0);
     if (isLive(before)) this.index(key, undefined);
   }
 
@@ -114,6 +124,7 @@ export class TableContents {
   async copy(pause: () => Promise<void>): Promise<TableContents> {
     const copy = new TableContents();
     await inSlices(this.records, pause, ([key, record]) => copy.records.set(key, record));
+    await inSlices(this.usage.lengths, pause, ([key, length]) => copy.usage.set(key, length));
     for (const [name, index] of this.indexes) {
       const own = new ResourceIndex(index);
       await inSlices(index.all(), pause, ([key, object]) => own.put(key, object));
@@ -127,8 +138,10 @@ export class TableContents {
     const key = parseKey(text);
     const name = resourceOf(key.group, key.resource);
     let index = this.indexes.get(name);
+    if (!index && !record) return;
     if (!index) this.indexes.set(name, (index = new ResourceIndex()));
     if (record) index.set(sortKeyOf(key), record);
     else index.delete(sortKeyOf(key));
+    if (index.isEmpty) this.indexes.delete(name);
   }
 }

@@ -27,6 +27,7 @@ const IN_FLIGHT = 64;
 /** A disk that forgets everything, at once. */
 const nothing = {
   open: () => Promise.resolve(),
+  getSync: () => undefined,
   get: () => Promise.resolve(undefined),
   // eslint-disable-next-line require-yield
   async *scan() {

@@ -89,7 +89,7 @@ function clusterFor(
       ...(random.int(3) === 0 ? { logFrames: 8, logBytes: 4096, syncChunkBytes: 2048 } : {}),
       ...(holdMs === undefined ? {} : { holdMs }),
       // Every fourth one compresses its log and the objects' changes at once.
-      ...(seed % 4 === 0 ? { recent: 0 } : {}),
+      ...(seed % 4 === 0 ? { residentBytes: 0 } : {}),
       ...topology?.options.settings,
     },
     disk: { tears: (key) => key.startsWith(FRAME_RANGE[0]) },

@@ -57,6 +57,7 @@ export class SimDisk {
     return {
       open: () => Promise.resolve(),
       get: (key) => Promise.resolve(this.view().get(key)),
+      getSync: (key) => this.read(key),
       scan: (from, to) => this.scan(from, to),
       write: (operations, { sync }) => {
         queue = queue.then(async () => {
@@ -97,6 +98,12 @@ export class SimDisk {
     if (options.powerLoss) this.loseFrom(this.random.int(cached.length + 1));
     else if (underWay && this.random.int(2) === 0) cached.pop();
     this.sync();
+  }
+
+  private read(key: string): Uint8Array | undefined {
+    const last = this.cached.flat().findLast((operation) => operation.key === key);
+    if (!last) return this.durable.get(key);
+    return last.type === 'put' ? last.value : undefined;
   }
 
   /** Unsynced writes from the nth on are gone; the first of them may be torn. */

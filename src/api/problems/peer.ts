@@ -1,12 +1,16 @@
 /** What no rule can read from the objects, because only a peer's components know it. Pure. */
 import { CLUSTER, problem, type Diagnosis, type Problem } from './problem.js';
 
+const QUOTA_REMEDY = 'Delete objects, or give that peer more memory or a higher `storeQuotaMegabytes`.';
+
 const RULES = {
   StoreFull: {
     severity: 'critical',
     summary: 'has a peer whose disk is full',
     remedy: 'Free space in its data directory.',
   },
+  StoreQuotaExceeded: { severity: 'critical', summary: 'refuses new objects', remedy: QUOTA_REMEDY },
+  StoreQuotaLow: { summary: 'is near its store quota', remedy: QUOTA_REMEDY },
   PodsUnreachable: {
     severity: 'critical',
     summary: 'has pods that cannot reach each other',

@@ -1,5 +1,7 @@
 /** `skein agent`: every setting of the agent's schema is a flag, an environment variable and a key of the file. */
 import { Option, type Command } from 'commander';
+import { setMemoryBudget } from '../../base/memory-budget.js';
+import { usableMemoryBytes } from '../../platform/host/machine-facts.js';
 import { settingGroups } from '../../agent/config-groups.js';
 import { runsPods } from '../../agent/config-values.js';
 import { agentConfigSchema, ConfigError, environmentName, loadConfig } from '../../agent/config.js';
@@ -128,6 +130,7 @@ async function runUntilStopped(
     restartFrugal();
     saveMemory();
   }
+  setMemoryBudget(usableMemoryBytes());
   keepAllocatorToItself();
   // A full agent does this in its own thread.
   if (config.witness || isWorker) keepCompiledCode(config.dataDir);

@@ -19,6 +19,7 @@ import { NodeRegistration } from './node-registration.js';
 import type { ClusterDns, DnsSettings } from './pod-network-files.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { MachineFacts } from '../../platform/host/machine-facts.js';
+import type { NodeCapacityOptions } from './node-capacity.js';
 import type { NodeFaults } from './node-faults.js';
 import type { NodeIdentityOptions } from './node-identity.js';
 import type { ClusterImages } from '../images/cluster-images.js';
@@ -60,6 +61,7 @@ export interface NodeKubeletSettings {
   readonly address6?: string | undefined;
   readonly kubeletPort: number;
   readonly node?: Pick<NodeIdentityOptions, 'labels' | 'taints' | 'providerId' | 'providedAddress'>;
+  readonly capacity?: NodeCapacityOptions;
   /** The node's data directory. */
   readonly root: string;
   readonly tmpfs: boolean;
@@ -84,6 +86,7 @@ export function createKubelet(deps: NodeKubeletDeps, settings: NodeKubeletSettin
   const images = new ImageManager(deps);
   const registration = new NodeRegistration(deps, {
     ...settings.node,
+    ...settings.capacity,
     get providedAddress() {
       return settings.node?.providedAddress;
     },
@@ -115,10 +118,14 @@ export function createKubelet(deps: NodeKubeletDeps, settings: NodeKubeletSettin
         seccompDirectories: [join(settings.root, 'seccomp'), '/var/lib/kubelet/seccomp'],
         bootId: machine.bootId,
         memoryCapacityBytes: machine.memoryBytes,
-        allocatable: {
-          cpu: machine.cpus,
-          memory: machine.memoryBytes,
-          'ephemeral-storage': machine.ephemeralStorageBytes,
+        get allocatable() {
+          const { cpus: cpu, memoryBytes: memory, ephemeralStorageBytes } = machine;
+          return {
+            cpu,
+            memory,
+            'ephemeral-storage': ephemeralStorageBytes,
+            ...registration.known()?.status?.allocatable,
+          };
         },
       },
     },

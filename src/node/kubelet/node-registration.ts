@@ -13,6 +13,7 @@ import { NODES } from '../../api/resource.js';
 import type { Node, NodeCondition, NodeStatus, NodeSystemInfo } from '../../api/types/core-v1.js';
 import { servesFeature, type Client } from '../../client/client.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { reservedMemory, type NodeCapacityOptions } from './node-capacity.js';
 import type { NodeFaults } from './node-faults.js';
 import { featureStatus } from './node-features.js';
 import { ensureNodeLease } from './node-lease.js';
@@ -20,14 +21,10 @@ import type { PodDevices } from './pod-devices.js';
 import type { MachineFacts } from '../../platform/host/machine-facts.js';
 import { identityPatch, newNode, statusAddresses, type NodeIdentityOptions } from './node-identity.js';
 
-export interface NodeRegistrationOptions extends NodeIdentityOptions {
+export interface NodeRegistrationOptions extends NodeIdentityOptions, NodeCapacityOptions {
   /** `v1.32.0+skein` */
   readonly kubeletVersion: string;
   readonly kubeletPort: number;
-  /** Pods at most; 110 by default. */
-  readonly maxPods?: number;
-  /** Kept from pods, by resource name in base units (cpu in thousandths). */
-  readonly reserved?: { readonly cpuMilli?: number; readonly memoryBytes?: number; readonly storageBytes?: number };
   /** The interval between status checks in milliseconds; 10,000 by default. */
   readonly checkMs?: number;
   /** The interval at which an unchanged status is written, in milliseconds; 300,000 by default. */
@@ -248,8 +245,8 @@ export class NodeRegistration implements Service {
       capacity: { ...whole, ...Object.fromEntries([...extended, ...devices('capacity')]) },
       allocatable: {
         ...capacity(
-          cpus * 1000 - (reserved.cpuMilli ?? 0),
-          memoryBytes - (reserved.memoryBytes ?? 0),
+          Math.max(0, cpus * 1000 - (reserved.cpuMilli ?? 0)),
+          memoryBytes - reservedMemory(present, this.options, memoryBytes),
           ephemeralStorageBytes - (reserved.storageBytes ?? 0),
         ),
         ...Object.fromEntries([...extended, ...devices('allocatable')]),

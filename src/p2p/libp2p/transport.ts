@@ -9,6 +9,7 @@
 import '../../base/polyfill.js';
 import type { Duplex } from 'node:stream';
 import type { Connection, Stream } from '@libp2p/interface';
+import { shareOf } from '../../base/memory-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { noMetrics, type Metrics } from '../../base/metrics.js';
@@ -340,7 +341,7 @@ export class Libp2pTransport implements Transport {
 
   private linkOptions() {
     return {
-      sendBufferBytes: this.options.sendBufferBytes ?? 64 * 1024 * 1024,
+      sendBufferBytes: this.options.sendBufferBytes ?? shareOf('each_peer_connection'),
       maxMessageBytes: this.maxMessageBytes(),
       openTimeoutMs: 5000,
     };

@@ -1,5 +1,6 @@
 /** The Prometheus registry behind `base/metrics.ts`. One per process part; nothing is shared between two of them. */
 import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
+import { MEMORY_PARTS, shareOf, usedBy, type MemoryPart } from '../../base/memory-budget.js';
 import type { Clock } from '../../base/clock.js';
 import type { Metrics } from '../../base/metrics.js';
 import { measureEventLoop } from './event-loop.js';
@@ -19,6 +20,18 @@ export class PrometheusMetrics implements Metrics {
   collectProcess(clock: Clock): void {
     collectDefaultMetrics({ register: this.registry, eventLoopMonitoringPrecision: NEVER_MS });
     measureEventLoop(this.registry, clock);
+    this.collectMemory('skein_memory_share_bytes', "Each part's share of the memory budget", shareOf);
+    this.collectMemory('skein_memory_used_bytes', 'What each part uses of its share', usedBy);
+  }
+
+  private collectMemory(name: string, help: string, bytesOf: (part: MemoryPart) => number | undefined): void {
+    const collect = () => {
+      for (const part of MEMORY_PARTS) {
+        const bytes = bytesOf(part);
+        if (bytes !== undefined) gauge.set({ part }, bytes);
+      }
+    };
+    const gauge: Gauge = new Gauge({ name, help, labelNames: ['part'], registers: [this.registry], collect });
   }
 
   counter(name: string, help: string, labelNames: readonly string[] = []) {

@@ -69,18 +69,22 @@ class ClaimIndex {
   readonly ips: Holders = new Map();
   readonly ports: Holders = new Map();
   complete = false;
+  /** Deleted Services stay in the index, so it is rebuilt when it has grown to this size. */
+  private limit = Infinity;
 
   rebuild(services: readonly KubeObject[]): void {
     this.ips.clear();
     this.ports.clear();
     for (const service of services) this.add(service);
     this.complete = true;
+    this.limit = 2 * this.ips.size + 256;
   }
 
   add(service: KubeObject): void {
     const { ips, ports } = claimsOf(service);
     for (const ip of ips) addHolder(this.ips, ip, idOf(service));
     for (const port of ports) addHolder(this.ports, port, idOf(service));
+    if (this.ips.size > this.limit) this.complete = false;
   }
 }
 

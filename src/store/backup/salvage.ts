@@ -63,6 +63,7 @@ class Collected {
         this.members = peers;
       }
     } catch {
+      // error-exempt: damage can cause any error, and the result reports the lost keys.
       this.lost += 1;
       if (this.lostKeys.length < KEYS_TOLD) this.lostKeys.push(key);
     }

@@ -5,6 +5,7 @@
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
+import { errorText, type Logger } from '../../base/log.js';
 import type { DiskOperation } from '../disk.js';
 import { bytesOf } from './write-buffer.js';
 
@@ -46,12 +47,13 @@ function* piecesOf(operations: readonly DiskOperation[]): Generator<Piece> {
 }
 
 /** Undefined where there is none to be had: the machine has too many, or the program's files were replaced. */
-async function startThread(path: string): Promise<Worker | undefined> {
+async function startThread(path: string, log: Logger): Promise<Worker | undefined> {
   try {
     const thread = new Worker(new URL('./large-batch-thread.js', import.meta.url), { workerData: path });
     await once(thread, 'message');
     return thread;
-  } catch {
+  } catch (error) {
+    log.warn('cannot start a thread for a large batch', { error: errorText(error) });
     return undefined;
   }
 }
@@ -64,8 +66,9 @@ export async function writeLargeBatch(
   path: string,
   operations: readonly DiskOperation[],
   sync: boolean,
+  log: Logger,
 ): Promise<boolean> {
-  const thread = await startThread(path);
+  const thread = await startThread(path, log);
   if (!thread) return false;
   try {
     for (const piece of piecesOf(operations)) {

@@ -7,6 +7,7 @@
 import { constants } from 'node:fs';
 import { open, readFile, type FileHandle } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
+import { errorText, type Logger } from '../../base/log.js';
 import type { Clock } from '../../base/clock.js';
 
 export const markOf = (path: string): string => `${path}.mark`;
@@ -37,17 +38,19 @@ const NOTE_MS = 100;
 export class Mark {
   private writing: Promise<void> | undefined;
   private noted = -1;
+  private isFailing = false;
   private readonly closing = new AbortController();
 
   private constructor(
     private readonly file: FileHandle,
     private wanted: number,
     private readonly clock: Clock,
+    private readonly log: Logger,
   ) {}
 
-  static async open(path: string, batches: number, clock: Clock): Promise<Mark> {
+  static async open(path: string, batches: number, clock: Clock, log: Logger): Promise<Mark> {
     const file = await open(markOf(path), constants.O_RDWR | constants.O_CREAT, 0o600);
-    const mark = new Mark(file, batches, clock);
+    const mark = new Mark(file, batches, clock, log);
     await mark.write();
     return mark;
   }
@@ -68,7 +71,9 @@ export class Mark {
   private async keepUp(): Promise<void> {
     while (this.noted < this.wanted) {
       await this.write();
-      await this.clock.sleep(NOTE_MS, this.closing.signal).catch(() => undefined);
+      await this.clock.sleep(NOTE_MS, this.closing.signal).catch((error: unknown) => {
+        if (!this.closing.signal.aborted) throw error;
+      });
     }
     this.writing = undefined;
   }
@@ -77,8 +82,11 @@ export class Mark {
     this.noted = this.wanted;
     try {
       await this.file.write(lineOf(this.noted), 0, 'latin1');
-    } catch {
-      // The older note still holds; a medium that takes no more writes shows itself in the store.
+      this.isFailing = false;
+    } catch (error) {
+      // The older note still holds.
+      if (!this.isFailing) this.log.warn("cannot write the store's mark", { error: errorText(error) });
+      this.isFailing = true;
     }
   }
 }

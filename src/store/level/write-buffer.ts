@@ -8,9 +8,7 @@
  */
 import type { DiskOperation } from '../disk.js';
 
-/** What is buffered at most, by default, in bytes. There may be two buffers. */
-export const BUFFER_BYTES = 24 * 2 ** 20;
-/** Where little is written, this share of it, in bytes. */
+/** What is buffered where little is written, in bytes. */
 const RESTING_BYTES = 1.5 * 2 ** 20;
 /** Little: that share takes longer than this, in milliseconds. */
 const RESTING_MS = 5_000;
@@ -33,6 +31,10 @@ export class WriteBuffer {
    */
   get ownLimitBytes(): number {
     return 8 * this.limitBytes;
+  }
+
+  get usedBytes(): number {
+    return this.bytes;
   }
 
   /** Counts a batch. True when it is to be the last of this buffer. */

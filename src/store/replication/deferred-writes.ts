@@ -12,6 +12,7 @@ export class DeferredWrites {
   private changed: ChangedRecords = new Map();
   private writing: Promise<void> | undefined;
   private cancelTimer: (() => void) | undefined;
+  private isUrgent = false;
 
   constructor(
     private readonly clock: Clock,
@@ -24,8 +25,12 @@ export class DeferredWrites {
     this.changed.set(key, record);
   }
 
-  schedule(): void {
-    this.cancelTimer ??= this.clock.timer(this.delayMs, () => {
+  /** `isUrgent`: so much has changed that a larger batch would take too much memory. */
+  schedule(isUrgent = false): void {
+    if (this.cancelTimer && (this.isUrgent || !isUrgent)) return;
+    this.cancelTimer?.();
+    this.isUrgent = isUrgent;
+    this.cancelTimer = this.clock.timer(isUrgent ? 0 : this.delayMs, () => {
       this.cancelTimer = undefined;
       this.flush().catch((error: unknown) => this.onFailure(error));
     });

@@ -6,15 +6,18 @@
  * term lasts and up to a limit. Once its sender has given up, only the request's id is kept, so that a late copy is
  * still not executed. Single-threaded: a request runs without yielding.
  */
+import { meterMemory, shareOf } from '../../base/memory-budget.js';
 import { parseJson } from '../../base/json.js';
-import { forgetOldest } from '../../base/oldest-first.js';
+import { forgetOldest, lowMark } from '../../base/oldest-first.js';
 import { errorText } from '../../base/log.js';
 import { ApiError, internalError } from '../../api/errors.js';
 import type { LoggedReply } from '../log-entry.js';
 import type { Revision, WriteReply } from '../object-store.js';
+import { weightOf } from '../weight.js';
 import { loggedReply } from './batch.js';
 import type { ReplicaContext } from './context.js';
 import type { LogWriter } from './log-writer.js';
+import { TOO_LATE } from './logged-replies.js';
 
 /** An answer, with the revision it rests on. `bodyOf`: the body is what that revision wrote. */
 export interface Answer {
@@ -40,19 +43,27 @@ const UNLOGGED_ANSWERS = 10_000;
 /** Such an answer is kept for this many times as long as its sender waits. */
 const ANSWER_LIFETIMES = 6;
 
-const TOO_LATE = 'this request was answered long ago, and its answer is no longer known';
 const MAJORITY_LOST =
   'the majority of the registered peers was lost before they had this write: its outcome is unknown';
 
+/** The meter outlives the term, so it must not hold the answers. */
+const meter = (used: { readonly bytes: number }) => meterMemory('unlogged_replies', () => used.bytes);
+
 export class Executions {
-  private readonly unlogged = new Map<string, { readonly answer: Promise<Answer>; readonly atMs: number }>();
+  private readonly unlogged = new Map<
+    string,
+    { readonly answer: Promise<Answer>; readonly atMs: number; readonly bytes: number }
+  >();
+  private readonly used = { bytes: 0 };
   private readonly expired = new Set<string>();
 
   constructor(
     private readonly context: ReplicaContext,
     private readonly writer: LogWriter,
     private readonly certainty: Certainty,
-  ) {}
+  ) {
+    meter(this.used);
+  }
 
   /** Executes a request, once, and resolves when its answer may be given. Rejects with `TermEnded`. */
   submit(id: string, request: unknown): Promise<Answer> {
@@ -62,12 +73,14 @@ export class Executions {
     return this.unlogged.get(id)?.answer ?? this.executed(id, request);
   }
 
-  /** Frees the answers, often whole objects, for which nobody waits any more. */
+  /** Frees the answers, often whole objects, for which nobody waits any more, and the oldest past the limits. */
   expire(): void {
     const { clock, options } = this.context;
     const horizonMs = clock.monotonicMs() - ANSWER_LIFETIMES * options.requestMs;
-    for (const [id, { atMs }] of this.unlogged) {
-      if (atMs > horizonMs) break;
+    const [keptBytes, kept] = [lowMark(shareOf('unlogged_replies')), lowMark(UNLOGGED_ANSWERS)];
+    for (const [id, { atMs, bytes }] of this.unlogged) {
+      if (atMs > horizonMs && this.used.bytes <= keptBytes && this.unlogged.size <= kept) break;
+      this.used.bytes -= bytes;
       this.unlogged.delete(id);
       this.expired.add(id);
     }
@@ -81,7 +94,7 @@ export class Executions {
     if (logged) return answer;
     // An answer that writes nothing is a read.
     const read = answer.then((certain) => this.certainty.confirmed().then(() => certain));
-    this.remember(id, read);
+    this.remember(id, read, weightOf(reply.body));
     return read;
   }
 
@@ -108,9 +121,10 @@ export class Executions {
   /**
    * A copy of a request that changed nothing may come when it would change something: it gets the first one's answer.
    */
-  private remember(id: string, answer: Promise<Answer>): void {
-    this.unlogged.set(id, { answer, atMs: this.context.clock.monotonicMs() });
-    forgetOldest(this.unlogged, UNLOGGED_ANSWERS);
+  private remember(id: string, answer: Promise<Answer>, bytes: number): void {
+    this.unlogged.set(id, { answer, atMs: this.context.clock.monotonicMs(), bytes });
+    this.used.bytes += bytes;
+    if (this.used.bytes > shareOf('unlogged_replies') || this.unlogged.size > UNLOGGED_ANSWERS) this.expire();
   }
 
   /** The answer, or that it is not certain because the majority was lost before enough peers had the write. */

@@ -93,7 +93,7 @@ export class Follower {
     const head = state.head;
     saved.then(
       () => context.send(from, { t: 'ack', epoch, position: head }),
-      () => undefined, // The replica stops through ReplicaState.onFailure.
+      (error: unknown) => electionState.fail(error),
     );
     this.commit(commit);
   }
@@ -137,7 +137,7 @@ export class Follower {
     // Everything in the log is already queued for the disk, so an empty write completes after it.
     this.context.storage.appendFrames([]).then(
       () => this.context.send(to, { t: 'ack', epoch, position }),
-      () => undefined,
+      (error: unknown) => this.electionState.fail(error),
     );
   }
 

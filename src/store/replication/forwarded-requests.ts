@@ -1,4 +1,5 @@
 /** Requests that other peers bring to this one because it is, or was, the sequencer. */
+import { afterTerm } from './waiters.js';
 import type { ReplicaContext } from './context.js';
 import type { Message } from './messages.js';
 import type { Answer } from './executions.js';
@@ -18,7 +19,7 @@ export class ForwardedRequests {
       refuse();
       return;
     }
-    term.submit(id, request).then((answer) => this.reply(from, id, answer, full), refuse);
+    term.submit(id, request).then((answer) => this.reply(from, id, answer, full), afterTerm(this.context.log, refuse));
   }
 
   onRead(from: string, n: number): void {
@@ -28,10 +29,13 @@ export class ForwardedRequests {
       refuse();
       return;
     }
-    term.readRevision().then((revision) => {
-      term.inform(from);
-      this.context.send(from, { t: 'read-at', n, revision });
-    }, refuse);
+    term.readRevision().then(
+      (revision) => {
+        term.inform(from);
+        this.context.send(from, { t: 'read-at', n, revision });
+      },
+      afterTerm(this.context.log, refuse),
+    );
   }
 
   /** A voter gets the body from its own log; to others it is sent. */

@@ -1,15 +1,15 @@
 /**
- * The window of the log that this peer keeps: frames in order, in memory and (as bytes) on disk. A position is known
- * exactly when it is the base or the end of a kept frame. Older frames, which only a returning peer needs, are
- * compressed in memory.
+ * The window of the log that this peer keeps. A position is known exactly when it is the base or the end of a kept
+ * frame. The newest frames are in memory. Of the older ones, which only a returning peer needs, memory holds an index,
+ * and they are read from the disk.
  */
-import { formatOf, frameEnd, sameEpoch, samePosition, START, unseal, type Frame, type Position } from '../log-entry.js';
+import { formatOf, frameEnd, sameEpoch, samePosition, START, unseal } from '../log-entry.js';
+import type { Epoch, Frame, Position } from '../log-entry.js';
 import type { DiskOperation } from '../disk.js';
 import type { Revision } from '../object-store.js';
-import { Pack } from '../pack.js';
 
-/** A larger frame is never compressed, because that would hold up other work. */
-const MAX_PACKED_BYTES = 256 * 1024;
+/** One call reads about this much from the disk. */
+const READ_BYTES = 1024 * 1024;
 
 /** The last decoded frame, cached because a search for replies reads entries in sequence. */
 let lastRead: { readonly kept: KeptFrame; readonly frame: Frame } | undefined;
@@ -17,22 +17,15 @@ let lastRead: { readonly kept: KeptFrame; readonly frame: Frame } | undefined;
 export class KeptFrame {
   readonly end: Position;
   readonly hasMerges: boolean;
-  /** The length of {@link bytes}. */
-  readonly size: number;
   private decoded: Frame | undefined;
-  private content: Uint8Array | Pack;
-  private place = 0;
 
-  constructor(frame: Frame, bytes: Uint8Array) {
+  constructor(
+    frame: Frame,
+    readonly bytes: Uint8Array,
+  ) {
     this.decoded = frame;
-    this.content = bytes;
-    this.size = bytes.length;
     this.end = frameEnd(frame);
     this.hasMerges = frame.entries.some(({ op }) => op === 'merge');
-  }
-
-  get bytes(): Uint8Array {
-    return this.content instanceof Pack ? this.content.get(this.place) : this.content;
   }
 
   get frame(): Frame {
@@ -43,11 +36,6 @@ export class KeptFrame {
     const format = formatOf(bytes);
     lastRead = { kept: this, frame: unseal(bytes, { oldest: format, newest: format }) as Frame };
     return lastRead.frame;
-  }
-
-  moveInto(pack: Pack): void {
-    this.place = pack.add(this.bytes);
-    this.content = pack;
   }
 
   /**
@@ -63,13 +51,24 @@ export class KeptFrame {
 export const frameKey = (end: Revision): string => `l/${end.toString(16).padStart(14, '0')}`;
 export const FRAME_RANGE = ['l/', 'l0'] as const;
 
+const removal = (end: Revision): DiskOperation => ({ type: 'del', key: frameKey(end) });
+
 export class FrameLog {
-  private frames: KeptFrame[] = [];
+  /** For every frame: the revision that it ends with, its epoch and its length. */
+  private readonly revisions: Revision[] = [];
+  private readonly epochs: Epoch[] = [];
+  private readonly sizes: number[] = [];
+  /** The last of those frames. */
+  private readonly newest: KeptFrame[] = [];
   private bytesKept = 0;
+  private bytesInMemory = 0;
   private basePosition: Position = START;
-  /** The frames that end at or before this revision have been offered to {@link pack}. */
-  private packedUpTo: Revision = 0;
-  private pack = new Pack();
+  private headPosition: Position = START;
+  /** Removes the frames that were given up because one could not be read. */
+  private unreadable: DiskOperation[] = [];
+
+  /** @param read Returns the frame with that key from the disk, or undefined if it cannot. */
+  constructor(private readonly read: (key: string) => KeptFrame | undefined = () => undefined) {}
 
   /** The position before the oldest kept frame. */
   get base(): Position {
@@ -78,49 +77,53 @@ export class FrameLog {
 
   /** The position after the newest frame. */
   get head(): Position {
-    return this.frames.at(-1)?.end ?? this.basePosition;
+    return this.headPosition;
   }
 
   get bytes(): number {
     return this.bytesKept;
   }
 
+  get residentBytes(): number {
+    return this.bytesInMemory;
+  }
+
   get length(): number {
-    return this.frames.length;
+    return this.revisions.length;
   }
 
   /** Starts over at a position, as after loading or a synchronisation. Returns what to do on disk. */
   reset(position: Position): DiskOperation[] {
-    const operations = this.frames.map(({ end }): DiskOperation => ({ type: 'del', key: frameKey(end.revision) }));
-    this.frames = [];
-    this.bytesKept = 0;
-    this.basePosition = position;
-    this.packedUpTo = 0;
-    this.pack = new Pack();
+    const operations = [...this.unreadable.splice(0), ...this.remove(0, this.length)];
+    this.basePosition = this.headPosition = position;
     return operations;
   }
 
   /** Appends a frame whose `previous` is the head; returns the disk write. */
   append(frame: Frame, bytes: Uint8Array): DiskOperation {
     const kept = new KeptFrame(frame, bytes);
-    this.frames.push(kept);
+    const { revision, epoch } = kept.end;
+    const last = this.epochs.at(-1);
+    this.revisions.push(revision);
+    this.epochs.push(last && sameEpoch(last, epoch) ? last : epoch);
+    this.sizes.push(bytes.length);
+    this.newest.push(kept);
     this.bytesKept += bytes.length;
-    return { type: 'put', key: frameKey(kept.end.revision), value: bytes };
+    this.bytesInMemory += bytes.length;
+    this.headPosition = kept.end;
+    return { type: 'put', key: frameKey(revision), value: bytes };
   }
 
   /** Removes the frames after a known position; returns what to do on disk. */
   truncate({ revision }: Position): DiskOperation[] {
-    const dropped = this.frames.splice(this.firstEndingAfter(revision));
-    for (const { size } of dropped) this.bytesKept -= size;
-    this.packedUpTo = Math.min(this.packedUpTo, revision);
-    return dropped.map(({ end }) => ({ type: 'del', key: frameKey(end.revision) }));
+    const operations = this.remove(this.firstEndingAfter(revision), this.length);
+    this.headPosition = this.endOf(this.length - 1);
+    return operations;
   }
 
   /** Whether that position is on this log's line and still known. */
   has(position: Position): boolean {
-    if (samePosition(position, this.basePosition)) return true;
-    const kept = this.frames[this.indexOfEnd(position.revision)];
-    return kept !== undefined && samePosition(kept.end, position);
+    return samePosition(this.endOf(this.firstEndingAfter(position.revision) - 1), position);
   }
 
   /**
@@ -129,67 +132,92 @@ export class FrameLog {
    */
   ends(limit: number): Position[] {
     const ends: Position[] = [];
-    for (let i = this.frames.length - 1; i >= 0 && ends.length < limit; i--) {
-      const { end } = this.frames[i] as KeptFrame;
-      const newer = ends.at(-1);
-      if (!newer || !sameEpoch(newer.epoch, end.epoch)) ends.push(end);
+    for (let i = this.length - 1; i >= 0 && ends.length < limit; i--) {
+      if (this.epochs[i] !== this.epochs[i + 1]) ends.push(this.endOf(i));
     }
     return [...ends, this.basePosition];
   }
 
-  /** The frames after a known position, in order, at most `limit`. */
-  after(position: Position, limit = Number.POSITIVE_INFINITY): KeptFrame[] {
-    const from = samePosition(position, this.basePosition) ? 0 : this.indexOfEnd(position.revision) + 1;
-    return this.frames.slice(from, from + limit);
+  /**
+   * The next frames after a revision, in order: at most `limit`, and fewer when they come from the disk. If one cannot
+   * be read, the log begins after it from now on, so that peers which lack it are resynchronized.
+   */
+  after({ revision }: Pick<Position, 'revision'>, limit = Number.POSITIVE_INFINITY): KeptFrame[] {
+    const frames: KeptFrame[] = [];
+    let readBytes = 0;
+    for (let i = this.firstEndingAfter(revision); i < this.length && frames.length < limit; i++) {
+      if (i >= this.released) {
+        frames.push(this.newest[i - this.released] as KeptFrame);
+        continue;
+      }
+      if (readBytes >= READ_BYTES) break;
+      const end = this.endOf(i);
+      const kept = this.read(frameKey(end.revision));
+      if (!kept || !samePosition(kept.end, end)) {
+        this.unreadable = this.trim(end.revision, 0, 0);
+        return [];
+      }
+      readBytes += kept.bytes.length;
+      frames.push(kept);
+    }
+    return frames;
   }
 
-  /** Frames whose entries are all newer than `revision`'s frame. */
+  /** The frames in memory that end after `revision`. All that are not applied are in memory. */
   since(revision: Revision): KeptFrame[] {
-    return this.frames.slice(this.firstEndingAfter(revision));
+    return this.newest.slice(Math.max(0, this.firstEndingAfter(revision) - this.released));
   }
 
   /** Drops the oldest frames that end at or before `upTo` until at most `limitBytes` and `limitFrames` are left. */
   trim(upTo: Revision, limitBytes: number, limitFrames: number): DiskOperation[] {
-    let drop = 0;
-    let bytes = this.bytesKept;
-    while (drop < this.frames.length) {
-      const oldest = this.frames[drop] as KeptFrame;
-      if (oldest.end.revision > upTo) break;
-      if (bytes <= limitBytes && this.frames.length - drop <= limitFrames) break;
-      bytes -= oldest.size;
-      drop += 1;
-    }
-    if (drop === 0) return [];
-    const dropped = this.frames.splice(0, drop);
-    this.bytesKept = bytes;
-    this.basePosition = (dropped.at(-1) as KeptFrame).end;
-    return dropped.map(({ end }) => ({ type: 'del', key: frameKey(end.revision) }));
+    const most = this.firstEndingAfter(upTo);
+    let count = 0;
+    for (let bytes = this.bytesKept; count < most && (bytes > limitBytes || this.length - count > limitFrames); count++)
+      bytes -= this.sizes[count] as number;
+    this.basePosition = this.endOf(count - 1);
+    return [...this.unreadable.splice(0), ...this.remove(0, count)];
   }
 
-  /** Compresses about `budgetBytes` of the oldest uncompressed frames, and leaves the `recent` newest as they are. */
-  compress(recent: number, budgetBytes: number): void {
-    let left = budgetBytes;
-    for (let i = this.firstEndingAfter(this.packedUpTo); i < this.frames.length - recent && left > 0; i++) {
-      const kept = this.frames[i] as KeptFrame;
-      this.packedUpTo = kept.end.revision;
-      if (kept.size > MAX_PACKED_BYTES) continue;
-      if (this.pack.isFull) this.pack = new Pack();
-      kept.moveInto(this.pack);
-      left -= kept.size;
+  /**
+   * Past `limitBytes`, frees the memory of the oldest frames that end at or before `upTo`. They must be applied and on
+   * the disk.
+   */
+  release(upTo: Revision, limitBytes: number): void {
+    if (this.bytesInMemory <= limitBytes) return;
+    let count = 0;
+    // A quarter goes at once, so that the cost for each frame stays constant.
+    for (const { end, bytes } of this.newest) {
+      if (end.revision > upTo || this.bytesInMemory <= limitBytes * 0.75) break;
+      this.bytesInMemory -= bytes.length;
+      count += 1;
     }
+    this.newest.splice(0, count);
   }
 
-  private indexOfEnd(revision: Revision): number {
-    const index = this.firstEndingAfter(revision - 1);
-    return this.frames[index]?.end.revision === revision ? index : -1;
+  /** The number of frames that are only on the disk. */
+  private get released(): number {
+    return this.length - this.newest.length;
+  }
+
+  private remove(from: number, to: number): DiskOperation[] {
+    const first = Math.max(0, from - this.released);
+    for (const { bytes } of this.newest.splice(first, to - this.released - first)) this.bytesInMemory -= bytes.length;
+    for (const size of this.sizes.splice(from, to - from)) this.bytesKept -= size;
+    this.epochs.splice(from, to - from);
+    return this.revisions.splice(from, to - from).map(removal);
+  }
+
+  private endOf(index: number): Position {
+    if (index < 0) return this.basePosition;
+    return { revision: this.revisions[index] as Revision, epoch: this.epochs[index] as Epoch };
   }
 
   private firstEndingAfter(revision: Revision): number {
     let low = 0;
-    let high = this.frames.length;
+    let high = this.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.frames[middle] as KeptFrame).end.revision <= revision) low = middle + 1;
+      if ((this.revisions[middle] as Revision) <= revision) low = middle + 1;
       else high = middle;
     }
     return low;

@@ -236,7 +236,8 @@ export class LeaderTerm {
   }
 
   private moveWatermark(): void {
-    const upTo = this.isPending(WATERMARK_KEY) ? undefined : this.context.state.nextWatermark;
+    const isPeerAway = this.registry?.peers.some(({ id }) => !this.current.voters.includes(id)) ?? true;
+    const upTo = this.isPending(WATERMARK_KEY) ? undefined : this.context.state.nextWatermark(isPeerAway);
     if (!upTo) return;
     this.writer.put(WATERMARK_OBJECT, watermark(upTo));
     this.writer.flush();

@@ -174,6 +174,7 @@ export function decodeMessage(bytes: Uint8Array, known: VersionRange = FORMATS):
     const message = decoded[1] as { t?: unknown } | null;
     return typeof message?.t === 'string' ? (message as Message) : undefined;
   } catch {
+    // error-exempt: the decoder's errors have no code, and the caller logs the loss.
     return undefined;
   }
 }

@@ -2,33 +2,37 @@
  * What one replica holds: the log, the applied table, the answers already given, and their way to the disk. Knows
  * nothing of peers. Entries become visible (table, watches, waiters) when they are committed, in order.
  */
+import { ageCaches } from '../../base/recent-map.js';
+import type { VersionRange } from '../../base/version-range.js';
+import { meterMemory, shareOf } from '../../base/memory-budget.js';
 import { parseJson } from '../../base/json.js';
 import type { Clock } from '../../base/clock.js';
 import { WorkSlices } from '../../base/work-slices.js';
 import { errorText, type Logger } from '../../base/log.js';
-import { formatOf, type Entry, type Frame, type Position } from '../log-entry.js';
+import { formatOf, unseal, type Entry, type Frame, type Position } from '../log-entry.js';
 import type { DigestTree } from '../digest-tree.js';
 import type { DiskOperation } from '../disk.js';
 import { parseKey, type Revision } from '../object-store.js';
 import type { KubeObject } from '../../api/object.js';
-import { ObjectHistory, type HistoryLimits } from '../object-history.js';
-import { ObjectTable, withRevision, type TableLimits } from '../object-table.js';
+import { decodeChanges, ObjectHistory, type HistoryLimits } from '../object-history.js';
+import { ObjectTable, withRevision, type TableChange, type TableLimits } from '../object-table.js';
 import { freezeObject } from '../frozen-object.js';
-import { forgetTexts, rememberText } from '../object-text.js';
-import { afterDelete, afterPut, atRevision, decodeRecord, type ObjectRecord } from '../record.js';
+import { rememberText } from '../object-text.js';
+import { afterDelete, afterPut, atRevision, decodeRecord, encodeRecord, type ObjectRecord } from '../record.js';
 import { isLive, RecordPacker, type HeldRecord } from '../packed-record.js';
-import { stampMs, type Stamp, type StampClock } from '../stamp.js';
+import type { Stamp, StampClock } from '../stamp.js';
 import type { KindPolicies } from '../kind-policy.js';
 import type { Batch } from './batch.js';
 import { AppliedWaiters } from './applied-waiters.js';
-import { FrameLog, type KeptFrame } from './frame-log.js';
+import { FrameLog, KeptFrame } from './frame-log.js';
 import { SnapshotInstall } from './snapshot-install.js';
 import { DeferredWrites, type ChangedRecords } from './deferred-writes.js';
 import { LoggedReplies } from './logged-replies.js';
 import { levelOf, REGISTRY_KEY, type PeerRegistry } from './peer-registry.js';
 import type { ReplicaStorage } from './storage.js';
 import { TableContents } from '../table-contents.js';
-import { stampAt, upToOf, WATERMARK_KEY } from './watermark.js';
+import { Tombstones } from './tombstones.js';
+import { upToOf, WATERMARK_KEY } from './watermark.js';
 
 /** How much of the log is kept beyond its limits for peers that currently need it. */
 export const HELD_LOG_BYTES = 64 * 2 ** 20;
@@ -36,13 +40,8 @@ export const HELD_LOG_BYTES = 64 * 2 ** 20;
 /** Records and changes encoded in one go. */
 const WRITE_SLICE = 500;
 
-/** The newest frames, and the changes of the objects that changed last, stay uncompressed: this many of each. */
-const RECENT = 256;
-/** One call compresses this much of the log, and as much of the objects' changes. That takes a few milliseconds. */
-const COMPRESSED_AT_ONCE = 128 * 1024;
-
-/** The mark moves by this share of the retention. */
-const WATERMARK_STEP = 1 / 16;
+/** A replica is at rest while it applies fewer entries than this in this time. It then keeps little in memory. */
+const REST = { entries: 100, ms: 10_000, residentBytes: 256 * 1024 };
 
 export interface StateLimits extends TableLimits {
   /** How long most events are kept, in milliseconds; for any time by default. */
@@ -59,8 +58,10 @@ export interface StateLimits extends TableLimits {
   readonly flushDelayMs: number;
   /** Packs all records once they are written, not only tombstones. For replicas whose records are not read. */
   readonly packs?: boolean;
-  /** Replaces {@link RECENT}, so that short simulations compress too. */
-  readonly recent?: number;
+  /** Replaces the shares of the log and the changes, so that short simulations read them from the disk too. */
+  readonly residentBytes?: number;
+  /** What tombstones may take on the smallest peer; this one's share by default. */
+  readonly tombstoneBytes?: () => number;
   /** Changes of objects kept to be shown; `HISTORY_LIMITS` by default. */
   readonly objectHistory?: HistoryLimits;
 }
@@ -83,7 +84,9 @@ interface RecordChange {
 }
 
 export class ReplicaState {
-  readonly log = new FrameLog();
+  readonly log = new FrameLog((key) =>
+    this.stored(key, (bytes, known) => new KeptFrame(unseal(bytes, known) as Frame, bytes)),
+  );
   /** What follows this revision is needed: the log outgrows its limits by up to {@link HELD_LOG_BYTES} for it. */
   neededFrom: () => Revision = () => Infinity;
   /** Told of each object that a committed entry changed. */
@@ -97,7 +100,11 @@ export class ReplicaState {
   /** Records that came as they go to the disk, until they are there. */
   private readonly encoded = new WeakMap<ObjectRecord, Uint8Array>();
   private readonly later: DeferredWrites;
-  private tombstones = new Map<string, Stamp>();
+  private readonly tombstones = new Tombstones();
+  private readonly logShare: number;
+  /** The length of the frames that were applied since records were last written. */
+  private unwrittenBytes = 0;
+  private restCheck = { atMs: 0, revision: 0 };
   private readonly waiters = new AppliedWaiters();
   private readonly shelf = new RecordPacker();
   private appliedPosition: Position = this.log.base;
@@ -116,9 +123,10 @@ export class ReplicaState {
     },
     private readonly limits: StateLimits,
   ) {
-    this.history = new ObjectHistory(limits.objectHistory);
+    this.history = new ObjectHistory(limits.objectHistory, (key) => this.stored(key, decodeChanges));
+    this.logShare = limits.residentBytes ?? shareOf('log');
     this.table = new ObjectTable(limits, this.history);
-    this.replies = new LoggedReplies(limits.replies);
+    this.replies = new LoggedReplies(limits.replies, shareOf('replies'));
     this.later = new DeferredWrites(
       deps.clock,
       limits.flushDelayMs,
@@ -147,25 +155,46 @@ export class ReplicaState {
   async load(): Promise<{ readonly fresh: boolean }> {
     const { storage, stamps } = this.deps;
     const contents = new TableContents();
-    const tombstones = new Map<string, Stamp>();
-    const { meta, fresh } = await storage.load(this.log, (record) => {
+    const tombstones: [string, Stamp][] = [];
+    // An earlier attempt may have read some from a damaged store.
+    this.replies.keepNewest(0);
+    const onRecord = (record: HeldRecord) => {
       contents.place(record);
       stamps.observe(record.version);
-      if (!isLive(record)) tombstones.set(record.key, record.version);
+      if (!isLive(record)) tombstones.push([record.key, record.version]);
+    };
+    const { meta, fresh } = await storage.load(this.log, onRecord, (frame) => {
+      this.replies.remember(frame.replies);
+      for (const entry of frame.entries) stamps.observe(entry.stamp);
+      this.log.release(storage.current.applied.revision, 0);
     });
-    const history = await storage.loadHistory();
-    this.tombstones = tombstones;
+    await this.history.load(storage.loadHistory(), (key) => contents.held(key));
+    this.tombstones.addAll(tombstones);
     this.table.replace([], [], meta.applied.revision, contents);
-    this.history.load(history, (key) => this.table.held(key));
     this.appliedPosition = meta.applied;
     this.savedRevision = this.head.revision;
-    for (const kept of this.log.after(this.log.base)) {
-      const { frame, end } = kept;
-      if (end.revision <= meta.applied.revision) kept.rest();
-      this.replies.remember(frame.replies);
-      for (const entry of frame.entries) this.deps.stamps.observe(entry.stamp);
-    }
+    this.meter();
     return { fresh };
+  }
+
+  private meter(): void {
+    meterMemory('objects', () => this.table.usage.bytes);
+    meterMemory('tombstones', () => this.tombstones.bytes);
+    meterMemory('watch_history', () => this.table.historyBytes);
+    meterMemory('log', () => this.log.residentBytes);
+    meterMemory('changes', () => this.history.residentBytes);
+    meterMemory('replies', () => this.replies.bytes);
+  }
+
+  /** Reads what was kept for later. The replica can do without it. */
+  private stored<T>(key: string, decode: (bytes: Uint8Array, known: VersionRange) => T): T | undefined {
+    const { storage, log } = this.deps;
+    try {
+      return decode(storage.read(key), storage.formats);
+    } catch (error) {
+      log.warn('cannot read from the store', { key, error: errorText(error) });
+      return undefined;
+    }
   }
 
   /** Appends a frame that continues the head; the promise resolves when it is on disk. */
@@ -180,6 +209,7 @@ export class ReplicaState {
     this.saving = this.deps.storage.appendFrames([operation]).then(
       () => {
         this.savedRevision = Math.max(this.savedRevision, revision);
+        this.log.release(Math.min(revision, this.appliedPosition.revision), this.logShare);
       },
       (error: unknown) => {
         this.failed?.(error);
@@ -223,9 +253,10 @@ export class ReplicaState {
     const ready = this.log.since(this.appliedPosition.revision).filter(({ end }) => end.revision <= revision);
     if (ready.length === 0) return;
     const fresh = new Map<string, ObjectRecord>();
-    const changes: { record: ObjectRecord; keepTombstone: boolean; isMerge: boolean }[] = [];
+    const changes: TableChange[] = [];
     let last = this.appliedPosition.revision;
-    for (const { frame } of ready) {
+    for (const { frame, bytes } of ready) {
+      this.unwrittenBytes += bytes.length;
       for (const entry of frame.entries) {
         if (entry.revision > last + 1) this.table.leftOut(last, entry.revision);
         last = entry.revision;
@@ -234,7 +265,8 @@ export class ReplicaState {
         fresh.set(record.key, record);
         if (entry.op === 'merge' && entry.final) this.encoded.set(record, entry.record);
         const keepTombstone = this.policyOf(record.key).tombstones;
-        changes.push({ record, keepTombstone, isMerge: entry.op === 'merge' });
+        const length = entry.op === 'put' ? entry.value.length : entry.op === 'merge' ? entry.record.length : 0;
+        changes.push({ record, keepTombstone, isMerge: entry.op === 'merge', length });
       }
     }
     this.appliedPosition = (ready.at(-1) as KeptFrame).end;
@@ -245,7 +277,7 @@ export class ReplicaState {
     }
     this.table.apply(changes, this.appliedPosition.revision);
     this.waiters.wake(this.appliedPosition.revision);
-    this.later.schedule();
+    this.later.schedule(this.unwrittenBytes > shareOf('log'));
   }
 
   /**
@@ -310,8 +342,9 @@ export class ReplicaState {
     for (const { before, record, isMerge } of tail) {
       if (this.policyOf(record.key).tombstones) this.history.add(before, record, isMerge);
     }
-    for (const { key, value, version } of kept) if (!value) this.tombstones.set(key, version);
-    for (const [key, version] of installation.tombstones) this.tombstones.set(key, version);
+    for (const { key, value, version } of kept) if (!value) this.tombstones.add(key, version);
+    for (const record of kept) if (record.value) this.table.measured(record, encodeRecord(record).length);
+    this.tombstones.addAll(installation.tombstones);
     this.waiters.wake(position.revision);
     this.deps.storage.raise(this.level);
     const operations = [...more, ...installation.unwritten, ...this.history.takeUnwritten()];
@@ -341,7 +374,9 @@ export class ReplicaState {
   shownBy(revision: Revision): KubeObject | undefined {
     const event = this.table.eventAt(revision);
     if (event) return event.object;
-    const entry = this.log.since(revision - 1)[0]?.frame.entries.find((one) => one.revision === revision);
+    const entry = this.log
+      .after({ revision: revision - 1 }, 1)[0]
+      ?.frame.entries.find((one) => one.revision === revision);
     return entry && this.previewOf(entry)?.object;
   }
 
@@ -351,17 +386,20 @@ export class ReplicaState {
     return this.waiters.wait(revision, signal);
   }
 
-  /** Compresses a little of what is kept but rarely read. It changes no answer, and nothing on the disk. */
-  compress(): void {
-    const { recent = RECENT } = this.limits;
-    this.log.compress(recent, COMPRESSED_AT_ONCE);
-    this.history.compress(recent, COMPRESSED_AT_ONCE);
-  }
-
-  /** Frees the events from which no watch has needed to resume for a while. */
-  expireEvents(): void {
+  /** Frees old events, and at rest most of what is also on the disk. */
+  freeMemory(): void {
     const { historyMs } = this.limits;
-    if (historyMs !== undefined && this.table.expireEvents(this.deps.clock.monotonicMs(), historyMs)) forgetTexts();
+    const { revision } = this.appliedPosition;
+    const atMs = this.deps.clock.monotonicMs();
+    if (historyMs !== undefined) this.table.expireEvents(atMs, historyMs);
+    if (atMs - this.restCheck.atMs < REST.ms) return;
+    this.replies.expire(atMs);
+    if (revision - this.restCheck.revision < REST.entries) {
+      this.log.release(Math.min(revision, this.savedRevision), REST.residentBytes);
+      this.history.release(REST.residentBytes);
+      ageCaches();
+    }
+    this.restCheck = { atMs, revision };
   }
 
   /** Writes what is still in memory only. */
@@ -406,7 +444,7 @@ export class ReplicaState {
       this.tombstones.delete(record.key);
       this.later.add(record.key, record);
     } else if (keepTombstone) {
-      this.tombstones.set(record.key, record.version);
+      this.tombstones.add(record.key, record.version);
       this.later.add(record.key, record);
     } else this.later.add(record.key, undefined);
   }
@@ -414,16 +452,21 @@ export class ReplicaState {
   /** Encodes in slices what is here at present, and writes it in one batch. */
   private async write(dirty: ChangedRecords): Promise<void> {
     const { clock, storage } = this.deps;
-    this.collectTombstones(dirty);
+    this.unwrittenBytes = 0;
+    // A resynchronization may have brought an object in a tombstone's place.
+    for (const key of this.tombstones.collect(this.collectedUpTo))
+      if (this.table.forget(key)) dirty.set(key, undefined);
     const applied = this.appliedPosition;
     const operations = this.trimLog(applied.revision);
     const { base } = this.log;
     storage.raise(this.level);
     const unwritten = this.history.takeUnwritten();
+    const saved = this.history.saving();
     const slices = new WorkSlices(clock, WRITE_SLICE);
     for (const [key, record] of dirty) {
       const operation = storage.recordOperation(key, record, record && this.encoded.get(record));
       operations.push(operation);
+      if (record?.value && operation.type === 'put') this.table.measured(record, operation.value.length);
       if (record && (this.limits.packs || !record.value) && operation.type === 'put')
         this.table.rest(record, this.shelf.repack(record, operation.value));
       if (record) this.encoded.delete(record);
@@ -434,6 +477,8 @@ export class ReplicaState {
       if (slices.isOver()) await slices.pause();
     }
     await storage.flush([], [], applied, base, { more: operations });
+    saved();
+    this.history.release(this.limits.residentBytes ?? shareOf('changes'));
   }
 
   private trimLog(applied: Revision): DiskOperation[] {
@@ -444,30 +489,17 @@ export class ReplicaState {
   }
 
   /** Up to where deletions may be forgotten now, when there are enough of them beyond the present mark. */
-  get nextWatermark(): Stamp | undefined {
-    const { tombstoneRetentionMs } = this.limits;
-    const horizon = this.deps.clock.nowMs() - tombstoneRetentionMs;
-    const [oldest] = this.tombstones.values();
-    // The watermark does not move for every single tombstone, so some are discarded a little later.
-    if (oldest === undefined || stampMs(oldest) > horizon - tombstoneRetentionMs * WATERMARK_STEP) return undefined;
-    const next = stampAt(horizon);
-    return next > this.collectedUpTo ? next : undefined;
+  nextWatermark(isPeerAway: boolean): Stamp | undefined {
+    const { tombstoneRetentionMs, tombstoneBytes } = this.limits;
+    // A merge relies on the retention, so memory shortens it only while no merge is to come.
+    const limitBytes = isPeerAway ? Infinity : (tombstoneBytes?.() ?? shareOf('tombstones'));
+    const next = this.tombstones.horizon(this.deps.clock.nowMs(), tombstoneRetentionMs, limitBytes);
+    return next !== undefined && next > this.collectedUpTo ? next : undefined;
   }
 
   /** Deletions with stamps up to here are forgotten. */
   get collectedUpTo(): Stamp {
     return upToOf(this.table.get(WATERMARK_KEY));
-  }
-
-  private collectTombstones(dirty: ChangedRecords): void {
-    const horizon = this.collectedUpTo;
-    for (const [key, stamp] of this.tombstones) {
-      // Insertion order is nearly stamp order: stop at the first young one.
-      if (stamp > horizon) break;
-      this.tombstones.delete(key);
-      this.table.forget(key);
-      dirty.set(key, undefined);
-    }
   }
 }
 

@@ -3,9 +3,9 @@
  * sees.
  *
  * Its parts: `election-state.ts` (which mode it is in), `election.ts` (how a group gets its sequencer), `follower.ts`
- * (applying what the sequencer orders), `leader.ts` (being the sequencer), `requests.ts` (what this peer asks of it).
- * This one puts them together, hands each message to the part it is for, and carries them through start, failure and
- * stop.
+ * (applying what the sequencer orders), `leader.ts` (being the sequencer), `requests.ts` (what this peer asks of it),
+ * `message-router.ts` (which of them gets a message). This one puts them together, and carries them through start,
+ * failure and stop.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
@@ -23,15 +23,16 @@ import type { HeldRecord } from '../packed-record.js';
 import type { ObjectKey, ObjectStore, Revision, StoreWatcher, WriteExecutor, WriteReply } from '../object-store.js';
 import { keyString, StoreUnavailable } from '../object-store.js';
 import { StampClock } from '../stamp.js';
+import type { StoreUsage } from '../store-usage.js';
 import { ElectionState, type ReplicaMode } from './election-state.js';
 import { conflictsIn, type MergeConflict, type MergeReport } from './conflict-log.js';
 import type { PeerNetwork, ReplicaContext, ReplicaOptions } from './context.js';
 import { Election } from './election.js';
 import { Follower } from './follower.js';
 import { Leader } from './leader.js';
-import { decodeMessage, encodeMessage, formatFor, type Message, type SyncMessage } from './messages.js';
+import { encodeMessage, formatFor } from './messages.js';
 import { REGISTRY_OBJECT, type PeerRegistry, type MajorityStanding } from './peer-registry.js';
-import { ForwardedRequests } from './forwarded-requests.js';
+import { MessageRouter } from './message-router.js';
 import { ReplicaState, type StateLimits } from './replica-state.js';
 import { Requests } from './requests.js';
 import { openStore, type StoreDamage } from './repair.js';
@@ -85,7 +86,7 @@ export class Replica implements Service, ObjectStore {
   private readonly following: Follower;
   private readonly leading: Leader;
   private readonly requests: Requests;
-  private readonly forwarded: ForwardedRequests;
+  private readonly router: MessageRouter;
   private readonly witnessOffers = new WitnessOffers((peer) => this.deps.network.isWitness?.(peer) ?? false);
   private readonly listeners: ReplicaListener[] = [];
   private stopping: (() => void)[] = [];
@@ -142,7 +143,16 @@ export class Replica implements Service, ObjectStore {
       this.requests.retry();
     });
     this.requests = new Requests(context, electionState);
-    this.forwarded = new ForwardedRequests(context, () => electionState.term);
+    this.router = new MessageRouter(context, {
+      electionState,
+      election: this.election,
+      following: this.following,
+      leading: this.leading,
+      requests: this.requests,
+      evaluate: () => this.evaluate(),
+      isDiskFull: () => this.diskWaits !== undefined,
+      screen: (from, message) => this.witnessOffers.screen(from, message, this.view, this.registry),
+    });
   }
 
   // ---- Service
@@ -162,7 +172,9 @@ export class Replica implements Service, ObjectStore {
     this.election.start();
     this.state.onFailure((error) => this.fail(error));
     this.stopping = [
-      network.onMessage((from, bytes) => this.receive(from, bytes)),
+      network.onMessage((from, bytes) => {
+        if (!this.stopped) this.router.receive(from, bytes);
+      }),
       network.onChange(() => this.onAliveChange()),
       () => this.endPace(),
     ];
@@ -238,6 +250,10 @@ export class Replica implements Service, ObjectStore {
   /** Why nothing can be written here at present: the disk is full. */
   get diskTrouble(): string | undefined {
     return this.diskWaits?.message;
+  }
+
+  get usage(): StoreUsage {
+    return this.state.table.usage;
   }
 
   /** Takes a snapshot for a backup. It costs one reference per record. */
@@ -389,8 +405,7 @@ export class Replica implements Service, ObjectStore {
     this.electionState.term?.tick(told || !calm);
     this.evaluate();
     this.requests.retry();
-    if (calm) this.state.compress();
-    this.state.expireEvents();
+    this.state.freeMemory();
     if (!this.stopped) this.keepPace(this.isCalm() ? this.settings.restMs : this.settings.tickMs);
   }
 
@@ -415,97 +430,6 @@ export class Replica implements Service, ObjectStore {
     this.electionState.onAliveChange();
     this.evaluate();
     this.requests.retry();
-  }
-
-  private receive(from: string, bytes: Uint8Array): void {
-    if (this.stopped) return;
-    const message = decodeMessage(bytes, this.storage.formats);
-    if (!message) {
-      this.deps.log.warn('dropped a message that could not be read', { from });
-      return;
-    }
-    this.handle(from, message);
-  }
-
-  private handle(from: string, message: Message): void {
-    const { election, following, leading } = this;
-    switch (message.t) {
-      case 'state':
-        this.electionState.onState(from, message.state);
-        this.evaluate();
-        return;
-      case 'prepare':
-        if (this.diskWaits) return;
-        election.onPrepare(from, message);
-        return;
-      case 'promise':
-        if (!leading.onPromise(from, message.epoch, message.head)) {
-          election.onPromise(from, message);
-        }
-        return;
-      case 'refuse':
-        this.electionState.onRefused(from, message.promised, message.state);
-        if (!election.onRefuse(from, message)) leading.onRefuse(message);
-        return;
-      case 'stand':
-        if (this.diskWaits) return;
-        election.onStand(from, message);
-        return;
-      case 'view':
-        following.onView(from, message.view, message.commit);
-        return;
-      case 'append':
-        following.onAppend(from, message);
-        return;
-      case 'ack':
-        leading.onAck(from, message.epoch, message.position);
-        return;
-      case 'nack':
-        leading.onNack(from, message);
-        return;
-      case 'commit':
-        following.onCommit(from, message.epoch, message.revision);
-        return;
-      case 'confirm':
-        following.onConfirm(from, message);
-        return;
-      case 'confirmed':
-        leading.onConfirmed(from, message);
-        return;
-      case 'write':
-        this.forwarded.onWrite(from, message);
-        return;
-      case 'reply':
-        this.requests.onReply(from, message);
-        return;
-      case 'read':
-        this.forwarded.onRead(from, message.n);
-        return;
-      case 'read-at':
-        this.requests.onReadAt(from, message.n, message.revision);
-        return;
-      case 'sync-start':
-      case 'sync-digest':
-      case 'sync-narrow':
-      case 'sync-leaves':
-      case 'sync-differ':
-      case 'sync-offer':
-      case 'sync-more':
-      case 'sync-install':
-        this.onSync(from, message);
-    }
-  }
-
-  /**
-   * Dispatches a resynchronization message to the sequencer's or the follower's side; either may request more from the
-   * other.
-   */
-  private onSync(from: string, sent: SyncMessage): void {
-    const message = this.witnessOffers.screen(from, sent, this.view, this.registry);
-    if (!message) return;
-    const { mode, following } = this.electionState;
-    if (mode === 'leading') this.leading.onSync(from, message);
-    else if (mode === 'following' && following === from) this.following.onSync(from, message);
   }
 
   private leaveMode(): void {

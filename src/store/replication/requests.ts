@@ -6,6 +6,7 @@
  * reads its own writes, whatever becomes of the sequencer; only the sequencer on whose line this peer is is asked and
  * heard. What is refused as unavailable has no effect anywhere. Every wait ends by itself.
  */
+import { afterTerm } from './waiters.js';
 import type { Cancel } from '../../base/clock.js';
 import { StoreUnavailable, type Revision, type WriteReply } from '../object-store.js';
 import { sameEpoch, type Epoch } from '../log-entry.js';
@@ -230,7 +231,7 @@ export class Requests {
     sent(entry, epoch);
     term.submit(entry.id, entry.request).then(
       (answer) => this.answer(entry, answer, epoch),
-      () => (entry.sentTo = undefined),
+      afterTerm(this.context.log, () => (entry.sentTo = undefined)),
     );
   }
 
@@ -244,6 +245,7 @@ export class Requests {
     const { state, clock, options } = this.context;
     const abort = new AbortController();
     const cancel = clock.timer(options.resendMs, () => abort.abort());
+    // error-exempt: the time is up, or the replica stops through ReplicaState.onFailure.
     const isHeld = await state.untilHeld(answer.revision, abort.signal).then(
       () => true,
       () => false,
@@ -303,7 +305,7 @@ export class Requests {
     read.sentTo = epoch;
     term.readRevision().then(
       (revision) => this.onReadAt(epoch.leader, read.n, revision),
-      () => (read.sentTo = undefined),
+      afterTerm(this.context.log, () => (read.sentTo = undefined)),
     );
   }
 

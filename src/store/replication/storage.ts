@@ -89,10 +89,14 @@ export class ReplicaStorage {
   }
 
   /**
-   * Reads everything: records go to `take` one by one, frames to `log`. Throws {@link DiskCorrupt} for damage that it
-   * cannot cut off.
+   * Reads everything: records go to `take` one by one, frames to `log` and then to `onFrame`. Throws
+   * {@link DiskCorrupt} for damage that it cannot cut off.
    */
-  async load(log: FrameLog, take: (record: HeldRecord) => void = () => undefined): Promise<LoadedState> {
+  async load(
+    log: FrameLog,
+    take: (record: HeldRecord) => void = () => undefined,
+    onFrame: (frame: Frame) => void = () => undefined,
+  ): Promise<LoadedState> {
     try {
       const raw = await this.disk.get(META);
       if (!raw) {
@@ -112,7 +116,7 @@ export class ReplicaStorage {
         if (record.key === REGISTRY_KEY) this.checkLevel(registryOf(recordOf(record)));
         take(record);
       }
-      await this.loadFrames(log);
+      await this.loadFrames(log, onFrame);
       return { meta: this.meta, fresh: false };
     } catch (error) {
       // These errors are not damage: the data is another version's, or is inaccessible.
@@ -122,22 +126,27 @@ export class ReplicaStorage {
   }
 
   /** What is remembered of the objects' changes, in the order of their keys. Throws {@link DiskCorrupt}. */
-  async loadHistory(): Promise<(readonly [key: string, changes: readonly ObjectChange[]])[]> {
-    const out: (readonly [string, readonly ObjectChange[]])[] = [];
+  async *loadHistory(): AsyncGenerator<readonly [key: string, changes: readonly ObjectChange[]]> {
     try {
       for await (const [key, bytes] of this.disk.scan(...HISTORY_RANGE))
-        out.push([key, decodeChanges(bytes, this.formats)]);
+        yield [key, decodeChanges(bytes, this.formats)];
     } catch (error) {
       throw new DiskCorrupt(error instanceof Error ? error.message : String(error), { cause: error });
     }
-    return out;
+  }
+
+  /** Blocks the thread. Throws if the value is missing or cannot be read. */
+  read(key: string): Uint8Array {
+    const bytes = this.disk.getSync(key);
+    if (!bytes) throw new DiskCorrupt(`${key} is missing`);
+    return bytes;
   }
 
   /**
    * The last frame may be torn: its write never ended, so it was never acknowledged by this peer, and it is cut off.
    * One that cannot be read though others follow was whole once: damage, which throws.
    */
-  private async loadFrames(log: FrameLog): Promise<void> {
+  private async loadFrames(log: FrameLog, onFrame: (frame: Frame) => void): Promise<void> {
     log.reset(this.meta.base);
     const stale: DiskOperation[] = [];
     let torn = false;
@@ -146,8 +155,10 @@ export class ReplicaStorage {
       const frame = readFrame(bytes, this.formats);
       torn = frame === undefined;
       for (const entry of frame?.entries ?? []) this.checkEntry(entry);
-      if (frame && samePosition(frame.previous, log.head)) log.append(frame, bytes);
-      else stale.push({ type: 'del', key });
+      if (frame && samePosition(frame.previous, log.head)) {
+        log.append(frame, bytes);
+        onFrame(frame);
+      } else stale.push({ type: 'del', key });
     }
     // The records are ahead of what is left of the log, so the log continues from their position.
     if (log.head.revision < this.meta.applied.revision) stale.push(...log.reset(this.meta.applied));
@@ -311,8 +322,9 @@ export const recordWrite = (key: string, value: Uint8Array): DiskOperation => ({
 export function readFrame(bytes: Uint8Array, known?: VersionRange): Frame | undefined {
   try {
     return unseal(bytes, known) as Frame;
-  } catch {
-    return undefined;
+  } catch (error) {
+    if (error instanceof UnreadableData) return undefined;
+    throw error;
   }
 }
 

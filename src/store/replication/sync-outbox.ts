@@ -163,14 +163,14 @@ async function recordsOf(
   return found;
 }
 
-/** What merges made of these records, and the log still holds as it is sent. */
+/** What merges made of these records, and the log still holds in memory as it is sent. */
 async function encodedIn(
   { log }: ReplicaState,
   found: ReadonlyMap<string, HeldRecord | undefined>,
   slices: WorkSlices,
 ): Promise<Map<string, Uint8Array>> {
   const encoded = new Map<string, Uint8Array>();
-  for (const { frame } of log.after(log.base).filter(({ hasMerges }) => hasMerges)) {
+  for (const { frame } of log.since(0).filter(({ hasMerges }) => hasMerges)) {
     for (const entry of frame.entries) {
       if (entry.op === 'merge' && entry.final && found.get(entry.key)?.revision === entry.revision) {
         encoded.set(entry.key, entry.record);

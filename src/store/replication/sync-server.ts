@@ -17,6 +17,7 @@
  * One session a peer; a lost message or a new term starts a new session. What comes twice or late is not heard
  * (`sync-sequence.ts`). Merging twice changes nothing.
  */
+import { afterTerm } from './waiters.js';
 import { errorText } from '../../base/log.js';
 import { differingBuckets, leavesIn, type RecordState } from '../digest-tree.js';
 import { compareEpochs, NO_EPOCH, type LoggedReply, type Position } from '../log-entry.js';
@@ -330,7 +331,7 @@ export class SyncServer {
           reports.push(...merged.reports);
         }
         const done = this.term.merge(changed, [], reports);
-        done.catch(() => undefined); // Told by the one that is waited for.
+        done.catch(afterTerm(this.context.log));
         acknowledged.push(done);
         await clock.sleep(0);
         if (acknowledged.length > SLICES_AHEAD) await acknowledged.shift();

@@ -1,4 +1,5 @@
 /** Answers of a term that wait until what they rest on is certain. */
+import { errorText, type Logger } from '../../base/log.js';
 import type { Revision } from '../object-store.js';
 
 /** The term ended before the answer was certain: ask the next sequencer, with the same id. */
@@ -65,3 +66,11 @@ export class Waiters {
     for (const waiter of waiting) waiter.reject(new TermEnded());
   }
 }
+
+/** Returns a handler for the failure of a request to a term. It logs any cause but the term's end. */
+export const afterTerm =
+  (log: Logger, then?: () => unknown) =>
+  (error: unknown): void => {
+    if (!(error instanceof TermEnded)) log.error('a request to the sequencer failed', { error: errorText(error) });
+    then?.();
+  };

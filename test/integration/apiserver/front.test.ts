@@ -5,11 +5,12 @@ import { once } from 'node:events';
 import { createServer, request as httpRequest, type IncomingMessage, type Server } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { createInterface } from 'node:readline';
 import { Readable, type Duplex } from 'node:stream';
 import type { Worker } from 'node:worker_threads';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
-import { NODES } from '../../../src/api/resource.js';
+import { CONFIGMAPS, NODES } from '../../../src/api/resource.js';
 import {
   FrontThread,
   spawnFront as spawnAsBuilt,
@@ -121,6 +122,25 @@ describe("the thread of the API's connections", function () {
     await cut;
     await until('another thread that serves', async () => (await statusOf(CONFIG_MAPS)) === 200);
     assert.equal(workers.length, 2);
+  });
+
+  it('sends a large initial state at the pace of its reader, and then what changed meanwhile and later', async () => {
+    const create = (name: string, text = '') =>
+      cluster.client.create(CONFIGMAPS, { metadata: { name, namespace: 'default' }, data: { text } });
+    const names = Array.from({ length: 60 }, (_, i) => `c${100 + i}`);
+    for (const name of names) await create(name, 'x'.repeat(500_000));
+    const query = 'watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true';
+    const watch = await answerTo(`${CONFIG_MAPS}?${query}`);
+    await create('meanwhile');
+    const seen: string[] = [];
+    for await (const line of createInterface(watch)) {
+      const { type, object } = JSON.parse(line) as { type: string; object: { metadata: { name?: string } } };
+      seen.push(object.metadata.name ?? type);
+      if (seen.at(-1) === 'meanwhile') await create('later');
+      if (seen.at(-1) === 'later') break;
+    }
+    watch.destroy();
+    assert.deepEqual(seen, [...names, 'BOOKMARK', 'meanwhile', 'later']);
   });
 
   it('says which port is taken', async () => {

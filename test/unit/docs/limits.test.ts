@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { shareOf } from '../../../src/base/memory-budget.js';
 import { EVENT_WAIT_MS, MAX_EVENT_WAIT_MS, MAX_GATHERED } from '../../../src/client/event-gathering.js';
-import { RECENT_BYTES } from '../../../src/control/apiserver/reads/recent-encodings.js';
 import { DEFAULT_READ_LIMITS } from '../../../src/control/apiserver/reads/object-reads.js';
 import { DEFAULT_WATCH_LIMITS } from '../../../src/control/apiserver/http/watch-stream.js';
 import { DEFAULT_TIMING, HEARTBEAT_MS } from '../../../src/p2p/membership.js';
@@ -62,7 +62,7 @@ const ROWS: readonly (readonly [row: string, ...says: string[]])[] = [
   ['Suspicion without', time(DEFAULT_TIMING.confirmMs)],
   ['Time for a peer whose relay has failed', time(DEFAULT_TIMING.rerouteMs)],
   ['Batching of pod startup Events', time(EVENT_WAIT_MS), time(MAX_EVENT_WAIT_MS), count(MAX_GATHERED)],
-  ['Cache of encoded objects', `${RECENT_BYTES / 2 ** 20} MiB`],
+  ['Cache of encoded objects', `${shareOf('json_encodings') / 2 ** 20} MiB`],
   ['Dead peers remembered', count(DEFAULT_TIMING.maxDead)],
 ];
 

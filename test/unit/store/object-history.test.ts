@@ -1,5 +1,6 @@
 /** What a peer remembers of an object's changes, and the way back through them. */
 import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
 import fc from 'fast-check';
 import type { KubeObject } from '../../../src/api/object.js';
 import { GENERIC_LAYOUT } from '../../../src/store/crdt/shape.js';
@@ -60,6 +61,17 @@ class Life {
 }
 
 const life = (limits: Partial<HistoryLimits> = {}) => new Life(new ObjectHistory({ ...HISTORY_LIMITS, ...limits }));
+
+async function loaded(
+  disk: ReadonlyMap<string, Uint8Array>,
+  limits: typeof HISTORY_LIMITS,
+  record: (key: string) => ObjectRecord | undefined,
+) {
+  const read = (place: string) => decodeChanges(disk.get(place) as Uint8Array);
+  const history = new ObjectHistory(limits, read);
+  await history.load(Readable.from([...disk.keys()].sort().map((place) => [place, read(place)])), record);
+  return history;
+}
 
 describe('the history of an object', () => {
   it('tells when, by whom and which fields with both values', () => {
@@ -126,7 +138,7 @@ describe('the history of an object', () => {
     assert.equal(restarted.stateAt(undefined, KEY, { revision: 9 }), undefined);
   });
 
-  it('comes back from the disk as it was, however it was cut', () => {
+  it('comes back from the disk as it was, however it was cut', async () => {
     const disk = new Map<string, Uint8Array>();
     const write = (history: ObjectHistory) => {
       for (const operation of history.takeUnwritten())
@@ -144,22 +156,20 @@ describe('the history of an object', () => {
     write(one.history);
     const lives = [one, ...others];
     const record = (key: string) => lives.find((life) => life.key === key)?.record;
-    const stored = () =>
-      [...disk].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([key, value]) => [key, decodeChanges(value)] as const);
-    const back = new ObjectHistory(limits);
-    back.load(stored(), record);
+    const back = await loaded(disk, limits, record);
     for (const { key } of lives) assert.deepEqual(back.changesOf(key), one.history.changesOf(key), key);
     assert.equal(back.bytes, one.history.bytes);
     assert.deepEqual([...back.takeUnwritten()], []);
     // Written to by a build that keeps no history: what is known does not lead to the present any more.
-    const ahead = new ObjectHistory(limits);
-    ahead.load(stored(), (key) => (key === KEY ? { ...(one.record as ObjectRecord), revision: 999 } : record(key)));
+    const ahead = await loaded(disk, limits, (key) =>
+      key === KEY ? { ...(one.record as ObjectRecord), revision: 999 } : record(key),
+    );
     assert.deepEqual(ahead.changesOf(KEY), []);
     write(ahead);
     assert.ok(![...disk.keys()].some((key) => key.startsWith(`h/${KEY} `)));
   });
 
-  it('goes on from what a peer knew, in memory and on disk', () => {
+  it('goes on from what a peer knew, in memory and on disk', async () => {
     const there = life();
     for (let i = 1; i <= 3; i++) there.put({ spec: { i } });
     const encoded = encodeChanges(there.history.changesOf(KEY));
@@ -171,26 +181,18 @@ describe('the history of an object', () => {
         if (operation.type === 'put') disk.set(operation.key, operation.value);
         else disk.delete(operation.key);
     };
-    const reread = () => {
-      const again = new ObjectHistory(limits);
-      const stored = [...disk].toSorted(([a], [b]) => (a < b ? -1 : 1));
-      again.load(
-        stored.map(([key, value]) => [key, decodeChanges(value)] as const),
-        () => there.record,
-      );
-      return again.changesOf(KEY);
-    };
+    const reread = async () => (await loaded(disk, limits, () => there.record)).changesOf(KEY);
     here.replace(KEY, encoded, 30);
     write();
     assert.deepEqual(here.changesOf(KEY), there.history.changesOf(KEY));
-    assert.deepEqual(reread(), here.changesOf(KEY));
+    assert.deepEqual(await reread(), here.changesOf(KEY));
     for (let i = 4; i <= 8; i++) {
       const before = there.record;
       there.put({ spec: { i } });
       here.add(before, there.record as ObjectRecord, false);
       write();
       assert.deepEqual(here.changesOf(KEY), there.history.changesOf(KEY).slice(-4));
-      assert.deepEqual(reread(), here.changesOf(KEY));
+      assert.deepEqual(await reread(), here.changesOf(KEY));
     }
     here.replace(KEY, encoded, 30);
     here.forget(KEY);

@@ -5,9 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mock } from 'node:test';
 import { ClassicLevel } from 'classic-level';
+import { shareOf } from '../../../src/base/memory-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { LevelDisk } from '../../../src/store/level-disk.js';
-import { BUFFER_BYTES, WriteBuffer } from '../../../src/store/level/write-buffer.js';
+import { WriteBuffer } from '../../../src/store/level/write-buffer.js';
+
+const BUFFER_BYTES = shareOf('disk_buffer');
 
 describe("LevelDB's write buffer", () => {
   /** How many batches of 128 KiB it takes. */

@@ -5,6 +5,7 @@
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { AddressInfo } from 'node:net';
+import { meterMemory, shareOf } from '../../../base/memory-budget.js';
 import { systemClock, type Cancel, type Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { TlsMaterial, TlsRenewals } from '../../../base/tls.js';
@@ -39,10 +40,6 @@ export interface FrontThreadDeps {
   readonly spawn?: SpawnFront;
 }
 
-/**
- * Bytes of frames that may be on their way to the thread; readers who join a feed that is further behind are cut off.
- */
-const FRAMES_WINDOW = 64 * 1024 * 1024;
 const RESTART_MS = 1_000;
 /** More than one thread can ever have. */
 const EXCHANGES_OF_ONE = 2 ** 40;
@@ -84,6 +81,7 @@ export class FrontThread implements Front, FrontChannel {
   }
 
   async start(): Promise<void> {
+    meterMemory('watch_frames', () => this.frameBytes);
     this.stopRenewals =
       this.options.renewals?.onRenewal((tls) => {
         this.tls = tls;
@@ -114,7 +112,7 @@ export class FrontThread implements Front, FrontChannel {
 
   /** Sends a frame to the readers of a feed; false when too much is on its way already. */
   feed(feed: number, frame: Buffer): boolean {
-    if (this.frameBytes > FRAMES_WINDOW) return false;
+    if (this.frameBytes > shareOf('watch_frames')) return false;
     this.frameBytes += frame.length;
     this.mailbox.post(['frame', feed, this.mailbox.bytes(frame)]);
     return true;

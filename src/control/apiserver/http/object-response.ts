@@ -2,6 +2,7 @@
 import type { KubeObject } from '../../../api/object.js';
 import { apiVersionOf } from '../../../api/resource.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
+import { encodeList } from '../reads/encoding.js';
 import { FORMATS } from '../reads/formats.js';
 import { partialOf, tableFor } from '../tables/table.js';
 import { negotiate, type Representation } from './negotiation.js';
@@ -62,7 +63,9 @@ export function sendList(
   const { request, response, info } = call;
   if (shown.as === 'table') {
     const table = { ...tableOf(call, items, shown, nowMs), metadata };
-    return sendObject(request, response, 200, table, shown.format, { warnings });
+    if (shown.format !== 'json') return sendObject(request, response, 200, table, shown.format, { warnings });
+    const { rows, ...head } = table;
+    return sendLong(request, response, 200, encodeList(head, rows, 'rows'), { warnings });
   }
   const { contentType, list } = FORMATS[shown.format];
   const partial = shown.as === 'partial';

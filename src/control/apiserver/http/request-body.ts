@@ -3,6 +3,7 @@
  * not block others; a budget for each client bounds memory instead.
  */
 import { Transform, type Readable } from 'node:stream';
+import { meterMemory, shareOf } from '../../../base/memory-budget.js';
 import type { Clock } from '../../../base/clock.js';
 import { ApiError, badRequest, timeout, tooLarge } from '../../../api/errors.js';
 import { MASTERS_GROUP, type UserInfo } from '../../../security/authn/user.js';
@@ -16,8 +17,6 @@ export interface BodyLimits {
   readonly timeoutMs: number;
 }
 
-/** Bytes of one client's bodies that are being received or wait for a seat. */
-export const CLIENT_BODY_BYTES = 32 * 1024 * 1024;
 export const NO_BODY = Buffer.alloc(0);
 
 export const requestTimeout = () => timeout('Timeout: request did not complete within the allotted timeout');
@@ -38,7 +37,10 @@ const UNLIMITED: BodyReservation = { grow: () => true, release: () => undefined 
 export class BodyBudget {
   private readonly used = new Map<string, number>();
 
-  constructor(private readonly limitBytes = CLIENT_BODY_BYTES) {}
+  /** @param limitBytes For one client's bodies that are being received or wait for a seat. */
+  constructor(private readonly limitBytes = shareOf('each_client_bodies')) {
+    meterMemory('each_client_bodies', () => [...this.used.values()].reduce((a, b) => Math.max(a, b), 0));
+  }
 
   /** The service accounts of a namespace count as one client, because a user who has one can usually create more. */
   forUser({ name, groups }: UserInfo): BodyReservation {

@@ -2,6 +2,7 @@
  * A watch as an HTTP stream of JSON lines or of protobuf frames. A reader that falls behind its buffer is cut off and
  * lists again.
  */
+import { shareOf } from '../../../base/memory-budget.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { RemoteConversion } from '../../../api/conversion/conversion.js';
 import { ApiError, badRequest, expired } from '../../../api/errors.js';
@@ -9,6 +10,7 @@ import type { KubeObject } from '../../../api/object.js';
 import { apiVersionOf } from '../../../api/resource.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
 import type { ObjectStore, Revision } from '../../../store/object-store.js';
+import { weightOf } from '../../../store/weight.js';
 import type { WatchEventType } from '../reads/encoding.js';
 import { type Encoding, FORMATS } from '../reads/formats.js';
 import { parseRevision, type ObjectReads } from '../reads/object-reads.js';
@@ -20,6 +22,7 @@ import { observerOf } from './exchange-observer.js';
 import { sendWithin } from './fan-out.js';
 import type { Flushable, FlushSchedule } from './flush-schedule.js';
 import type { Representation } from './negotiation.js';
+import { WatchBacklog } from './watch-backlog.js';
 import type { ChannelReader, Encode, WatchChannels } from './watch-channel.js';
 import type { ApiRequest, ApiResponse } from './messages.js';
 
@@ -33,7 +36,9 @@ export interface WatchStreamLimits {
 }
 
 export const DEFAULT_WATCH_LIMITS: WatchStreamLimits = Object.freeze({
-  bufferBytes: 16 * 1024 * 1024,
+  get bufferBytes() {
+    return shareOf('each_watch');
+  },
   bookmarkMs: 60_000,
   timeoutMs: 2_700_000,
 });
@@ -63,6 +68,8 @@ export interface WatchStreamDeps {
   readonly channels: WatchChannels;
 }
 
+/** So much of the initial state goes out with the headers; the rest waits for the reader. */
+const AT_ONCE_BYTES = 1024 * 1024;
 const INITIAL_END = { 'k8s.io/initial-events-end': 'true' };
 
 function checkInitialEvents({ sendInitialEvents, resourceVersionMatch }: WatchStreamRequest): void {
@@ -89,6 +96,9 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
    * The initial state goes out with the headers; then either a channel sends, or what waits here takes turns with it.
    */
   private phase: 'initial' | 'shared' | 'own' = 'initial';
+  private initialBytes = 0;
+  /** While it exists, every frame goes through it. */
+  private backlog: WatchBacklog | undefined;
   private ended = false;
   private stop: () => void = () => undefined;
   private catchUp: () => void = () => this.flushSome();
@@ -119,6 +129,7 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
       response.uncork();
     }
     if (this.phase === 'initial') this.phase = 'own';
+    this.backlog?.send(() => this.caughtUp());
     if (this.ended) {
       this.stop();
       return;
@@ -135,10 +146,22 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
   }
 
   private follow(from: Revision | undefined): void {
-    const { info, selection, shown } = this.call;
-    const { store, reads, channels } = this.deps;
+    const { info, selection } = this.call;
+    const { store, reads } = this.deps;
     const convert = (remote: RemoteConversion, stored: readonly KubeObject[]) => reads.converted(remote, stored);
     this.stop = watchObjects(store, info, selection, { from, convert }, this);
+    if (!this.backlog) this.share();
+  }
+
+  private caughtUp(): void {
+    this.backlog = undefined;
+    if (this.ended) this.response.end();
+    else this.share();
+  }
+
+  private share(): void {
+    const { info, selection, shown } = this.call;
+    const { channels } = this.deps;
     // Tables carry ages and describe their columns once; objects that a webhook converts arrive later.
     if (this.ended || shown.as === 'table' || info.view?.remote !== undefined || keepsPieces(this.response)) return;
     this.stop();
@@ -153,7 +176,7 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
     if (this.ended) return;
     const { shown, info, includeObject } = this.call;
     if (shown.as !== 'table') {
-      this.write(frameOf(type, object, shown));
+      this.write(object, () => frameOf(type, object, shown));
       return;
     }
     const nowMs = this.deps.clock.nowMs();
@@ -180,7 +203,8 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
     for (const cancel of this.timers) cancel();
     this.stop();
     this.deps.flushes.remove(this);
-    this.response.end();
+    // A clean end would make a part of the initial state look like all of it.
+    if (!this.backlog) this.response.end();
     this.finish();
   }
 
@@ -207,12 +231,21 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
   }
 
   private line(type: string, object: object): void {
-    this.write(watchOf(this.call.shown).frame(type, object));
+    this.write(object, () => watchOf(this.call.shown).frame(type, object));
   }
 
-  private write(bytes: Buffer): void {
-    if (this.phase === 'initial') this.response.write(bytes);
-    else if (this.phase === 'shared') this.send([bytes]);
+  private write(object: object, encode: () => Buffer): void {
+    if (this.backlog) {
+      // The store holds the initial objects anyway.
+      this.backlog.add(encode, this.phase === 'initial' ? 0 : weightOf(object));
+      return;
+    }
+    const bytes = encode();
+    if (this.phase === 'initial') {
+      this.response.write(bytes);
+      this.initialBytes += bytes.length;
+      if (this.initialBytes > AT_ONCE_BYTES) this.backlog = new WatchBacklog(this.response, this.limits.bufferBytes);
+    } else if (this.phase === 'shared') this.send([bytes]);
     else {
       this.pending.push(bytes);
       this.deps.flushes.add(this);

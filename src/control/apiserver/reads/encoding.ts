@@ -5,7 +5,7 @@ import { RecentEncodings } from './recent-encodings.js';
 
 export type WatchEventType = 'ADDED' | 'MODIFIED' | 'DELETED';
 
-const recent = new RecentEncodings();
+const recent = new RecentEncodings('json_encodings');
 
 const textOf = (object: object) => jsonTextOf(withZeroValues(object));
 
@@ -23,8 +23,8 @@ const PIECE_CHARS = 64 * 1024;
  * A list document from its head (without `items`) and its items, piece by piece. What is made for a list is not
  * remembered: it would be as much as all of its objects, for as long as they live.
  */
-export function* encodeList(head: object, items: Iterable<object>): Generator<Buffer> {
-  let text = `${JSON.stringify(head).slice(0, -1)},"items":[`;
+export function* encodeList(head: object, items: Iterable<object>, field = 'items'): Generator<Buffer> {
+  let text = `${JSON.stringify(head).slice(0, -1)},"${field}":[`;
   let separator = '';
   for (const item of items) {
     text += separator + textOf(item);

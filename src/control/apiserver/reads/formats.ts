@@ -9,6 +9,16 @@ import { yaml } from '../../../base/yaml.js';
 const toYaml = (value: object) =>
   Buffer.from(yaml().stringify(value, { aliasDuplicateObjects: false, compat: 'yaml-1.1' }));
 
+function* yamlList(head: object, items: Iterable<object>): Generator<Buffer> {
+  yield toYaml(head);
+  let isFirst = true;
+  for (const item of items) {
+    yield toYaml({ items: [withZeroValues(item)] }).subarray(isFirst ? 0 : 'items:\n'.length);
+    isFirst = false;
+  }
+  if (isFirst) yield toYaml({ items: [] });
+}
+
 export type Format = 'json' | 'yaml' | 'protobuf';
 
 export interface Encoding {
@@ -33,7 +43,7 @@ export const FORMATS: Readonly<Record<Format, Encoding>> = {
   yaml: {
     contentType: 'application/yaml',
     object: (object) => toYaml(withZeroValues(object)),
-    list: (head, items) => [toYaml({ ...head, items: [...items].map(withZeroValues) })],
+    list: yamlList,
     watch: undefined,
   },
   protobuf: {

@@ -29,6 +29,7 @@ import type { WriteRequest } from '../writes/write-request.js';
 import { listAt, positionOf } from './rewound-list.js';
 import { isLease, renewed, type NodeHeartbeats } from './node-leases.js';
 import { ListSizes } from './list-sizes.js';
+import { ListSnapshots } from './list-snapshots.js';
 import type { Selection } from './selection.js';
 
 export interface ReadDeps {
@@ -67,11 +68,6 @@ export interface ListResult {
   readonly revision: Revision;
   readonly continueToken: string | undefined;
   readonly remaining: number | undefined;
-}
-
-interface Snapshot {
-  readonly items: readonly KubeObject[];
-  readonly expiresMs: number;
 }
 
 interface Token {
@@ -115,14 +111,16 @@ export function storeFailure(error: unknown, outcomeUnknown = false): unknown {
 }
 
 export class ObjectReads {
-  private readonly snapshots = new Map<string, Snapshot>();
+  private readonly snapshots: ListSnapshots;
   /** The sizes of recent lists, by the requested resource. */
   readonly sizes = new ListSizes();
 
   constructor(
     private readonly deps: ReadDeps,
     private readonly limits: ReadLimits = DEFAULT_READ_LIMITS,
-  ) {}
+  ) {
+    this.snapshots = new ListSnapshots(deps, limits);
+  }
 
   /** Waits until this replica is as new as the request asks for. */
   async fresh(resourceVersion: string | undefined): Promise<void> {
@@ -207,7 +205,7 @@ export class ObjectReads {
         `The resourceVersion for the provided list is too old: ${revision}; list without resourceVersionMatch=Exact`,
       );
     }
-    return this.page(items, revision, 0, request, clock.nowMs());
+    return this.page(resource, items, revision, 0, request, clock.nowMs());
   }
 
   /** Like `select`, but also handles versions that need a conversion webhook. */
@@ -278,13 +276,13 @@ export class ObjectReads {
     if (token.rv === -1 || token.rv === store.revision) {
       const { revision } = store;
       const items = await this.selectAll(resource, request.selection);
-      return this.page(items, revision, after(items), request, token.rv === -1 ? clock.nowMs() : token.at);
+      return this.page(resource, items, revision, after(items), request, token.rv === -1 ? clock.nowMs() : token.at);
     }
     const isRecent = clock.nowMs() - token.at <= this.limits.snapshotTtlMs;
     if (isRecent && !this.isRecreatedSince(request.selection.namespace, token.rv)) {
       const snapshot = this.snapshots.get(`${token.rv} ${request.shape}`);
-      const items = snapshot?.items ?? (await this.selectAt(resource, request.selection, token.rv));
-      if (items) return this.page(items, token.rv, after(items), request, token.at);
+      const items = snapshot ?? (await this.selectAt(resource, request.selection, token.rv));
+      if (items) return this.page(resource, items, token.rv, after(items), request, token.at);
     }
     const error = expired(
       'The provided continue parameter is too old to display a consistent list result. You can start a new list ' +
@@ -341,6 +339,7 @@ export class ObjectReads {
   }
 
   private page(
+    resource: ResourceRef,
     items: readonly KubeObject[],
     revision: Revision,
     from: number,
@@ -356,7 +355,7 @@ export class ObjectReads {
         remaining: undefined,
       };
     }
-    this.remember(`${revision} ${request.shape}`, items);
+    this.snapshots.remember(`${revision} ${request.shape}`, items, resource, request.selection.namespace);
     const chunk = items.slice(from, from + request.limit);
     const last = chunk.at(-1);
     return {
@@ -366,17 +365,6 @@ export class ObjectReads {
       // Upstream does not count remaining items that a selector would still have to filter.
       remaining: request.selection.everything ? rest - chunk.length : undefined,
     };
-  }
-
-  private remember(key: string, items: readonly KubeObject[]): void {
-    const now = this.deps.clock.monotonicMs();
-    for (const [old, { expiresMs }] of this.snapshots) if (expiresMs <= now) this.snapshots.delete(old);
-    this.snapshots.delete(key);
-    this.snapshots.set(key, { items, expiresMs: now + this.limits.snapshotTtlMs });
-    for (const old of this.snapshots.keys()) {
-      if (this.snapshots.size <= this.limits.snapshots) break;
-      this.snapshots.delete(old);
-    }
   }
 }
 

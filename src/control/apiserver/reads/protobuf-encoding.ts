@@ -1,4 +1,5 @@
 /** Kubernetes' protobuf of objects, as `encoding.ts` does JSON. */
+import { shareOf } from '../../../base/memory-budget.js';
 import { ApiError } from '../../../api/errors.js';
 import { delimited, encodeMessage, ENVELOPE_TAIL, envelopeHead, eventHead } from '../../../api/protobuf/encode.js';
 import { RecentEncodings } from './recent-encodings.js';
@@ -8,7 +9,7 @@ interface Typed {
   readonly kind?: string;
 }
 
-const recent = new RecentEncodings();
+const recent = new RecentEncodings('protobuf_encodings');
 
 /** The message without an envelope. Throws upstream's 406 for a kind that has none. */
 const messageOf = (object: object): Buffer => recent.of('', object, () => newMessageOf(object));
@@ -35,18 +36,23 @@ const PIECE_BYTES = 64 * 1024;
 
 /**
  * Encodes a list piece by piece from its head (without `items`) and its items' messages: every list is its metadata,
- * then its items. It begins with its length, so all messages are encoded first; they are not cached.
+ * then its items. It begins with its length, so all messages are encoded first. Those beyond a list's share of memory
+ * are encoded again when they are sent.
  */
 export function* encodeList(head: Typed, items: Iterable<object>): Generator<Buffer> {
-  const parts = [newMessageOf(head)];
+  const first = newMessageOf(head);
+  const parts: (Buffer | (() => Buffer))[] = [first];
+  let size = first.length;
   for (const item of items) {
     const message = recent.known('', item) ?? newMessageOf(item);
-    parts.push(delimited(2, message.length), message);
+    const tag = delimited(2, message.length);
+    size += tag.length + message.length;
+    parts.push(tag, size <= shareOf('each_list') ? message : () => newMessageOf(item));
   }
-  const size = parts.reduce((sum, { length }) => sum + length, 0);
   let piece = [envelopeHead(head.apiVersion ?? '', head.kind ?? '', size)];
   let bytes = 0;
-  for (const part of [...parts, ENVELOPE_TAIL]) {
+  for (const next of [...parts, ENVELOPE_TAIL]) {
+    const part = typeof next === 'function' ? next() : next;
     piece.push(part);
     bytes += part.length;
     if (bytes < PIECE_BYTES) continue;

@@ -3,9 +3,7 @@
  * repeatedly. If they were kept as long as the objects, they would double the memory of everything ever written or
  * watched through this peer. A pure cache.
  */
-
-/** Bytes kept of what is newest, and as many of what came before. */
-export const RECENT_BYTES = 4 * 1024 * 1024;
+import { meterMemory, shareOf, type MemoryPart } from '../../../base/memory-budget.js';
 
 /** Encodings by format. Entries are collected with their objects: a new version is a new object. */
 type Generation = Map<string, WeakMap<object, Buffer>>;
@@ -14,6 +12,12 @@ export class RecentEncodings {
   private recent: Generation = new Map();
   private earlier: Generation = new Map();
   private bytes = 0;
+  private earlierBytes = 0;
+
+  /** Each of the two generations takes half of the part's share. */
+  constructor(private readonly part: MemoryPart) {
+    meterMemory(part, () => this.bytes + this.earlierBytes);
+  }
 
   /** @param form one of a few names for what is made of objects */
   known(form: string, object: object): Buffer | undefined {
@@ -29,7 +33,8 @@ export class RecentEncodings {
   }
 
   private keep(form: string, object: object, made: Buffer): void {
-    if (this.bytes >= RECENT_BYTES) {
+    if (this.bytes >= shareOf(this.part) / 2) {
+      this.earlierBytes = this.bytes;
       this.earlier = this.recent;
       this.recent = new Map();
       this.bytes = 0;

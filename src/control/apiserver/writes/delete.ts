@@ -19,6 +19,7 @@ import { parseFieldSelector } from '../../../api/selectors/field.js';
 import { parseLabelSelector } from '../../../api/selectors/label.js';
 import type { Namespace, Pod } from '../../../api/types/core-v1.js';
 import type { ObjectKey } from '../../../store/object-store.js';
+import { weightOf } from '../../../store/weight.js';
 import { attributesOf, bodyOf, keyOf, type Outcome, type WriteContext } from './context.js';
 import { heldByInstances } from '../customresources/definition-transaction.js';
 import { positionOf } from '../reads/rewound-list.js';
@@ -253,6 +254,8 @@ const deletedStatus = (info: ResourceInfo, object: KubeObject) => ({
  * begins.
  */
 export const MAX_COLLECTION_PIECE = 500;
+/** A batch also ends at this size, because its reply is logged with all its objects. */
+const MAX_PIECE_BYTES = 1024 * 1024;
 
 /** Deletes one batch of a collection. */
 export function deleteCollection(context: WriteContext): Outcome {
@@ -269,14 +272,16 @@ export function deleteCollection(context: WriteContext): Outcome {
   const items: KubeObject[] = [];
   let last = '';
   let rest = '';
+  let bytes = 0;
   for (const present of transaction.list(info.group, info.resource, namespace)) {
     const place = positionOf(present);
     if (place <= collectionAfter || !labels.matches(present.metadata.labels) || !fields.matches(present)) continue;
-    if (items.length === MAX_COLLECTION_PIECE) {
+    if (items.length === MAX_COLLECTION_PIECE || bytes >= MAX_PIECE_BYTES) {
       rest = last;
       break;
     }
     last = place;
+    bytes += weightOf(present);
     const key = keyOf(info, present.metadata.namespace ?? '', present.metadata.name ?? '');
     items.push(deletePresent(context, key, present, parameters).object);
   }

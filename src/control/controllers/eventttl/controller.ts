@@ -63,7 +63,10 @@ export function eventTtlController(deps: SharedDeps, options: EventTtlOptions = 
   const controller = new Controller(deps, { name: 'eventttl', waitFor: [events], reconcile: sweep });
   controller.queue.add(KEY);
   const minutes = new Minutes();
-  events.addHandler({ onUpsert: (event) => minutes.note(keyOf(event), lastSeenMs(event)) });
+  events.addHandler({
+    onUpsert: (event) => minutes.note(keyOf(event), lastSeenMs(event)),
+    onDelete: (event) => minutes.forget(minuteOf(lastSeenMs(event)), keyOf(event)),
+  });
 
   async function sweep(): Promise<ReconcileResult> {
     const horizon = clock.nowMs() - (options.ttlMs ?? 3_600_000);

@@ -5,6 +5,7 @@
  * A worker gets policies, Services and classes before its own objects, and what a pod refers to before the pod. So no
  * pod starts ahead of its NetworkPolicies or its Secrets.
  */
+import { shareOf } from '../../../base/memory-budget.js';
 import type { KubeObject } from '../../../api/object.js';
 import { CONFIGMAPS, NAMESPACES, NODES, PODS, SECRETS, SERVICES, type ResourceRef } from '../../../api/resource.js';
 import { hasDockerSocket } from '../../../api/skein/compose-networks.js';
@@ -66,9 +67,7 @@ const GATHER_MS = 10;
 const FREQUENT = /^(?:endpointslices\.|nodes\/|pods\/)/;
 const GATHER_MS_PER_WORKER = 2;
 const MAX_GATHER_MS = 1_000;
-/** A worker that is further behind is cut off, and catches up when it connects again. */
-const MAX_WAITING_BYTES = 64 * 2 ** 20;
-/** Messages of the pod network are dropped much earlier. */
+/** Messages of the pod network are dropped while this much waits for a worker. */
 const MAX_WAITING_FOR_MESSAGES = 2 ** 20;
 
 const BEAT = [Buffer.from(lineOf({ type: 'beat' }))];
@@ -307,7 +306,8 @@ export class FeedHub implements Service {
     if (this.sessions.get(session.worker.name) !== session) return;
     session.quietMs = 0;
     session.waitingBytes = session.sink.write(pieces);
-    if (session.waitingBytes > MAX_WAITING_BYTES) this.end(session);
+    // The worker catches up when it connects again.
+    if (session.waitingBytes > shareOf('each_worker_feed')) this.end(session);
   }
 
   private end(session: Session): void {

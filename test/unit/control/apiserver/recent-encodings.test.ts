@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
-import { RECENT_BYTES, RecentEncodings } from '../../../../src/control/apiserver/reads/recent-encodings.js';
+import { shareOf } from '../../../../src/base/memory-budget.js';
+import { RecentEncodings } from '../../../../src/control/apiserver/reads/recent-encodings.js';
 
 describe('the bytes of objects that were sent', () => {
   const bytes = (text: string) => () => Buffer.from(text);
 
   it('are made once for each form of a frozen object, and each time of one that may change', () => {
-    const recent = new RecentEncodings();
+    const recent = new RecentEncodings('json_encodings');
     const [frozen, open] = [Object.freeze({}), {}];
     const twice = (form: string, object: object) =>
       ['first', 'second'].map((text) => recent.of(form, object, bytes(`${form} ${text}`)).toString());
@@ -15,9 +16,9 @@ describe('the bytes of objects that were sent', () => {
   });
 
   it('are not kept for all objects that live', () => {
-    const recent = new RecentEncodings();
+    const recent = new RecentEncodings('json_encodings');
     const objects = Array.from({ length: 40 }, () => Object.freeze({}));
-    for (const object of objects) recent.of('', object, () => Buffer.allocUnsafe(RECENT_BYTES / 4));
+    for (const object of objects) recent.of('', object, () => Buffer.allocUnsafe(shareOf('json_encodings') / 8));
     assert.deepEqual(
       objects.map((object) => recent.known('', object) !== undefined),
       objects.map((_, at) => at >= 32),

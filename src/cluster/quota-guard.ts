@@ -1,0 +1,92 @@
+/**
+ * Refuses growth while the store is at its quota (ADR 71). Deletions always pass, and merges do not come this way.
+ *
+ * What keeps workloads running may use a reserve. It is counted from the size at which this peer found the store full,
+ * and again after each change of voters, so a store that began or was merged far above its quota has it too.
+ * One namespace gets only a part of it.
+ */
+import { forbidden } from '../api/errors.js';
+import { controllerOf, type KubeObject } from '../api/object.js';
+import { bytesText } from '../base/bytes-text.js';
+import { NODES_GROUP, type UserInfo } from '../security/authn/user.js';
+import type { ObjectKey, WriteExecutor, WriteTransaction } from '../store/object-store.js';
+import type { Replica } from '../store/replication/replica.js';
+import type { Sizes } from '../store/store-usage.js';
+import { weightOf } from '../store/weight.js';
+
+/** As shares of the quota. */
+const RESERVE = { total: 1 / 4, namespace: 1 / 16 };
+/** Enough to scale, to cordon or to change an image, with the entry for a new field manager. */
+const SMALL_GROWTH_BYTES = 1024;
+/** Leases and statuses need no reserve while their object is no larger than this. */
+const SMALL_OBJECT_BYTES = 16 * 1024;
+
+/** The fields of a request that the guard reads. Requests that do not come through the API have no verb. */
+interface Request {
+  readonly verb?: string;
+  readonly subresource?: string;
+  readonly user?: UserInfo;
+  /** Set on writes of the cluster's own components. */
+  readonly unowned?: boolean;
+}
+
+const isUnlimited = ({ verb, subresource }: Request) =>
+  verb === undefined || verb.startsWith('delete') || subresource === 'eviction';
+
+/** A write passes while less than this share of the reserve is used. */
+function allowance(request: Request, key: ObjectKey, before: KubeObject | undefined, after: KubeObject): number {
+  const kind = `${key.group}/${key.resource}`;
+  if (kind === '/events' || kind === 'events.k8s.io/events') return 1 / 2;
+  const isReport = kind === 'coordination.k8s.io/leases' || request.subresource === 'status';
+  const bytes = weightOf(after);
+  if (before) {
+    const growth = bytes - weightOf(before);
+    const isEnding = after.metadata.deletionTimestamp !== undefined;
+    // Other updates add to the record even if the object does not grow, because a merge needs its earlier states.
+    if (request.unowned || (growth <= 0 && (isReport || isEnding)) || request.subresource === 'scale') return Infinity;
+    if (isReport && bytes <= SMALL_OBJECT_BYTES) return Infinity;
+    if (growth <= SMALL_GROWTH_BYTES) return 1;
+  }
+  if (isReport || request.unowned || request.user?.groups.includes(NODES_GROUP)) return 1;
+  // Operators replace pods too, and administrators need join tokens and backups to get out of this.
+  if (kind === '/pods') return controllerOf(after) ? 1 : 0;
+  const isAdministration = key.namespace === 'kube-system' || `.${key.group}`.endsWith('.skein.dev');
+  return isAdministration && bytes <= SMALL_OBJECT_BYTES ? 1 : 0;
+}
+
+export function quotaExecutor(
+  executor: WriteExecutor,
+  quota: { readonly bytes: number },
+  store: () => Pick<Replica, 'usage' | 'view'>,
+): WriteExecutor {
+  let full: { readonly group: string; readonly bytes: number; readonly byNamespace: Sizes } | undefined;
+  return (transaction, submitted) => {
+    const { usage, view } = store();
+    if (usage.bytes < quota.bytes) {
+      full = undefined;
+      return executor(transaction, submitted);
+    }
+    const request = submitted as Request;
+    if (isUnlimited(request)) return executor(transaction, submitted);
+    const group = [view?.epoch.n, view?.voters].join();
+    if (full?.group !== group) full = { group, bytes: usage.bytes, byNamespace: new Map(usage.byNamespace) };
+    const start = full;
+    const reserveUsed = (namespace: string) => {
+      const own = (usage.byNamespace.get(namespace) ?? 0) - (start.byNamespace.get(namespace) ?? 0);
+      return Math.max(0, own / RESERVE.namespace, (usage.bytes - start.bytes) / RESERVE.total) / quota.bytes;
+    };
+    const guarded: WriteTransaction = {
+      nowMs: transaction.nowMs,
+      get: (key) => transaction.get(key),
+      list: (group, resource, namespace) => transaction.list(group, resource, namespace),
+      delete: (key) => transaction.delete(key),
+      put(key, object) {
+        if (reserveUsed(key.namespace) < allowance(request, key, transaction.get(key), object))
+          return transaction.put(key, object);
+        const remedy = 'delete objects, or raise the quota; `skein status` shows what takes the most';
+        throw forbidden(key, key.name, `the store quota of ${bytesText(quota.bytes)} is used up: ${remedy}`);
+      },
+    };
+    return executor(guarded, submitted);
+  };
+}
