@@ -5,10 +5,12 @@ import { runAll } from '../simulation/history-pool.js';
 import { failureOf, Tally } from '../simulation/history-tally.js';
 import { soakChurn } from './churn.js';
 import { runFuzzers } from './fuzz.js';
+import { soakLargeObjects } from './large-objects.js';
 
 const HELP = `usage: scripts/soak [--histories N] [--for DURATION] [--first SEED] [--workers N]
        scripts/soak --fuzz SCALE [--first SEED]
        scripts/soak --churn [--for DURATION] [--peers N]
+       scripts/soak --large COUNT [--peers N]
 
 Runs seeded histories of simulated clusters under faults, checks each, and prints the seed of every one that fails. Replay it
 with SEED=n npx mocha test/simulation/histories.test.ts
@@ -20,7 +22,9 @@ with SEED=n npx mocha test/simulation/histories.test.ts
   --fuzz SCALE     run the fuzzers instead, with SCALE times the cases that CI tries
   --churn          create and delete namespaces, custom kinds and pods on real agents instead (for 1h); their memory must
                    return to 1.3 times that of an idle agent
-  --peers N        how many agents that takes (3)
+  --large COUNT    create COUNT Secrets of 300 KiB (1000 or more) on real agents with 1 GiB each instead: first deleting
+                   each, then past the store quota. Needs root
+  --peers N        how many agents these take (3)
 
 The last line is the verdict; the exit status is 1 when a history failed. An interrupt (Ctrl-C) ends it in order, too.`;
 
@@ -48,6 +52,7 @@ function optionsOf(args: string[]) {
       workers: { type: 'string' },
       fuzz: { type: 'string' },
       churn: { type: 'boolean' },
+      large: { type: 'string' },
       peers: { type: 'string', default: '3' },
       help: { type: 'boolean', short: 'h' },
     },
@@ -55,6 +60,7 @@ function optionsOf(args: string[]) {
   return {
     help: values.help === true,
     churn: values.churn === true,
+    large: values.large === undefined ? undefined : count('large', values.large),
     peers: count('peers', values.peers),
     fuzz: values.fuzz === undefined ? undefined : count('fuzz', values.fuzz),
     histories: values.histories === undefined ? undefined : count('histories', values.histories),
@@ -103,17 +109,19 @@ async function soak({ histories, forMs, first, workers }: ReturnType<typeof opti
   return tally.failed === 0 ? 0 : 1;
 }
 
-async function churn({ forMs = 3_600_000, peers }: ReturnType<typeof optionsOf>): Promise<number> {
+async function onAgents({ forMs = 3_600_000, peers, large }: ReturnType<typeof optionsOf>): Promise<number> {
   const ending = new AbortController();
   for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => ending.abort());
-  return (await soakChurn({ forMs, peers, signal: ending.signal, say })) ? 0 : 1;
+  const common = { peers, signal: ending.signal, say };
+  const passed = large ? soakLargeObjects({ ...common, count: large }) : soakChurn({ ...common, forMs });
+  return (await passed) ? 0 : 1;
 }
 
 try {
   const options = optionsOf(process.argv.slice(2));
   if (options.help) say(HELP);
   else if (options.fuzz !== undefined) process.exitCode = runFuzzers(options.fuzz, options.first);
-  else if (options.churn) process.exitCode = await churn(options);
+  else if (options.churn || options.large) process.exitCode = await onAgents(options);
   else process.exitCode = await soak(options);
 } catch (error) {
   process.stderr.write(`soak: ${error instanceof Error ? error.message : String(error)}\n`);

@@ -24,6 +24,8 @@ const FLAGS = ['--runtime', 'fake', '--proxy-mode', 'none', '--read-only-port', 
 const READY_MS = 120_000;
 
 export class LocalAgent {
+  /** A command that replaces itself with the agent's, which follows it. */
+  launcher: readonly string[] = [];
   private child: ChildProcess | undefined;
   private api: Api | undefined;
 
@@ -64,7 +66,7 @@ export class LocalAgent {
   /** Starts the process of a build; does not wait until it is ready. */
   async start(main: string, ...flags: string[]): Promise<void> {
     const log = await open(`${this.dataDir}.log`, 'a');
-    const [program, ...args] = this.command(main, flags);
+    const [program = '', ...args] = [...this.launcher, ...this.command(main, flags)];
     this.child = spawn(program, args, { stdio: ['ignore', log.fd, log.fd] });
     await log.close();
     raisePriority(this.child.pid);
