@@ -8,12 +8,12 @@
 import { forbidden } from '../api/errors.js';
 import { controllerOf, type KubeObject } from '../api/object.js';
 import { bytesText } from '../base/bytes-text.js';
-import { NODES_GROUP, type UserInfo } from '../security/authn/user.js';
 import type { ObjectKey, WriteExecutor, WriteTransaction } from '../store/object-store.js';
 import type { Replica } from '../store/replication/replica.js';
 import type { Sizes } from '../store/store-usage.js';
 import { weightOf } from '../store/weight.js';
 
+const NODES_GROUP = 'system:nodes';
 /** As shares of the quota. */
 const RESERVE = { total: 1 / 4, namespace: 1 / 16 };
 /** Enough to scale, to cordon or to change an image, with the entry for a new field manager. */
@@ -25,7 +25,7 @@ const SMALL_OBJECT_BYTES = 16 * 1024;
 interface Request {
   readonly verb?: string;
   readonly subresource?: string;
-  readonly user?: UserInfo;
+  readonly user?: { readonly groups: readonly string[] };
   /** Set on writes of the cluster's own components. */
   readonly unowned?: boolean;
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { Api, Json } from '../../e2e/harness/api.js';
 import { localAgents, startTogether, type LocalAgent } from '../../e2e/harness/local-agent.js';
 import { MAIN } from '../../e2e/harness/program.js';
-import { eventually } from '../../support/eventually.js';
+import { eventually, waiter } from '../../support/eventually.js';
 
 const WAIT_MS = 60_000;
 const FILLED = '/api/v1/namespaces/filled/configmaps';
@@ -22,7 +22,7 @@ describe('the store quota', function () {
   let small: LocalAgent;
   let api: Api;
   const problem = (name: string): Promise<Json> =>
-    eventually(name, WAIT_MS, async () => (await api.list('/skein/v1/problems')).find(({ rule }) => rule === name));
+    waiter(WAIT_MS)(name, async () => (await api.list('/skein/v1/problems')).find(({ rule }) => rule === name));
   const running = (count: number, but = '') =>
     eventually(`${count} pods`, WAIT_MS, async () => {
       const pods = await api.list(PODS);
