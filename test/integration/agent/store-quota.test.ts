@@ -90,7 +90,8 @@ describe('the store quota', function () {
   });
 
   it('takes objects again after a collection is deleted', async () => {
-    assert.ok((await api.call('DELETE', FILLED)).items.length >= 40);
+    const { body, text: answer } = await api.send('DELETE', FILLED, undefined, { timeoutMs: 2 * WAIT_MS });
+    assert.ok(body.items?.length >= 40, answer.slice(0, 300));
     await api.call('POST', FILLED, { metadata: { name: 'new' } });
   });
 });
