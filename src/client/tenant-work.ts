@@ -24,14 +24,19 @@ export const sealed = <T extends KubeObject>(objects: readonly KubeObject[]): Se
 /** An informer's handlers are supervised already, and its lookups name what they want. */
 export interface SealedInformer<T extends KubeObject> extends Pick<
   Informer<T>,
-  'synced' | 'addHandler' | 'get' | 'byIndex'
+  'start' | 'stop' | 'synced' | 'hasSynced' | 'addHandler' | 'get' | 'byIndex'
 > {
   list(namespace: string): T[];
   all(): Sealed<T>;
 }
 
 export const sealedInformer = <T extends KubeObject>(informer: Informer<T>): SealedInformer<T> => ({
+  start: () => informer.start(),
+  stop: () => informer.stop(),
   synced: informer.synced,
+  get hasSynced() {
+    return informer.hasSynced;
+  },
   addHandler: (handler) => informer.addHandler(handler),
   get: (namespace, name) => informer.get(namespace, name),
   byIndex: (index, value) => informer.byIndex(index, value),

@@ -10,6 +10,7 @@ import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Cancel } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import { Informer, type InformerDeps } from '../../client/informer.js';
+import { sealedInformer, TenantWork, type SealedInformer } from '../../client/tenant-work.js';
 import type { Kubelet } from '../../node/kubelet/kubelet.js';
 import { newestSandbox } from '../../node/kubelet/pod-model.js';
 import type { Command } from '../../platform/host/command.js';
@@ -28,8 +29,8 @@ const SWEEP_MS = 10_000;
 const MAX_SOCKETS_OF_POD = 8;
 
 export class DockerSockets {
-  private readonly services: Informer<KubeObject>;
-  private readonly slices: Informer<EndpointSlice>;
+  private readonly services: SealedInformer<KubeObject>;
+  private readonly slices: SealedInformer<EndpointSlice>;
   private readonly namespaces: Informer<KubeObject>;
   /** The servers by their directories. */
   private readonly servers = new Map<string, SocketServer>();
@@ -41,11 +42,13 @@ export class DockerSockets {
 
   constructor(private readonly deps: SocketDeps) {
     const labelSelector = PROJECT_LABEL;
-    this.services = new Informer(deps, SERVICES, { labelSelector });
-    this.slices = new Informer<EndpointSlice>(deps, ENDPOINTSLICES, {
-      labelSelector,
-      indexes: { service: composeServiceKeys },
-    });
+    this.services = sealedInformer(new Informer(deps, SERVICES, { labelSelector }));
+    this.slices = sealedInformer(
+      new Informer<EndpointSlice>(deps, ENDPOINTSLICES, {
+        labelSelector,
+        indexes: { service: composeServiceKeys },
+      }),
+    );
     this.namespaces = new Informer(deps, NAMESPACES);
     const changed = () => this.changed();
     for (const informer of this.informers) informer.addHandler({ onUpsert: changed, onDelete: changed });
@@ -105,14 +108,20 @@ export class DockerSockets {
       const id = observed.containers.find(({ name, state }) => name === container && state !== 'exited')?.id;
       const key = [this.version, pod.metadata.resourceVersion, id, address].join();
       if (last?.key === key) return last.containers;
-      const view = containersFor(
-        { pod, container, id, address },
-        {
-          services: this.services.list(),
-          namespaceOf: (name) => this.namespaces.get('', name),
-          replicasOf: (service) => replicasOf(this.slices.byIndex('service', keyOf(service))),
-        },
-      );
+      const { results } = new TenantWork(this.deps, 'docker-sockets').scan({ own: this.services.all() }, ({ own }) => [
+        containersFor(
+          { pod, container, id, address },
+          {
+            services: own,
+            namespaceOf: (name) => this.namespaces.get('', name),
+            replicasOf: (service) => replicasOf(this.slices.byIndex('service', keyOf(service))),
+          },
+        ),
+      ]);
+      const view = {
+        containers: results.flatMap(({ containers }) => containers),
+        oversized: results.flatMap(({ oversized }) => oversized),
+      };
       for (const namespace of view.oversized.filter((name) => !last?.oversized.includes(name)))
         this.deps.log.warn('docker.sock leaves out a namespace that is over the limit', { namespace, pod: keyOf(pod) });
       last = { key, ...view };

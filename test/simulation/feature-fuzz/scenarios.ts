@@ -8,14 +8,18 @@ import { isReady } from '../../../src/api/readiness.js';
 import { OCI_MANIFEST } from '../../../src/api/registry/manifest.js';
 import { toConfigMap, UNUSED_SINCE } from '../../../src/api/registry/records.js';
 import * as kinds from '../../../src/api/resource.js';
+import { PROJECT_LABEL, SERVICE_LABEL } from '../../../src/api/skein/compose-labels.js';
+import { DESCRIPTION, MEMBER, networkLabel } from '../../../src/api/skein/compose-networks.js';
 import type { Event, Node, Pod } from '../../../src/api/types/core-v1.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import type { Client } from '../../../src/client/client.js';
+import { TenantWork } from '../../../src/client/tenant-work.js';
 import { problemLister } from '../../../src/cluster/problems.js';
 import { createAlerts } from '../../../src/features/alerts/feature.js';
 import { Sender } from '../../../src/features/alerts/sender.js';
 import type { OpenTarget } from '../../../src/features/backups/controllers/actions.js';
 import { backupControllers } from '../../../src/features/backups/controllers/controllers.js';
+import { containersFor } from '../../../src/features/compose/containers.js';
 import { createRebalancing } from '../../../src/features/rebalancing/feature.js';
 import { SETTLE_MS } from '../../../src/features/rebalancing/nodes.js';
 import { Rebalancer } from '../../../src/features/rebalancing/rebalancer.js';
@@ -25,8 +29,10 @@ import { cancelReboots, requestReboots } from '../../../src/features/reboots/req
 import { registryImagesController } from '../../../src/features/registry/collector/controller.js';
 import { readRotation } from '../../../src/features/rotation/record.js';
 import { Shutdown } from '../../../src/features/shutdown/sequence.js';
+import { describedServices } from '../../../src/features/workers/peer/described-services.js';
 import { SimNodeCalls } from '../../simulator/sim-node-calls.js';
 import { withSkippedTime } from '../../simulator/sim-node.js';
+import { times } from '../../unit/fuzz/growth.js';
 import { BYSTANDER, CONTAINERS, TENANT, WORKER, type FeatureWorld, type Scenario } from './world.js';
 
 const json = (value: object) => Buffer.from(JSON.stringify(value));
@@ -103,6 +109,38 @@ function backups(world: FeatureWorld): Scenario {
     },
   };
 }
+
+/** The socket itself needs a real machine, so this asks for the view that it would serve. */
+const compose = (world: FeatureWorld): Scenario => ({
+  async act() {
+    const labels = { [PROJECT_LABEL]: 'site', [SERVICE_LABEL]: 'c', [networkLabel('proxy')]: '' };
+    const member = JSON.stringify({ networks: [{ name: 'proxy', isShared: true, aliases: [] }] });
+    for (const namespace of [TENANT, BYSTANDER]) {
+      const env = times(namespace === TENANT ? 10_000 : 1, () => 'A=b');
+      const annotations = {
+        [MEMBER]: member,
+        [DESCRIPTION]: JSON.stringify({ image: namespace, labels, env, ports: [] }),
+      };
+      await world.finish(world.agent.client.patch(kinds.NAMESPACES, '', namespace, 'merge', { metadata: { labels } }));
+      const spec = { selector: labels, ports: [{ port: 80 }] };
+      await world.create(kinds.SERVICES, '', { metadata: { namespace, name: 'site', labels, annotations }, spec });
+    }
+    const pod = { metadata: { namespace: BYSTANDER, name: 'proxy', labels } };
+    const tenants = new TenantWork({ log: world.cluster.sim.logger(WORKER) }, 'compose');
+    const replicas = times(100, (i) => ({ address: `10.0.0.${i}`, isReady: true }));
+    const view = () =>
+      containersFor(
+        { pod, container: 'c', id: undefined, address: undefined },
+        {
+          services: describedServices(world.peer.replica, [pod], tenants).map(([, service]) => service),
+          namespaceOf: (name) => world.find(kinds.NAMESPACES, name),
+          replicasOf: () => replicas,
+        },
+      );
+    const { containers, oversized } = await world.finish(world.federation.clock.sleep(1).then(view));
+    assert.deepEqual([containers.length, containers[0]?.image, oversized], [100, BYSTANDER, [TENANT]]);
+  },
+});
 
 const registry = (world: FeatureWorld): Scenario => ({
   feature: () => ({ controller: (shared) => registryImagesController(shared, 1) }),
@@ -208,4 +246,15 @@ const shutdown = (world: FeatureWorld): Scenario => ({
   },
 });
 
-export const SCENARIOS = { workers, alerts, backups, registry, rebalancing, rotation, federation, reboots, shutdown };
+export const SCENARIOS = {
+  workers,
+  alerts,
+  backups,
+  compose,
+  registry,
+  rebalancing,
+  rotation,
+  federation,
+  reboots,
+  shutdown,
+};

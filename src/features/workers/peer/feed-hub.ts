@@ -266,7 +266,7 @@ export class FeedHub implements Service {
     const viewers = [...scopes.pods.podsOn(name)].filter(hasDockerSocket);
     session.hasSockets = viewers.length > 0;
     const objects = new Map([
-      ...(session.hasSockets ? describedServices(store, viewers) : []),
+      ...(session.hasSockets ? describedServices(store, viewers, this.tenants) : []),
       ...(session.hasIngresses ? ingressObjects(store, this.tenants) : []),
       ...new WorkerScope(scopes, name).objects,
     ]);
