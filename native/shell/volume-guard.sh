@@ -244,12 +244,12 @@ thaw_listed() {
 # container needs a second search, because its children do not freeze with it.
 pause_briefly() {
   listed=$(handles "$pattern" | cut -d' ' -f2 | sort -u)
-  timeout -s KILL 3 sync -f "$1" 8>&-
+  { timeout -s KILL 3 sync -f "$1" 8>&-; } 2>/dev/null
   if echo "$listed" | grep -q '^[0-9]'; then
     pause && listed=$(cat "$name.paused" 2>/dev/null || true)
     return
   fi
-  [ -z "$listed" ] || echo "$listed" | timeout -s KILL 1 tee -a "$name.paused" >/dev/null || return 1
+  [ -z "$listed" ] || echo "$listed" >>"$name.paused" || return 1
   for handle in $listed; do freeze "$handle" || return 1; done
 }
 
