@@ -19,7 +19,8 @@
 
 # Prints the processes that use the volume. Drivers and containers that see the whole host see the node's own mounts (CSI targets and
 # subPath pins): they are not users. Nor is a process in the host's root that sees the volume only where the host does: somebody may
-# have mounted it by hand, and then that is every process.
+# have mounted it by hand, and then that is every process. Mounts come and go during the search, so the host's are all that this shell
+# sees before and after it, and all that any process in its mount namespace and root sees.
 users() {
   # An empty pattern would match every process.
   [ -n "$1" ] || return 0
@@ -29,14 +30,20 @@ users() {
   esac
   {
     grep -s -e "$1" /proc/self/mountinfo | sed 's/^/own /'
+    stat -L -c 'space %i %n' /proc/self/ns/mnt /proc/[0-9]*/ns/mnt 2>/dev/null
     timeout -s KILL 2 stat -L -c 'root %d:%i %n' /proc/self/root/ /proc/[0-9]*/root/ 2>/dev/null
     grep -H -s -e "$1" /proc/[0-9]*/mountinfo | grep -v -e 'kubernetes.io[~/]csi' -e '/pods/[^/ ]*/volume-subpaths/'
+    grep -s -e "$1" /proc/self/mountinfo | sed 's/^/own /'
   } | awk '
     $1 == "own" { own[$6] = 1; next }
-    { split($1 == "root" ? $3 : $1, path, "/"); pid = path[3] }
+    { split($1 == "root" || $1 == "space" ? $3 : $1, path, "/"); pid = path[3] }
+    $1 == "space" { space[pid] = $2; next }
     $1 == "root" && pid == "self" { machine = $2; next }
     $1 == "root" { if ($2 != machine) contained[pid] = 1; next }
-    !($5 in own) || pid in contained { print pid }' | sort -u
+    pid in contained { print pid; next }
+    pid in space && space[pid] == space["self"] { own[$5] = 1; next }
+    { seer[NR] = pid; point[NR] = $5 }
+    END { for (line in seer) if (!(point[line] in own)) print seer[line] }' | sort -u
 }
 
 # Prints "PID HANDLE" for each user. The handle is the freezer file of its container's cgroup, which runtimes name by the container's id.

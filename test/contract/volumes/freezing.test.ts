@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, rmdir, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir, uptime } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { systemCommand } from '../../../src/platform/host/command.js';
 import { takeOverGuard, WriterGuard } from '../../../src/platform/host/writer-guard.js';
 import { mountWriters } from '../../../src/platform/host/writers.js';
@@ -98,6 +98,17 @@ const VOLUMES = ['data', 'wal'];
       });
     });
   }
+
+  it('is not confused with the processes of a host that mounts the volume during the search', async () => {
+    // The guard runs `timeout` between its looks at its own mounts and at those of others.
+    await writeFile(join(directory, 'timeout'), '#!/bin/sh\nmount -t tmpfs late inner-data; shift 3; exec "$@"', {
+      mode: 0o755,
+    });
+    const script = `sleep 600 & PATH=$PWD:$PATH sh "$0" end ' - tmpfs late ' && kill $! || exit; wait $!; echo $?`;
+    // In a PID namespace, a guard that errs can kill nothing else.
+    const args = ['--pid', '--fork', '--mount-proc', 'sh', '-c', script, resolve('native/shell/volume-guard.sh')];
+    assert.equal(execFileSync('unshare', args, { cwd: directory, encoding: 'utf8', stdio: 'pipe' }), '143\n');
+  });
 
   it('is not frozen when a renewal has come first', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
