@@ -9,7 +9,7 @@ export interface Instance {
   readonly service: string;
   /** The container or the pod. It survives a restart, but not an update. */
   readonly id: string;
-  /** `running`, `exited with N`, or undefined while it is about to change. */
+  /** `created`, `running`, `exited with N`, or undefined while it is about to change. */
   readonly state: string | undefined;
   readonly restarts: number;
   exec(...argv: string[]): Promise<Result>;
@@ -31,6 +31,8 @@ export interface Engine {
   /** Resolves with what it printed. */
   up(place: Place): Promise<string>;
   down(place: Place, ...flags: '--volumes'[]): Promise<void>;
+  /** Any command, as it is typed after `docker compose` or `skein`. */
+  type(place: Place, words: readonly string[]): Promise<Result>;
   instances(name: string): Promise<Instance[]>;
 }
 
@@ -44,7 +46,7 @@ export async function dockerEngine(lab: Lab, host: number, program: string): Pro
   const instanceOf = ({ Id, Config, State, RestartCount }: Json): Instance => ({
     service: Config.Labels['com.docker.compose.service'],
     id: Id,
-    state: { running: 'running', exited: `exited with ${State.ExitCode}` }[State.Status as string],
+    state: { created: 'created', running: 'running', exited: `exited with ${State.ExitCode}` }[State.Status as string],
     restarts: RestartCount,
     exec: (...argv) => run('docker', ['exec', Id, ...argv], { env: { DOCKER_HOST } }),
   });
@@ -58,8 +60,14 @@ export async function dockerEngine(lab: Lab, host: number, program: string): Pro
     },
     up: (place) => compose(place, 'up', '--detach'),
     down: async (place, ...flags) => void (await compose(place, 'down', ...flags)),
+    type: ({ directory, env }, words) =>
+      run(program, ['--project-directory', directory, ...words], {
+        env: { ...env, DOCKER_HOST },
+        timeoutMs: TIMEOUT_MS,
+      }),
     async instances(name) {
       const ids = await lab.docker(host, 'ps', '-aq', '--filter', `label=com.docker.compose.project=${name}`);
+      if (ids.trim() === '') return [];
       return JSON.parse(await lab.docker(host, 'inspect', ...ids.trim().split('\n'))).map(instanceOf);
     },
   };
@@ -77,12 +85,15 @@ const FOREIGN_CLAIM = {
 };
 
 export function skeinEngine(cluster: Cluster, ...upFlags: string[]): Engine {
-  async function skein({ directory, env }: Place, command: string, ...flags: string[]): Promise<string> {
+  function type({ directory, env }: Place, [command = '', ...flags]: readonly string[]): Promise<Result> {
     const line = cluster.agent(1).skein(command, '--project-directory', directory, '--kubeconfig', cluster.kubeconfig);
-    const { code, stdout, stderr } = await run(line.program, [...line.args, ...flags], {
+    return run(line.program, [...line.args, ...flags], {
       env: { ...env, ...line.env, DOCKER_HOST: cluster.lab.dockerHost(1) },
       timeoutMs: TIMEOUT_MS,
     });
+  }
+  async function skein(place: Place, ...words: string[]): Promise<string> {
+    const { code, stdout, stderr } = await type(place, words);
     assert.equal(code, 0, stdout + stderr);
     return stdout + stderr;
   }
@@ -110,6 +121,7 @@ export function skeinEngine(cluster: Cluster, ...upFlags: string[]): Engine {
       await cluster.createNamespace(name, 1);
       await (await cluster.api(1)).call('POST', `/api/v1/namespaces/${name}/persistentvolumeclaims`, FOREIGN_CLAIM);
     },
+    type,
     up: (place) => skein(place, 'up', ...upFlags),
     down: async (place, ...flags) => void (await skein(place, 'down', ...flags)),
     async instances(name) {
