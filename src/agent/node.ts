@@ -78,7 +78,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
   const runtime = policies ? guarded(features.runtime, policies) : features.runtime;
   const { images, kubelet, registration, eviction, devices } = createPodManagement(
     deps,
-    { nodes, runtime, volumes: features, networking, facts, onStatusChange },
+    { nodes, runtime, volumes: { ...volumes, claims: features.claims }, networking, facts, onStatusChange },
     settings,
   );
   const attached = features.attach({ kubelet, images, volumes });

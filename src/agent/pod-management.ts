@@ -26,7 +26,7 @@ import { dnsIp } from '../api/service-addresses.js';
 export interface PodManagementParts {
   readonly nodes: Informer<Node>;
   readonly runtime: Runtime;
-  readonly volumes: Pick<NodeVolumes, 'claims'>;
+  readonly volumes: Pick<NodeVolumes, 'claims' | 'keepData'>;
   readonly networking: NodeNetworking;
   readonly facts: Omit<MachineFacts, 'pressure'>;
   /** Something that the Node's status reports has changed. */
@@ -69,6 +69,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
       managed: eviction.managed,
       refusal: (pod) => eviction.manager.refusal(pod),
       claims: volumes.claims,
+      keepData: runtime.ownVolumes && volumes.keepData,
       view: runsPods(config) ? kubeletViewOf({ log: deps.log, command: launchedCommand }, config) : undefined,
       ...(settings.isWorker ? { watchedNode: () => nodes.get('', nodeName) } : {}),
       ...(devices ? { devices } : {}),

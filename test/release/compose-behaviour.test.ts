@@ -82,12 +82,9 @@ describe('the behaviour of Compose projects on two hosts', function () {
     assert.equal(earlier.code, 0, earlier.stderr);
     await inside('db', 'echo a >/data/row');
     await inside('bare', 'echo b >/srv/store/data/row');
-    assert.match(
-      (await up()).stderr,
-      /^Warning about data: .*bare: what it wrote to \/srv\/store\/data is only in its container/,
-    );
+    await up();
+    await up('--force-recreate');
     assert.equal(await inside('bare', 'cat /srv/store/data/row'), 'b\n');
-    assert.match((await up('--discard-container-data')).stdout, /create persistentvolumeclaim\/bare-anonymous/);
     assert.equal(await inside('db', 'cat /data/row'), 'a\n');
     await project.must('down');
   });

@@ -212,6 +212,10 @@ describe('the operation of a Compose project on two hosts', function () {
   });
 
   it('leaves only the volume after down', async () => {
+    await must('skein stop');
+    assert.equal(await must('skein ps --services'), '');
+    await must('skein start');
+    assert.equal(await must('skein ps --services'), 'db\nsearch\nweb\n');
     await must('skein run -d db sleep 9999');
     await must('skein down');
     await until(

@@ -38,6 +38,8 @@ export interface ImageReport {
   readonly id: string;
   /** Absent if the runtime does not report them. */
   readonly settings?: ImageSettings | undefined;
+  /** The node puts the `VOLUME`s of a Compose container into its trash when it removes the container. */
+  readonly keepsVolumes?: true | undefined;
 }
 
 const textsOf = (value: unknown): string[] =>
@@ -66,9 +68,9 @@ export function imageSettingsOf(config: unknown): ImageSettings {
 }
 
 /** A long report loses its ports first, which come in ranges, and then all settings. */
-export function imageReportText({ id, settings }: ImageReport): string {
+export function imageReportText({ id, settings, keepsVolumes }: ImageReport): string {
   const texts = [settings, settings && { ...settings, ExposedPorts: [] }].map((one) =>
-    JSON.stringify({ id, settings: one }),
+    JSON.stringify({ id, settings: one, keepsVolumes }),
   );
   return texts.find(({ length }) => length <= MAX_REPORT_LENGTH) ?? JSON.stringify({ id });
 }
@@ -82,5 +84,9 @@ export function parseImageReport(text: string): ImageReport | undefined {
     return undefined;
   }
   if (!isRecord(report) || typeof report['id'] !== 'string') return undefined;
-  return { id: report['id'], ...(isRecord(report['settings']) && { settings: imageSettingsOf(report['settings']) }) };
+  return {
+    id: report['id'],
+    ...(report['keepsVolumes'] === true && { keepsVolumes: true }),
+    ...(isRecord(report['settings']) && { settings: imageSettingsOf(report['settings']) }),
+  };
 }

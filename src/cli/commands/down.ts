@@ -13,7 +13,7 @@ export function configure(command: Command, context: CliContext): void {
     )
     .argument('[services...]', 'The services (default: all)')
     .option('-v, --volumes', 'Also delete named and anonymous volumes, but no external ones or project directories')
-    .option('--remove-orphans', 'Also remove services that were deployed from another directory')
+    .option('--remove-orphans', 'Also remove services that were deployed from other files')
     .option('--timeout <duration>', 'How long pods may take to stop', '5m')
     .option('--discard-container-data', 'Delete containers although they hold data that is in no volume')
     .addOption(stopTimeOption());

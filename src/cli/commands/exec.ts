@@ -1,5 +1,6 @@
 /** `skein exec`: a command in a running container, as `kubectl exec` or `docker compose exec` runs it. */
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
+import { EXEC_AS } from '../../api/skein/exec-as.js';
 import { addProjectOptions, repeated, variablesOf, type ProjectFlags } from '../compose/project-flags.js';
 import { addConnectionOptions, connect } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -35,7 +36,7 @@ export function configure(command: Command, context: CliContext): void {
     .option('-e, --env <name=value>', 'Set a variable; repeatable. The image needs env', repeated)
     .option('-w, --workdir <dir>', 'Working directory. The image needs sh')
     .option('--index <number>', 'Replica of the service, from 1 (default: the first that is ready)')
-    .addOption(new Option('-u, --user <user>').hideHelp())
+    .option('-u, --user <user>', 'For a service: run as this user, or USER:GROUP')
     .action((target: string, words: string[]) => exec(command, target, words, context));
 }
 
@@ -49,10 +50,11 @@ function withoutFlags(command: Command, words: string[]): string[] {
   return operands;
 }
 
-/** The exec API has neither variables nor a working directory. */
-function wrapped(words: readonly string[], { env, workdir }: Flags, context: CliContext): string[] {
+/** The exec API has no user, variables or working directory. */
+function wrapped(words: readonly string[], { env, workdir, user }: Flags, context: CliContext): string[] {
   const variables = variablesOf(env, context).map(([name, value]) => `${name}=${value}`);
   return [
+    ...(user === undefined ? [] : [EXEC_AS, user]),
     ...(workdir === undefined ? [] : ['sh', '-c', 'cd -- "$1" && shift && exec "$@"', 'sh', workdir]),
     ...(variables.length === 0 ? [] : ['env', ...variables]),
     ...words,
@@ -73,8 +75,6 @@ async function exec(command: Command, target: string, rest: string[], context: C
   const project = await projectMeant(target, command.opts<Flags>(), context);
   const words = parsed ?? (project ? rest : withoutFlags(command, rest));
   const flags = command.opts<Flags>();
-  if (flags.user !== undefined)
-    throw new UsageError("a command runs as its container's user; for another, use skein run --rm --user, or su");
   if (project && flags.container !== undefined) throw new UsageError('-c is for pods: name the service instead');
   const tty = wantsTerminal(flags.tty, project !== undefined, context);
   const place = await (project?.replica(target, flags.index) ?? podNamed(target, flags, context));

@@ -1,5 +1,6 @@
 /** `skein run`: a one-off container with the image, variables and volumes that the files give a service. */
 import { Option, type Command } from 'commander';
+import { isAlreadyExists } from '../../api/errors.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { safeSuffix, systemRandom } from '../../base/random.js';
@@ -10,7 +11,14 @@ import type { DeployedProject } from '../compose/operations/deployed.js';
 import { OneOffSession } from '../compose/operations/one-off-session.js';
 import { setUp, type Setup } from '../../compose/deploy/one-off-setup.js';
 import { oneOffObjects, oneOffPod, withOverrides } from '../../compose/deploy/one-off.js';
-import { addProjectOptions, repeated, timeoutOf, variablesOf, type ProjectFlags } from '../compose/project-flags.js';
+import {
+  addProjectOptions,
+  ignoreFlags,
+  repeated,
+  timeoutOf,
+  variablesOf,
+  type ProjectFlags,
+} from '../compose/project-flags.js';
 import { explained, projectWith } from '../compose/project.js';
 import { openSession, sourceOf } from '../compose/session.js';
 import { addConnectionOptions } from '../connection.js';
@@ -26,6 +34,9 @@ interface Flags extends ProjectFlags {
   readonly user?: string;
   readonly workdir?: string;
   readonly entrypoint?: string;
+  readonly publish?: string[];
+  readonly servicePorts?: true;
+  readonly name?: string;
   readonly deps: boolean;
   readonly build?: true;
   readonly storageClass: string;
@@ -52,17 +63,36 @@ export function configure(command: Command, context: CliContext): void {
     .option('-u, --user <user>', 'Run as this user, or USER:GROUP')
     .option('-w, --workdir <dir>', 'Working directory')
     .option('--entrypoint <command>', "Replace the image's entrypoint")
+    .option('--publish <ports>', 'Publish a port, as in 8080:80; repeatable. -p with a colon means the same', repeated)
+    .option('-P, --service-ports', "Publish the service's ports")
+    .option('--name <name>', "The pod's name")
     .option('--no-deps', 'Do not start the services that it depends on')
     .option('--build', 'Build the image even if one is deployed')
     .option('--storage-class <name>', 'Storage class of new volumes', DEFAULT_STORAGE_CLASS)
     .option('--timeout <duration>', 'How long the container and its dependencies may take to start', '5m');
+  ignoreFlags(command, '--quiet-pull');
+  // Docker Compose tells the two meanings of -p by its place. No project's name has a colon.
+  command.options
+    .find(({ short }) => short === '-p')
+    ?.argParser((value, earlier: string | undefined) => {
+      if (!value.includes(':')) return value;
+      command.setOptionValue('publish', repeated(value, command.opts<Flags>().publish));
+      return earlier;
+    });
+  command.hook(
+    'preAction',
+    () => void command.setOptionValue('projectName', command.opts<Flags>().projectName || undefined),
+  );
   addConnectionOptions(command).action((service: string, words: string[], flags: Flags) =>
     run(service, words[0] === '--' ? words.slice(1) : words, flags, context),
   );
 }
 
+const publishes = ({ publish, servicePorts }: Flags) => (publish ?? servicePorts) !== undefined;
+
 async function run(key: string, command: readonly string[], flags: Flags, context: CliContext): Promise<void> {
   if (flags.rm && flags.detach) throw new UsageError('--rm cannot be used with --detach; skein down deletes the pod');
+  if (flags.publish && flags.servicePorts) throw new UsageError('--publish cannot be used with --service-ports');
   const isAttached = !flags.detach;
   const tty = isAttached && wantsTerminal(flags.tty, true, context);
   const overrides = { ...flags, command, variables: variablesOf(flags.env, context) };
@@ -73,9 +103,13 @@ async function run(key: string, command: readonly string[], flags: Flags, contex
   const { deployed, session } = await openSession(flags, quiet, project);
   const source = sourceOf(project, deployed, quiet, { storageClass: flags.storageClass });
   const setup = await setUp(session, source, { ...flags, key });
-  const name = `${objectName(key)}-run-${safeSuffix(systemRandom, 5)}`;
+  const name = flags.name ? objectName(flags.name) : `${objectName(key)}-run-${safeSuffix(systemRandom, 5)}`;
   const { items } = await deployed.http.list<Pod>(PODS, { namespace: deployed.client.namespace });
-  const pod = oneOffPod(setup.service, { name, stdin: isAttached, tty, isAttached }, items);
+  const pod = oneOffPod(
+    setup.service,
+    { name, stdin: isAttached, tty, isAttached, isPublished: publishes(flags) },
+    items,
+  );
   const exitCode = await runPod(deployed, pod, setup, flags, context);
   if (exitCode !== 0) throw new SilentExit(exitCode);
 }
@@ -96,7 +130,7 @@ async function runPod(
   let isKept = false;
   try {
     const pod = await http.create(PODS, wanted);
-    for (const object of oneOffObjects(pod, service, translation, await client.objects()))
+    for (const object of oneOffObjects(pod, service, translation, await client.objects(), publishes(flags)))
       owned.push(await client.apply(object));
     signal.throwIfAborted();
     await client.patch(pod, { spec: { schedulingGates: null } });
@@ -109,6 +143,8 @@ async function runPod(
     isKept = !flags.rm;
     return exitCode;
   } catch (error) {
+    // A pod that had the name already is somebody else's.
+    isKept = flags.name !== undefined && isAlreadyExists(error);
     signal.throwIfAborted();
     throw error;
   } finally {

@@ -49,7 +49,7 @@ export function configure(command: Command, context: CliContext): void {
     .addOption(new Option('--build').hideHelp())
     .option('--no-build', 'Use the images of the last build')
     .option('--scale <service=number>', 'Number of replicas; repeatable', repeated)
-    .option('--remove-orphans', 'Also remove services that were deployed from another directory')
+    .option('--remove-orphans', 'Also remove services that were deployed from other files')
     .addOption(new Option('--wait-timeout <seconds>').hideHelp())
     .addOption(stopTimeOption())
     .option('--isolate', "Let only a service's networks reach its unpublished ports (default for a new project)")

@@ -1,7 +1,7 @@
 /**
  * Protects data that exists only in a running container. An `up` that did not read the image, as none of the first
- * releases did, gave its `VOLUME`s and anonymous volumes no claim. The pod that gets one starts without what was
- * written so far, so the user must ask for that.
+ * releases did, gave its `VOLUME`s and anonymous volumes no claim. Its node puts them into the trash when it
+ * removes the container. Where it cannot, the user must ask for their loss.
  */
 import type { KubeObject } from '../../api/object.js';
 import type { Container, Pod } from '../../api/types/core-v1.js';
@@ -9,9 +9,12 @@ import { recordedImages } from '../translate/images.js';
 import { IMAGES_ANNOTATION, objectName } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
 import { containersOf, serviceOf, templateOf } from './changes.js';
+import { editsOf } from './edits.js';
 import { inspectImages, inspectionSpec, type Inspection } from './inspection.js';
 import { isWorkload, type ProjectClient } from './project-client.js';
 import type { Environment } from './environment.js';
+import type { Observed } from './observe.js';
+import type { Session } from './session.js';
 
 /** A machine that is down never answers. */
 const READING_MS = 60_000;
@@ -23,6 +26,44 @@ export interface Held {
   /** The files ask for another image, command, variable or file than it has. */
   readonly isChanged: boolean;
 }
+
+export const runningPods = (container: string, pods: readonly Pod[]): Pod[] =>
+  pods.filter(
+    (pod) =>
+      serviceOf(pod) && pod.status?.phase === 'Running' && pod.spec?.containers.some(({ name }) => name === container),
+  );
+
+/** Whether all machines that run the service will put its containers' data into their trash. */
+export function reachesTrash(service: string, { machines, trashNodes }: Observed): boolean {
+  const pods = runningPods(service, machines.pods);
+  return pods.length > 0 && pods.every(({ spec }) => trashNodes?.has(spec?.nodeName ?? ''));
+}
+
+function inspectionOf(key: string, own: Container, { spec }: Pod): Inspection {
+  const [reference, { nodeName, securityContext } = {}] = [own.image ?? '', spec];
+  const specs = [inspectionSpec(reference, 'IfNotPresent', own, { nodeName, securityContext })];
+  return { wish: { service: key, reference, pull: 'missing' }, isPulled: false, specs, isOptional: true };
+}
+
+/** Asks the machines that run containers with unread images. Only an answer shows what their agents do now. */
+export async function withTrashNodes(session: Session, observed: Observed): Promise<Observed> {
+  const unread = observed.existing.filter(isWorkload).flatMap(unreadContainers);
+  const byNode = new Map(
+    unread.flatMap((own) =>
+      runningPods(own.name, observed.machines.pods).map((pod) => {
+        const node = pod.spec?.nodeName ?? '';
+        return [node, inspectionOf(node, own, pod)] as const;
+      }),
+    ),
+  );
+  if (observed.trashNodes || byNode.size === 0 || observed.machines.nodes?.length === 0) return observed;
+  const answers = await inspectImages(session.client, [...byNode.values()], new Map(), READING_MS, session);
+  return { ...observed, trashNodes: new Set([...byNode.keys()].filter((node) => answers.get(node)?.keepsVolumes)) };
+}
+
+export const trashText = ({ service, paths }: Loss): string =>
+  `Warning about data: ${service}: what it wrote to ${paths?.join(', ') ?? UNKNOWN_PATHS} is in no volume, so its next container starts empty; ` +
+  'the data goes to the trash, see skein volume trash list';
 
 const isEarlier = ({ metadata }: KubeObject) => metadata.annotations?.[IMAGES_ANNOTATION] === undefined;
 const runs = ({ image = '' }: Container, reference: string) => image === reference || image.startsWith(`${reference}@`);
@@ -51,17 +92,6 @@ function anonymousPaths(workload: KubeObject, container: Container): string[] {
   return unkept(written, workload, [container]);
 }
 
-/** A digest that only this release adds to a tag is no change. */
-function essenceOf(workload: KubeObject, { images }: ServicePlan) {
-  const programs = containersOf(workload).map(({ image = '', command, args, envFrom }) => {
-    const reference = images.find((wish) => image.startsWith(`${wish.reference}@`))?.reference ?? image;
-    return { reference, command, args, envFrom };
-  });
-  const files = templateOf(workload)?.spec?.volumes?.flatMap(({ projected }) => projected?.sources ?? []) ?? [];
-  const names = files.map(({ secret, configMap }) => (secret ?? configMap)?.name);
-  return JSON.stringify([programs, names]);
-}
-
 /** A dry run reads no image, so it cannot tell. */
 export function heldServices(
   { services }: Translation,
@@ -80,7 +110,7 @@ export function heldServices(
     const paths = [...new Set([...unkept(service.unnamedPaths, live), ...anonymous])];
     // The first `up` of this release replaces most pods, whether their files have changed or not.
     if (isEarlier(live) && !isRead(service.workload) && !isDryRun) paths.push(UNKNOWN_PATHS);
-    const isChanged = essenceOf(live, service) !== essenceOf(service.workload, service);
+    const isChanged = editsOf(service, live, existing).size > 0;
     return paths.length > 0 ? [{ service, paths, isChanged }] : [];
   });
 }
@@ -127,12 +157,7 @@ export async function lossesOf(
     return unreadContainers(workload).flatMap((own) => (pod && !stays(own) ? [{ workload, pod, own }] : []));
   });
   if (leaving.length === 0) return [];
-  const inspections = leaving.map(({ pod, own }, at): Inspection => {
-    const [reference, { nodeName, securityContext } = {}] = [own.image ?? '', pod.spec];
-    const specs = [inspectionSpec(reference, 'IfNotPresent', own, { nodeName, securityContext })];
-    const wish = { service: `${own.name}-${at}`, reference, pull: 'missing' } as const;
-    return { wish, isPulled: false, specs, isOptional: true };
-  });
+  const inspections = leaving.map(({ pod, own }, at) => inspectionOf(`${own.name}-${at}`, own, pod));
   const known = await inspectImages(client, inspections, new Map(), READING_MS, environment);
   return leaving.flatMap(({ workload, own }, at): Loss[] => {
     const volumes = known.get(`${own.name}-${at}`)?.settings?.Volumes;

@@ -66,14 +66,13 @@ export function planDown({ existing, machines }: Observed, request: DownRequest)
     .filter(({ name }) => named.length === 0 || named.flatMap(claimsOf).includes(name))
     .map(({ claim, name }) => {
       const user = staying.find((one) => claimsOf(one).includes(name));
-      return { claim, name, reason: user ? `${serviceOf(user)} uses it` : reasonToKeep(claim, project, leaving) };
+      return { claim, name, user, reason: user ? `${serviceOf(user)} uses it` : reasonToKeep(claim, project, leaving) };
     });
   const deletable = claims.filter(({ reason }) => reason === undefined);
-  const lines = claims.flatMap(({ claim, name, reason }) =>
-    reason
-      ? [`Volume ${name} kept: ${reason}. Delete it with skein delete pvc ${name} -n ${claim.metadata.namespace}.`]
-      : [],
-  );
+  const lines = claims.flatMap(({ claim, name, user, reason }) => {
+    const advice = user ? '' : ` Delete it with skein delete pvc ${name} -n ${claim.metadata.namespace}.`;
+    return reason ? [`Volume ${name} kept: ${reason}.${advice}`] : [];
+  });
   if (!volumes && deletable.length > 0)
     lines.push(`Volumes kept: ${deletable.map(({ name }) => name).join(', ')}. Delete them with skein down --volumes.`);
   // Pods keep their names, files and NetworkPolicies until they have stopped.

@@ -36,7 +36,8 @@ function inputsOf(workload: KubeObject, container: Container, objects: readonly 
       for (const { key, path } of (secret ?? configMap)?.items ?? []) {
         const file = subPath ? mountPath : `${mountPath}/${path.split(FILE_PART, 1)[0]}`;
         // Releases differ in the files with which they keep empty directories.
-        if (data.get(key) && !/\/\.(git)?keep$/.test(file)) files.set(file, `${files.get(file) ?? ''}${data.get(key)}`);
+        if (data.get(key) && !/\/\.(gitkeep|keep|skein-directory)$/.test(file))
+          files.set(file, `${files.get(file) ?? ''}${data.get(key)}`);
       }
     }
   }

@@ -1,6 +1,7 @@
 /** The last two steps of every command: its plan is checked against the rules, and carried out. */
 import { printable } from '../../base/printable.js';
-import { lossesOf } from './container-data.js';
+import { hasFinished, serviceOf } from './changes.js';
+import { lossesOf, trashText, withTrashNodes } from './container-data.js';
 import { refuse, ReportedError } from './environment.js';
 import { restoreHomes } from './machines.js';
 import type { Observed } from './observe.js';
@@ -14,8 +15,18 @@ import type { Session } from './session.js';
 export async function check(session: Session, plan: Plan, observed: Observed, intent: Intent, isDryRun = false) {
   const mayLose = isDryRun || intent.discardContainerData || intent.volumes;
   const losses = mayLose ? [] : await lossesOf(session.client, endedBy(plan), intent.whole?.services ?? [], session);
-  refuse(refusalsOf(plan, { ...intent, observed, losses }));
-  for (const line of plan.warnings) session.report.warning(`${printable(line)}\n`);
+  refuse(
+    refusalsOf(plan, {
+      ...intent,
+      observed: losses.length > 0 ? await withTrashNodes(session, observed) : observed,
+      losses,
+    }),
+  );
+  const moved = operationsOf(plan).flatMap((one) =>
+    one.type === 'restore-claim' ? [serviceOf(one.move.workload)] : [],
+  );
+  const trashed = losses.filter(({ service }) => !moved.includes(service)).map(trashText);
+  for (const line of [...trashed, ...plan.warnings]) session.report.warning(`${printable(line)}\n`);
 }
 
 /** Whether a plan that fails is taken back. */
@@ -37,6 +48,9 @@ export async function execute(session: Session, plan: Plan, observed: Observed, 
     } else if (!isUpdate || undo === 'never') {
       report.warning(`The project is left as it is; see skein get pods -n ${client.namespace}.\n`);
     } else {
+      const known = new Set(observed.existing.map(({ metadata }) => metadata.uid));
+      for (const job of (await client.running()).filter((one) => hasFinished(one) && !known.has(one.metadata.uid)))
+        report.warning(`Warning about data: ${serviceOf(job)} has run, and what it has changed is not rolled back\n`);
       report.progress('Rolling back.\n');
       await restoreHomes(client, observed.machines.homes);
       const isHealthy = await rollout.rollBack();

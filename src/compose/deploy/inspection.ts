@@ -140,7 +140,13 @@ export function knownAfter(
   const isSame = before?.reference === reference && before.id === report.id;
   const isPinned = isSame && wish.pull !== 'always' ? before.isPinned : isPulled && report.id.includes('@');
   const settings = report.settings ?? (isSame ? before.settings : undefined);
-  return { reference, isPinned, id: report.id, ...(settings && { settings }) };
+  return {
+    reference,
+    isPinned,
+    id: report.id,
+    ...(settings && { settings }),
+    ...(report.keepsVolumes && { keepsVolumes: true }),
+  };
 }
 
 /** Docker cannot say beforehand which images no registry has: its containerd store gives built ones digests too. */

@@ -133,15 +133,16 @@ function planOf({ workloads, project }: Selection, start: Step['start'], of: (li
   return { ...EMPTY_PLAN, before, steps };
 }
 
-/** A Job that has ended runs again only if it is named. */
+/** A Job that has not completed although nothing waits for its end is a server with `restart: "no"`. */
+const isServer = (one: KubeObject) => !hasCompleted(one) && !originOf(one)?.mustFinish;
+
+/** A Job that has completed runs again only if it is named. */
 export function planStart(selection: Selection, pods: readonly Pod[]): Plan {
-  const workloads = selection.workloads.filter((one) => !hasFinished(one) || selection.named.includes(one));
+  const workloads = selection.workloads.filter((one) => !hasCompleted(one) || selection.named.includes(one));
   return planOf({ ...selection, workloads }, 'updated', (live) => starting(live, pods));
 }
 
-/** A Job that still runs although nothing waits for its end is a server with `restart: "no"`. */
 export function planRestart(selection: Selection, time: string): Plan {
-  const isServer = (one: KubeObject) => !hasFinished(one) && !originOf(one)?.mustFinish;
   const workloads = selection.workloads.filter((one) => isServer(one) || selection.named.includes(one));
   const plan = planOf({ ...selection, workloads }, 'restarted', (live) => {
     const names = containersOf(live).map(({ name }) => name);

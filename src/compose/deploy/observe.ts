@@ -11,6 +11,7 @@ import { DeployError } from './environment.js';
 import { readExposure } from './exposure.js';
 import { readMachines } from './machines.js';
 import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
+import type { Session } from './session.js';
 
 /** The translation gets the fields that `TranslateOptions` has too. */
 export interface Observed {
@@ -21,6 +22,8 @@ export interface Observed {
   readonly foreignClaims?: readonly PersistentVolumeClaim[] | undefined;
   readonly machines: Machines;
   readonly exposure?: Exposure;
+  /** The nodes that put the data of removed containers into their trash. Absent until they are asked. */
+  readonly trashNodes?: ReadonlySet<string>;
 }
 
 export async function observe(client: ProjectClient): Promise<Observed> {
@@ -28,6 +31,15 @@ export async function observe(client: ProjectClient): Promise<Observed> {
   const [machines, exposure] = await Promise.all([readMachines(client), readExposure(client, existing)]);
   const claims = [...existing.filter(isClaim), ...(await client.restoredClaims())];
   return { existing, machines, exposure, claims, foreignClaims: await client.foreignClaims() };
+}
+
+/** Waits for the workloads that an interrupted command has begun to delete. */
+export async function observeSettled({ client, clock, timeoutMs }: Session): Promise<Observed> {
+  for (const deadlineMs = clock.monotonicMs() + timeoutMs; ; await clock.sleep(1_000)) {
+    const observed = await observe(client);
+    const isSettled = !observed.existing.some((one) => isWorkload(one) && one.metadata.deletionTimestamp);
+    if (isSettled || clock.monotonicMs() > deadlineMs) return observed;
+  }
 }
 
 /** The claims that the services mount, and that neither exist nor will be created. */

@@ -10,6 +10,7 @@ import {
   DNS_ALIASES,
   FILLED_VOLUMES,
   MAX_RESTARTS,
+  PUBLISHED_PORTS,
   RESTART,
 } from '../../api/skein/docker-annotations.js';
 import { isNetworkLabel } from '../../api/skein/compose-networks.js';
@@ -17,7 +18,7 @@ import type { KubeObject } from '../../api/object.js';
 import type { Container, Pod, PodSpec, Volume, VolumeMount } from '../../api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer } from '../../api/types/networking-v1.js';
 import type { Project } from '../read/project.js';
-import { commandWords } from '../read/short-forms.js';
+import { commandWords, shortPorts } from '../read/short-forms.js';
 import { child, withEntries, withFields, without, type Tree } from '../read/tree.js';
 import { pathBelow } from '../translate/attach.js';
 import { HOSTNAME } from '../translate/constraints.js';
@@ -33,6 +34,8 @@ export interface Overrides {
   readonly entrypoint?: string | undefined;
   readonly user?: string | undefined;
   readonly workdir?: string | undefined;
+  /** In place of the service's ports. */
+  readonly publish?: readonly string[] | undefined;
   readonly variables: readonly (readonly [string, string])[];
 }
 
@@ -51,6 +54,10 @@ export function withOverrides(project: Project, key: string, overrides: Override
     service = withEntries(without(service, 'command'), [
       ['entrypoint', list(commandWords(entrypoint, at, () => undefined))],
     ]);
+  if (overrides.publish)
+    service = withEntries(service, [
+      ['ports', { at, value: overrides.publish.flatMap((text) => shortPorts(text, at)) }],
+    ]);
   if (command.length > 0) service = withEntries(service, [['command', list(command)]]);
   return { ...project, model: withEntries(project.model, [['services', withEntries(services, [[key, service]])]]) };
 }
@@ -68,6 +75,7 @@ export interface OneOffWish {
   readonly stdin: boolean;
   readonly tty: boolean;
   readonly isAttached: boolean;
+  readonly isPublished?: boolean;
 }
 
 const claimsIn = (volumes: readonly Volume[] = []) =>
@@ -118,10 +126,11 @@ function affinityOf({ affinity }: PodSpec, volumes: readonly Volume[], pods: rea
   return { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } } };
 }
 
-function containerOf(service: ServicePlan, { stdin, tty }: OneOffWish): Container {
+function containerOf(service: ServicePlan, { stdin, tty, isPublished }: OneOffWish): Container {
   const [{ workload }, name, inner] = [service, objectName(service.name), innerMounts(service)];
   const own: Container = { ...containersOf(workload).find((one) => one.name === name), name };
-  for (const field of ['ports', 'startupProbe', 'readinessProbe', 'restartPolicy'] as const) delete own[field];
+  if (!isPublished) delete own.ports;
+  for (const field of ['startupProbe', 'readinessProbe', 'restartPolicy'] as const) delete own[field];
   const env = own.env?.map((one) => (one.name === REPLICA ? { name: REPLICA, value: '0' } : one));
   const volumeMounts = own.volumeMounts?.map(
     (one) => inner.find(({ mountPath }) => mountPath === one.mountPath) ?? one,
@@ -198,6 +207,7 @@ export function oneOffObjects(
   service: ServicePlan,
   translation: Translation,
   existing: readonly KubeObject[],
+  isPublished = false,
 ): KubeObject[] {
   const { name = '', uid = '' } = pod.metadata;
   const { containers = [], volumes = [] } = pod.spec ?? {};
@@ -208,8 +218,17 @@ export function oneOffObjects(
   ];
   const data = service.objects.filter((one) => isData(one) && used.includes(one.metadata.name));
   const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name, uid }];
-  return [...data, ...policiesOf(pod, service, translation, existing)].map((one) => ({
+  const labels = { [ONE_OFF_LABEL]: name };
+  const published = service.objects
+    .filter(({ metadata }) => isPublished && metadata.annotations?.[PUBLISHED_PORTS])
+    .map(({ metadata: { annotations = {} }, spec, ...one }, at) => ({
+      ...one,
+      metadata: { name: `${name}-${at}`, labels, annotations, ownerReferences },
+      spec: { ...(spec as object), selector: labels },
+    }));
+  const others = [...data, ...policiesOf(pod, service, translation, existing)].map((one) => ({
     ...one,
-    metadata: { name: one.metadata.name ?? '', labels: { [ONE_OFF_LABEL]: name }, ownerReferences },
+    metadata: { name: one.metadata.name ?? '', labels, ownerReferences },
   }));
+  return [...others, ...published];
 }

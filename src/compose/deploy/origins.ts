@@ -13,6 +13,7 @@ import type { Translation } from '../translate/translate.js';
 const condition = z.enum(['service_started', 'service_healthy', 'service_completed_successfully']);
 const originSchema = z.object({
   directory: z.string(),
+  paths: z.array(z.string()).optional(),
   /** The hash of what the files say about a workload's services. */
   definition: z.string().optional(),
   /** By the names of the services' objects. */
@@ -54,12 +55,12 @@ function canonical({ value }: Tree, key = ''): unknown {
   return key === 'source' && text.startsWith('/') ? '/' : text;
 }
 
-export function withOrigins(translation: Translation, { model, directory }: Project): Translation {
+export function withOrigins(translation: Translation, { model, directory, paths }: Project): Translation {
   const services = translation.services.map((one) => {
     const written = one.images.flatMap(({ service }) => child(child(model, 'services'), service) ?? []);
     const definition = shortHash(written.map((tree) => canonical(UNHASHED.reduce(without, tree))));
     const dependencies = one.dependencies.map((other) => ({ ...other, service: objectName(other.service) }));
-    const origin = { directory, definition, dependencies, mustFinish: one.mustFinish };
+    const origin = { directory, paths: [...paths], definition, dependencies, mustFinish: one.mustFinish };
     return { ...one, workload: withOrigin(one.workload, origin) };
   });
   const claims = translation.claims.map((one) => ({ ...one, object: withOrigin(one.object, { directory }) }));

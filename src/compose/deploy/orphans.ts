@@ -1,6 +1,6 @@
 /**
  * Deployed services that the files do not have. Two directories of the same name are one project, so such a service is
- * removed only if it came from this directory. Pure.
+ * removed only if it came from these same files. Pure.
  */
 import type { KubeObject } from '../../api/object.js';
 import type { Project } from '../read/project.js';
@@ -31,10 +31,12 @@ export function foreignWorkloads(project: Project, existing: readonly KubeObject
     !volumesIn(project).some(({ claim }) => claims.includes(claim));
   return workloads.filter((one) => {
     const origin = originOf(one);
-    return !services.has(serviceOf(one)) && (origin ? origin.directory !== project.directory : isAnother);
+    const isOwn =
+      origin?.directory === project.directory && (origin.paths ?? []).every((path) => project.paths.includes(path));
+    return !services.has(serviceOf(one)) && (origin ? !isOwn : isAnother);
   });
 }
 
 export const orphanText = (workload: KubeObject): string =>
-  `Warning: ${serviceOf(workload)} was deployed from ${originOf(workload)?.directory ?? 'other files'}, and is left alone. ` +
+  `Warning: ${serviceOf(workload)} was deployed from ${originOf(workload)?.paths?.join(', ') ?? 'other files'}, and is left alone. ` +
   'Remove it with --remove-orphans, or give this project another name with -p';

@@ -6,6 +6,7 @@ import type { Condition } from '../translate/dependencies.js';
 import { identityOf } from '../translate/translate.js';
 import { serviceOf, storageOf } from './changes.js';
 import { ClaimWatch } from './claim-watch.js';
+import { restoreClaim } from './data-moves.js';
 import { DeployError } from './environment.js';
 import { recordChoices } from './exposure.js';
 import { Journal } from './journal.js';
@@ -135,6 +136,8 @@ export class Rollout {
         return this.untilStopped(operation.workloads.map(serviceOf));
       case 'renew-claim':
         return this.claims.renew(operation.object);
+      case 'restore-claim':
+        return restoreClaim(this.session, operation.object, operation.move);
       case 'record-homes':
         return recordHomes(client, this.observed.machines, operation.homes);
       case 'record-choices':

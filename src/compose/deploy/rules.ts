@@ -11,7 +11,7 @@ import type { Project } from '../read/project.js';
 import { objectName, VERSION_ANNOTATION } from '../translate/names.js';
 import { identityOf, type Translation } from '../translate/translate.js';
 import { containersOf, hasCompleted, serviceOf, storageOf, templateOf } from './changes.js';
-import { lossText, type Loss } from './container-data.js';
+import { lossText, reachesTrash, type Loss } from './container-data.js';
 import { reasonToKeep } from './down-plan.js';
 import { editsOf } from './edits.js';
 import { dataPathsOf, tiedNodesOf } from './machines.js';
@@ -72,7 +72,14 @@ const volumesStay: Rule = (plan, { volumes, project }) =>
       return reason ? [`the volume ${claim.metadata.name} would be deleted, although ${reason}`] : [];
     });
 
-const containerDataStays: Rule = (_, { losses, command }) => losses.map((loss) => lossText(loss, command));
+/** The trash will do for a container that leaves. Docker would keep the data in place at any other command. */
+const containerDataStays: Rule = (_, { losses, command, observed }) =>
+  losses.flatMap((loss) => {
+    if (!reachesTrash(loss.service, observed)) return [lossText(loss, command)];
+    return command === 'up' || command === 'down'
+      ? []
+      : [`${loss.service}: its data is only in its container; run skein up first, which moves it into a volume`];
+  });
 
 /** An earlier release did not tie a service to the machine of its host paths. */
 const hostPathsStay: Rule = (plan, { observed }) =>

@@ -13,19 +13,20 @@ import type { ServicePlan, Translation } from '../translate/translate.js';
 import type { Warnings } from '../warnings.js';
 import { changesText, containersOf, hasCompleted, planChanges, serviceOf } from './changes.js';
 import { unmetNeeds } from './checks.js';
-import { heldServices, heldText, withoutHeld } from './container-data.js';
-import { withDeployedJob } from './edits.js';
+import { heldServices, heldText, reachesTrash, trashText, withoutHeld, withTrashNodes } from './container-data.js';
+import { claimsAfter, findMoves, withMoves } from './data-moves.js';
+import { editsOf, withDeployedJob } from './edits.js';
 import { refuse } from './environment.js';
 import { check, execute, type Undo } from './execute.js';
 import { refuseUnfinished } from './import-marks.js';
 import { isReceiver } from './inspection.js';
 import { isSuspended, planStart } from './lifecycle-plan.js';
 import { withLock } from './lock.js';
-import { missingClaims, observe, type Observed } from './observe.js';
+import { missingClaims, observe, observeSettled, type Observed } from './observe.js';
 import { dependenciesOf } from './one-off.js';
 import { withOrigins, servicesIn, type Origin } from './origins.js';
 import { foreignWorkloads, orphanText, volumesIn } from './orphans.js';
-import { annotation, EMPTY_PLAN, type Plan } from './plan.js';
+import { annotation, EMPTY_PLAN, type DataMove, type Plan } from './plan.js';
 import { isClaim, isWorkload } from './project-client.js';
 import { deployedImages, isAbout, partOf, resolveImages, servicesNamed, type Images, type Source } from './resolve.js';
 import { summaryOf } from './summary.js';
@@ -75,7 +76,13 @@ const chosenIn = (whole: Translation, request: UpRequest, { existing }: Observed
   neededIn(whole, request).filter((one) => request.recreate !== 'never' || deployedAs(one, existing).length === 0);
 
 /** Which services are deployed, and which are left alone. Pure. */
-function scopeOf({ project }: Source, whole: Translation, request: UpRequest, observed: Observed) {
+function scopeOf(
+  { project }: Source,
+  whole: Translation,
+  request: UpRequest,
+  observed: Observed,
+  moves: readonly DataMove[],
+) {
   const { existing, machines } = observed;
   const isRerun = (one: ServicePlan) => request.services.length > 0 && deployedAs(one, existing).some(hasCompleted);
   const recreated = servicesNamed(whole, request.services)
@@ -85,7 +92,21 @@ function scopeOf({ project }: Source, whole: Translation, request: UpRequest, ob
     recreated.includes(one.name) ? one : withDeployedJob(one, existing),
   );
   const part = partOf(whole, chosen);
-  const held = request.discardContainerData ? [] : heldServices(part, existing, machines.pods, request.isDryRun);
+  // A Job that stays keeps its container.
+  const replaced = partOf(
+    part,
+    part.services.filter(
+      ({ workload }) => workload.kind !== 'Job' || whole.services.some((one) => one.workload === workload),
+    ),
+  );
+  const unmoved = (
+    request.discardContainerData ? [] : heldServices(replaced, existing, machines.pods, request.isDryRun)
+  ).filter(({ service }) => !moves.some((move) => move.service === service.name));
+  const trashed = unmoved.filter(
+    ({ service, isChanged }) =>
+      (isChanged || recreated.includes(service.name)) && reachesTrash(serviceOf(service.workload), observed),
+  );
+  const held = unmoved.filter((one) => !trashed.includes(one));
   const translation = withoutHeld(part, held);
   const others = whole.services.filter(({ name }) => !translation.services.some((one) => one.name === name));
   const foreign = request.removeOrphans ? [] : foreignWorkloads(project, existing);
@@ -100,11 +121,13 @@ function scopeOf({ project }: Source, whole: Translation, request: UpRequest, ob
     ...containers.map(({ name }) => name),
     ...orphans,
   ]);
-  // The others must admit the services that are deployed now.
+  const isEdited = (service: ServicePlan) =>
+    deployedAs(service, existing).some((live) => editsOf(service, live, existing).has('definition'));
+  // The others must admit the services that are deployed now, but their own edits wait for their `up`.
   const policies = others
-    .filter((one) => !request.keepsOthers && deployedAs(one, existing).length > 0)
+    .filter((one) => !request.keepsOthers && !isEdited(one) && deployedAs(one, existing).length > 0)
     .flatMap(({ objects }) => objects.filter(({ kind }) => kind === 'NetworkPolicy'));
-  return { translation, held, recreated, foreign, disabled, policies };
+  return { translation, replaced, held, trashed, recreated, foreign, disabled, policies };
 }
 
 async function warnOfVolumes(
@@ -136,7 +159,10 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const { client, clock, random } = session;
   const [{ project }, { existing }, { warnings }] = [source, observed, request];
   const found: Parameters<Warn>[] = [];
-  const options = { ...observed, ...images, dataNames: dataNames(existing, random) };
+  const known = { ...observed, ...images, dataNames: dataNames(existing, random) };
+  const draft = scopeOf(source, withOrigins(source.translate(known), project), request, observed, []).replaced;
+  const moves = request.discardContainerData ? [] : await findMoves(client, draft, observed);
+  const options = { ...known, claims: claimsAfter(moves, draft, observed) };
   const whole = withOrigins(
     source.translate(options, (...warning) => void found.push(warning)),
     project,
@@ -144,14 +170,20 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   const chosen = chosenIn(whole, request, observed);
   const unchosen = whole.services.filter((one) => !chosen.includes(one));
   for (const warning of found) if (!isAbout(unchosen, warning[2]?.key)) warnings.add(...warning);
-  const { translation, held, recreated, foreign, disabled, policies } = scopeOf(source, whole, request, observed);
+  const { translation, held, trashed, recreated, foreign, disabled, policies } = scopeOf(
+    source,
+    whole,
+    request,
+    observed,
+    moves,
+  );
   for (const one of held) {
     const at = child(child(project.model, 'services'), one.service.name)?.at ?? project.model.at;
     const key = `services.${one.service.name}`;
     if (one.isChanged) refuse([located(at, `${key}: ${heldText(one)}`)]);
     warnings.add(at, `${key}: ${heldText(one)}`, { key, isAboutData: true });
   }
-  await warnOfVolumes(session, source, request, translation, observed);
+  await warnOfVolumes(session, source, request, translation, options);
   const scratch = request.isDryRun && !(await client.hasNamespace()) ? 'default' : client.namespace;
   const changes = await planChanges(client, translation, existing, { disabled, scratch, extra: policies });
   const time = rfc3339Micro(clock.nowMs());
@@ -171,15 +203,21 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
     before: [...external.flatMap((one) => annotation(one, ORIGIN_ANNOTATION, mark)), ...update.before],
     steps: [...planStart({ workloads: stopped, named: [] }, []).steps, ...update.steps],
     after: [...staying.flatMap((one) => annotation(one, PULLED, null)), ...update.after],
-    warnings: [...foreign.map(orphanText), ...update.warnings],
+    warnings: [
+      ...trashed.map(({ service, paths }) => trashText({ service: service.name, paths })),
+      ...foreign.map(orphanText),
+      ...update.warnings,
+    ],
   };
-  return { plan, whole, translation, changes, rerun: recreated };
+  // The earlier version would come back without the data that was moved.
+  const undo = moves.length > 0 ? 'never' : request.undo;
+  return { plan: withMoves(plan, moves), whole, translation, changes, rerun: recreated, undo };
 }
 
 /** Plans and executes with images that are resolved. The caller has the lock. Resolves with the whole translation. */
 export async function deploy(session: Session, source: Source, request: UpRequest, observed: Observed, images: Images) {
   const { client, report } = session;
-  const { plan, whole, translation, changes, rerun } = await planUp(session, source, request, observed, images);
+  const { plan, whole, translation, changes, rerun, undo } = await planUp(session, source, request, observed, images);
   const intent = {
     command: 'up',
     project: source.project,
@@ -193,7 +231,7 @@ export async function deploy(session: Session, source: Source, request: UpReques
   const recreated = plan.steps.flatMap(({ start, workload }) => (start === 'restarted' ? [workload] : []));
   report.progress(changesText(changes, observed.existing, recreated));
   if (request.isDryRun) return whole;
-  await execute(session, plan, observed, request.undo);
+  await execute(session, plan, observed, undo);
   await recordVersion(client, translation.services, session);
   return whole;
 }
@@ -212,7 +250,7 @@ export async function up(unlocked: Session, source: Source, request: UpRequest):
   if (!(await unlocked.client.hasNamespace())) await unlocked.client.createNamespace();
   await withLock(unlocked, 'up', async (session) => {
     const { client, report } = session;
-    const observed = await observe(client);
+    const observed = await observeSettled(session);
     if (!request.importer) refuseUnfinished(observed.claims);
     // An interrupted import has left these, and they hold its claims.
     for (const pod of observed.machines.pods.filter(isReceiver)) await client.discard(pod);
@@ -226,7 +264,9 @@ export async function up(unlocked: Session, source: Source, request: UpRequest):
       .importer?.(session)
       .run((claims) => source.translate({ ...observed, ...images, claims }), images.knownImages);
     // Builds and pulls take minutes, in which pods move and Jobs end.
-    const whole = await deploy(session, source, request, await observe(client), images);
+    const latest = await observe(client);
+    const facts = request.discardContainerData ? latest : await withTrashNodes(session, latest);
+    const whole = await deploy(session, source, request, facts, images);
     report.progress(`Project ${client.project} is up in the namespace ${client.namespace}.\n`);
     for (const line of summaryOf(partOf(whole, neededIn(whole, request)), await client.running(), await client.pods()))
       report.progress(`    ${printable(line)}\n`);

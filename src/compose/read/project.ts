@@ -23,6 +23,8 @@ export interface ProjectOptions {
 export interface Project {
   readonly name: string;
   readonly directory: string;
+  /** The files that were merged. */
+  readonly paths: readonly string[];
   /** The model in long syntax. Its `services` are the enabled ones, with `env_file` and `label_file` resolved. */
   readonly model: Tree;
   /** Services of profiles that are not enabled. */
@@ -158,5 +160,5 @@ export function readProject(options: ProjectOptions, files: Files, warn: Warn): 
     else disabled.set(key, service);
   }
   const services = { at: child(model, 'services')?.at ?? model.at, value: enabled };
-  return { name, directory, model: withEntries(model, [['services', services]]), disabled, lookup };
+  return { name, directory, paths, model: withEntries(model, [['services', services]]), disabled, lookup };
 }

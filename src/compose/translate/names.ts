@@ -1,6 +1,5 @@
 /** Names and labels of a project's objects. */
-import { createHash } from 'node:crypto';
-
+export { objectName, shortHash } from '../../api/skein/compose-names.js';
 export { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../../api/skein/compose-labels.js';
 
 /** On a pod of `skein run`, in place of the service label: its own name. No Service or workload selects it. */
@@ -22,23 +21,6 @@ export const DIRECTORIES_ANNOTATION = 'compose.skein.dev/directories';
 export const DIRECTORY_ANNOTATION = 'compose.skein.dev/directory';
 /** On a claim: the images' `VOLUME`s that it holds, as a JSON list. */
 export const IMAGE_VOLUMES_ANNOTATION = 'compose.skein.dev/image-volumes';
-
-/** Leaves room for the suffixes of StatefulSets, Jobs and their pods. */
-const MAX_NAME = 42;
-
-export const shortHash = (value: unknown): string =>
-  createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 10);
-
-/** A DNS label that is as close to the name as can be. */
-export function objectName(name: string): string {
-  const words = name
-    .toLowerCase()
-    .split(/[^a-z0-9]/)
-    .filter((word) => word !== '')
-    .join('-');
-  const label = /^[a-z]/.test(words) ? words : `x${words}`;
-  return label.length <= MAX_NAME ? label : `${label.slice(0, MAX_NAME - 11)}-${shortHash(name)}`;
-}
 
 /** The JSON in an annotation; undefined for anything else. */
 export function parseNote(text: string | undefined): unknown {

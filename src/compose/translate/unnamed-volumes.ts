@@ -4,14 +4,14 @@
  */
 import { posix } from 'node:path';
 import { FILLED_VOLUMES } from '../../api/skein/docker-annotations.js';
+import { anonymousClaimName, anonymousDirectory } from '../../api/storage/container-data.js';
 import { attach, isMounted, outlivesPod, pathBelow, type Placement } from './attach.js';
 import type { Draft } from './draft.js';
 import type { Field } from './field.js';
-import { objectName, shortHash } from './names.js';
 
 export const REPLICA = 'SKEIN_REPLICA';
 
-export const anonymousClaimOf = ({ key }: Pick<Draft, 'key'>): string => objectName(`${key}-anonymous`);
+export const anonymousClaimOf = ({ key }: Pick<Draft, 'key'>): string => anonymousClaimName(key);
 
 /** The innermost mount around `path`, if the container can write to it and it outlives the pod. */
 function parentOf({ container, pod }: Draft, path: string) {
@@ -30,7 +30,7 @@ function directoryOf(draft: Draft, path: string, isImageVolume: boolean): string
   const noted = draft.context.claims.imageVolumesOf(draft.key).find((one) => one.claim === claim && one.path === path);
   if (noted) return noted.directory;
   const parent = isImageVolume ? parentOf(draft, path) : undefined;
-  return parent?.claim === claim ? parent.subPath.replace(/^[^/]*\//, '') : `${objectName(path)}-${shortHash(path)}`;
+  return parent?.claim === claim ? parent.subPath.replace(/^[^/]*\//, '') : anonymousDirectory(path);
 }
 
 /**

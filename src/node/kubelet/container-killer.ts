@@ -10,6 +10,7 @@ import { runHook } from './hooks.js';
 import type { Action } from './plan.js';
 import { podContainers } from './pod-model.js';
 import type { PodState } from './pod-state.js';
+import { keepsData } from './leaving-data.js';
 
 export interface KillerDeps {
   readonly runtime: Runtime;
@@ -85,7 +86,7 @@ export class ContainerKiller {
     const left = () => graceSeconds - Math.round((clock.monotonicMs() - began) / 1000);
     await this.turn(after, left());
     // Nobody waits for what it would say of its end.
-    if (graceSeconds === 0 && state.removed) return runtime.removeContainer(container.id);
+    if (graceSeconds === 0 && state.removed && !keepsData(state.pod)) return runtime.removeContainer(container.id);
     await runtime.stopContainer(container.id, graceSeconds === 0 ? 0 : Math.max(MIN_GRACE_SECONDS, left()));
   }
 

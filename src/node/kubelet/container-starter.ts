@@ -178,7 +178,11 @@ export class ContainerStarter {
     const imageVolumes = image && (await this.imageVolumes(state, spec));
     if (!image || !imageVolumes || state.ending.signal.aborted) return;
     if (state.pod.metadata.annotations?.[INSPECT_IMAGE] === 'true') {
-      const report = imageReportText({ id: publicImageId(image, spec.image ?? ''), settings: image.settings });
+      const report = imageReportText({
+        id: publicImageId(image, spec.image ?? ''),
+        settings: image.settings,
+        keepsVolumes: this.deps.runtime.ownVolumes && true,
+      });
       return this.failed(state, spec.name, IMAGE_INSPECTED, report, INSPECTION_RETRY);
     }
     let id: string;

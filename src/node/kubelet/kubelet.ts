@@ -46,6 +46,7 @@ import { Resizer } from './resizer.js';
 import { learn } from './status-writer.js';
 import type { PodState } from './pod-state.js';
 import { SyncSlots } from './sync-slots.js';
+import type { KeepData } from './leaving-data.js';
 
 /** Two ways to see this node: what is at hand, and what the API has now. */
 export interface NodeView {
@@ -79,6 +80,7 @@ export interface KubeletDeps {
   readonly devices?: PodDevices;
   /** Lets pods go on until Services send their requests elsewhere. */
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
+  readonly keepData?: KeepData | undefined;
   /** Without it, pods' tokens are refreshed only when they are due. */
   readonly tokenKeys?: TokenKeys;
   readonly view?: PodVolumesDeps['view'];
@@ -193,6 +195,7 @@ export class Kubelet implements Service {
         event,
         node: options.context,
         slots: this.slots,
+        keepData: deps.keepData,
         again,
         ...(deps.endpointDrain ? { endpointDrain: deps.endpointDrain } : {}),
       },

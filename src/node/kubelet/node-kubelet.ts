@@ -37,7 +37,9 @@ export interface NodeDeps {
 }
 
 export interface NodeKubeletDeps
-  extends NodeDeps, Pick<KubeletDeps, 'claims' | 'devices' | 'endpointDrain' | 'files' | 'refusal' | 'view'> {
+  extends
+    NodeDeps,
+    Pick<KubeletDeps, 'claims' | 'devices' | 'endpointDrain' | 'files' | 'keepData' | 'refusal' | 'view'> {
   readonly runtime: Runtime;
   readonly machine: MachineFacts;
   /** All nodes; started by the caller. */

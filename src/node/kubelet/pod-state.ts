@@ -58,6 +58,8 @@ export interface PodState {
   isAtRest: boolean;
   /** Whether the pod has ended and its volumes have been released. */
   freed: boolean;
+  /** The containers whose data has been put into the trash. */
+  keptData?: Set<string>;
   readonly failures: Map<string, Failure>;
   readonly killing: Map<string, number>;
   readonly condemned: Map<string, string>;

@@ -19,6 +19,7 @@ import { ContainerKiller } from './container-killer.js';
 import { ContainerStarter, type NodeContext, type StarterDeps } from './container-starter.js';
 import type { EndpointDrain } from './endpoint-drain.js';
 import { Interruptions } from './interruptions.js';
+import { keepLeavingData, keepsData, type KeepData } from './leaving-data.js';
 import { planPod, type Action, type ProbeResults } from './plan.js';
 import { identityOf, isTerminalPhase, podContainers, podText, statusOf, type Observed } from './pod-model.js';
 import type { Resizer } from './resizer.js';
@@ -38,6 +39,7 @@ export interface PodWorkerDeps extends StarterDeps {
   readonly volumes: PodFiles;
   readonly event: (pod: Pod, type: EventType, reason: string, message: string, container?: string) => void;
   readonly endpointDrain?: Pick<EndpointDrain, 'of'>;
+  readonly keepData?: KeepData | undefined;
   readonly node: NodeContext;
   /** The pod has changed: call {@link PodWorker.sync} again. */
   readonly again: (uid: string) => void;
@@ -272,7 +274,14 @@ export class PodWorker {
   }
 
   private async act(state: PodState, action: Action): Promise<void> {
-    const { runtime } = this.deps;
+    const { runtime, keepData } = this.deps;
+    if (keepData && keepsData(state.pod)) {
+      await keepLeavingData(runtime, keepData, state, action).catch((error: unknown) => {
+        const text = `A container stays, because its volumes cannot be moved to the trash: ${errorText(error)}`;
+        this.deps.event(state.pod, 'Warning', 'FailedToKeepData', text);
+        throw error;
+      });
+    }
     const stopped = state.ending.signal.aborted;
     switch (action.type) {
       case 'run-sandbox':

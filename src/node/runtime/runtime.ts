@@ -277,7 +277,11 @@ export interface LogChunk {
  */
 export type TakeOutput = (data: Uint8Array) => unknown;
 
+export type OwnVolume = Pick<Mount, 'hostPath' | 'containerPath'>;
+
 export interface ExecOptions {
+  /** `USER[:GROUP]` in place of the container's, if {@link Runtime.execsAsUser}. */
+  readonly user?: string;
   readonly command: readonly string[];
   readonly tty: boolean;
   readonly stdin: Readable | undefined;
@@ -350,6 +354,8 @@ export interface Runtime {
   /** Asks it to stop and kills it after `graceSeconds`. Resolves when it is gone. */
   stopContainer(id: string, graceSeconds: number): Promise<void>;
   removeContainer(id: string): Promise<void>;
+  /** The directories that the runtime has made for the image's `VOLUME`s, and removes with the container. */
+  ownVolumes?(id: string): Promise<OwnVolume[]>;
 
   logs(id: string, options: LogOptions): AsyncIterable<LogChunk>;
   /**
@@ -357,6 +363,7 @@ export interface Runtime {
    * none.
    */
   logFile?(id: string): Promise<string | undefined>;
+  readonly execsAsUser?: boolean;
   /** Resolves with the exit code. */
   exec(id: string, options: ExecOptions): Promise<number>;
   attach(id: string, options: Omit<ExecOptions, 'command'>): Promise<void>;

@@ -6,7 +6,7 @@ import { readMachineInstance } from '../../platform/host/machine-instance.js';
 import type { Service } from '../../base/lifecycle.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
 import { VOLUMESNAPSHOTCONTENTS, type VolumeSnapshotContent } from '../../api/storage/snapshots.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import { createEventRecorder } from '../../client/event-recorder.js';
 import { Informer } from '../../client/informer.js';
 import { archiveHandlers, trialCleaner } from './archives/volume-archives.js';
@@ -31,6 +31,7 @@ import { recordUse, volumesInUse } from './replicated/volume-users.js';
 import { mountWriters } from '../../platform/host/writers.js';
 import { ServiceAccountTokens, type TokenKeys } from './mounts/service-account-tokens.js';
 import { snapshotter } from './snapshots/snapshotter.js';
+import { keepContainerData, type LeavingContainer } from './trash/container-data.js';
 import { TrashKeeper } from './trash/keeper.js';
 import { PoolTrashDisk } from './trash/pool-trash-disk.js';
 import { DAY_MS } from './trash/trash.js';
@@ -44,6 +45,7 @@ export interface NodeVolumes {
   readonly freezes: Pick<ReplicatedVolumes['freezes'], 'exec'>;
   readonly use: VolumeUsage['of'];
   readonly importFiles: Importer['run'];
+  readonly keepData: (pod: Pod, container: LeavingContainer) => Promise<void>;
   /** For features that copy the data of volumes. */
   readonly data: PoolParts &
     Pick<ReplicatedVolumes, 'takeFrozen'> & { stateOf(volume: string): ReturnType<typeof stateOf> };
@@ -162,6 +164,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     servesNfs: nfs.isServing,
     use: (namespace, claim) => usage.of(namespace, claim),
     importFiles: lazyImporter(known, replicated),
+    keepData: (pod, container) => keepContainerData({ ...known, dataDir }, pod, container),
     handlers: {
       ...transferHandlers(replicated, deps.clock),
       ...archivesOf(known, replicated, nodeName),

@@ -7,6 +7,9 @@ import { staleHomes, translationOf, withoutRiskyJobs } from '../../../src/compos
 import { LogPosition } from '../../../src/cli/compose/operations/service-logs.js';
 import { objectsOf } from '../../../src/compose/translate/translate.js';
 import { translated, type Json } from '../compose/project.js';
+import { execAsRefusal } from '../../../src/api/skein/exec-as.js';
+import { EMPTY_PLAN, removal, type Operation } from '../../../src/compose/deploy/plan.js';
+import { refusalsOf } from '../../../src/compose/deploy/rules.js';
 
 const DIGEST = `sha256:${'a'.repeat(64)}`;
 const podOf = ({ spec }: Json, nodeName: string, status: Json = {}): Pod => ({
@@ -178,5 +181,45 @@ describe('a followed log', () => {
     assert.deepEqual(taken(line(10, 'a'), line(20, 'a'), line(30, 'b')), [false, true, false]);
     position.caughtUp();
     assert.equal(position.connect(), ms(29));
+  });
+});
+
+describe('a command as another user', () => {
+  it('runs only in a Compose service that may run as root', () => {
+    const pod = podOf(translated('services: {web: {image: web, user: "70"}}').workload('web'), 'h1');
+    assert.equal(execAsRefusal(pod, pod.spec?.containers[0]), undefined);
+    assert.match(execAsRefusal({ ...pod, metadata: {} }, {}) ?? '', /only a Compose service/);
+    assert.match(execAsRefusal(pod, { securityContext: { runAsNonRoot: true } }) ?? '', /runAsNonRoot/);
+  });
+});
+
+describe('the rules of all plans', () => {
+  const { translation, objects, all, workload } = translated(`services:
+  db: {image: db, volumes: ["./rows:/rows"], networks: [back]}
+  seed: {image: seed, restart: "no"}
+networks: {back: {internal: true}}`);
+  const completed = { ...workload('seed'), status: { conditions: [{ type: 'Complete', status: 'True' }] } };
+  const observed: Json = { existing: [...objects, completed], machines: { pods: [] } };
+  const refusals = (before: Operation[], intent = {}) =>
+    refusalsOf(
+      { ...EMPTY_PLAN, before },
+      { command: 'up', whole: translation, observed, losses: [], ...intent },
+    ).join();
+
+  it('keep a policy until its pods are gone', () => {
+    const steps = [[workload('db'), workload('seed'), completed], all('NetworkPolicy')].flatMap(removal);
+    assert.equal(refusals(steps), '');
+    assert.match(refusals(steps.toReversed()), /db would run without its NetworkPolicy/);
+  });
+
+  it("keep a project's directories", () => {
+    assert.match(refusals(removal(all('PersistentVolumeClaim')), { volumes: true }), /it is the directory .\/rows/);
+  });
+
+  it('run no Job again for a new translation', () => {
+    const object = { ...workload('seed'), metadata: { ...completed.metadata, name: 'seed-other' } };
+    const again: Operation[] = [{ type: 'apply', object, live: undefined }];
+    assert.match(refusals(again), /seed has not changed, but would run again/);
+    assert.equal(refusals(again, { rerun: ['seed'] }), '');
   });
 });

@@ -264,3 +264,13 @@ describe('the claims of an import', () => {
     assert.throws(() => refuseOtherData([claim('a', 'failed')], ['b']), /its source is gone/);
   });
 });
+
+describe('an import of a single file', () => {
+  it('lacks data if the service can write to the file, unless that holds settings', () => {
+    const lacks = (mount: string) =>
+      planned(`services: {web: {image: web, volumes: ["./up:/up", "${mount}"]}}`, {
+        files: ['up/one', 'app.db', 'app.conf'],
+      }).mayLackData;
+    assert.deepEqual(['./app.db:/a', './app.db:/a:ro', './app.conf:/a'].map(lacks), [true, false, false]);
+  });
+});

@@ -8,7 +8,7 @@ import { posix } from 'node:path';
 import type { KubeObject } from '../../../api/object.js';
 import type { Files } from '../../../compose/files.js';
 import type { Project } from '../../../compose/read/project.js';
-import { child, entriesOf, textAt } from '../../../compose/read/tree.js';
+import { child, entriesOf, itemsOf, textAt } from '../../../compose/read/tree.js';
 import { pathBelow } from '../../../compose/translate/attach.js';
 import type { ClaimPlan } from '../../../compose/translate/claims.js';
 import { DIRECTORY_ANNOTATION, objectName } from '../../../compose/translate/names.js';
@@ -212,6 +212,35 @@ function leftovers(survey: Survey, copied: readonly string[]): string[] {
   );
 }
 
+/** Such files are usually mounted without `:ro`, and never written. The translation warns of each. */
+const SETTINGS =
+  /(\.(conf|cfg|cnf|ini|ya?ml|toml|xml|env|properties|template|sh|sql|js|py|php|html|css|pem|crt|key)|\/Caddyfile)$/;
+
+/** Single files that a service can write to. A claim holds only directories, so each pod gets a new copy of them. */
+function writtenFiles({ project, translation, files }: Survey): string[] {
+  const isCopied = (key: string, target: string) =>
+    translation.services.some(({ workload }) => {
+      const mount = containersOf(workload)
+        .find(({ name }) => name === objectName(key))
+        ?.volumeMounts?.find(({ mountPath }) => mountPath === target);
+      return (
+        !mount?.readOnly &&
+        templateOf(workload)?.spec?.volumes?.some(({ name, projected }) => projected && name === mount?.name)
+      );
+    });
+  return [...entriesOf(child(project.model, 'services'), 'services')].flatMap(([key, service]) =>
+    itemsOf(child(service, 'volumes'), 'volumes')
+      .filter((mount) => isCopied(key, textAt(mount, 'target')))
+      .map((mount) => textAt(mount, 'source'))
+      .filter((path) => files.stat(path)?.kind === 'file' && !SETTINGS.test(path))
+      .map(
+        (path) =>
+          `./${posix.relative(project.directory, path)} is a single file, so what ${key} writes to it is lost with each pod; ` +
+          'mount a directory that has it, or add :ro if it holds no data',
+      ),
+  );
+}
+
 const hostPathWarnings = ({ homes }: Translation) =>
   homes.flatMap(({ service, paths, nodes }) =>
     paths.map(
@@ -261,7 +290,7 @@ export function planImport(survey: Survey): ImportPlan {
     });
     return { ...claim, parts };
   });
-  const left = leftovers(survey, copied);
+  const left = [...leftovers(survey, copied), ...writtenFiles(survey)];
   return {
     claims: claims.filter(({ parts }) => parts.length > 0),
     warnings: [...unmet.map(({ lack }) => lack), ...warnings, ...left, ...hostPathWarnings(survey.translation)],

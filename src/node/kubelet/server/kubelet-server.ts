@@ -15,6 +15,7 @@ import { followRenewals } from '../../../platform/net/tls-renewals.js';
 import { within, type Span, type Tracer } from '../../../base/tracing.js';
 import { AWAIT_ATTACH } from '../../../api/skein/docker-annotations.js';
 import { Ledger, overBudgetText, type Budget } from '../../../api/skein/namespace-budget.js';
+import { EXEC_AS, execAsRefusal } from '../../../api/skein/exec-as.js';
 import { IMPORT_COMMAND, neverStarts } from '../../../api/storage/imports.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { instancesOf, newestSandbox, podContainers, type Observed } from '../pod-model.js';
@@ -302,7 +303,7 @@ export class KubeletServer implements Service {
     query: URLSearchParams,
   ): void {
     const { importFiles, clock } = this.deps;
-    const [program, argument = ''] = query.getAll('command');
+    const [program, argument = '', ...rest] = query.getAll('command');
     if (kind === 'exec' && program === IMPORT_COMMAND && neverStarts(pod) && importFiles) {
       const channels = { stdin: true, stdout: true, stderr: false, tty: false };
       const run = (streams: RemoteStreams) => importFiles(pod, argument, streams).then(() => 0);
@@ -324,6 +325,11 @@ export class KubeletServer implements Service {
       tty,
     };
     const { runtime } = this.deps;
+    const isAsUser = kind === 'exec' && program === EXEC_AS;
+    const refusal = runtime.execsAsUser
+      ? execAsRefusal(pod, spec)
+      : `the runtime ${runtime.name} runs no command as another user`;
+    if (isAsUser && refusal) return refuse(socket, '400 Bad Request', refusal);
     return serveRemoteCommand(
       request,
       socket,
@@ -331,6 +337,7 @@ export class KubeletServer implements Service {
       options,
       async (streams) => {
         const shared = { tty, ...streams };
+        if (isAsUser) return runtime.exec(id, { command: rest, user: argument, ...shared });
         if (kind === 'exec') return runtime.exec(id, { command: query.getAll('command'), ...shared });
         if (early) await attachToHeld(runtime, early, shared);
         else if (isFromStart) await attachFromLog(runtime, id, shared);

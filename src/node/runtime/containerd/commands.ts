@@ -7,12 +7,14 @@ import { finished } from 'node:stream/promises';
 import type { Clock } from '../../../base/clock.js';
 import { killSession } from '../kill-session.js';
 import { RuntimeError, type ExecOptions, type TakeOutput } from '../runtime.js';
-import { jsonAny, METHODS, type Any } from './api.js';
+import { jsonAny, METHODS, type Any, type FileSystemMount } from './api.js';
 import { unlessGone, type ContainerdClient } from './client.js';
 import { mayWriteLog, type TrackedContainer } from './containers.js';
 import { FifoReader, makeFifos, openFifoWriter } from './fifos.js';
 import { rlimitValue } from './specification.js';
 import { followOutput } from './logs.js';
+import { SNAPSHOTTER } from './unpacking.js';
+import { findUser } from './users.js';
 
 const PROCESS_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/Process';
 /** How long to wait for output that a command's leftover processes hold open, in milliseconds. */
@@ -35,6 +37,7 @@ export class Commands {
     const { command, tty, stdin, signal } = options;
     const containerId = known.id;
     const process = await this.processOf(containerId);
+    const other = options.user === undefined ? {} : { user: await this.userOf(known, options.user) };
     const execId = randomUUID();
     const folder = join(this.folderOf(containerId), execId);
     const [input, output, errors] = ['stdin', 'stdout', 'stderr'].map((name) => join(folder, name)) as [
@@ -63,7 +66,7 @@ export class Commands {
           stdout: output,
           ...(tty ? {} : { stderr: errors }),
           terminal: tty,
-          spec: jsonAny(PROCESS_TYPE, { ...process, env, args: command, terminal: tty }),
+          spec: jsonAny(PROCESS_TYPE, { ...process, ...other, env, args: command, terminal: tty }),
         },
         { code: 'ERR_EXEC' },
       );
@@ -113,6 +116,18 @@ export class Commands {
   }
 
   /** A program's settings, without its arguments. */
+  /** Names are looked up in the image alone, because the container could swap its own files for links meanwhile. */
+  private async userOf({ snapshot: key }: TrackedContainer, wanted: string) {
+    const { mounts } = await this.client.call<{ mounts: FileSystemMount[] }>(METHODS.snapshotMounts, {
+      snapshotter: SNAPSHOTTER,
+      key,
+    });
+    const image = mounts
+      .filter(({ type }) => type === 'overlay')
+      .map((one) => ({ ...one, options: one.options.filter((option) => option.startsWith('lowerdir=')) }));
+    return findUser(image, wanted, []);
+  }
+
   private async processOf(id: string): Promise<Process> {
     const { container } = await this.client.call<{ container: { spec: Any } }>(METHODS.getContainer, { id });
     const exact = (key: string, value: unknown) =>

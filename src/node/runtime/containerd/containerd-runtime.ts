@@ -28,6 +28,7 @@ import type {
   Image,
   LogChunk,
   LogOptions,
+  OwnVolume,
   PodNetwork,
   Runtime,
   RuntimeEvent,
@@ -42,6 +43,7 @@ import { Commands } from './commands.js';
 import { Containers, hasEnded, isRunning, mayWriteLog, type TrackedContainer } from './containers.js';
 import { followEvents, type EventListener } from './events.js';
 import { readHost } from './host.js';
+import { volumesIn } from './image-volumes.js';
 import { ContainerdImages } from './images.js';
 import { Launcher, type LogLimits } from './launcher.js';
 import { readLog } from './logs.js';
@@ -94,6 +96,7 @@ const RESOURCES_TYPE = 'types.containerd.io/opencontainers/runtime-spec/1/LinuxR
 
 export class ContainerdRuntime implements Runtime {
   readonly name = 'containerd';
+  readonly execsAsUser = true;
   private readonly client: ContainerdClient;
   private readonly images: ContainerdImages;
   private readonly containers: Containers;
@@ -308,6 +311,10 @@ export class ContainerdRuntime implements Runtime {
       unlessGone(error);
       await this.containers.all();
     }
+  }
+
+  ownVolumes(id: string): Promise<OwnVolume[]> {
+    return volumesIn(this.containers.records.folderOf(id));
   }
 
   async removeContainer(id: string): Promise<void> {

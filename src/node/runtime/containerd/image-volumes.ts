@@ -6,7 +6,7 @@ import { chown, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { withRoomFor } from '../copy-limits.js';
-import { RuntimeError, type Mount } from '../runtime.js';
+import { RuntimeError, type Mount, type OwnVolume } from '../runtime.js';
 import type { ImageConfig } from './manifests.js';
 import { findInRootfs } from './rootfs.js';
 
@@ -40,6 +40,17 @@ export async function createVolumes(folder: string, paths: readonly string[], ow
       return { hostPath, containerPath, readOnly: false, propagation: 'private' };
     }),
   );
+}
+
+export async function volumesIn(folder: string): Promise<OwnVolume[]> {
+  const list = await readFile(join(folder, LIST), 'utf8').catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return '[]';
+    throw error;
+  });
+  return (JSON.parse(list) as string[]).map((containerPath, at) => ({
+    containerPath,
+    hostPath: directoryOf(folder, at),
+  }));
 }
 
 /** `pid` is the container's process, which has been created and not yet started. */

@@ -22,6 +22,7 @@ import type {
   Image,
   LogChunk,
   LogOptions,
+  OwnVolume,
   PodNetwork,
   ProcessUser,
   Runtime,
@@ -91,6 +92,7 @@ export interface DockerRuntimeDependencies {
 
 export class DockerRuntime implements Runtime {
   readonly name = 'docker';
+  readonly execsAsUser = true;
   private readonly engine: DockerEngine;
   private readonly images: DockerImages;
   private readonly inspections: InspectionCache;
@@ -280,6 +282,14 @@ export class DockerRuntime implements Runtime {
 
   stopContainer(id: string, graceSeconds: number): Promise<void> {
     return this.containers.stop(id, graceSeconds);
+  }
+
+  async ownVolumes(id: string): Promise<OwnVolume[]> {
+    const { Mounts = [] } = await this.inspections.known(id);
+    return Mounts.filter(({ Type }) => Type === 'volume').map(({ Source, Destination }) => ({
+      hostPath: Source,
+      containerPath: Destination,
+    }));
   }
 
   async removeContainer(id: string): Promise<void> {

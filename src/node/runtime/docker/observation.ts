@@ -16,6 +16,7 @@ export interface ListedContainer {
 
 /** What is used of `GET /containers/{id}/json`. */
 export interface InspectedContainer {
+  readonly Mounts?: readonly { readonly Type: string; readonly Source: string; readonly Destination: string }[];
   readonly Id: string;
   /** Empty unless the engine logs to files. */
   readonly LogPath?: string;

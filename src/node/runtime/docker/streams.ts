@@ -83,6 +83,7 @@ export async function runExec(engine: DockerEngine, clock: Clock, id: string, op
     AttachStderr: true,
     Tty: options.tty,
     Cmd: [...options.command],
+    ...(options.user !== undefined && { User: options.user }),
   };
   const created = await engine.call(
     (docker, cancellable) => docker.getContainer(id).exec({ ...settings, ...cancellable }),

@@ -17,7 +17,7 @@ import { Weights } from './weights.js';
 
 /** Why data goes to the trash. */
 export interface Disposal {
-  /** Only the reclaim path, and whoever drops a copy of data that lives on elsewhere, may use `deleted`. */
+  /** `deleted` is only for the reclaim path, copies of data that lives on elsewhere, and removed containers. */
   readonly cause: TrashCause;
   /** One word, such as `StaleWriter`, `ReplacedCopy` or `Overwritten`. */
   readonly reason: string;
@@ -77,15 +77,15 @@ export class Trash {
 
   /**
    * Moves a volume to the trash. Returns undefined if it does not exist or has no files, in which case it is just
-   * removed.
+   * removed. `name` is what the entry calls the volume.
    */
-  put(volume: string, disposal: Disposal): Promise<Entry | undefined> {
+  put(volume: string, disposal: Disposal, name = volume): Promise<Entry | undefined> {
     const { disk } = this.deps;
     return this.inTurn(async (held) => {
       const found = await disk.inspect(volume);
       if (!found) return undefined;
       const { area, isEmpty } = found;
-      if (!isEmpty) return this.add(held, area, volume, disposal, (id) => disk.moveIn(area, volume, id));
+      if (!isEmpty) return this.add(held, area, name, disposal, (id) => disk.moveIn(area, volume, id));
       await disk.eraseVolume(volume);
       return undefined;
     });

@@ -1,0 +1,363 @@
+/** The plans of the Compose commands against the real API server. The test stands in for controllers and kubelets. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import * as kinds from '../../../src/api/resource.js';
+import { IMAGE_INSPECTED, INSPECT_IMAGE } from '../../../src/api/skein/image-settings.js';
+import { trashSource } from '../../../src/api/storage/trash.js';
+import { systemClock, type Clock } from '../../../src/base/clock.js';
+import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
+import type { Json } from '../compose/project.js';
+import { skein } from './terminal.js';
+
+const FIXTURES = fileURLToPath(new URL('../../fixtures/compose', import.meta.url));
+const { PODS, JOBS, CONFIGMAPS, PERSISTENTVOLUMECLAIMS: CLAIMS } = kinds;
+const WORKLOADS = [kinds.DEPLOYMENTS, kinds.STATEFULSETS, JOBS];
+const serviceOf = ({ metadata }: Json): string => metadata.labels?.['compose.skein.dev/service'];
+
+describe('the plan of a Compose command', function () {
+  this.timeout(120_000);
+  let cluster: TestCluster;
+  let dir: string;
+  let namespace = '';
+  let count = 0;
+  /** The pods that were started and ended, as `+SERVICE` and `-SERVICE`. */
+  let history: string[] = [];
+  /** After this many writes, no request of the command arrives any more. */
+  let writesLeft = Infinity;
+  let meanwhile: (() => Promise<unknown>) | undefined;
+  const gate = createServer((incoming, answer) => {
+    const { method, url = '', headers } = incoming;
+    if (writesLeft <= 0) return void answer.writeHead(400).end();
+    if (method !== 'GET' && !url.includes('dryRun') && !(method === 'PATCH' && url.includes('.lock'))) writesLeft--;
+    incoming.pipe(
+      request(cluster.url + url, { method, headers }, (reply) =>
+        reply.pipe(answer.writeHead(reply.statusCode!, reply.headers)),
+      ),
+    );
+  });
+  async function fresh(): Promise<void> {
+    [namespace, history, writesLeft, meanwhile] = [`test-${++count}`, [], Infinity, undefined];
+    await cluster.client.create(kinds.NAMESPACES, { metadata: { name: namespace } });
+  }
+  before(async () => {
+    cluster = await startCluster();
+    await once(gate.listen(0, '127.0.0.1'), 'listening');
+    dir = mkdtempSync(join(tmpdir(), 'skein-plan-'));
+    const servers = `clusters: [{name: c, cluster: {server: "http://127.0.0.1:${(gate.address() as AddressInfo).port}"}}]`;
+    writeFileSync(
+      join(dir, 'admin.kubeconfig'),
+      `${servers}\ncontexts: [{name: x, context: {cluster: c}}]\ncurrent-context: x\n`,
+    );
+  });
+  beforeEach(fresh);
+  after(async () => {
+    gate.close().closeAllConnections();
+    await cluster.stop();
+    rmSync(dir, { recursive: true });
+  });
+
+  const list = async (kind: kinds.ResourceRef) => (await cluster.client.list<Json>(kind, { namespace })).items;
+  const names = async (kind: kinds.ResourceRef) => (await list(kind)).map(({ metadata }) => metadata.name);
+  const running = async () => (await list(PODS)).map(serviceOf).sort((a, b) => a.localeCompare(b));
+  const statusFor = (
+    {
+      spec: {
+        containers: [{ name, image }],
+      },
+    }: Json,
+    state: object,
+    ready: boolean,
+  ) => [{ name, image, imageID: '', restartCount: 0, ready, state }];
+
+  /** A Job completes at once. Any other workload has one pod, which is ready unless its image is `slow`. */
+  async function reconcile(kind: kinds.ResourceRef, workload: Json): Promise<unknown> {
+    const [{ client }, { metadata, spec }] = [cluster, workload];
+    const wanted = metadata.deletionTimestamp || spec.replicas === 0 ? undefined : JSON.stringify(spec.template);
+    const pod = (await list(PODS)).find((one) => one.metadata.name === metadata.uid);
+    if (pod && pod.metadata.annotations.template !== wanted) {
+      await client.delete(PODS, namespace, metadata.uid, { gracePeriodSeconds: 0 });
+      history.push(`-${serviceOf(pod)}`);
+    }
+    if (metadata.deletionTimestamp)
+      return client.patch(kind, namespace, metadata.name, 'merge', { metadata: { finalizers: null } });
+    if (kind === JOBS) {
+      if (workload.status?.succeeded) return undefined;
+      history.push(`+${serviceOf(workload)}`);
+      const conditions = ['SuccessCriteriaMet', 'Complete'].map((type) => ({ type, status: 'True' }));
+      const time = metadata.creationTimestamp;
+      return client.updateStatus(kind, {
+        ...workload,
+        status: { succeeded: 1, conditions, startTime: time, completionTime: time },
+      });
+    }
+    if (wanted && pod?.metadata.annotations.template !== wanted) {
+      const { labels, annotations } = spec.template.metadata;
+      const own = { namespace, name: metadata.uid, labels, annotations: { ...annotations, template: wanted } };
+      const made = await client.create<Json>(PODS, { ...spec.template, metadata: own });
+      const isReady = made.spec.containers[0].image !== 'slow';
+      const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }];
+      await client.updateStatus(PODS, {
+        ...made,
+        status: { phase: 'Running', conditions, containerStatuses: statusFor(made, { running: {} }, isReady) },
+      });
+      history.push(`+${serviceOf(made)}`);
+    }
+    if (workload.status?.observedGeneration === metadata.generation) return undefined;
+    const { replicas } = spec;
+    const counts = { replicas, readyReplicas: replicas, updatedReplicas: replicas, availableReplicas: replicas };
+    return client.updateStatus(kind, { ...workload, status: { ...counts, observedGeneration: metadata.generation } });
+  }
+
+  async function settle(): Promise<void> {
+    for (const { metadata } of (await list(CLAIMS)).filter((one) => one.metadata.deletionTimestamp))
+      await cluster.client.patch(CLAIMS, namespace, metadata.name, 'merge', { metadata: { finalizers: null } });
+    for (const kind of WORKLOADS) for (const workload of await list(kind)) await reconcile(kind, workload);
+    for (const pod of (await list(PODS)).filter(({ metadata }) => metadata.annotations[INSPECT_IMAGE])) {
+      const id = pod.spec.containers[0].image;
+      const message = JSON.stringify({ id, settings: { Volumes: id === 'store:1' ? ['/srv/rows'] : [] } });
+      await cluster.client.updateStatus(PODS, {
+        ...pod,
+        status: { containerStatuses: statusFor(pod, { waiting: { reason: IMAGE_INSPECTED, message } }, false) },
+      });
+    }
+  }
+
+  function cli(line: string, place = 'a', env = {}) {
+    let passedMs = 0;
+    const clock: Clock = Object.assign(Object.create(systemClock), {
+      monotonicMs: () => passedMs,
+      nowMs: () => systemClock.nowMs() + passedMs,
+      async sleep() {
+        passedMs += 8_000;
+        await settle();
+        await meanwhile?.();
+      },
+    });
+    const args = ['-f', join(dir, place, 'compose.yaml'), '-n', namespace, ...line.split(' ')];
+    return skein(args, { env: { SKEIN_DATA_DIR: dir, ...env }, clock });
+  }
+  async function must(...args: Parameters<typeof cli>): Promise<string> {
+    const { code, out, err } = await cli(...args);
+    assert.equal(code, 0, err + out);
+    return err + out;
+  }
+  async function effectOf(...args: Parameters<typeof cli>): Promise<string> {
+    const { length } = history;
+    await must(...args);
+    return history.slice(length).join(' ');
+  }
+  function write(services: object, volumes: object = { data: {} }, place = 'a'): void {
+    mkdirSync(join(dir, place), { recursive: true });
+    writeFileSync(join(dir, place, 'compose.yaml'), JSON.stringify({ name: 'shop', services, volumes }));
+  }
+  const db = { image: 'db', volumes: ['data:/data'] };
+  const web = { image: 'web', depends_on: ['db'] };
+  const job = { image: 'job', restart: 'no' };
+
+  for (const [line, effect] of [
+    ['up', '-db +store +job'],
+    ['down', '-db'],
+  ] as const) {
+    it(`ends the same if ${line} is interrupted after any write, and repeated`, async () => {
+      const outcomes = new Set<string>();
+      for (let writes = 1, isWhole = false; !isWhole; writes++) {
+        await fresh();
+        write({ db });
+        await must('up');
+        const [claim] = await list(CLAIMS);
+        write({ store: db, job: { ...job, environment: ['A=b'], depends_on: ['store'] } });
+        [history, writesLeft] = [[], writes];
+        await cli(line);
+        [isWhole, writesLeft] = [writesLeft > 0, Infinity];
+        await must(line);
+        assert.equal(history.join(' '), effect, `after ${writes} writes`);
+        assert.deepEqual(await list(CLAIMS), [claim]);
+        const all = [...WORKLOADS, CONFIGMAPS, kinds.SECRETS, kinds.SERVICES, kinds.NETWORKPOLICIES];
+        outcomes.add(JSON.stringify((await Promise.all(all.map(list))).map((objects) => objects.map(serviceOf))));
+      }
+      assert.equal(outcomes.size, 1, [...outcomes].join('\n'));
+    });
+  }
+
+  it('waits for a command that renews its lock, and stops writing when it has lost its own', async () => {
+    write({
+      db,
+      web: { ...web, depends_on: { job: { condition: 'service_completed_successfully' } } },
+      job: { ...job, depends_on: ['db'] },
+    });
+    const lock = { metadata: { namespace, name: 'shop.lock' }, data: { command: 'down' } };
+    await cluster.client.create<Json>(CONFIGMAPS, lock);
+    meanwhile = () =>
+      cluster.client.patch(CONFIGMAPS, namespace, 'shop.lock', 'merge', { data: { renewed: `${++count}` } });
+    assert.match((await cli('up --timeout 1m')).err, /timed out while waiting for another skein down/);
+    assert.equal(history.length, 0);
+    meanwhile = async () => {
+      if (history.length === 0) return;
+      await cluster.client.delete(CONFIGMAPS, namespace, 'shop.lock');
+      await cluster.client.create<Json>(CONFIGMAPS, lock);
+    };
+    assert.match((await cli('up')).err, /another command has taken over the project/);
+    assert.deepEqual([await running(), await names(CONFIGMAPS)], [['db'], ['shop.lock']]);
+  });
+
+  it('acts on the services that are named, in the order of their dependencies', async () => {
+    write({ db, web, job, tool: { image: 'tool', profiles: ['tools'] } });
+    for (const [line, effect] of [
+      ['up -d web', '+db +web'],
+      ['up --build', '+job'],
+      ['up job', '+job'],
+      ['up --force-recreate web', '-web +web'],
+      ['stop', '-web -db'],
+      ['start web', '+db +web'],
+      ['restart', '-db +db -web +web'],
+      ['stop', '-web -db'],
+      ['up --no-deps web', '+web'],
+      ['up --no-recreate', '+db'],
+      ['up tool', '+tool'],
+      ['down tool', '-tool'],
+      ['up --scale web=0', '-web'],
+      ['up', '+web'],
+      ['down', '-web -db'],
+    ] as const)
+      assert.equal(await effectOf(line), effect, line);
+  });
+
+  it('leaves alone what came from another directory of the same name', async () => {
+    write({ db });
+    await must('up');
+    write({ toy: { image: 'toy' } }, {}, 'b');
+    assert.match(await must('up', 'b'), /db was deployed from .*\/a\/compose.yaml, and is left alone/);
+    assert.equal(await effectOf('down -v', 'b'), '-toy');
+    write({ toy: db }, { data: {} }, 'b');
+    assert.match((await cli('up', 'b')).err, /toy would take over from db/);
+    await must('down -v', 'b');
+    assert.deepEqual([await running(), await names(CLAIMS)], [['db'], ['data']]);
+    assert.equal(await effectOf('up --remove-orphans', 'b'), '-db +toy');
+  });
+
+  it('keeps the services of a file that is left out', async () => {
+    write({ db });
+    write({ web }, {}, 'b');
+    await must(`up -f ${join(dir, 'b/compose.yaml')}`);
+    assert.deepEqual([await effectOf('up'), await effectOf('up --remove-orphans')], ['', '-web']);
+  });
+
+  it('deletes only the volumes that Docker deletes', async () => {
+    const mounts = ['./photos:/photos', 'data:/data', 'ledger:/ledger', '/anonymous'];
+    const tool = { image: 'tool', profiles: ['tools'], volumes: ['tools:/tools'] };
+    write(
+      { app: { ...db, volumes: [...mounts, 'former:/former'] }, tool },
+      { data: {}, ledger: {}, former: {}, tools: {} },
+    );
+    await must('--profile tools up');
+    write({ app: { ...db, volumes: mounts }, tool }, { data: {}, ledger: { external: true }, tools: {} });
+    await must('down -v');
+    assert.match((await names(CLAIMS)).join(), /^former,ledger,photos-\w+,tools$/);
+    await must('up');
+    await must('down -v -p shop', 'nowhere');
+    assert.match((await names(CLAIMS)).join(), /^ledger,photos-\w+$/);
+  });
+
+  it('takes over a claim that was restored without its labels', async () => {
+    const spec = {
+      accessModes: ['ReadWriteOnce'],
+      storageClassName: 'skein-local',
+      resources: { requests: { storage: '1Gi' } },
+      dataSourceRef: trashSource('entry'),
+    };
+    const made = await cluster.client.create<Json>(CLAIMS, { metadata: { namespace, name: 'data' }, spec });
+    write({ db });
+    await must('up');
+    assert.deepEqual(
+      (await list(CLAIMS)).map((one) => [one.metadata.uid, one.spec]),
+      [[made.metadata.uid, made.spec]],
+    );
+  });
+
+  it('starts the earlier version on data that may be migrated only on request', async () => {
+    write({ db, web });
+    await must('up');
+    write({ db: { ...db, image: 'slow' }, web });
+    assert.match((await cli('up --timeout 1m --rollback')).err, /The update was rolled back\./);
+    history = [];
+    assert.match((await cli('up --timeout 1m')).err, /not rolled back: db is still running/);
+    assert.deepEqual(history, ['-db', '+db']);
+    write({ db: { ...db, image: 'db:2' }, web: { ...web, image: 'slow' } });
+    assert.match((await cli('up --timeout 1m')).err, /not rolled back: the new version of db may have migrated/);
+  });
+
+  it('gives a restarted service its edited files, and names the edits that need up', async () => {
+    const app = { image: 'app', volumes: ['./app.conf:/app.conf:ro'] };
+    write({ app });
+    writeFileSync(join(dir, 'a/app.conf'), 'one');
+    await must('up');
+    writeFileSync(join(dir, 'a/app.conf'), 'two');
+    assert.equal(await effectOf('restart'), '-app +app');
+    assert.deepEqual(
+      (await list(CONFIGMAPS)).flatMap(({ data }) => Object.values(data)),
+      ['two'],
+    );
+    write({ app: { ...app, environment: ['A=b'] } });
+    assert.match(await must('restart'), /skein up applies the changes to its variables/);
+  });
+
+  describe('over the objects of an earlier release', () => {
+    before(() => cluster.client.create(kinds.NODES, { metadata: { name: 'h1' } }));
+    const storage = async () =>
+      (await list(PODS)).flatMap(({ spec }) =>
+        spec.containers[0].volumeMounts.map(({ name, mountPath, subPath }: Json) =>
+          [
+            mountPath,
+            subPath,
+            spec.volumes.find((one: Json) => one.name === name).persistentVolumeClaim?.claimName,
+          ].join(),
+        ),
+      );
+
+    for (const release of ['400d1ee9', 'a1b25e3b', 'cec9583d']) {
+      it(`runs a Job of ${release} again only when its files change, and keeps all data`, async () => {
+        for (const line of readFileSync(join(FIXTURES, `${release}.jsonl`), 'utf8')
+          .trim()
+          .split('\n')) {
+          const { metadata, ...object } = JSON.parse(line);
+          const group = `${object.apiVersion === 'v1' ? 'api' : 'apis'}/${object.apiVersion}`;
+          const path = `${group}/namespaces/${namespace}/${object.kind.toLowerCase()}s/${metadata.name}`;
+          const body = JSON.stringify({ ...object, metadata: { ...metadata, namespace } });
+          const headers = { 'content-type': 'application/apply-patch+yaml' };
+          const answer = await fetch(`${cluster.url}/${path}?fieldManager=skein-up`, {
+            method: 'PATCH',
+            headers,
+            body,
+          });
+          assert.equal(answer.status, 201, await answer.text());
+        }
+        await settle();
+        const [mounts, claims] = [await storage(), await list(CLAIMS)];
+        for (const place of ['first', 'moved']) {
+          cpSync(join(FIXTURES, 'project'), join(dir, place), { recursive: true });
+          history = [];
+          const text = await must('up', place);
+          // 400d1ee9 did not keep the services of shared volumes on one machine.
+          assert.deepEqual(history, release === '400d1ee9' && place === 'first' ? ['-app', '+app'] : [], text);
+        }
+        assert.deepEqual(await storage(), mounts);
+        for (const { metadata } of claims)
+          assert.equal((await cluster.client.get(CLAIMS, namespace, metadata.name)).metadata.uid, metadata.uid);
+        // Later releases must find the same hash, or they would run the Job again.
+        assert.equal(
+          JSON.parse((await list(JOBS))[0].metadata.annotations['compose.skein.dev/origin']).definition,
+          'c45ce7b866',
+        );
+        assert.equal(await effectOf('up', 'moved', { PASSWORD: 'second' }), '+restore');
+        writeFileSync(join(dir, 'moved/dump.txt'), 'new');
+        assert.match(await effectOf('up', 'moved', { PASSWORD: 'second' }), /\+restore/);
+      });
+    }
+  });
+});
