@@ -57,8 +57,7 @@ describe('the commands of a Compose project', function () {
         ...flags,
       );
       await until(
-        async () =>
-          (await cluster.readyPods(1, 'earlier', 'compose.skein.dev/service!=restore')).length === count,
+        async () => (await cluster.readyPods(1, 'earlier', 'compose.skein.dev/service!=restore')).length === count,
       );
     }
     await deployEarlier(4);
