@@ -5,7 +5,7 @@
 import { shareOf } from '../../../base/memory-budget.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { RemoteConversion } from '../../../api/conversion/conversion.js';
-import { ApiError, badRequest, expired } from '../../../api/errors.js';
+import { ApiError, badRequest, expired, isExpired } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import { apiVersionOf } from '../../../api/resource.js';
 import type { ResourceInfo } from '../../../api/schema/registry.js';
@@ -115,7 +115,7 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
     this.done = new Promise((resolve) => (this.finish = resolve));
   }
 
-  /** Starts the store's watch first, so that a 410 is still an HTTP status. */
+  /** A 410 is an event, as upstream: after an HTTP 410, client-go's RetryWatcher repeats the same watch forever. */
   begin(from: Revision | undefined): void {
     const { response } = this;
     const { timeoutSeconds, bookmarks } = this.call;
@@ -125,6 +125,9 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
     response.cork();
     try {
       this.follow(from);
+    } catch (error) {
+      if (!(error instanceof ApiError && isExpired(error))) throw error;
+      this.failed(error);
     } finally {
       response.uncork();
     }

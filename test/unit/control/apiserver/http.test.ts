@@ -268,11 +268,13 @@ describe('the HTTP surface', () => {
     assert.equal(last.object.metadata.annotations?.['k8s.io/initial-events-end'], 'true');
   });
 
-  it('answers 410 to a watch from before the history', async () => {
+  it('ends a watch from before the history with a 410 event', async () => {
     await start();
     await make(3);
     parts.store.compact();
-    assert.equal((await fetch(`${url}/api/v1/configmaps?watch=1&resourceVersion=2`)).status, 410);
+    const answer = await fetch(`${url}/api/v1/configmaps?watch=1&resourceVersion=2`);
+    const { type, object } = (await answer.json()) as { type: string; object: { code: number } };
+    assert.deepEqual([answer.status, type, object.code], [200, 'ERROR', 410]);
   });
 
   it('ends a watch from a revision of another partition with a 410 event', async () => {
