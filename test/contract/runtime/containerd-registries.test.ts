@@ -73,7 +73,7 @@ describe('registries on containerd', function () {
 
   it("trusts the machine's CAs, and no unknown one", async () => {
     const name = `registry.test:${secure}/app:1`;
-    await assert.rejects(runtime.pullImage(name, LOGIN), /unable to verify the first certificate/);
+    await assert.rejects(runtime.pullImage(name, LOGIN), /unable to get local issuer certificate/);
     environment['SSL_CERT_FILE'] = file('ca.crt');
     await pulls(name, LOGIN);
     await assert.rejects(runtime.pullImage(`other.test:${secure}/app:1`, LOGIN), /does not match certificate/);
@@ -139,7 +139,7 @@ describe('registries on containerd', function () {
     const seen: string[] = [];
     const proxy = `http://me:p%40ss@proxy.test:${await servers.proxy(seen)}`;
     Object.assign(environment, { HTTPS_PROXY: proxy, http_proxy: proxy });
-    await assert.rejects(runtime.pullImage(`registry.test:${secure}/app:1`, LOGIN), /unable to verify/);
+    await assert.rejects(runtime.pullImage(`registry.test:${secure}/app:1`, LOGIN), /unable to get local issuer/);
     environment['SSL_CERT_FILE'] = file('ca.crt');
     await pulls(`registry.test:${secure}/app:1`, LOGIN);
     await behind(plain);
