@@ -1,10 +1,10 @@
 /** Mocha's spec reporter, which also lists the skipped tests that allowed-skips.txt does not allow. scripts/test fails on them. */
 const { readFileSync } = require('node:fs');
-const { join } = require('node:path');
+const path = require('node:path');
 const { reporters } = require('mocha');
 
 function titlesIn(file) {
-  const patterns = readFileSync(join(__dirname, file), 'utf8')
+  const patterns = readFileSync(path.join(__dirname, file), 'utf8')
     .split('\n')
     .filter((line) => line.trim() !== '' && !line.startsWith('#'))
     .map((line) => new RegExp(line));

@@ -46,12 +46,14 @@ const hasPassed = (result, commit, options) =>
   !commit.endsWith('+') &&
   (result.options === options || (result.options === '' && options === '--short'));
 
-function due([options, ...steps]) {
+function due(args) {
+  const [options, ...steps] = args;
   const [results, commit] = [readResults(), commitUnderTest()];
   return steps.filter((step) => !hasPassed(results.get(step), commit, options));
 }
 
-function record([step, verdict, began, seconds, options, ...steps]) {
+function record(args) {
+  const [step, verdict, began, seconds, options, ...steps] = args;
   const results = readResults();
   // Tests are read from the checkout, which may have changed during the step.
   const commit = began === commitUnderTest() || began.endsWith('+') ? began : `${began}+`;

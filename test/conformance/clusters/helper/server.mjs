@@ -122,8 +122,8 @@ async function answer(scheme, request, response) {
 const tls = () => ({ cert: readFileSync('/tls.crt'), key: readFileSync('/tls.key') });
 
 const servers = {
-  http: (port) => createHttp((request, response) => answer('http', request, response)).listen(port),
-  https: (port) => createHttps(tls(), (request, response) => answer('https', request, response)).listen(port),
+  http: (port) => createHttp((request, response) => void answer('http', request, response)).listen(port),
+  https: (port) => createHttps(tls(), (request, response) => void answer('https', request, response)).listen(port),
   udp: (port) => {
     const socket = createSocket('udp4');
     socket.on('message', (message, { address, port: from }) => {
