@@ -7,6 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Clock } from '../../base/clock.js';
 import { trusting } from '../../base/ca-bundle.js';
+import { BundleAgent } from './bundle-agent.js';
 
 export interface FetchInit {
   readonly method?: string;
@@ -33,7 +34,8 @@ export function httpsFetch(clock: Clock, { ca, timeoutMs, maxBytes }: HttpsFetch
     const deadline = new AbortController();
     const cancel = clock.timer(timeoutMs, () => deadline.abort());
     try {
-      const sent = request(url, { method, headers, agent: false, signal: deadline.signal, ...trusting(ca) });
+      const agent = new BundleAgent(clock, trusting(ca));
+      const sent = request(url, { method, headers, agent, signal: deadline.signal });
       // An error after the headers also ends the body, and is reported from there.
       sent.on('error', () => undefined).end(body?.toString());
       const [answer] = (await once(sent, 'response')) as [IncomingMessage];

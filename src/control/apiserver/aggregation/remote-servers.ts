@@ -3,7 +3,7 @@
  * `NAME.NAMESPACE.svc` unless the APIService says otherwise, with the front proxy's certificate. They are kept and used
  * again for the same address, name and trust.
  */
-import { Agent, request as httpsRequest } from 'node:https';
+import { request as httpsRequest, type Agent } from 'node:https';
 import type { ClientRequest, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import type { Clock } from '../../../base/clock.js';
 import type { UserInfo } from '../../../security/authn/user.js';
@@ -11,6 +11,7 @@ import { resolveService, type ResolverDeps } from '../proxy/service-resolver.js'
 import { frontProxyHeaders } from './front-proxy-headers.js';
 import type { RemoteApi } from './remote-apis.js';
 import { trusting } from '../../../base/ca-bundle.js';
+import { BundleAgent } from '../../../platform/net/bundle-agent.js';
 
 /** The user for skein's own requests, the same as kube-aggregator's. */
 export const AGGREGATOR: UserInfo = { name: 'system:kube-aggregator', groups: ['system:masters'] };
@@ -65,7 +66,7 @@ export class RemoteServers {
     private readonly options: RemoteServersOptions = DEFAULT_REMOTE_SERVERS,
   ) {
     const { socketsPerServer, idleMs } = options;
-    this.agent = new Agent({ keepAlive: true, maxSockets: socketsPerServer, timeout: idleMs });
+    this.agent = new BundleAgent(deps.clock, { keepAlive: true, maxSockets: socketsPerServer, timeout: idleMs });
   }
 
   /** Ends all connections. */

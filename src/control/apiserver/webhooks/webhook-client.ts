@@ -2,7 +2,7 @@
  * Posts JSON to webhooks over TLS: to a URL, or to a pod behind a Service. Connections are kept and used again for the
  * same target and authority. Answers are limited in size; each call ends within its timeout.
  */
-import { Agent, request as httpsRequest } from 'node:https';
+import { request as httpsRequest, type Agent } from 'node:https';
 import type { IncomingMessage } from 'node:http';
 import { parseJson, stringifyJson } from '../../../base/json.js';
 import type { Clock } from '../../../base/clock.js';
@@ -12,6 +12,7 @@ import type { WebhookClientConfig } from '../../../api/types/admissionregistrati
 import { connectionText } from '../proxy/connection-text.js';
 import { resolveService, type ResolverDeps } from '../proxy/service-resolver.js';
 import { trusting } from '../../../base/ca-bundle.js';
+import { BundleAgent } from '../../../platform/net/bundle-agent.js';
 
 export interface WebhookCall {
   readonly config: WebhookClientConfig;
@@ -111,7 +112,7 @@ export class WebhookClient implements Service {
     let agent = this.agents.get(key);
     if (agent === undefined) {
       const ca = trusting(Buffer.from(caBundle ?? '', 'base64').toString());
-      agent = new Agent({ keepAlive: true, maxSockets: this.options.socketsPerTarget, ...ca });
+      agent = new BundleAgent(this.deps.clock, { keepAlive: true, maxSockets: this.options.socketsPerTarget, ...ca });
     } else this.agents.delete(key);
     this.agents.set(key, agent);
     if (this.agents.size > this.options.targets) {
