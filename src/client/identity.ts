@@ -33,3 +33,6 @@ export const controllerIdentity = (account: string): Identity => ({
   user: `system:serviceaccount:kube-system:${account}`,
   isUpkeep: !DEPUTIES.has(account),
 });
+
+/** For every pod that is created from a ReplicaSet's template, which policies about pods have not seen. */
+export const REPLICA_SET_IDENTITY = controllerIdentity('replicaset-controller');

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { DEPLOYMENTS, PODDISRUPTIONBUDGETS, RESOURCEQUOTAS } from '../../src/api/resource.js';
 import type { Deployment } from '../../src/api/types/apps-v1.js';
+import { allowPodsOnlyToAdministrators } from '../support/admin-only-pods.js';
 import { historyCount } from '../support/history-count.js';
 import { FAULTS, MINUTE, RebalancingWorld, REPLICAS, type Fault } from './rebalancing-world.js';
 import { NAMESPACE } from './whole-cluster-users.js';
@@ -58,6 +59,17 @@ describe('rebalancing on whole agents', function () {
     assert.deepEqual([world.fewestReady, world.mostActive], [REPLICAS, REPLICAS + 1]);
     assert.equal(world.events().filter(({ reason }) => reason === 'Rebalanced').length, 2);
     assert.deepEqual([...shown], ['1,6,6,6']);
+  });
+
+  it("creates no pod that a policy refuses to the ReplicaSet's controller", async () => {
+    world = new RebalancingWorld(1);
+    await world.prepare();
+    const uids = world.uids();
+    await world.sim.until(allowPodsOnlyToAdministrators(world.client));
+    await world.skip(5 * MINUTE);
+    await world.until('the move is decided', MINUTE, () => world.events().length > 0);
+    assert.match(world.events()[0]?.message ?? '', /^Not moving .*not \S+:replicaset-controller/);
+    assert.deepEqual(world.uids(), uids);
   });
 
   it('removes a new pod that does not become ready, and tries again only after an hour', async () => {

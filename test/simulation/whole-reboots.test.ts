@@ -5,6 +5,7 @@ import { inMaintenance } from '../../src/api/skein/maintenance.js';
 import { REBOOT_FAILED } from '../../src/api/skein/reboots.js';
 import { DEPLOYMENTS, PODDISRUPTIONBUDGETS } from '../../src/api/resource.js';
 import { worldOf } from '../../src/cluster/problems.js';
+import { allowPodsOnlyToAdministrators } from '../support/admin-only-pods.js';
 import { RebootWorld } from './reboot-world.js';
 
 describe('a round of reboots', function () {
@@ -48,6 +49,17 @@ describe('a round of reboots', function () {
     await sim.until(world.cancel());
     await world.runUntil('it is gone', 20_000, () => world.pods().length === 1);
     assert.deepEqual([world.pods(), world.cordoned(), world.rebooted], [pods, [], []]);
+  });
+
+  it("creates no second pod that a policy refuses to the ReplicaSet's controller", async () => {
+    await world.deploy('single', 1);
+    await world.sim.until(allowPodsOnlyToAdministrators(world.client));
+    const pods = world.pods();
+    await world.sim.until(world.request({ nodes: [pods[0]?.spec?.nodeName ?? ''] }));
+    await world.runUntil('the refusal is named', 20_000, () =>
+      /replicaset-controller/.test(`${world.round()?.waitingFor[0]}`),
+    );
+    assert.deepEqual(world.pods(), pods);
   });
 
   it('reports a pod that holds back a window, until the machine has its turn', async () => {

@@ -63,32 +63,33 @@ export function salvageGuard(
   exempt: ReadonlySet<string> = new Set([...REPLACEABLE, groupResourceOf(JOBS)]),
 ): Client {
   const isInDoubt = () => !configMaps.hasSynced || configMaps.get(SALVAGE_NOTE.namespace, SALVAGE_NOTE.name);
-  return overriding(client, {
+  return overriding(client, (inner) => ({
     delete: (resource, ...rest) =>
       !exempt.has(groupResourceOf(resource)) && isInDoubt()
         ? Promise.reject(new NoMajorityError(`deleting ${groupResourceOf(resource)}`, '`skein store confirm`'))
-        : client.delete(resource, ...rest),
-  });
+        : inner.delete(resource, ...rest),
+  }));
 }
 
 function guarded(client: Client, majority: Majority, needsMajority: (resource: ResourceRef) => boolean): Client {
-  return overriding(client, {
+  return overriding(client, (inner) => ({
     create(resource, object, options) {
       const isInDoubt = groupResourceOf(resource) === groupResourceOf(PODS) && !majority.held();
-      return client.create(resource, isInDoubt ? markedAsStandIn(object) : object, options);
+      return inner.create(resource, isInDoubt ? markedAsStandIn(object) : object, options);
     },
     async delete(resource, namespace, name, options) {
       if (needsMajority(resource)) await requireMajority(majority, `deleting ${groupResourceOf(resource)} "${name}"`);
-      return client.delete(resource, namespace, name, options);
+      return inner.delete(resource, namespace, name, options);
     },
-  });
+  }));
 }
 
-function overriding(client: Client, overrides: Partial<Pick<Client, 'create' | 'delete'>>): Client {
+function overriding(client: Client, overrides: (inner: Client) => Partial<Pick<Client, 'create' | 'delete'>>): Client {
   return {
     get features() {
       return client.features;
     },
+    actingAs: (identity) => overriding(client.actingAs?.(identity) ?? client, overrides),
     get: (...args) => client.get(...args),
     list: (...args) => client.list(...args),
     watch: (...args) => client.watch(...args),
@@ -98,6 +99,6 @@ function overriding(client: Client, overrides: Partial<Pick<Client, 'create' | '
     patch: (...args) => client.patch(...args),
     createSubresource: (...args) => client.createSubresource(...args),
     delete: (...args) => client.delete(...args),
-    ...overrides,
+    ...overrides(client),
   };
 }

@@ -4,7 +4,9 @@ import { formatMove, MOVE, MOVE_ATTEMPTED, type MoveMark } from '../../api/skein
 import { PODS, REPLICASETS } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { rfc3339 } from '../../base/clock.js';
+import type { Client } from '../../client/client.js';
 import type { EventRecorder } from '../../client/event-recorder.js';
+import { REPLICA_SET_IDENTITY } from '../../client/identity.js';
 import type { SharedDeps } from '../../control/controllers/deps.js';
 import { requireMajority } from '../../control/controllers/guarded-client.js';
 import { podOf } from '../../control/controllers/replicaset/controller.js';
@@ -15,14 +17,16 @@ import { tieOf } from './workloads.js';
 
 export class Moves {
   private readonly events: EventRecorder;
+  private readonly creator: Client;
 
   constructor(private readonly deps: Pick<SharedDeps, 'client' | 'clock' | 'majority' | 'events'>) {
     this.events = deps.events('rebalancer');
+    this.creator = deps.client.actingAs?.(REPLICA_SET_IDENTITY) ?? deps.client;
   }
 
   /** Creates and returns the new pod. Returns undefined if a budget, a quota or admission is against the move. */
   async begin({ workload, pod: old, to }: Move, scheduler: Pick<WhatIf, 'fits'>): Promise<Pod | undefined> {
-    const { client, clock, majority } = this.deps;
+    const { clock, majority } = this.deps;
     const { deployment, replicaSet } = workload;
     const { metadata, spec = { containers: [] }, ...type } = podOf(REPLICASETS, replicaSet);
     const annotations = { ...metadata.annotations, [MOVE]: formatMove(firstMark(old, replicaSet, clock.nowMs())) };
@@ -36,7 +40,7 @@ export class Moves {
     await requireMajority(majority, `moving ${what}`);
     // This write comes first, so that the workload rests after any failure, even one that no rebalancer sees.
     await this.annotate(old, MOVE_ATTEMPTED, rfc3339(clock.nowMs()));
-    const created = await client.create<Pod>(PODS, pod);
+    const created = await this.creator.create<Pod>(PODS, pod);
     this.events.event(deployment, 'Normal', 'Rebalancing', `Moving ${what}: created pod ${created.metadata.name}`);
     return created;
   }
@@ -88,7 +92,7 @@ export class Moves {
       admitted.spec?.nodeName === to && scheduler.fits(admitted, to)
         ? tieOf(admitted.spec)
         : 'the new pod does not fit';
-    return this.deps.client.create<Pod>(PODS, pod, { dryRun: true }).then(judge, refusalIn);
+    return this.creator.create<Pod>(PODS, pod, { dryRun: true }).then(judge, refusalIn);
   }
 
   private async annotate({ metadata }: Pod, key: string, value: string | null): Promise<void> {

@@ -16,6 +16,7 @@ import { uuid } from '../../base/random.js';
 import { sameJson } from '../../base/same-json.js';
 import type { ReconcileResult } from '../../client/controller.js';
 import { nodeReference } from '../../client/event-recorder.js';
+import { REPLICA_SET_IDENTITY } from '../../client/identity.js';
 import type { SharedDeps } from '../../control/controllers/deps.js';
 import { MAJORITY_RETRY_MS } from '../../control/controllers/majority.js';
 import { nameOf, readClusterState, type ClusterState } from './cluster-state.js';
@@ -114,8 +115,9 @@ export class Coordinator {
       const reason = error.toStatus().details?.causes?.[0]?.message ?? error.message;
       refusals.set(pod.metadata.uid ?? '', reason.slice(0, 300));
     };
+    const creator = client.actingAs?.(REPLICA_SET_IDENTITY) ?? client;
     for (const { pod, replicaSet } of drain?.duplicate ?? [])
-      await client.create(PODS, surgePodFor(pod, replicaSet, id, sinceMs + SURGE_POD_MS)).catch(noteRefusal(pod));
+      await creator.create(PODS, surgePodFor(pod, replicaSet, id, sinceMs + SURGE_POD_MS)).catch(noteRefusal(pod));
     for (const pod of drain?.evict ?? []) {
       const { namespace = '', name = '', uid } = pod.metadata;
       const eviction = {
