@@ -340,13 +340,12 @@ describe('the history of objects', () => {
     assert.doesNotMatch(JSON.stringify((await asOwner(`${history}/again?from=${old}`)).body), new RegExp(btoa('old')));
     assert.deepEqual(names(await asOwner(`${CONFLICTS}${SECRETS}`)), []);
     const token = Buffer.from(JSON.stringify({ rv: Number(old), start: '', at: Date.now() })).toString('base64url');
-    for (const query of [
-      `resourceVersion=${old}&resourceVersionMatch=Exact`,
-      `watch=1&resourceVersion=${old}`,
-      `continue=${token}`,
-    ]) {
+    for (const query of [`resourceVersion=${old}&resourceVersionMatch=Exact`, `continue=${token}`]) {
       assert.equal((await asOwner(`${SECRETS}?${query}`)).code, 410, query);
     }
+    // The error is all that the watch sends.
+    const { type, object } = (await asOwner(`${SECRETS}?watch=1&resourceVersion=${old}`)).body;
+    assert.deepEqual([type, (object as { code?: number }).code], ['ERROR', 410]);
     // A cluster administrator can still recover what was deleted.
     assert.deepEqual((await ask(`${history}/gone?at=${old}`)).body['data'], { password: btoa('old') });
     assert.deepEqual(names(await ask(`${CONFLICTS}${SECRETS}`)), ['gone']);

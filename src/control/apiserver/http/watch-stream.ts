@@ -151,6 +151,9 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
   private follow(from: Revision | undefined): void {
     const { info, selection } = this.call;
     const { store, reads } = this.deps;
+    if (from !== undefined && reads.isRecreatedSince(selection.namespace, from)) {
+      throw expired(`too old resource version: ${from} (${store.revision})`);
+    }
     const convert = (remote: RemoteConversion, stored: readonly KubeObject[]) => reads.converted(remote, stored);
     this.stop = watchObjects(store, info, selection, { from, convert }, this);
     if (!this.backlog) this.share();
@@ -296,9 +299,6 @@ export async function streamWatch(
   call.check?.();
   // Without initial events and version, the watch starts now.
   const from = initial ? undefined : revision || deps.store.revision;
-  if (from !== undefined && deps.reads.isRecreatedSince(call.selection.namespace, from)) {
-    throw expired(`too old resource version: ${from} (${deps.store.revision})`);
-  }
   if (isGone(call.response)) return;
   const stream = new WatchStream(deps, call, limits);
   stream.begin(from);

@@ -6,7 +6,7 @@ import { freePort } from '../../../support/ports.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { seededRandom } from '../../../../src/base/random.js';
-import { CONFIGMAPS, DEVICECLASSES, NODES, PODS } from '../../../../src/api/resource.js';
+import { CONFIGMAPS, DEVICECLASSES, NAMESPACES, NODES, PODS } from '../../../../src/api/resource.js';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { ApiServer } from '../../../../src/control/apiserver/http/server.js';
 import { NodeProxy } from '../../../../src/control/apiserver/proxy/node-proxy.js';
@@ -275,6 +275,21 @@ describe('the HTTP surface', () => {
     const answer = await fetch(`${url}/api/v1/configmaps?watch=1&resourceVersion=2`);
     const { type, object } = (await answer.json()) as { type: string; object: { code: number } };
     assert.deepEqual([answer.status, type, object.code], [200, 'ERROR', 410]);
+  });
+
+  it('ends a watch from before its namespace was recreated with a 410 event', async () => {
+    await start();
+    const { client, store } = parts;
+    await client.create(NAMESPACES, { metadata: { name: 'again' } });
+    const { revision } = store;
+    await client.delete(NAMESPACES, '', 'again');
+    const body = JSON.stringify({ ...(await client.get(NAMESPACES, '', 'again')), spec: { finalizers: [] } });
+    const headers = { 'content-type': 'application/json' };
+    await fetch(`${url}/api/v1/namespaces/again/finalize`, { method: 'PUT', headers, body });
+    await client.create(NAMESPACES, { metadata: { name: 'again' } });
+    const answer = await fetch(`${url}/api/v1/namespaces/again/configmaps?watch=1&resourceVersion=${revision}`);
+    const { type, object } = (await answer.json()) as { type: string; object?: { code: number } };
+    assert.deepEqual([answer.status, type, object?.code], [200, 'ERROR', 410]);
   });
 
   it('ends a watch from a revision of another partition with a 410 event', async () => {
