@@ -1,6 +1,12 @@
 /** Choosing among the objects that are marked as a kind's default. */
 import type { ObjectMeta } from './object.js';
 
+/** Either marks a StorageClass as a default. */
+export const DEFAULT_CLASS_ANNOTATIONS = [
+  'storageclass.kubernetes.io/is-default-class',
+  'storageclass.beta.kubernetes.io/is-default-class',
+];
+
 interface Marked {
   readonly metadata: ObjectMeta;
 }

@@ -192,6 +192,13 @@ describe('the objects of a protected namespace', function () {
         resources: { requests: { storage: '1Gi' } },
       };
       await lacks(a, kinds.PERSISTENTVOLUMECLAIMS, object('cache', { spec: claim }), /StorageClass fast is missing/);
+      const annotations = { 'skein.dev/aliases': 'traefik' };
+      const aliased = { metadata: { name: 'aliased', annotations }, spec: { controller: 'skein.dev/ingress' } };
+      await world.write(b, (client) => client.create(kinds.INGRESSCLASSES, aliased));
+      const defaultBackend = { service: { name: 'web', port: { number: 80 } } };
+      const ingress = (name: string) => object(name, { spec: { ingressClassName: name, defaultBackend } });
+      await world.write(a, (client) => client.create(kinds.INGRESSES, ingress('traefik')));
+      await lacks(a, kinds.INGRESSES, ingress('other'), /^IngressClass other is missing$/);
 
       await world.write(b, (client) =>
         client.create(RESOURCEQUOTAS, object('none', { spec: { hard: { secrets: '0' } } })),

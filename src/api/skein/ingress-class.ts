@@ -16,7 +16,7 @@ const classNameOf = ({ metadata, spec }: Ingress) =>
 const isOurs = ({ spec }: IngressClass) => spec?.controller === CONTROLLER;
 
 /** The annotation by which Traefik may restrict access. To serve the Ingress without it would open it to everyone. */
-function restrictionOf({ metadata: { annotations = {} } }: Ingress): string | undefined {
+export function restrictionOf({ metadata: { annotations = {} } }: Ingress): string | undefined {
   const entryPoints = annotations[`${TRAEFIK}entrypoints`]?.split(',') ?? [];
   if (entryPoints.some((name) => !PUBLIC_ENTRY_POINTS.has(name.trim()))) return `${TRAEFIK}entrypoints`;
   return [`${TRAEFIK}middlewares`, `${TRAEFIK}tls.options`].find((key) => annotations[key]);

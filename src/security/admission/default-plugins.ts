@@ -37,6 +37,7 @@ import { cloudNodes } from './cloud-nodes.js';
 import { upstreamKubelets } from './upstream-kubelets.js';
 import { NO_WORKERS, type WorkerGuards } from './worker-guards.js';
 import { backendTlsWarning } from './backend-tls.js';
+import { traefikAnnotationWarning } from './traefik-annotations.js';
 
 export interface AdmissionOptions {
   readonly services: ServiceAllocationOptions;
@@ -89,6 +90,7 @@ export function createDefaultAdmission(
     certificateRequestAdmission,
     defaultIngressClass,
     backendTlsWarning,
+    traefikAnnotationWarning,
     ...more,
     localhostPorts,
     // Upstream allocates while it stores, so after all that may change a Service.

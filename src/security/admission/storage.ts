@@ -11,11 +11,9 @@ import { SKEIN_DRIVER } from '../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { StorageClass } from '../../api/types/storage-v1.js';
 import type { AdmissionAttributes, AdmissionPlugin } from './admission.js';
-import { newestDefault } from '../../api/default-object.js';
+import { DEFAULT_CLASS_ANNOTATIONS, newestDefault } from '../../api/default-object.js';
 
 const CLAIMS = { group: '', resource: 'persistentvolumeclaims' };
-const DEFAULT_CLASS = 'storageclass.kubernetes.io/is-default-class';
-const BETA_DEFAULT_CLASS = 'storageclass.beta.kubernetes.io/is-default-class';
 
 const isCreation = ({ operation, group, subresource }: AdmissionAttributes) =>
   operation === 'CREATE' && group === '' && subresource === '';
@@ -28,7 +26,7 @@ export const defaultStorageClass: AdmissionPlugin = {
     const claim = object as PersistentVolumeClaim;
     if (claim.spec === undefined || namesStorageClass(claim)) return;
     const classes = lookups.list('storage.k8s.io', 'storageclasses') as readonly StorageClass[];
-    const found = newestDefault(classes, [DEFAULT_CLASS, BETA_DEFAULT_CLASS]);
+    const found = newestDefault(classes, DEFAULT_CLASS_ANNOTATIONS);
     if (found?.metadata.name !== undefined) claim.spec.storageClassName = found.metadata.name;
   },
 };

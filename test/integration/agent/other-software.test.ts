@@ -113,6 +113,13 @@ describe('software that was written for other clusters', function () {
     }
   });
 
+  it('keeps the default class that it has installed when the built-in one comes back', async () => {
+    const annotations = { 'storageclass.kubernetes.io/is-default-class': 'true' };
+    await api.call('POST', CLASSES, { metadata: { name: 'theirs', annotations }, provisioner: 'example.com/theirs' });
+    await api.call('DELETE', `${CLASSES}/skein-local`);
+    assert.deepEqual((await until(() => api.get(`${CLASSES}/skein-local`))).metadata.annotations ?? {}, {});
+  });
+
   it('has a policy that exempts administrators: it holds for the pods of a Deployment, and stops no upkeep', async () => {
     const resourceRules = [{ operations: ['*'], apiGroups: [''], apiVersions: ['v1'], resources: ['pods', 'pods/*'] }];
     const validations = [

@@ -2,6 +2,7 @@
  * The storage classes that every cluster has. A deleted one is recreated; to use another default, mark that class as
  * the default.
  */
+import { DEFAULT_CLASS_ANNOTATIONS, newestDefault } from '../../../api/default-object.js';
 import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import { dns1123Subdomain } from '../../../api/names.js';
@@ -22,7 +23,7 @@ const skeinClass = (
   allowVolumeExpansion: true,
 });
 
-export const STORAGE_CLASSES: readonly StorageClass[] = [
+const STORAGE_CLASSES: readonly StorageClass[] = [
   skeinClass('skein-local', { 'storageclass.kubernetes.io/is-default-class': 'true' }, {}),
   skeinClass('skein-replicated', {}, { copies: '1', syncSeconds: '5' }),
 ];
@@ -39,6 +40,15 @@ export const aliasClasses = (classes: readonly StorageClass[]): StorageClass[] =
           metadata: { name, annotations: { [ALIAS_OF]: original.metadata.name ?? '' } },
         })),
     );
+
+/** The newest default wins, so a class that is created beside another default does not claim to be one. */
+export function wantedClasses(present: readonly StorageClass[]): StorageClass[] {
+  const isTaken = newestDefault(present, DEFAULT_CLASS_ANNOTATIONS) !== undefined;
+  const own = STORAGE_CLASSES.map((one) =>
+    isTaken ? { ...one, metadata: { ...one.metadata, annotations: {} } } : one,
+  );
+  return [...own, ...aliasClasses(present)];
+}
 
 /** Upstream's message, with advice for the class that manifests from k3s name. */
 export function missingClassText(name: string): string {

@@ -19,7 +19,7 @@ import { Controller, type ReconcileResult } from '../../../client/controller.js'
 import type { Lister } from '../../../client/informer.js';
 import type { SharedDeps } from '../deps.js';
 import { claimReconciler, isFit } from './claim-reconciler.js';
-import { aliasClasses, STORAGE_CLASSES } from './classes.js';
+import { aliasClasses, wantedClasses } from './classes.js';
 import { volumesOfClaim } from './reclaim.js';
 import { volumeReconciler } from './volume-reconciler.js';
 
@@ -124,7 +124,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
 }
 
 async function ensureClasses(client: Client, classes: Lister<StorageClass>): Promise<void> {
-  for (const wanted of [...STORAGE_CLASSES, ...aliasClasses(classes.list())]) {
+  for (const wanted of wantedClasses(classes.list())) {
     if (classes.get('', wanted.metadata.name ?? '')) continue;
     try {
       await client.create<StorageClass>(STORAGECLASSES, wanted);

@@ -15,6 +15,7 @@ import {
   storageObjectInUseProtection,
 } from '../../../../src/security/admission/storage.js';
 import { taintNodesByCondition } from '../../../../src/security/admission/taint-nodes.js';
+import { traefikAnnotationWarning } from '../../../../src/security/admission/traefik-annotations.js';
 import { attributes, lookups } from './attributes.js';
 
 type State = Parameters<typeof lookups>[0];
@@ -278,6 +279,26 @@ describe('admission of storage', () => {
       /Only bound persistent volume claims can be expanded/,
     );
     assert.match(grow(sized('1Gi', 'old'), '2Gi', 'old'), /403 .*only dynamically provisioned pvc can be resized/);
+  });
+});
+
+describe('TraefikAnnotationWarning', () => {
+  it('warns of a middleware only where skein serves the Ingress without it', () => {
+    const ingressclasses = [
+      named('skein', { spec: { controller: 'skein.dev/ingress' } }),
+      named('traefik', { spec: { controller: 'traefik.io/ingress-controller' } }),
+    ];
+    const warningsOf = (ingressClassName: string, key: string) => {
+      const annotations = { [`traefik.ingress.kubernetes.io/router.${key}`]: 'x' };
+      const warnings: string[] = [];
+      const object = { metadata: { name: 'i', annotations }, spec: { ingressClassName } };
+      const request = attributes('ingresses', object, { group: 'networking.k8s.io' });
+      const effects = { ...request.effects, warn: (text: string) => void warnings.push(text) };
+      assert.equal(outcome(traefikAnnotationWarning, { ...request, effects }, { ingressclasses }), 'allowed');
+      return warnings.join();
+    };
+    assert.match(warningsOf('skein', 'middlewares'), /ignores the annotation .*router\.middlewares/);
+    assert.deepEqual([warningsOf('traefik', 'middlewares'), warningsOf('skein', 'priority')], ['', '']);
   });
 });
 

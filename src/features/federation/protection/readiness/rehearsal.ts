@@ -6,6 +6,7 @@ import { ApiError, isAlreadyExists } from '../../../../api/errors.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../../api/gateway/resources.js';
 import * as kinds from '../../../../api/resource.js';
 import type { ResourceRef } from '../../../../api/resource.js';
+import { isServed as isServedHere } from '../../../../api/skein/ingress-class.js';
 import type { StatefulSet } from '../../../../api/types/apps-v1.js';
 import type {
   Node,
@@ -15,6 +16,7 @@ import type {
   Secret,
   ServiceAccount,
 } from '../../../../api/types/core-v1.js';
+import type { Ingress, IngressClass } from '../../../../api/types/networking-v1.js';
 import type { Client } from '../../../../client/client.js';
 import { storedArrivals, type Context } from '../context.js';
 import { refusalText } from '../objects/arrivals.js';
@@ -55,9 +57,13 @@ function classesOf({ kind, object }: Item): [ResourceRef, string | undefined][] 
 
 async function missingClasses(client: Client, items: readonly Item[]): Promise<string[]> {
   const missing: string[] = [];
-  const needed = items.flatMap(classesOf);
-  for (const kind of new Set(needed.map(([one]) => one))) {
-    const present = new Set((await listAll(client, kind)).map(({ metadata }) => metadata.name));
+  for (const kind of new Set(items.flatMap(classesOf).map(([one]) => one))) {
+    const classes = await listAll(client, kind);
+    const present = new Set(classes.map(({ metadata }) => metadata.name));
+    // An alias may serve an Ingress whose class does not exist.
+    const isProvided = ({ object }: Item) =>
+      kind === kinds.INGRESSCLASSES && isServedHere(object as Ingress, classes as IngressClass[]);
+    const needed = items.filter((item) => !isProvided(item)).flatMap(classesOf);
     const names = new Set(needed.flatMap(([one, name]) => (one === kind && name && !present.has(name) ? [name] : [])));
     missing.push(...[...names].map((name) => `${kind.kind} ${name} is missing`));
   }
