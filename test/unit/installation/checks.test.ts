@@ -2,9 +2,27 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { hasMemoryCgroup, judge, outdatedPrograms, type MachineFacts } from '../../../src/installation/checks.js';
+import {
+  hasMemoryCgroup,
+  judge,
+  outdatedPrograms,
+  readMachine,
+  type MachineFacts,
+} from '../../../src/installation/checks.js';
 import { commandForSudo } from '../../../src/installation/layout.js';
 import { installWithApt, isEnterpriseLinux } from '../../../src/installation/packages.js';
+
+describe('the facts of a machine', () => {
+  it('include a ufw that answers in another language unless it is told not to', async () => {
+    const run = (program: string, args: readonly string[]) => {
+      const line = [program, ...args].join(' ');
+      const stdout = /LC_ALL=C LANGUAGE=C/.test(line) ? 'Status: active' : 'Status: Aktiv';
+      return Promise.resolve({ code: line.includes('ufw') ? 0 : 1, stdout, stderr: '' });
+    };
+    const settings = { path: '', dataDir: tmpdir(), engine: undefined, hasNetwork: false, servesIngress: false };
+    assert.deepEqual((await readMachine({ run }, settings)).firewalls, ['ufw']);
+  });
+});
 
 describe('what a machine lacks', () => {
   const bare: MachineFacts = {
