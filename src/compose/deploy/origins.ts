@@ -2,11 +2,13 @@
  * What `up` notes on workloads and claims about the files that they came from. Later commands decide from these notes,
  * which do not depend on how a release translates the files. Objects of earlier releases have none. Pure.
  */
+import { posix } from 'node:path';
 import * as z from 'zod';
 import type { KubeObject } from '../../api/object.js';
 import { compareText } from '../../base/text-order.js';
+import { RELATIVE } from '../read/long-forms.js';
 import type { Project } from '../read/project.js';
-import { child, isEntries, isItems, without, type Tree } from '../read/tree.js';
+import { child, isEntries, isItems, itemsOf, textAt, without, type Tree } from '../read/tree.js';
 import { objectName, ORIGIN_ANNOTATION, parseNote, shortHash } from '../translate/names.js';
 import type { Translation } from '../translate/translate.js';
 
@@ -55,10 +57,24 @@ function canonical({ value }: Tree, key = ''): unknown {
   return key === 'source' && text.startsWith('/') ? '/' : text;
 }
 
-export function withOrigins(translation: Translation, { model, directory, paths }: Project): Translation {
+/** The storage of a service that is not the project's, and does not move with it: a machine's paths, and devices. */
+function outsideStorageOf(service: Tree, { model, directory }: Project): unknown[] {
+  return itemsOf(child(service, 'volumes'), 'volumes').flatMap((mount) => {
+    const [type, source] = [textAt(mount, 'type'), textAt(mount, 'source')];
+    const options = type === 'volume' && child(child(child(model, 'volumes'), source), 'driver_opts');
+    if (options) return [[source, canonical(options)]];
+    const isOutside = textAt(mount, RELATIVE) !== 'true' && `${posix.relative(directory, source)}/`.startsWith('../');
+    return type === 'bind' && isOutside ? [[source, textAt(child(mount, 'x-skein'), 'socket')]] : [];
+  });
+}
+
+export function withOrigins(translation: Translation, project: Project): Translation {
+  const { model, directory, paths } = project;
   const services = translation.services.map((one) => {
     const written = one.images.flatMap(({ service }) => child(child(model, 'services'), service) ?? []);
-    const definition = shortHash(written.map((tree) => canonical(UNHASHED.reduce(without, tree))));
+    const definition = shortHash(
+      written.flatMap((tree) => [canonical(UNHASHED.reduce(without, tree)), ...outsideStorageOf(tree, project)]),
+    );
     const dependencies = one.dependencies.map((other) => ({ ...other, service: objectName(other.service) }));
     const origin = { directory, paths: [...paths], definition, dependencies, mustFinish: one.mustFinish };
     return { ...one, workload: withOrigin(one.workload, origin) };
