@@ -18,7 +18,7 @@ import {
   skeletonOf,
   type ProjectFile,
 } from './project-files.js';
-import { warnOfSharedDirectory } from './sharing.js';
+import { warnOfOtherDirectory, warnOfSharedDirectory } from './sharing.js';
 
 /** Empty directories are made only while a service has fewer mounts than this, because each takes one. */
 const SPARE_MOUNTS = 40;
@@ -227,6 +227,7 @@ export function bindMount(draft: Draft, mount: Field, directories: ProjectDirect
     );
   }
   warnOfSharedDirectory(context, mount, root, claimName);
+  warnOfOtherDirectory(context, mount, claimName);
   attachLocation(draft, directories.shown(root), location, placement, subPath ? undefined : options);
 }
 

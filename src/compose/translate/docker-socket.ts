@@ -38,9 +38,11 @@ export function addStandIn(draft: Draft, mount: Field): boolean {
     return false;
   }
   if (target.includes(',')) throw mount.error('the path of docker.sock cannot contain a comma');
+  // The machine's socket would show a proxy no container at all.
+  const forProxy = isReader ? 'a proxy finds those on its own networks if it mounts the socket itself; ' : '';
   if (!chosen && !isProxy(service))
     mount.warn(
-      "docker.sock only lists and inspects the containers on this service's networks; " +
+      `docker.sock only lists and inspects the containers on this service's networks; ${forProxy}` +
         "x-skein: {socket: machine} on the mount gives the machine's own",
     );
   mount.get('bind').skip();

@@ -3,9 +3,10 @@
  */
 import { posix } from 'node:path';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
+import { isRecord } from '../../base/is-record.js';
 import type { Context, Draft } from './draft.js';
 import type { Field } from './field.js';
-import { objectName, PROJECT_LABEL } from './names.js';
+import { objectName, ORIGIN_ANNOTATION, parseNote, PROJECT_LABEL } from './names.js';
 
 const ADVICE = 'to share files, mount the same absolute path in both projects';
 
@@ -31,6 +32,30 @@ export function warnOfSharedDirectory({ project, claims }: Context, mount: Field
   const relative = posix.relative(project.directory, path);
   if (`${relative}/`.startsWith('../') && !claims.existing.has(claim))
     mount.warnOfData(`${relative} is not shared with another project that mounts it; ${ADVICE}`);
+}
+
+/**
+ * Two directories of the same name are one project, but in Docker each has its own `./data`. A directory that is not on
+ * this machine has more likely been moved or checked out again.
+ */
+export function warnOfOtherDirectory({ project, claims, files }: Context, mount: Field, claim: string): void {
+  const origin = parseNote(claims.withData.get(claim)?.metadata.annotations?.[ORIGIN_ANNOTATION]);
+  const directory = isRecord(origin) ? origin['directory'] : undefined;
+  if (typeof directory !== 'string' || directory === project.directory) return;
+  const realPathOf = (path: string) => {
+    try {
+      return files.stat(path)?.realPath;
+    } catch (error) {
+      // Another user's home.
+      if (isRecord(error) && error['code'] === 'EACCES') return path;
+      throw error;
+    }
+  };
+  const other = realPathOf(directory);
+  if (other !== undefined && other !== realPathOf(project.directory))
+    mount.warnOfData(
+      `it gets the volume ${claim}, which was deployed from ${directory}; if that is another project, choose a name with -p`,
+    );
 }
 
 export function warnOfSharedMemory({ context: { memoryVolumes }, run }: Draft, key: string, volume: Field): void {

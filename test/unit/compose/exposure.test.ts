@@ -66,6 +66,13 @@ describe('the exposure of a Compose project', () => {
     assert.ok(isReal('runner', SOCKET) && isReal('viewer', `${SOCKET}:ro`, EARLIER) && isReal('traefik', long));
   });
 
+  it('tells a proxy behind a socket proxy how to find its sites', () => {
+    const advice = /if it mounts the socket itself/;
+    const warnings = (image: string) => project({ a: { image, volumes: [`${SOCKET}:ro`] } }).warnings.join();
+    assert.match(warnings('tecnativa/docker-socket-proxy'), advice);
+    assert.doesNotMatch(warnings('viewer') + warnings('traefik'), advice);
+  });
+
   it('admits other projects only at published ports, and the nodes at routed ones', () => {
     const web = { image: 'a', ports: ['127.0.0.1:1:1', '8080:2'], 'x-skein': { host: 'a.test', port: 3 } };
     const [own, open, ingress] = project({ web }).all('NetworkPolicy')[0].spec.ingress;
