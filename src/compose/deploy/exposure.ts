@@ -27,14 +27,17 @@ const recordOf = ({ project, namespace }: ProjectClient): ConfigMap => ({
   metadata: { name: `${objectName(project)}.exposure`, namespace },
 });
 
+const hostsIn = (objects: readonly KubeObject[]): string[] =>
+  (objects.filter(({ kind }) => kind === 'Ingress') as Ingress[])
+    .flatMap(({ spec }) => spec?.rules ?? [])
+    .flatMap(({ host }) => host ?? []);
+
 /** Undefined for a project that is not deployed. */
 export function choicesOf(existing: readonly KubeObject[]): Choices | undefined {
   const services = existing.filter(({ kind }) => kind === 'Service');
   if (services.length === 0) return undefined;
   const marks = new Set(services.flatMap(({ metadata }) => annotatedList(metadata, EXPOSURE_ANNOTATION)));
-  const ingresses = existing.filter(({ kind }) => kind === 'Ingress') as Ingress[];
-  const hosts = ingresses.flatMap(({ spec }) => spec?.rules ?? []).flatMap(({ host }) => host ?? []);
-  const keptHosts = marks.size === 0 || marks.has('kept') ? hosts : [];
+  const keptHosts = marks.size === 0 || marks.has('kept') ? hostsIn(existing) : [];
   return {
     isIsolated: marks.has('isolated'),
     translatesRoutes: marks.has('ingress'),
@@ -105,3 +108,10 @@ export const openingWarnings = (before: readonly KubeObject[], after: readonly K
   choicesOf(before)?.isIsolated && choicesOf(after)?.isIsolated === false
     ? ['Warning: the project is no longer isolated from others; skein up --isolate closes it again']
     : [];
+
+/** The hosts that an Ingress would serve again in place of a proxy, which may have got a password for them since. */
+export function republishedHosts(before: readonly KubeObject[], after: readonly KubeObject[]): string[] {
+  const [served, choices] = [hostsIn(before), choicesOf(after)];
+  const hosts = choices?.translatesRoutes ? hostsIn(after) : (choices?.keptHosts ?? []);
+  return [...new Set(hosts)].filter((host) => !served.includes(host));
+}

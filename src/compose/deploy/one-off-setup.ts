@@ -9,6 +9,7 @@ import { dataNames } from '../translate/data-names.js';
 import { objectName } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
 import { Warnings } from '../warnings.js';
+import { admissions } from './admission.js';
 import { changesText, planChanges, serviceOf } from './changes.js';
 import { DeployError } from './environment.js';
 import { check, execute } from './execute.js';
@@ -97,8 +98,13 @@ export async function setUp(unlocked: Session, source: Source, request: SetupReq
     const observed = await observe(client);
     const { setup, part, stopped, warnings } = lackOf(session, source, request, observed, images);
     const disabled = new Set(observed.existing.map(serviceOf));
-    const changes = await planChanges(client, part, observed.existing, { disabled, scratch: client.namespace });
-    const plan = { ...planUpdate({ translation: part, changes }, observed), warnings: warnings.lines() };
+    const { translation, policies: extra } = admissions(part, observed.existing, []);
+    const changes = await planChanges(client, translation, observed.existing, {
+      disabled,
+      scratch: client.namespace,
+      extra,
+    });
+    const plan = { ...planUpdate({ translation, changes }, observed), warnings: warnings.lines() };
     await check(session, plan, observed, { command: 'run', project: source.project, whole: setup.translation });
     if (changes.changed.size > 0) report.progress(changesText(changes, observed.existing));
     await execute(session, planStart({ workloads: stopped, named: [] }, []), observed);

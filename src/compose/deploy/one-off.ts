@@ -26,6 +26,7 @@ import { present } from '../translate/draft.js';
 import { objectName, ONE_OFF_LABEL, PROJECT_LABEL, shortHash, VERSION_ANNOTATION } from '../translate/names.js';
 import { identityOf, type ServicePlan, type Translation } from '../translate/translate.js';
 import { anonymousClaimOf, REPLICA } from '../translate/unnamed-volumes.js';
+import { admitting, isPolicy } from './admission.js';
 import { containersOf, isData, serviceOf, templateOf } from './changes.js';
 
 /** What the command line replaces in the service. */
@@ -177,15 +178,20 @@ export function oneOffPod(service: ServicePlan, wish: OneOffWish, pods: readonly
 function policiesOf(pod: Pod, service: ServicePlan, { services }: Translation, existing: readonly KubeObject[]) {
   const { name = '' } = pod.metadata;
   const podSelector = { matchLabels: { [ONE_OFF_LABEL]: name } };
-  const admits = (peers: readonly NetworkPolicyPeer[] = []) =>
-    peers.some((peer) => peer.podSelector?.matchExpressions?.[0]?.values?.includes(serviceOf(service.workload)));
-  const all = services.flatMap(({ objects }) => objects).filter(({ kind }) => kind === 'NetworkPolicy');
-  return (all as NetworkPolicy[]).flatMap((policy): NetworkPolicy[] => {
-    const { spec } = policy;
+  const listIn = (peers: readonly NetworkPolicyPeer[] | undefined) =>
+    peers?.[0]?.podSelector?.matchExpressions?.[0]?.values;
+  // A policy without a list admits every pod of the project.
+  const admits = (wanted?: readonly NetworkPolicyPeer[], deployed?: readonly NetworkPolicyPeer[]) =>
+    wanted !== undefined && (listIn(wanted)?.includes(serviceOf(service.workload)) ?? listIn(deployed) !== undefined);
+  const written = services.flatMap(({ objects }) => objects);
+  const others = existing.filter((one) => !services.some(({ workload }) => serviceOf(workload) === serviceOf(one)));
+  const corrected = admitting([...others, ...written]);
+  return [...written, ...others].filter(isPolicy).flatMap((policy): NetworkPolicy[] => {
+    const { spec } = corrected(policy) as NetworkPolicy;
     const live = existing.find((one) => identityOf(one) === identityOf(policy)) as NetworkPolicy | undefined;
     const has = (type: 'Ingress' | 'Egress') => live?.spec?.policyTypes?.includes(type) === true;
-    const isEntered = has('Ingress') && spec?.ingress?.some(({ from }) => admits(from)) === true;
-    const isLeft = has('Egress') && spec?.egress?.some(({ to }) => admits(to)) === true;
+    const isEntered = has('Ingress') && admits(spec?.ingress?.[0]?.from, live?.spec?.ingress?.[0]?.from);
+    const isLeft = has('Egress') && admits(spec?.egress?.[0]?.to, live?.spec?.egress?.[0]?.to);
     const extension = {
       podSelector: spec?.podSelector ?? podSelector,
       policyTypes: [...(isEntered ? ['Ingress' as const] : []), ...(isLeft ? ['Egress' as const] : [])],

@@ -2,10 +2,11 @@
 import type { KubeObject } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
-import type { Translation } from '../translate/translate.js';
+import { objectsOf, type Translation } from '../translate/translate.js';
 import { changesText, claimsOf, planChanges } from './changes.js';
 import { DeployError, refuse } from './environment.js';
 import { check, execute } from './execute.js';
+import { republishedHosts } from './exposure.js';
 import { refuseUnfinished } from './import-marks.js';
 import { inspectImages, planInspections } from './inspection.js';
 import { withLock } from './lock.js';
@@ -79,10 +80,14 @@ async function returnToVersion(session: Session, request: RollbackRequest): Prom
   const used = translation.services.flatMap(({ workload }) => claimsOf(workload));
   for (const name of new Set(leaving.flatMap(claimsOf).filter((one) => !used.includes(one))))
     report.warning(`Warning about data: that version does not mount the volume ${printable(name)}; it is kept\n`);
+  for (const host of republishedHosts(existing, objectsOf(translation)).map(printable))
+    report.warning(
+      `Warning: an Ingress serves ${host} again, without a proxy's passwords and allow lists; see skein up --routes\n`,
+    );
   report.progress('Data in volumes is not rolled back.\n');
   if (request.dryRun) return;
   await execute(session, plan, observed, 'always');
-  await recordVersion(client, translation.services, session, isLast);
+  await recordVersion(client, translation.services, session, { replacesLast: isLast });
   report.progress(
     `Project ${printable(client.project)} is rolled back. Its files are unchanged, and the next skein up deploys them.\n`,
   );

@@ -11,6 +11,7 @@ import { dataNames } from '../translate/data-names.js';
 import { objectName, ORIGIN_ANNOTATION } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
 import type { Warnings } from '../warnings.js';
+import { admissions, isPolicy } from './admission.js';
 import { changesText, containersOf, hasCompleted, planChanges, serviceOf } from './changes.js';
 import { unmetNeeds } from './checks.js';
 import { heldServices, heldText, reachesTrash, trashText, withoutHeld, withTrashNodes } from './container-data.js';
@@ -55,7 +56,7 @@ export interface UpRequest {
   readonly pull?: boolean | undefined;
   readonly removeOrphans?: boolean | undefined;
   readonly discardContainerData?: boolean | undefined;
-  /** The NetworkPolicies of the other services are not updated either. */
+  /** The NetworkPolicies of the other services are not taken from the files either. */
   readonly keepsOthers?: boolean;
   readonly isDryRun?: boolean;
   readonly importer?: ((session: Session) => Importer) | undefined;
@@ -124,10 +125,11 @@ function scopeOf(
   const isEdited = (service: ServicePlan) =>
     deployedAs(service, existing).some((live) => editsOf(service, live, existing).has('definition'));
   // The others must admit the services that are deployed now, but their own edits wait for their `up`.
-  const policies = others
+  const translated = others
     .filter((one) => !request.keepsOthers && !isEdited(one) && deployedAs(one, existing).length > 0)
-    .flatMap(({ objects }) => objects.filter(({ kind }) => kind === 'NetworkPolicy'));
-  return { translation, replaced, held, trashed, recreated, foreign, disabled, policies };
+    .flatMap(({ objects }) => objects.filter(isPolicy));
+  const staying = existing.filter((one) => disabled.has(serviceOf(one)));
+  return { ...admissions(translation, staying, translated), replaced, held, trashed, recreated, foreign, disabled };
 }
 
 async function warnOfVolumes(
@@ -211,13 +213,19 @@ async function planUp(session: Session, source: Source, request: UpRequest, obse
   };
   // The earlier version would come back without the data that was moved.
   const undo = moves.length > 0 ? 'never' : request.undo;
-  return { plan: withMoves(plan, moves), whole, translation, changes, rerun: recreated, undo };
+  return { plan: withMoves(plan, moves), whole, translation, changes, policies, rerun: recreated, undo };
 }
 
 /** Plans and executes with images that are resolved. The caller has the lock. Resolves with the whole translation. */
 export async function deploy(session: Session, source: Source, request: UpRequest, observed: Observed, images: Images) {
   const { client, report } = session;
-  const { plan, whole, translation, changes, rerun, undo } = await planUp(session, source, request, observed, images);
+  const { plan, whole, translation, changes, policies, rerun, undo } = await planUp(
+    session,
+    source,
+    request,
+    observed,
+    images,
+  );
   const intent = {
     command: 'up',
     project: source.project,
@@ -232,7 +240,7 @@ export async function deploy(session: Session, source: Source, request: UpReques
   report.progress(changesText(changes, observed.existing, recreated));
   if (request.isDryRun) return whole;
   await execute(session, plan, observed, undo);
-  await recordVersion(client, translation.services, session);
+  await recordVersion(client, translation.services, session, { rewritten: policies });
   return whole;
 }
 

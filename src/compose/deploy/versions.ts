@@ -145,13 +145,27 @@ function recorded(service: Deployed, pods: readonly Pod[]): RecordedService {
   return { name, workload, objects, dependencies, mayFinish, mustFinish, unhealthySeconds, urls, imageIds };
 }
 
-/** Services that this deployment left alone, such as those of other profiles, keep their earlier record. */
-async function versionOf(client: ProjectClient, deployed: readonly Deployed[], last: Version | undefined) {
+/**
+ * Services that this deployment left alone, such as those of other profiles, keep their earlier record, except for the
+ * `rewritten` objects.
+ */
+async function versionOf(
+  client: ProjectClient,
+  deployed: readonly Deployed[],
+  last: Version | undefined,
+  rewritten: readonly KubeObject[],
+) {
   const [objects, pods] = await Promise.all([client.running(), client.pods()]);
   const left = objects.filter(
     (one) => isWorkload(one) && !deployed.some(({ workload }) => serviceOf(workload) === serviceOf(one)),
   );
-  const kept = (last?.services ?? []).filter(({ workload }) => left.some((one) => isSameTemplate(one, workload)));
+  const kept = (last?.services ?? [])
+    .filter(({ workload }) => left.some((one) => isSameTemplate(one, workload)))
+    .map((service) => {
+      const own = rewritten.filter((one) => serviceOf(one) === serviceOf(service.workload));
+      const rest = service.objects.filter((one) => !own.some((other) => identityOf(other) === identityOf(one)));
+      return { ...service, objects: [...rest, ...own] };
+    });
   const others = left.map(serviceOf).filter((name) => !kept.some(({ workload }) => serviceOf(workload) === name));
   return { services: [...deployed.map((one) => recorded(one, pods)), ...kept], others: others.sort() };
 }
@@ -216,13 +230,13 @@ export async function recordVersion(
   client: ProjectClient,
   deployed: readonly Deployed[],
   { clock, random, report }: Environment,
-  replacesLast = false,
+  { replacesLast = false, rewritten = [] }: { replacesLast?: boolean; rewritten?: readonly KubeObject[] } = {},
 ): Promise<void> {
   try {
     const secrets = await partsOf(client);
     const stored = storedIn(secrets);
     const last = stored[0] && decoded(stored[0], client.project);
-    const version = await versionOf(client, deployed, last);
+    const version = await versionOf(client, deployed, last, rewritten);
     if (last && isSameVersion(version, last)) return;
     await write(client, { ...version, time: rfc3339(clock.nowMs()) }, (stored[0]?.number ?? 0) + 1, random);
     const kept = stored.slice(replacesLast || !last ? 1 : 0).slice(0, last ? KEPT_VERSIONS - 1 : 0);

@@ -75,6 +75,18 @@ networks: {front: , back: {internal: true}}`);
     assert.deepEqual(owned('web'), ['Ingress,Egress once.db', 'Ingress once', 'Ingress once.proxy']);
     assert.deepEqual(owned('db', []), ['Secret db-env-1', 'Ingress,Egress once']);
   });
+
+  it('meets the services of other files on its networks', () => {
+    const other = translated('services: {tool: {image: a, networks: [back]}}\nnetworks: {back: {internal: true}}');
+    const [tool] = other.translation.services;
+    const pod = oneOffPod(tool!, { name: 'once', stdin: false, tty: false, isAttached: false }, []);
+    const policies: Json[] = oneOffObjects(pod, tool!, other.translation, objectsOf(translation));
+    assert.deepEqual(
+      policies.map(({ metadata }) => metadata.name),
+      ['once', 'once.db'],
+    );
+    assert.deepEqual(policies[0].spec.egress[0].to[0].podSelector.matchExpressions[0].values, ['db', 'tool', 'web']);
+  });
 });
 
 describe('a rollback', () => {

@@ -153,8 +153,9 @@ describe('the plan of a Compose command', function () {
     return history.slice(length).join(' ');
   }
   function write(services: object, volumes: object = { data: {} }, place = 'a'): void {
+    const networks = { front: {}, back: { internal: true } };
     mkdirSync(join(dir, place), { recursive: true });
-    writeFileSync(join(dir, place, 'compose.yaml'), JSON.stringify({ name: 'shop', services, volumes }));
+    writeFileSync(join(dir, place, 'compose.yaml'), JSON.stringify({ name: 'shop', services, volumes, networks }));
   }
   const db = { image: 'db', volumes: ['data:/data'] };
   const web = { image: 'web', depends_on: ['db'] };
@@ -248,6 +249,74 @@ describe('the plan of a Compose command', function () {
     assert.deepEqual([await effectOf('up'), await effectOf('up --remove-orphans')], ['', '-web']);
   });
 
+  it("says that another directory's ./data is used", async () => {
+    for (const place of ['a', 'b']) write({ db: { ...db, volumes: ['./data:/data'] } }, {}, place);
+    await must('up');
+    const [{ metadata }] = await list(CLAIMS);
+    await cluster.client.patch(CLAIMS, namespace, metadata.name, 'merge', { spec: { volumeName: 'pv' } });
+    const warning = /about data: .* which was deployed from .*\/a; if that is another project/;
+    assert.doesNotMatch(await must('up'), warning);
+    assert.match(await must('up', 'b'), warning);
+    rmSync(join(dir, 'b'), { recursive: true });
+    assert.doesNotMatch(await must('up'), /was deployed from/);
+  });
+
+  describe('beside services that it does not deploy', () => {
+    const on = (...networks: string[]) => ({ image: 'a', networks });
+    /** For each service, the running ones that its policy admits. */
+    async function admitted(): Promise<Record<string, string>> {
+      const all = await running();
+      const namesIn = ({ spec }: Json) => {
+        const [peer] = spec.ingress[0].from;
+        assert.deepEqual(spec.egress?.[0].to[0] ?? peer, peer);
+        return all.filter((one) => peer.podSelector.matchExpressions?.[0].values.includes(one) ?? true).join();
+      };
+      return Object.fromEntries((await list(kinds.NETWORKPOLICIES)).map((one) => [serviceOf(one), namesIn(one)]));
+    }
+
+    for (const [what, more] of [
+      ['one network', {}],
+      ['two networks', { admin: on('default') }],
+    ] as const) {
+      it(`admits those of other files by their networks, where the first has ${what}`, async () => {
+        write({ db: on('back'), ...more });
+        write({ web: on('back', 'front'), proxy: on('front') }, {}, 'b');
+        await must('up');
+        await must('up', 'b');
+        const expected = { db: 'db,web', web: 'db,proxy,web', proxy: 'proxy,web' };
+        assert.deepEqual(await admitted(), { ...expected, ...('admin' in more && { admin: 'admin' }) });
+        for (const place of ['a', 'b']) assert.match(await must('up', place), /^No changes/m);
+      });
+    }
+
+    it('admits them by the networks that they are deployed with', async () => {
+      write({ db: on('back'), proxy: on('front') });
+      await must('up');
+      write({ db: on('back'), proxy: on('back'), web: on('back') });
+      await must('up web');
+      assert.deepEqual(await admitted(), { db: 'db,web', web: 'db,web', proxy: 'proxy' });
+      await must('up');
+      assert.deepEqual(Object.values(await admitted()), Array(3).fill('db,proxy,web'));
+    });
+
+    it('records their policies, so that a rollback takes the command back', async () => {
+      write({ db: on('back'), proxy: on('front') });
+      await must('up');
+      write({ db: on('back'), proxy: on('front'), web: on('back') });
+      await must('up web');
+      assert.equal(await effectOf('rollback'), '-web');
+      assert.deepEqual(await admitted(), { db: 'db', proxy: 'proxy' });
+    });
+  });
+
+  it('warns when a rollback takes a host from the proxy and gives it to an Ingress', async () => {
+    write({ web: { image: 'web', labels: ['traefik.http.routers.a.rule=Host(`panel.test`)'] } });
+    await must('up --routes ingress');
+    await must('up --routes proxy');
+    assert.match(await must('rollback'), /an Ingress serves panel.test again, without a proxy's passwords/);
+    assert.doesNotMatch(await must('rollback'), /an Ingress serves/);
+  });
+
   it('deletes only the volumes that Docker deletes', async () => {
     const mounts = ['./photos:/photos', 'data:/data', 'ledger:/ledger', '/anonymous'];
     const tool = { image: 'tool', profiles: ['tools'], volumes: ['tools:/tools'] };
@@ -305,6 +374,20 @@ describe('the plan of a Compose command', function () {
     );
     write({ app: { ...app, environment: ['A=b'] } });
     assert.match(await must('restart'), /skein up applies the changes to its variables/);
+  });
+
+  it('runs a Job again when it gets another kind of storage', async () => {
+    const nfs = (device: string) => ({ driver_opts: { type: 'nfs', o: 'addr=nas', device } });
+    for (const [source, data] of [
+      ['data', {}],
+      ['data', nfs(':/a')],
+      ['data', nfs(':/b')],
+      ['./backups', {}],
+      ['/srv/backups', {}],
+    ] as const) {
+      write({ job: { ...job, volumes: [`${source}:/backups`] } }, { data });
+      assert.deepEqual([await effectOf('up'), await effectOf('up')], ['+job', ''], JSON.stringify([source, data]));
+    }
   });
 
   describe('over the objects of an earlier release', () => {
