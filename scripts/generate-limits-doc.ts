@@ -19,6 +19,7 @@ const ROWS: Record<string, Record<string, string>> = {
   },
   'control-plane': {
     'Events of one object': 'client/event-recorder SPAM_BURST SPAM_REFILL_MS',
+    'Ready pods of a Service': 'control/controllers/endpoints/wake FEW_PODS',
     'Time for a new pod': 'features/rebalancing/progress START_MS',
     'Rest of a Deployment': 'features/rebalancing/workloads REST_MS',
     '`minReadySeconds`': 'features/rebalancing/workloads MAX_MIN_READY_SECONDS',

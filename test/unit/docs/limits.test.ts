@@ -1,11 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { shareOf } from '../../../src/base/memory-budget.js';
-import { EVENT_WAIT_MS, MAX_EVENT_WAIT_MS, MAX_GATHERED } from '../../../src/client/event-gathering.js';
 import { DEFAULT_READ_LIMITS } from '../../../src/control/apiserver/reads/object-reads.js';
 import { DEFAULT_WATCH_LIMITS } from '../../../src/control/apiserver/http/watch-stream.js';
 import { DEFAULT_TIMING, HEARTBEAT_MS } from '../../../src/p2p/membership.js';
-import { DOCUMENT_LIMITS } from '../../../src/store/crdt/document.js';
 import { MAX_WRITERS } from '../../../src/store/crdt/field-tree.js';
 import { HISTORY_LIMITS } from '../../../src/store/object-history.js';
 import { MAX_PENDING } from '../../../src/store/record.js';
@@ -18,19 +15,7 @@ const read = (path: string) => readFileSync(new URL(`../../../docs/${path}`, imp
 const time = (ms: number) => (ms < 1000 ? `${ms} ms` : ms < 120_000 ? `${ms / 1000} s` : `${ms / 60_000} min`);
 const count = (n: number) => n.toLocaleString('en-US');
 
-const {
-  framesInFlight,
-  window,
-  probeMs,
-  gatherMs,
-  successionMs,
-  bootGraceMs,
-  requestMs,
-  resendMs,
-  syncChunkBytes,
-  syncIdleMs,
-  pendingRequests,
-} = DEFAULT_REPLICA_OPTIONS;
+const { gatherMs, successionMs, bootGraceMs, requestMs, pendingRequests } = DEFAULT_REPLICA_OPTIONS;
 
 /** A row's first cell, and what the row must say. */
 const ROWS: readonly (readonly [row: string, ...says: string[]])[] = [
@@ -42,28 +27,11 @@ const ROWS: readonly (readonly [row: string, ...says: string[]])[] = [
   ['Lifetime of such a snapshot', time(DEFAULT_READ_LIMITS.snapshotTtlMs)],
   ['Unread data of a slow watcher', `${DEFAULT_WATCH_LIMITS.bufferBytes / 2 ** 20} MiB`],
   ['Duration of a watch', time(DEFAULT_WATCH_LIMITS.timeoutMs)],
-  ['Batches in flight', count(framesInFlight)],
-  ['Unacknowledged batches per follower', count(window)],
   ['Extra log kept', `${HELD_LOG_BYTES / 2 ** 20} MiB`],
-  ['Resynchronization message', `${syncChunkBytes / 2 ** 20} MiB`],
-  ['Resynchronization without progress', time(syncIdleMs)],
-  ['Unacknowledged batch |', time(probeMs)],
-  ['Unanswered forwarded request', time(resendMs)],
-  ["A candidate's wait", time(gatherMs)],
-  ['Delay per place', time(successionMs)],
-  ["A restarted peer's wait", time(bootGraceMs)],
-  ['Writes buffered before', count(MAX_PENDING)],
   ['History of one object', count(HISTORY_LIMITS.changes), `${HISTORY_LIMITS.bytes / 1024} KiB`],
   ['History of all objects', `${HISTORY_LIMITS.totalBytes / 2 ** 20} MiB`],
   ['Merge conflicts kept', count(CONFLICT_LIMITS.values), `${CONFLICT_LIMITS.bytes / 2 ** 20} MiB`],
-  ['Changes in a document', count(DOCUMENT_LIMITS.changes), `${DOCUMENT_LIMITS.bytes / 1024} KiB`],
   ['Writers that a document tracks', count(MAX_WRITERS)],
-  ['Missing heartbeats', time(DEFAULT_TIMING.timeoutMs)],
-  ['Suspicion without', time(DEFAULT_TIMING.confirmMs)],
-  ['Time for a peer whose relay has failed', time(DEFAULT_TIMING.rerouteMs)],
-  ['Batching of pod startup Events', time(EVENT_WAIT_MS), time(MAX_EVENT_WAIT_MS), count(MAX_GATHERED)],
-  ['Cache of encoded objects', `${shareOf('json_encodings') / 2 ** 20} MiB`],
-  ['Dead peers remembered', count(DEFAULT_TIMING.maxDead)],
 ];
 
 describe('docs/reference/limits', () => {
@@ -71,9 +39,7 @@ describe('docs/reference/limits', () => {
     for (const { path, text } of limitPages()) assert.equal(readFileSync(path, 'utf8'), text);
   });
 
-  const lines = ['api', 'store', 'peers', 'control-plane'].flatMap((page) =>
-    read(`reference/limits/${page}.md`).split('\n'),
-  );
+  const lines = ['api', 'store'].flatMap((page) => read(`reference/limits/${page}.md`).split('\n'));
   for (const [row, ...says] of ROWS) {
     it(`tells the truth: ${row}`, () => {
       const line = lines.find((one) => one.startsWith(`| ${row}`));
@@ -94,6 +60,7 @@ describe('docs/internals', () => {
     for (const sentence of [
       `no heartbeat (sent every ${time(HEARTBEAT_MS)}) for ${time(DEFAULT_TIMING.timeoutMs)}`,
       `${time(DEFAULT_TIMING.askMs)} later if a third peer has lost it too; ${time(DEFAULT_TIMING.confirmMs)} later`,
+      `${time(DEFAULT_TIMING.rerouteMs)} after any peer last heard it`,
       `waits ${time(successionMs)} longer`,
       `When all have answered, or after ${time(gatherMs)}`,
       `waits ${time(bootGraceMs)} for the members of its last view`,
