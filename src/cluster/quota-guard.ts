@@ -3,14 +3,15 @@
  *
  * What keeps workloads running may use a reserve. It is counted from the size at which this peer found the store full,
  * and again after each change of voters, so a store that began or was merged far above its quota has it too.
- * One namespace gets only a part of it.
+ * One namespace gets only a part of it. Pods are judged by the growth of pods alone, so that nothing else can keep them
+ * from being replaced.
  */
 import { forbidden } from '../api/errors.js';
 import { controllerOf, type KubeObject } from '../api/object.js';
 import { bytesText } from '../base/bytes-text.js';
 import type { ObjectKey, WriteExecutor, WriteTransaction } from '../store/object-store.js';
 import type { Replica } from '../store/replication/replica.js';
-import type { Sizes } from '../store/store-usage.js';
+import type { Tally } from '../store/store-usage.js';
 import { weightOf } from '../store/weight.js';
 
 const NODES_GROUP = 'system:nodes';
@@ -54,35 +55,45 @@ function allowance(request: Request, key: ObjectKey, before: KubeObject | undefi
   return isAdministration && bytes <= SMALL_OBJECT_BYTES ? 1 : 0;
 }
 
+const copyOf = ({ bytes, byNamespace }: Tally): Tally => ({ bytes, byNamespace: new Map(byNamespace) });
+
+/** How much of the reserve the growth since `start` has used, for a write in that namespace. */
+function reserveUsed(now: Tally, start: Tally, namespace: string, quotaBytes: number): number {
+  const own = (now.byNamespace.get(namespace) ?? 0) - (start.byNamespace.get(namespace) ?? 0);
+  return Math.max(0, own / RESERVE.namespace, (now.bytes - start.bytes) / RESERVE.total) / quotaBytes;
+}
+
 export function quotaExecutor(
   executor: WriteExecutor,
-  quota: { readonly bytes: number },
+  quota: { readonly bytes: number; readonly usedBytes: number },
   store: () => Pick<Replica, 'usage' | 'view'>,
 ): WriteExecutor {
-  let full: { readonly group: string; readonly bytes: number; readonly byNamespace: Sizes } | undefined;
+  let full: { readonly group: string; readonly all: Tally; readonly pods: Tally } | undefined;
   return (transaction, submitted) => {
-    const { usage, view } = store();
-    if (usage.bytes < quota.bytes) {
+    if (quota.usedBytes < quota.bytes) {
       full = undefined;
       return executor(transaction, submitted);
     }
     const request = submitted as Request;
     if (isUnlimited(request)) return executor(transaction, submitted);
+    const { usage, view } = store();
     const group = [view?.epoch.n, view?.voters].join();
-    if (full?.group !== group) full = { group, bytes: usage.bytes, byNamespace: new Map(usage.byNamespace) };
+    if (full?.group !== group) full = { group, all: copyOf(usage), pods: copyOf(usage.pods) };
     const start = full;
-    const reserveUsed = (namespace: string) => {
-      const own = (usage.byNamespace.get(namespace) ?? 0) - (start.byNamespace.get(namespace) ?? 0);
-      return Math.max(0, own / RESERVE.namespace, (usage.bytes - start.bytes) / RESERVE.total) / quota.bytes;
-    };
     const guarded: WriteTransaction = {
       nowMs: transaction.nowMs,
       get: (key) => transaction.get(key),
       list: (group, resource, namespace) => transaction.list(group, resource, namespace),
       delete: (key) => transaction.delete(key),
       put(key, object) {
-        if (reserveUsed(key.namespace) < allowance(request, key, transaction.get(key), object))
-          return transaction.put(key, object);
+        const isPod = key.group === '' && key.resource === 'pods';
+        const used = reserveUsed(
+          isPod ? usage.pods : usage,
+          isPod ? start.pods : start.all,
+          key.namespace,
+          quota.bytes,
+        );
+        if (used < allowance(request, key, transaction.get(key), object)) return transaction.put(key, object);
         const remedy = 'delete objects, or raise the quota; `skein status` shows what takes the most';
         throw forbidden(key, key.name, `the store quota of ${bytesText(quota.bytes)} is used up: ${remedy}`);
       },

@@ -38,7 +38,7 @@ export class StoreQuota implements Service {
   constructor(
     private readonly base: Pick<ComponentBase, 'clock' | 'log' | 'metrics'>,
     private readonly membership: Pick<MembershipView, 'members' | 'onChange'>,
-    private readonly store: () => Pick<Replica, 'usage' | 'registry'>,
+    private readonly store: () => Pick<Replica, 'usage' | 'registry' | 'tombstoneBytes'>,
   ) {
     membership.onChange(() => (this.smallest = undefined));
   }
@@ -50,6 +50,15 @@ export class StoreQuota implements Service {
   /** The smallest peer's share for tombstones. */
   get tombstoneBytes(): number {
     return this.bytes * (shareOf('tombstones') / shareOf('objects'));
+  }
+
+  get usedBytes(): number {
+    return this.store().usage.bytes + this.excessTombstoneBytes;
+  }
+
+  /** While a peer is away no tombstone is forgotten early, so only the quota keeps them from filling the memory. */
+  private get excessTombstoneBytes(): number {
+    return Math.max(0, this.store().tombstoneBytes - this.tombstoneBytes);
   }
 
   start(): Promise<void> {
@@ -80,16 +89,20 @@ export class StoreQuota implements Service {
     }
     if (rule === report?.rule && atMs - report.atMs < CHECK_MS) return report.warnings;
     const { usage } = this.store();
+    const excess = this.excessTombstoneBytes;
     const text =
       `objects take ${bytesText(usage.bytes)} of the store quota of ${bytesText(limit.bytes)}, set by ${limit.peer}. ` +
-      `Largest namespaces: ${largest(usage.byNamespace)}. Largest kinds: ${largest(usage.byResource())}`;
+      `Largest namespaces: ${largest(usage.byNamespace)}. Largest kinds: ${largest(usage.byResource())}` +
+      (excess > 0
+        ? `. Tombstones take ${bytesText(excess)} more, and stay until absent peers return or are removed`
+        : '');
     if (rule !== report?.rule) this.base.log.warn(text);
     this.report = { rule, atMs, warnings: { [rule]: [text] } };
     return this.report.warnings;
   }
 
   private get rule(): keyof PeerWarnings | undefined {
-    const share = this.store().usage.bytes / this.bytes;
+    const share = this.usedBytes / this.bytes;
     return share >= 1 ? 'StoreQuotaExceeded' : share >= WARNING_SHARE ? 'StoreQuotaLow' : undefined;
   }
 

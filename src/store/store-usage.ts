@@ -8,13 +8,33 @@ export const RECORD_OVERHEAD_BYTES = 1024;
 
 export type Sizes = ReadonlyMap<string, number>;
 
-export class StoreUsage {
+export interface Tally {
+  readonly bytes: number;
+  /** Cluster-scoped objects are under the empty name. */
+  readonly byNamespace: Sizes;
+}
+
+class RunningTally implements Tally {
+  bytes = 0;
+  readonly byNamespace = new Map<string, number>();
+
+  add(namespace: string, growth: number): void {
+    this.bytes += growth;
+    setOrDelete(this.byNamespace, namespace, (this.byNamespace.get(namespace) ?? 0) + growth);
+  }
+}
+
+export class StoreUsage implements Tally {
   private readonly records = new Map<string, number>();
-  private readonly namespaces = new Map<string, number>();
-  private total = 0;
+  private readonly ofAll = new RunningTally();
+  private readonly ofPods = new RunningTally();
 
   get bytes(): number {
-    return this.total;
+    return this.ofAll.bytes;
+  }
+
+  get pods(): Tally {
+    return this.ofPods;
   }
 
   /** The length of each record, by key. */
@@ -22,9 +42,8 @@ export class StoreUsage {
     return this.records;
   }
 
-  /** Cluster-scoped objects are under the empty name. */
   get byNamespace(): Sizes {
-    return this.namespaces;
+    return this.ofAll.byNamespace;
   }
 
   /** By `resource.group`. Takes time linear in the number of objects. */
@@ -42,11 +61,11 @@ export class StoreUsage {
   set(key: string, length: number): void {
     const growth = counted(length) - counted(this.records.get(key) ?? 0);
     if (growth === 0) return;
-    this.total += growth;
     setOrDelete(this.records, key, length);
     const from = key.indexOf('/', key.indexOf('/') + 1) + 1;
     const namespace = key.slice(from, key.indexOf('/', from));
-    setOrDelete(this.namespaces, namespace, (this.namespaces.get(namespace) ?? 0) + growth);
+    this.ofAll.add(namespace, growth);
+    if (key.startsWith('/pods/')) this.ofPods.add(namespace, growth);
   }
 }
 

@@ -147,6 +147,10 @@ export class ReplicaState {
     return this.log.head;
   }
 
+  get tombstoneBytes(): number {
+    return this.tombstones.bytes;
+  }
+
   /** Called once when the disk fails: the replica must stop, since it can no longer keep its promise. */
   onFailure(listener: (error: unknown) => void): void {
     this.failed = listener;

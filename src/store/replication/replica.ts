@@ -256,6 +256,10 @@ export class Replica implements Service, ObjectStore {
     return this.state.table.usage;
   }
 
+  get tombstoneBytes(): number {
+    return this.state.tombstoneBytes;
+  }
+
   /** Takes a snapshot for a backup. It costs one reference per record. */
   snapshot(): StoreSnapshot {
     const { applied, table } = this.state;
