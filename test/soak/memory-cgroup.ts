@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { eventually } from '../support/eventually.js';
 
 export async function memoryCgroup(name: string, bytes: number) {
   const own = /^\d+:memory:(.*)$/m.exec(await readFile('/proc/self/cgroup', 'utf8'))?.[1];
@@ -14,6 +15,7 @@ export async function memoryCgroup(name: string, bytes: number) {
   return {
     /** Runs the command that follows it in the cgroup. */
     launcher: ['sh', '-c', 'echo $$ >"$0/cgroup.procs" && exec "$@"', path],
-    remove: () => rmdir(path),
+    /** Children of a killed agent stay in the cgroup for a moment. */
+    remove: () => eventually(`${path} to be empty`, 60_000, () => rmdir(path).then(() => true)),
   };
 }
