@@ -1,15 +1,17 @@
 /** Metrics as components see them; the Prometheus registry lives in `platform/observability/`. */
 export type Labels = Readonly<Record<string, string>>;
 
-export interface Counter {
-  inc(labels?: Labels, by?: number): void;
-}
-export interface Gauge {
-  set(value: number, labels?: Labels): void;
+interface Metric {
   /** What these labels name is gone. */
   remove(labels: Labels): void;
 }
-export interface Histogram {
+export interface Counter extends Metric {
+  inc(labels?: Labels, by?: number): void;
+}
+export interface Gauge extends Metric {
+  set(value: number, labels?: Labels): void;
+}
+export interface Histogram extends Metric {
   /** `value` is in the unit that the metric's name ends with (Prometheus' naming rules: base units, so seconds). */
   observe(value: number, labels?: Labels): void;
 }
@@ -23,7 +25,7 @@ export interface Metrics {
 
 /** Counts nothing. */
 export const noMetrics: Metrics = {
-  counter: () => ({ inc: () => undefined }),
+  counter: () => ({ inc: () => undefined, remove: () => undefined }),
   gauge: () => ({ set: () => undefined, remove: () => undefined }),
-  histogram: () => ({ observe: () => undefined }),
+  histogram: () => ({ observe: () => undefined, remove: () => undefined }),
 };

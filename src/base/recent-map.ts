@@ -3,6 +3,11 @@ import { meterMemory, shareOf, type MemoryPart } from './memory-budget.js';
 
 const expiring = new Map<MemoryPart, () => void>();
 
+/** Makes {@link ageCaches} call `age`, in place of any earlier function for that part. */
+export function expireCache(part: MemoryPart, age: () => void): void {
+  expiring.set(part, age);
+}
+
 /** Frees what the expiring caches have not been given since the last call. */
 export function ageCaches(): void {
   for (const age of expiring.values()) age();
@@ -22,7 +27,7 @@ export class RecentMap<K, V> {
   }
 
   expiring(): this {
-    expiring.set(this.part, () => this.age());
+    expireCache(this.part, () => this.age());
     return this;
   }
 

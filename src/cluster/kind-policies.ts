@@ -94,7 +94,8 @@ export function createKindPolicies(registry: Pick<KindRegistry, 'all'>): KindPol
     policyOf(group, resource) {
       const name = `${group}/${resource}`;
       let policy = known.get(name);
-      if (!policy) known.set(name, (policy = makePolicy(registry, group, resource)));
+      if (policy) return policy;
+      known.set(name, (policy = makePolicy(registry, group, resource)));
       forgetOldest(known, MAX_POLICIES);
       return policy;
     },

@@ -127,6 +127,7 @@ async function measure(nodes: number): Promise<{ perSecond: number; p99Ms: numbe
   const metrics: Metrics = {
     ...noMetrics,
     histogram: (name) => ({
+      remove: () => undefined,
       observe: (seconds) => {
         if (name === 'skein_scheduler_decision_seconds') decisions.push(seconds * 1000);
       },

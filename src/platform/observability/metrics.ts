@@ -36,7 +36,10 @@ export class PrometheusMetrics implements Metrics {
 
   counter(name: string, help: string, labelNames: readonly string[] = []) {
     const metric = this.known(name, Counter) ?? new Counter({ name, help, labelNames, registers: [this.registry] });
-    return { inc: (labels: Readonly<Record<string, string>> = {}, by = 1) => metric.inc(labels, by) };
+    return {
+      inc: (labels: Readonly<Record<string, string>> = {}, by = 1) => metric.inc(labels, by),
+      remove: (labels: Readonly<Record<string, string>>) => metric.remove(labels),
+    };
   }
 
   gauge(name: string, help: string, labelNames: readonly string[] = []) {
@@ -52,7 +55,10 @@ export class PrometheusMetrics implements Metrics {
     const metric =
       this.known(name, Histogram) ??
       new Histogram({ name, help, labelNames, ...(buckets ? { buckets } : {}), registers: [this.registry] });
-    return { observe: (value: number, labels: Readonly<Record<string, string>> = {}) => metric.observe(labels, value) };
+    return {
+      observe: (value: number, labels: Readonly<Record<string, string>> = {}) => metric.observe(labels, value),
+      remove: (labels: Readonly<Record<string, string>>) => metric.remove(labels),
+    };
   }
 
   /** Everything in the Prometheus text format, or the metrics whose names are wanted. */

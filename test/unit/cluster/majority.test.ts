@@ -148,7 +148,10 @@ describe('the guard of the majority', () => {
     }
   };
   const refused: string[] = [];
-  const metrics = { ...noMetrics, counter: () => ({ inc: (labels?: object) => refused.push(JSON.stringify(labels)) }) };
+  const metrics = {
+    ...noMetrics,
+    counter: () => ({ remove: () => undefined, inc: (labels?: object) => refused.push(JSON.stringify(labels)) }),
+  };
 
   async function storeOf(ids: string) {
     voters = ['a'];

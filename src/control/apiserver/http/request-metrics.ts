@@ -1,7 +1,7 @@
 /** Requests by the names of upstream's API server, as rules and dashboards ask for them. */
 import type { Clock } from '../../../base/clock.js';
-import type { Metrics } from '../../../base/metrics.js';
-import type { ResourceInfo } from '../../../api/schema/registry.js';
+import type { Labels, Metrics } from '../../../base/metrics.js';
+import type { KindRegistry, ResourceInfo } from '../../../api/schema/registry.js';
 import type { ApiVerb } from './request-info.js';
 import type { Target } from './access.js';
 
@@ -33,7 +33,7 @@ const LIFE_SECONDS = [
   0, 1800, 3600, 7200, 21600, 43200, 86400, 172800, 345600, 604800, 2592000, 7776000, 15552000, 31104000,
 ];
 
-/** A series lasts as long as the process, also after its definition is deleted. Further resources are `other`. */
+/** The series of a custom resource go with its definition. Further resources are `other`. */
 export const MAX_CUSTOM_RESOURCES = 1_000;
 const BUILT_IN_GROUP = /\.k8s\.io$|skein\.dev$/;
 
@@ -56,6 +56,15 @@ function scopeOf(target: Target | undefined): string {
   return target.path.namespace === '' ? 'cluster' : 'namespace';
 }
 
+interface CustomResource {
+  readonly name: { readonly group: string; readonly version: string; readonly resource: string };
+  /** The labels of the requests that were recorded, each combination once. */
+  readonly series: Map<string, { readonly labels: Labels; readonly dryRun: string; readonly code: string }>;
+  isGone: boolean;
+}
+
+const OTHER = { group: 'other', version: '', resource: 'other' };
+
 export class RequestMetrics {
   private readonly total;
   private readonly seconds;
@@ -65,12 +74,14 @@ export class RequestMetrics {
   private readonly terminations;
   private readonly certificates;
   private readonly running = { readOnly: 0, mutating: 0 };
-  private readonly customResources = new Set<string>();
+  private readonly customResources = new Map<string, CustomResource>();
+  private generation = 0;
   private readonly streams = new Map<string, number>();
 
   constructor(
     private readonly clock: Clock,
     metrics: Metrics,
+    private readonly kinds: Pick<KindRegistry, 'find' | 'generation'>,
   ) {
     this.total = metrics.counter('apiserver_request_total', 'Requests by verb, resource and HTTP code', [
       ...TARGET,
@@ -111,9 +122,13 @@ export class RequestMetrics {
     const verb = reportedVerb(request);
     const path = info ? target?.path : undefined;
     const subresource = path && info?.subresources.has(path.subresource) ? path.subresource : '';
+    if (this.generation !== this.kinds.generation) this.forgetDeleted();
+    const { group = '', version = '', resource = '' } = path ?? {};
+    const isBuiltIn = !group.includes('.') || BUILT_IN_GROUP.test(group);
+    const custom = isBuiltIn ? undefined : this.customResource({ group, version, resource });
     const labels = {
       verb,
-      ...this.resourceLabels(path),
+      ...(isBuiltIn ? { group, version, resource } : (custom?.name ?? OTHER)),
       subresource: target ? subresource : rootOf(url),
       scope: scopeOf(info ? target : undefined),
       component: 'apiserver',
@@ -121,14 +136,20 @@ export class RequestMetrics {
     const dryRun = url.searchParams.has('dryRun') ? 'All' : '';
     const beganMs = this.clock.monotonicMs();
     const lasts = LASTING.has(verb);
-    const end = lasts ? this.stream(verb, labels.resource) : this.answering(verb);
+    const end = lasts ? this.stream(verb, labels.resource, isBuiltIn) : this.answering(verb);
     let waitedMs = 0;
+    // A request that outlasts its definition must not bring the series back.
+    const isRecorded = (code: string) => {
+      custom?.series.set(`${verb} ${subresource} ${labels.scope} ${dryRun} ${code}`, { labels, dryRun, code });
+      return custom?.isGone !== true;
+    };
     return {
       waited: (ms) => {
         waitedMs = ms;
       },
       end: (code) => {
         end();
+        if (!isRecorded(String(code))) return;
         this.total.inc({ ...labels, dry_run: dryRun, code: String(code) });
         if (lasts) return;
         const tookMs = this.clock.monotonicMs() - beganMs;
@@ -137,19 +158,33 @@ export class RequestMetrics {
       },
       terminated: (code) => {
         end();
-        this.terminations.inc({ ...labels, code: String(code) });
+        if (isRecorded(String(code))) this.terminations.inc({ ...labels, code: String(code) });
       },
     };
   }
 
-  private resourceLabels(path: Target['path'] | undefined) {
-    const { group = '', version = '', resource = '' } = path ?? {};
-    if (!group.includes('.') || BUILT_IN_GROUP.test(group)) return { group, version, resource };
-    const key = `${group}/${version}/${resource}`;
-    if (this.customResources.size < MAX_CUSTOM_RESOURCES) this.customResources.add(key);
-    return this.customResources.has(key)
-      ? { group, version, resource }
-      : { group: 'other', version: '', resource: 'other' };
+  /** Undefined past the limit. */
+  private customResource(name: CustomResource['name']): CustomResource | undefined {
+    const key = `${name.group}/${name.version}/${name.resource}`;
+    if (!this.customResources.has(key) && this.customResources.size < MAX_CUSTOM_RESOURCES)
+      this.customResources.set(key, { name, series: new Map(), isGone: false });
+    return this.customResources.get(key);
+  }
+
+  private forgetDeleted(): void {
+    this.generation = this.kinds.generation;
+    for (const [key, custom] of this.customResources) {
+      const { group, version, resource } = custom.name;
+      if (this.kinds.find(group, version, resource)) continue;
+      this.customResources.delete(key);
+      custom.isGone = true;
+      for (const { labels, dryRun, code } of custom.series.values()) {
+        this.total.remove({ ...labels, dry_run: dryRun, code });
+        this.seconds.remove({ ...labels, dry_run: dryRun });
+        this.sliSeconds.remove(labels);
+        this.terminations.remove({ ...labels, code });
+      }
+    }
   }
 
   private answering(verb: string): () => void {
@@ -159,12 +194,15 @@ export class RequestMetrics {
     return () => change(-1);
   }
 
-  private stream(verb: string, resource: string): () => void {
+  private stream(verb: string, resource: string, isBuiltIn: boolean): () => void {
     const key = `${verb} ${resource}`;
     const change = (by: number) => {
       const count = (this.streams.get(key) ?? 0) + by;
       this.streams.set(key, count);
       this.lasting.set(count, { verb, resource });
+      if (count > 0 || isBuiltIn) return;
+      this.streams.delete(key);
+      this.lasting.remove({ verb, resource });
     };
     change(1);
     return () => change(-1);

@@ -139,7 +139,7 @@ export class ApiServer implements Service {
       ...(deps.serviceAccounts ? { openId: deps.serviceAccounts.documents } : {}),
       ...(deps.aggregation ? { groups: deps.aggregation.groups } : {}),
     });
-    this.requests = deps.metrics && new RequestMetrics(deps.clock, deps.metrics);
+    this.requests = deps.metrics && new RequestMetrics(deps.clock, deps.metrics, deps.registry);
     this.gatekeeper = new Gatekeeper(deps, this.requests, options.tls ? undefined : options.insecureUser);
     const { corsAllowedOrigins: origins = [] } = options;
     this.cors = origins.length > 0 ? new CrossOrigin(origins) : undefined;

@@ -4,6 +4,7 @@
  * watched through this peer. A pure cache.
  */
 import { meterMemory, shareOf, type MemoryPart } from '../../../base/memory-budget.js';
+import { expireCache } from '../../../base/recent-map.js';
 
 /** Encodings by format. Entries are collected with their objects: a new version is a new object. */
 type Generation = Map<string, WeakMap<object, Buffer>>;
@@ -17,6 +18,8 @@ export class RecentEncodings {
   /** Each of the two generations takes half of the part's share. */
   constructor(private readonly part: MemoryPart) {
     meterMemory(part, () => this.bytes + this.earlierBytes);
+    // A small encoding holds the whole slab of Node.js's buffer pool that it was cut from.
+    expireCache(part, () => this.age());
   }
 
   /** @param form one of a few names for what is made of objects */
@@ -33,14 +36,15 @@ export class RecentEncodings {
   }
 
   private keep(form: string, object: object, made: Buffer): void {
-    if (this.bytes >= shareOf(this.part) / 2) {
-      this.earlierBytes = this.bytes;
-      this.earlier = this.recent;
-      this.recent = new Map();
-      this.bytes = 0;
-    }
+    if (this.bytes >= shareOf(this.part) / 2) this.age();
     this.bytes += made.length;
     const kept = this.recent.get(form) ?? new WeakMap<object, Buffer>();
     this.recent.set(form, kept.set(object, made));
+  }
+
+  /** Drops the older generation. */
+  private age(): void {
+    [this.earlier, this.earlierBytes] = [this.recent, this.bytes];
+    [this.recent, this.bytes] = [new Map(), 0];
   }
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { shareOf } from '../../../../src/base/memory-budget.js';
+import { ageCaches } from '../../../../src/base/recent-map.js';
 import { RecentEncodings } from '../../../../src/control/apiserver/reads/recent-encodings.js';
 
 describe('the bytes of objects that were sent', () => {
@@ -13,6 +14,16 @@ describe('the bytes of objects that were sent', () => {
     assert.deepEqual(twice('a', frozen), ['a first', 'a first']);
     assert.deepEqual(twice('b', frozen), ['b first', 'b first']);
     assert.deepEqual(twice('a', open), ['a first', 'a second']);
+  });
+
+  it('are freed when the peer is at rest', () => {
+    const recent = new RecentEncodings('json_encodings');
+    const object = Object.freeze({});
+    recent.of('', object, bytes('sent'));
+    ageCaches();
+    assert.equal(recent.known('', object)?.toString(), 'sent');
+    ageCaches();
+    assert.equal(recent.known('', object), undefined);
   });
 
   it('are not kept for all objects that live', () => {
