@@ -5,13 +5,30 @@ import { gunzipSync } from 'node:zlib';
 import { EXACT_FIELDS } from '../../src/api/int64.js';
 
 const root = new URL('../..', import.meta.url);
-const raw = JSON.parse(gunzipSync(readFileSync(new URL('src/api/data/schemas.json.gz', root))).toString());
+const table = (name) => JSON.parse(gunzipSync(readFileSync(new URL(`src/api/data/${name}.json.gz`, root))).toString());
+const raw = table('schemas');
 const schemas = raw.components?.schemas ?? raw;
 const ALIASES = {
   'io.k8s.apimachinery.pkg.api.resource.Quantity': 'string | number',
   'io.k8s.apimachinery.pkg.util.intstr.IntOrString': 'number | string',
   'io.k8s.apimachinery.pkg.runtime.RawExtension': 'Record<string, unknown>',
 };
+
+/** The kinds of namespaced resources, as `apps/v1/Deployment`. Subresources are not stored. */
+const NAMESPACED = new Set(
+  Object.values(table('resources'))
+    .flatMap((resources) => Object.entries(resources))
+    .filter(([name, { namespaced }]) => namespaced && !name.includes('/'))
+    .map(([, { kind }]) => kind),
+);
+const isNamespaced = ({ group, version, kind }) => NAMESPACED.has([group, version, kind].filter(Boolean).join('/'));
+
+const NAMESPACED_META = 'io.k8s.apimachinery.pkg.apis.meta.v1.NamespacedMeta';
+const NAMESPACED_META_TEXT = `/** The metadata of a namespaced kind. It tells \`Stored\` that the object has a namespace. */
+export interface NamespacedMeta extends ObjectMeta {
+  /** Exists only for the compiler. */
+  readonly scope?: 'Namespaced';
+}`;
 
 /** io.k8s.api.apps.v1.Deployment -> {file: 'apps-v1', name: 'Deployment'} */
 function locate(key) {
@@ -76,10 +93,13 @@ for (const [key, schema] of Object.entries(schemas)) {
     const must = required.has(field) || (isKind && field === 'metadata');
     const quoted = /^[\w]+$/.test(field) ? field : `'${field}'`;
     const exact = property.format === 'int64' && EXACT_FIELDS.has(field) ? ' | bigint' : '';
-    return `  ${quoted}${must ? '' : '?'}: ${typeOf(property, file)}${exact};`;
+    const isScoped = isKind && field === 'metadata' && schema['x-kubernetes-group-version-kind'].some(isNamespaced);
+    return `  ${quoted}${must ? '' : '?'}: ${typeOf(isScoped ? { $ref: NAMESPACED_META } : property, file)}${exact};`;
   });
   body.push(`export interface ${name} {\n${lines.join('\n')}\n}`);
 }
+
+fileOf('meta-v1').body.push(NAMESPACED_META_TEXT);
 
 for (const [file, { imports, body }] of files) {
   const grouped = new Map();

@@ -44,7 +44,7 @@ export class ClusterMetrics {
   ) {}
 
   text(): string {
-    const services = this.store.list(APISERVICES.group, APISERVICES.resource) as readonly APIService[];
+    const services = this.store.list(APISERVICES);
     const unavailable = services.map((one) => ({
       labels: { name: one.metadata.name ?? '' },
       value: Number(isUnavailable(one)),
@@ -61,9 +61,9 @@ export class ClusterMetrics {
     if (this.counted && atMs - this.counted.atMs < COUNTED_FOR_MS) return this.counted.text;
     const kinds = this.registry.all().map(({ group, resource }) => [group, resource] as const);
     const names = new Map(kinds.map((kind) => [kind[0] === '' ? kind[1] : `${kind[1]}.${kind[0]}`, kind]));
-    const samples = [...names].map(([name, kind]) => ({
+    const samples = [...names].map(([name, [group, resource]]) => ({
       labels: { resource: name },
-      value: this.store.list(...kind).length,
+      value: this.store.list({ group, resource }).length,
     }));
     const text = metricText('apiserver_storage_objects', 'gauge', 'Objects stored, by kind', samples);
     this.counted = { atMs, text };

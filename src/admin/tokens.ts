@@ -24,17 +24,17 @@ export function createTokenStore(client: Client): ManagedTokenStore {
   return {
     async get(id) {
       try {
-        return tokenFromSecret(await client.get<Secret>(SECRETS, NAMESPACE, tokenSecretName(id)));
+        return tokenFromSecret(await client.get(SECRETS, NAMESPACE, tokenSecretName(id)));
       } catch (error) {
         if (isNotFound(error)) return undefined;
         throw error;
       }
     },
     async put(record) {
-      await client.create<Secret>(SECRETS, tokenToSecret(record) as Secret);
+      await client.create(SECRETS, tokenToSecret(record) as Secret);
     },
     async list() {
-      const { items } = await client.list<Secret>(SECRETS, { namespace: NAMESPACE });
+      const { items } = await client.list(SECRETS, { namespace: NAMESPACE });
       return items
         .filter(({ metadata }) => metadata.name?.startsWith(PREFIX))
         .flatMap((secret) => tokenFromSecret(secret) ?? []);

@@ -8,7 +8,7 @@ import { PeerForwarder } from '../admin/peer-forwarding.js';
 import { createAdminApi, type AdminDeps } from '../admin/routes.js';
 import { describeStatus } from '../admin/status.js';
 import { Upgrades } from '../admin/upgrades.js';
-import type { Node } from '../api/types/core-v1.js';
+import { NODES } from '../api/resource.js';
 import { checkLockRead } from '../cluster/lock-reads.js';
 import { ApiServer } from '../control/apiserver/http/server.js';
 import type { PeerFeatures } from './features.js';
@@ -51,7 +51,7 @@ function adminDeps(peer: Peer, features: PeerFeatures): Omit<AdminDeps, 'importI
   const { membership } = mesh;
   const { servers } = sites;
   const fresh = () => api.reads.fresh(undefined);
-  const nodes = () => replica.list('', 'nodes') as readonly Node[];
+  const nodes = () => replica.list(NODES);
   const joining = { ...base, ...features.joins, client, replica, keyring, release, mesh, address };
   return {
     ...joinEndpoints({ ...joining, tls: () => peer.certificates.tls }, config),

@@ -3,7 +3,6 @@ import { ServiceGroup, type Service, subscription } from '../base/lifecycle.js';
 import { errorText } from '../base/log.js';
 import { NODES } from '../api/resource.js';
 import type { KindRegistry } from '../api/schema/registry.js';
-import type { Node } from '../api/types/core-v1.js';
 import { createEventRecorder } from '../client/event-recorder.js';
 import { Informer } from '../client/informer.js';
 import type { MeshView } from '../cluster/mesh.js';
@@ -156,7 +155,7 @@ function roleFactories(
     },
     controllers: (epoch) => {
       const environment = { ...scoped('controllers'), client: api.clientFor('controllers', epoch) };
-      const nodes = new Informer<Node>(environment, NODES);
+      const nodes = new Informer(environment, NODES);
       const apiEndpoints = createApiEndpoints(membership);
       const controllers = createControllers(environment, {
         nodeLiveness: createNodeLiveness(membership, watch),

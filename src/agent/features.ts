@@ -5,6 +5,7 @@ import { storeWarnings } from '../cluster/store-damage.js';
 import { nodeRangeWarnings } from '../cluster/joining/pod-range.js';
 import { diskProblems, problemLister } from '../cluster/problems.js';
 import { createAlerts } from '../features/alerts/feature.js';
+import { NODES } from '../api/resource.js';
 import type { Node } from '../api/types/core-v1.js';
 import { createBackups } from '../features/backups/feature.js';
 import { combineFeatures } from '../features/feature.js';
@@ -94,7 +95,7 @@ const coreWarnings = ({ config, identity, replica, sites, containment, mesh, api
   quota.warnings(),
   {
     PodsUnreachable: sites.warnings(),
-    PodRangeOverlap: nodeRangeWarnings(identity.clusterCidr, replica.list('', 'nodes') as readonly Node[]),
+    PodRangeOverlap: nodeRangeWarnings(identity.clusterCidr, replica.list(NODES)),
     WorkQuarantined: containment.warnings(),
     PeerUnconnected: mesh.warnings(),
     FeatureIgnored: api.release.warnings(),

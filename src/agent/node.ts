@@ -14,7 +14,6 @@ import { createNodeReboots } from '../features/reboots/node-feature.js';
 import { launchedCommand } from '../platform/host/launcher.js';
 import { ServiceGroup, type Service, subscription } from '../base/lifecycle.js';
 import { NODES } from '../api/resource.js';
-import type { Node } from '../api/types/core-v1.js';
 import { Informer } from '../client/informer.js';
 import { createEventRecorder, nodeReference } from '../client/event-recorder.js';
 import { AddressHolder } from '../node/addresses/address-holder.js';
@@ -50,7 +49,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
   const { config, nodeName, roles, registeredPeers = () => undefined, hasMajority = () => true } = settings;
   const { addresses: hosts, servers } = settings.sites;
   const facts = await readMachineFacts(config.dataDir);
-  const nodes = new Informer<Node>(base, NODES);
+  const nodes = new Informer(base, NODES);
   // Components that are created before the node's registration notify it of changes through this emitter.
   const status = new EventEmitter<{ change: [] }>();
   const onStatusChange = () => void status.emit('change');
@@ -185,6 +184,6 @@ export async function vacateNode(deps: NodeDeps, { config, nodeName, clusterCidr
   if (!runsPods(config)) return;
   await removePolicies();
   const stateDir = join(config.dataDir, 'network');
-  const nodes = new Informer<Node>(deps, NODES);
+  const nodes = new Informer(deps, NODES);
   await removeNetwork({ ...deps, command: launchedCommand, nodes }, { nodeName, clusterCidr, stateDir });
 }

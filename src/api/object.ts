@@ -1,7 +1,7 @@
 /** What every API object has in common. Pure types; the shapes of built-in kinds are in `api/types/`. */
 import type { ObjectMeta } from './types/meta-v1.js';
 
-export type { LabelSelector, ObjectMeta, OwnerReference } from './types/meta-v1.js';
+export type { LabelSelector, NamespacedMeta, ObjectMeta, OwnerReference } from './types/meta-v1.js';
 
 /** A JSON value. Integers that a number cannot hold are bigints: see `base/json.ts`. */
 export type Json = null | boolean | number | bigint | string | Json[] | { [key: string]: Json };
@@ -14,6 +14,25 @@ export interface KubeObject {
   spec?: unknown;
   status?: unknown;
 }
+
+/** What the API server sets on every object that it stores. */
+export interface StoredMeta {
+  name: string;
+  uid: string;
+  resourceVersion: string;
+}
+
+export interface StoredNamespacedMeta extends StoredMeta {
+  namespace: string;
+}
+
+/**
+ * An object that was read from the cluster: it has a name, a uid and a resourceVersion, and a namespace if its kind's
+ * metadata is a `NamespacedMeta`. An object in a request, in admission or in a file is a plain `T`.
+ */
+export type Stored<T extends { readonly metadata: object } = KubeObject> = T & {
+  metadata: Required<T['metadata']> extends { scope: 'Namespaced' } ? StoredNamespacedMeta : StoredMeta;
+};
 
 export type DeepReadonly<T> = T extends (infer E)[]
   ? readonly DeepReadonly<E>[]

@@ -14,7 +14,6 @@ import {
 import { isAlreadyExists, isForbidden, isNotFound } from '../api/errors.js';
 import { API_HOST_NAME, KUBELET_NODES } from '../api/skein/node-kinds.js';
 import { CONFIGMAPS, SECRETS } from '../api/resource.js';
-import type { ConfigMap, Secret } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';
 import { parseIp } from '../base/ipv4.js';
 import { CliError } from './failure.js';
@@ -34,7 +33,7 @@ export async function createKubeletToken(deps: Deps, ttlMs: number): Promise<str
   const { client, clock, random } = deps;
   const word = (length: number) => Array.from({ length }, () => ALPHABET[random.int(ALPHABET.length)]).join('');
   const [id, secret] = [word(6), word(16)];
-  await client.create<ConfigMap>(CONFIGMAPS, { metadata: { ...KUBELET_NODES } }).catch((error: unknown) => {
+  await client.create(CONFIGMAPS, { metadata: { ...KUBELET_NODES } }).catch((error: unknown) => {
     if (!isAlreadyExists(error)) throw error;
   });
   const { metadata } = await client.create(SECRETS, bootstrapSecret(id, secret, clock.nowMs() + ttlMs));
@@ -58,7 +57,7 @@ export async function createKubeletToken(deps: Deps, ttlMs: number): Promise<str
 /** None for a user who may manage tokens but not read Secrets. */
 export async function listKubeletTokens(client: Client): Promise<{ id: string; expires: string | undefined }[]> {
   try {
-    const { items } = await client.list<Secret>(SECRETS, { namespace: BOOTSTRAP_NAMESPACE });
+    const { items } = await client.list(SECRETS, { namespace: BOOTSTRAP_NAMESPACE });
     return items
       .flatMap((secret) => bootstrapTokenOf(secret) ?? [])
       .map(({ id, expiresMs }) => ({ id, expires: Number.isFinite(expiresMs) ? rfc3339(expiresMs) : undefined }));
@@ -70,7 +69,7 @@ export async function listKubeletTokens(client: Client): Promise<{ id: string; e
 
 async function dataOf(client: Client, { namespace, name }: { namespace: string; name: string }) {
   try {
-    return (await client.get<ConfigMap>(CONFIGMAPS, namespace, name)).data ?? {};
+    return (await client.get(CONFIGMAPS, namespace, name)).data ?? {};
   } catch (error) {
     if (isNotFound(error)) return {};
     throw error;

@@ -20,12 +20,12 @@ export const addListingOptions = (command: Command): Command =>
 
 /** Lists `main`, which the user must be allowed to read, and gives the means to list further kinds. */
 export async function openListing<Main extends KubeObject>(
-  main: ResourceRef,
+  main: ResourceRef<Main>,
   flags: ListingFlags,
   context: CliContext,
 ) {
   const { client, namespace: own } = await connect(flags, context);
-  const list = async <T extends KubeObject>(resource: ResourceRef, namespace: string) => {
+  const list = async <T extends KubeObject>(resource: ResourceRef<T>, namespace: string) => {
     // The peer's own state is available even without a majority.
     const options = { resourceVersion: '0', ...(resource.namespaced && namespace !== '' && { namespace }) };
     return (await client.list<T>(resource, options)).items.map((item) => ({ ...item, kind: resource.kind }));
@@ -37,7 +37,7 @@ export async function openListing<Main extends KubeObject>(
     return list<Main>(main, namespace);
   });
   /** Undefined if it is forbidden, and empty for a kind that is not defined. */
-  const related = <T extends KubeObject>(resource: ResourceRef, within = namespace): Promise<T[] | undefined> =>
+  const related = <T extends KubeObject>(resource: ResourceRef<T>, within = namespace): Promise<T[] | undefined> =>
     list<T>(resource, within).catch((error: unknown) => {
       if (isNotFound(error)) return [];
       if (isForbidden(error)) return undefined;

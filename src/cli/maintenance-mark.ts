@@ -12,7 +12,6 @@ import {
 } from '../api/skein/maintenance.js';
 import { REBOOTS_PATH, type RebootStatus } from '../api/skein/reboots.js';
 import { NODES } from '../api/resource.js';
-import type { Node } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';
 import type { HttpClient } from '../client/http-client.js';
 import type { CliContext } from './context.js';
@@ -33,7 +32,7 @@ export async function whileMarked<T>(
   work: () => Promise<T>,
 ): Promise<T> {
   const mark = formatMaintenance({ reason, until: clock.nowMs() + limitMs });
-  const read = () => client.get<Node>(NODES, '', node);
+  const read = () => client.get(NODES, '', node);
   const write = (value: string | null) =>
     client.patch(NODES, '', node, 'merge', { metadata: { annotations: { [MAINTENANCE]: value } } });
   const warn = (what: string, error: unknown) =>
@@ -73,7 +72,7 @@ async function otherMaintenance(client: Cluster, nowMs: number): Promise<string 
     throw error;
   });
   if (status?.round?.current) return 'a round of reboots is in progress (see `skein reboot --status`)';
-  const { items } = await client.list<Node>(NODES);
+  const { items } = await client.list(NODES);
   const away = items.find((node) => inMaintenance(node, nowMs) && maintenanceOf(node)?.reason !== 'upgrade');
   const mark = away && maintenanceOf(away);
   return mark && `node ${away.metadata.name} is away for a ${formatMaintenance(mark)}`;

@@ -6,7 +6,7 @@
 import { isNotFound } from '../api/errors.js';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../api/resource.js';
 import { COPIES, nodesOfVolume, writeLeaseName } from '../api/storage/claims.js';
-import type { Node, PersistentVolume } from '../api/types/core-v1.js';
+import type { PersistentVolume } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';
 import { CliError, UsageError } from './failure.js';
 import { isReady } from '../api/readiness.js';
@@ -29,11 +29,11 @@ export async function moved(
   moves: ReadonlyMap<string, string>,
 ): Promise<PersistentVolume> {
   const homes = nodesOfVolume(volume);
-  const nodes = await Promise.all(homes.map((home) => find(() => client.get<Node>(NODES, '', home))));
+  const nodes = await Promise.all(homes.map((home) => find(() => client.get(NODES, '', home))));
   if (nodes.some(isReady)) return volume;
   const home = homes.map((one) => moves.get(one)).find((one) => one !== undefined);
   if (home === undefined) throw notThere(homes[0] ?? '');
-  if (!isReady(await client.get<Node>(NODES, '', home))) throw new CliError(`node ${home} is not ready`);
+  if (!isReady(await client.get(NODES, '', home))) throw new CliError(`node ${home} is not ready`);
   const { name = '', uid = '', labels, finalizers = [] } = volume.metadata;
   const annotations = { ...volume.metadata.annotations };
   const hasCopies = annotations[COPIES] !== undefined;
@@ -51,12 +51,12 @@ export async function moved(
   await find(() => client.delete(PERSISTENTVOLUMES, '', name, { preconditions: { uid } }));
   // Nobody is left who could say that the data is gone.
   await find(() => client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata: { uid, finalizers: null } }));
-  return client.create<PersistentVolume>(PERSISTENTVOLUMES, fresh);
+  return client.create(PERSISTENTVOLUMES, fresh);
 }
 
 /** The machine itself while it is there, else the one that takes its place. */
 export async function standIn(client: Client, node: string, moves: ReadonlyMap<string, string>): Promise<string> {
-  const home = isReady(await find(() => client.get<Node>(NODES, '', node))) ? node : moves.get(node);
+  const home = isReady(await find(() => client.get(NODES, '', node))) ? node : moves.get(node);
   if (home === undefined) throw notThere(node);
   return home;
 }

@@ -3,7 +3,6 @@ import { isNotFound } from '../api/errors.js';
 import { ENDING, FENCING_NAMESPACE } from '../api/federation/fencing.js';
 import { conditionOf, PROTECTIONS, STANDBY_READY, type Protection } from '../api/federation/protection.js';
 import { LEASES } from '../api/resource.js';
-import type { Lease } from '../api/types/coordination-v1.js';
 import { isRecord } from '../base/is-record.js';
 import type { Client } from '../client/client.js';
 import type { CliContext } from './context.js';
@@ -15,7 +14,7 @@ const POLL_MS = 500;
 
 export async function findProtection(client: Client, namespace: string): Promise<Protection | undefined> {
   try {
-    return await client.get<Protection>(PROTECTIONS, '', namespace);
+    return await client.get(PROTECTIONS, '', namespace);
   } catch (error) {
     if (isNotFound(error)) return undefined;
     throw error;
@@ -30,7 +29,7 @@ export async function requireProtection(client: Client, namespace: string): Prom
 
 /** To a cluster that cannot be notified, a removed link looks like the failure of this cluster. */
 export async function refuseIfProtecting(client: Client, link: string): Promise<void> {
-  const list = await client.list<Protection>(PROTECTIONS).catch((error: unknown) => {
+  const list = await client.list(PROTECTIONS).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
   });
   const name = list?.items.find(({ spec }) => spec.peer === link)?.metadata.name;
@@ -42,7 +41,7 @@ export async function refuseIfProtecting(client: Client, link: string): Promise<
 
 /** A third site that never learns of a forced end lets a returning standby start the namespace too. */
 export async function refuseIfEnding(client: Client, link: { name: string; clusterId: string }): Promise<void> {
-  const { items } = await client.list<Lease>(LEASES, { namespace: FENCING_NAMESPACE, labelSelector: ENDING });
+  const { items } = await client.list(LEASES, { namespace: FENCING_NAMESPACE, labelSelector: ENDING });
   const pending = items.find(({ metadata }) => {
     const { witnessId, isAgreed } = recordIn(metadata.annotations?.[ENDING]);
     return witnessId === link.clusterId && isAgreed !== true;

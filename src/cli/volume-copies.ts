@@ -3,8 +3,6 @@ import { isReady } from '../api/readiness.js';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../api/resource.js';
 import { annotationOf, COPIES, writeLeaseName } from '../api/storage/claims.js';
 import { copyStateOf } from '../api/storage/current-copies.js';
-import type { Lease } from '../api/types/coordination-v1.js';
-import type { Node, PersistentVolume } from '../api/types/core-v1.js';
 import type { Client } from '../client/client.js';
 import { columns } from './printers/columns.js';
 
@@ -21,12 +19,12 @@ export interface UncopiedVolume {
 /** Reads the queried peer's own state, which is available even without a majority. */
 export async function uncopiedVolumes(client: Pick<Client, 'list'>): Promise<UncopiedVolume[]> {
   const known = { resourceVersion: '0' };
-  const { items } = await client.list<PersistentVolume>(PERSISTENTVOLUMES, known);
+  const { items } = await client.list(PERSISTENTVOLUMES, known);
   const volumes = items.filter((volume) => annotationOf(volume, COPIES) !== undefined);
   if (volumes.length === 0) return [];
-  const leases = await client.list<Lease>(LEASES, { ...known, namespace: 'kube-system' });
+  const leases = await client.list(LEASES, { ...known, namespace: 'kube-system' });
   const leaseNamed = new Map(leases.items.map((lease) => [lease.metadata.name, lease]));
-  const nodes = await client.list<Node>(NODES, known);
+  const nodes = await client.list(NODES, known);
   const ready = new Set(nodes.items.filter(isReady).map(({ metadata }) => metadata.name));
   return volumes.flatMap((volume) => {
     const { name = '' } = volume.metadata;

@@ -1,13 +1,11 @@
 /** `skein volume list`: the dashboard's view of volumes. */
 import type { Command } from 'commander';
-import { BACKUPSCHEDULES, type BackupSchedule } from '../api/backups/resources.js';
+import { BACKUPSCHEDULES } from '../api/backups/resources.js';
 import { healthOf } from '../api/backups/summary.js';
 import { isForbidden } from '../api/errors.js';
 import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../api/resource.js';
 import { claimsFullness, metricsPathOf, nodesToAsk, usedBytesOf, type Fullness } from '../api/summaries/volume-use.js';
 import { copiesText, volumeSummaries, type VolumeSummary } from '../api/summaries/volumes.js';
-import type { Lease } from '../api/types/coordination-v1.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../api/types/core-v1.js';
 import { bytesText } from '../base/bytes-text.js';
 import { concurrently } from '../base/concurrently.js';
 import type { HttpClient } from '../client/http-client.js';
@@ -52,13 +50,13 @@ function rowOf(volume: VolumeSummary & { readonly usedBytes: number | undefined 
 }
 
 async function list(flags: ListingFlags, context: CliContext): Promise<void> {
-  const listing = await openListing<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, flags, context);
+  const listing = await openListing(PERSISTENTVOLUMECLAIMS, flags, context);
   const [pods, volumes, leases, nodes, schedules] = await Promise.all([
-    listing.related<Pod>(PODS),
-    listing.related<PersistentVolume>(PERSISTENTVOLUMES),
-    listing.related<Lease>(LEASES, 'kube-system'),
-    listing.related<Node>(NODES),
-    listing.related<BackupSchedule>(BACKUPSCHEDULES),
+    listing.related(PODS),
+    listing.related(PERSISTENTVOLUMES),
+    listing.related(LEASES, 'kube-system'),
+    listing.related(NODES),
+    listing.related(BACKUPSCHEDULES),
   ]);
   const sources = { claims: listing.items, pods, volumes, leases, nodes, schedules: schedules?.map(healthOf) };
   const summaries = volumeSummaries(sources, listing.namespace);

@@ -9,7 +9,7 @@ import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS } from '../api/resource.js';
 import { ANNOTATION } from '../api/storage/claims.js';
 import { isTrashId, isTrashRecord, TRASH_PATH, trashIdOf, trashSource } from '../api/storage/trash.js';
 import type { ListedTrash } from '../api/storage/trash.js';
-import type { Node, PersistentVolumeClaim } from '../api/types/core-v1.js';
+import type { PersistentVolumeClaim } from '../api/types/core-v1.js';
 import type { HttpClient } from '../client/http-client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from './connection.js';
 import type { CliContext } from './context.js';
@@ -100,8 +100,7 @@ async function listNode(client: HttpClient, node: string): Promise<Found[]> {
 
 /** `silent` lists the nodes that could not be queried. */
 export async function listAll(client: HttpClient, flags: ListFlags, context: CliContext) {
-  const nodes =
-    flags.node === undefined ? (await client.list<Node>(NODES)).items : [await client.get<Node>(NODES, '', flags.node)];
+  const nodes = flags.node === undefined ? (await client.list(NODES)).items : [await client.get(NODES, '', flags.node)];
   const waiting = nodes.filter(({ metadata }) => !isUpstreamKubelet(metadata.labels));
   const found: Found[] = [];
   const silent: string[] = [];
@@ -194,7 +193,7 @@ async function goesToSuccessor(client: HttpClient, { claim, trashedAt }: Found, 
 /** The claim is created first and waits for its data, so an interrupted run can be repeated. */
 export async function restore(client: HttpClient, entry: Found, wanted: PersistentVolumeClaim, context: CliContext) {
   const { namespace = '', name = '' } = wanted.metadata;
-  const read = () => client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name);
+  const read = () => client.get(PERSISTENTVOLUMECLAIMS, namespace, name);
   const present = await read().catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
     return undefined;

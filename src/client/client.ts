@@ -3,7 +3,7 @@
  * objects are frozen and shared) and over HTTPS for the CLI and light nodes. Every method throws `ApiError`.
  */
 import type { FeatureName, Features } from '../api/features/gates.js';
-import type { KubeObject } from '../api/object.js';
+import type { KubeObject, Stored } from '../api/object.js';
 import type { ResourceRef } from '../api/resource.js';
 import type { Identity } from './identity.js';
 
@@ -46,7 +46,7 @@ export interface WriteOptions {
    * pod CIDRs). For repairs by components; a client over HTTP cannot ask for it.
    */
   readonly reallocate?: boolean;
-  /** For `create`: validated and admitted, but not stored. */
+  /** For `create`: validated and admitted, but not stored, so the answer has no resourceVersion. */
   readonly dryRun?: boolean;
 }
 
@@ -68,26 +68,34 @@ export interface Client {
   readonly features?: Features | undefined;
   /** A client whose writes policies and webhooks see as that component's. Absent where credentials decide. */
   actingAs?(identity: Identity): Client;
-  get<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string): Promise<T>;
-  list<T extends KubeObject>(resource: ResourceRef, options?: ListOptions): Promise<ObjectList<T>>;
+  get<T extends KubeObject>(resource: ResourceRef<T>, namespace: string, name: string): Promise<Stored<T>>;
+  list<T extends KubeObject>(resource: ResourceRef<T>, options?: ListOptions): Promise<ObjectList<Stored<T>>>;
   /**
    * Ends normally when the signal aborts. Throws a 410 (`isExpired`) when the revision is too old or the history line
    * was lost in a merge: list again.
    */
-  watch<T extends KubeObject>(resource: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent<T>>;
-  create<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T>;
+  watch<T extends KubeObject>(resource: ResourceRef<T>, options: WatchOptions): AsyncIterable<WatchEvent<Stored<T>>>;
+  create<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    object: NoInfer<T>,
+    options?: WriteOptions,
+  ): Promise<Stored<T>>;
   /** Replaces; `metadata.resourceVersion`, when present, must be current, else 409. */
-  update<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T>;
+  update<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    object: NoInfer<T>,
+    options?: WriteOptions,
+  ): Promise<Stored<T>>;
   /** Replaces only `status` (and nothing when it is unchanged). */
-  updateStatus<T extends KubeObject>(resource: ResourceRef, object: T): Promise<T>;
+  updateStatus<T extends KubeObject>(resource: ResourceRef<T>, object: NoInfer<T>): Promise<Stored<T>>;
   patch<T extends KubeObject>(
-    resource: ResourceRef,
+    resource: ResourceRef<T>,
     namespace: string,
     name: string,
     type: PatchType,
     patch: unknown,
     options?: WriteOptions,
-  ): Promise<T>;
+  ): Promise<Stored<T>>;
   /** Resolves when the deletion is accepted; finalizers and grace may keep the object for a while. */
   delete(resource: ResourceRef, namespace: string, name: string, options?: DeleteOptions): Promise<void>;
   /**

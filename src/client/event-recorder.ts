@@ -174,7 +174,7 @@ class BackgroundRecorder implements EventRecorder {
     if (before) {
       try {
         const patch = { count: before.count + count, lastTimestamp: rfc3339(last.atMs), message };
-        await this.deps.client.patch<Event>(EVENTS, before.namespace, before.name, 'merge', patch);
+        await this.deps.client.patch(EVENTS, before.namespace, before.name, 'merge', patch);
         before.count += count;
         return;
       } catch (error) {
@@ -184,7 +184,7 @@ class BackgroundRecorder implements EventRecorder {
     }
     const made = this.eventOf(events);
     const { name = '', namespace = 'default' } = made.metadata;
-    await this.deps.client.create<Event>(EVENTS, made);
+    await this.deps.client.create(EVENTS, made);
     remember(this.written, key, { name, namespace, count }, this.memoryLimit);
   }
 

@@ -7,7 +7,7 @@
 import { stringifyJson } from '../base/json.js';
 import { abortReason, type Clock } from '../base/clock.js';
 import { ApiError, type Status } from '../api/errors.js';
-import type { KubeObject } from '../api/object.js';
+import type { KubeObject, Stored } from '../api/object.js';
 import { apiVersionOf, type ResourceRef } from '../api/resource.js';
 import type {
   Client,
@@ -64,7 +64,7 @@ export function pathOf(resource: ResourceRef, namespace = '', name = '', subreso
 }
 
 /** The object with the `apiVersion` and `kind` of its resource, unless it has its own. */
-export const withTypeMeta = <T extends KubeObject>(resource: ResourceRef, object: T): T => ({
+export const withTypeMeta = <T extends KubeObject>(resource: ResourceRef<T>, object: T): T => ({
   apiVersion: apiVersionOf(resource),
   kind: resource.kind,
   ...object,
@@ -92,22 +92,28 @@ export class HttpClient implements Client {
     this.connection.close();
   }
 
-  async get<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string): Promise<T> {
-    return this.connection.json<T>({ path: pathOf(resource, namespace, name) });
+  async get<T extends KubeObject>(resource: ResourceRef<T>, namespace: string, name: string): Promise<Stored<T>> {
+    return this.connection.json<Stored<T>>({ path: pathOf(resource, namespace, name) });
   }
 
-  async list<T extends KubeObject>(resource: ResourceRef, options: ListOptions = {}): Promise<ObjectList<T>> {
+  async list<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    options: ListOptions = {},
+  ): Promise<ObjectList<Stored<T>>> {
     const { namespace, labelSelector, fieldSelector, resourceVersion } = options;
     const list = await this.connection.json<WireList>({
       path: pathOf(resource, namespace),
       query: { labelSelector, fieldSelector, resourceVersion },
     });
     // List items omit the type that the list states, but callers expect whole objects.
-    const items = (list.items ?? []).map((item) => withTypeMeta(resource, item)) as T[];
+    const items = (list.items ?? []).map((item) => withTypeMeta(resource, item)) as Stored<T>[];
     return { items, resourceVersion: list.metadata?.resourceVersion ?? '' };
   }
 
-  async *watch<T extends KubeObject>(resource: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent<T>> {
+  async *watch<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    options: WatchOptions,
+  ): AsyncIterable<WatchEvent<Stored<T>>> {
     const { clock } = this.deps;
     let revision = options.resourceVersion;
     // Until the first bookmark, a watch from "now" delivers the existing objects in an order that cannot be resumed.
@@ -135,10 +141,10 @@ export class HttpClient implements Client {
   }
 
   private async *watchOnce<T extends KubeObject>(
-    resource: ResourceRef,
+    resource: ResourceRef<T>,
     options: WatchOptions,
     resourceVersion: string | undefined,
-  ): AsyncGenerator<WatchEvent<T>> {
+  ): AsyncGenerator<WatchEvent<Stored<T>>> {
     const { namespace, labelSelector, fieldSelector, signal } = options;
     const idle = new AbortController();
     const onAbort = () => idle.abort(abortReason(signal));
@@ -161,7 +167,7 @@ export class HttpClient implements Client {
         listen();
         for await (const line of jsonLines(stream, this.maxLineBytes)) {
           listen();
-          yield decodeEvent<T>(line);
+          yield decodeEvent<Stored<T>>(line);
         }
       } finally {
         stream.destroy();
@@ -175,7 +181,11 @@ export class HttpClient implements Client {
     }
   }
 
-  async create<T extends KubeObject>(resource: ResourceRef, object: T, options: WriteOptions = {}): Promise<T> {
+  async create<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    object: T,
+    options: WriteOptions = {},
+  ): Promise<Stored<T>> {
     const { namespace, name = '' } = object.metadata;
     const path = options.subresource
       ? pathOf(resource, namespace, name, options.subresource)
@@ -183,23 +193,27 @@ export class HttpClient implements Client {
     return this.write('POST', path, object, options);
   }
 
-  async update<T extends KubeObject>(resource: ResourceRef, object: T, options: WriteOptions = {}): Promise<T> {
+  async update<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    object: T,
+    options: WriteOptions = {},
+  ): Promise<Stored<T>> {
     const { namespace, name = '' } = object.metadata;
     return this.write('PUT', pathOf(resource, namespace, name, options.subresource), object, options);
   }
 
-  async updateStatus<T extends KubeObject>(resource: ResourceRef, object: T): Promise<T> {
+  async updateStatus<T extends KubeObject>(resource: ResourceRef<T>, object: T): Promise<Stored<T>> {
     return this.update(resource, object, { subresource: 'status' });
   }
 
   async patch<T extends KubeObject>(
-    resource: ResourceRef,
+    resource: ResourceRef<T>,
     namespace: string,
     name: string,
     type: PatchType,
     patch: unknown,
     options: WriteOptions = {},
-  ): Promise<T> {
+  ): Promise<Stored<T>> {
     const path = pathOf(resource, namespace, name, options.subresource);
     return this.write('PATCH', path, patch, options, PATCH_TYPES[type]);
   }

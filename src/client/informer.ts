@@ -14,7 +14,7 @@ import { deferred } from '../base/deferred.js';
 import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
 import { WorkSlices } from '../base/work-slices.js';
-import type { KubeObject } from '../api/object.js';
+import type { KubeObject, Stored } from '../api/object.js';
 import { keyOf } from '../api/object.js';
 import { isExpired, isNotFound } from '../api/errors.js';
 import { groupResourceOf, type ResourceRef } from '../api/resource.js';
@@ -22,10 +22,10 @@ import type { Client } from './client.js';
 import { ObjectIndex } from './object-index.js';
 import { QUARANTINE_RECHECK_MS, unsupervised, type Subject, type Supervisor, type WorkItem } from './supervisor.js';
 
-export interface InformerHandler<T> {
+export interface InformerHandler<T extends KubeObject> {
   /** `previous` is absent for an object that is new to this cache. */
-  onUpsert?(object: T, previous: T | undefined): void;
-  onDelete?(object: T): void;
+  onUpsert?(object: Stored<T>, previous: Stored<T> | undefined): void;
+  onDelete?(object: Stored<T>): void;
 }
 
 export interface Lister<T> {
@@ -43,7 +43,7 @@ export interface InformerDeps {
   readonly supervisor?: Supervisor;
 }
 
-export interface InformerOptions<T> {
+export interface InformerOptions<T extends KubeObject> {
   readonly namespace?: string;
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
@@ -53,7 +53,7 @@ export interface InformerOptions<T> {
    */
   readonly slicesFirstList?: boolean;
   /** Named index functions: each returns the values under which an object is found. */
-  readonly indexes?: Readonly<Record<string, (object: T) => readonly string[]>>;
+  readonly indexes?: Readonly<Record<string, (object: Stored<T>) => readonly string[]>>;
 }
 
 /** A watch that ended sooner without an event counts as a failure, in milliseconds. */
@@ -62,10 +62,10 @@ const SHORT_WATCH_MS = 1_000;
 const LONG_LIST = 2_000;
 const RETRY = { baseMs: 50, maxMs: 5_000, jitter: 0.2 } as const;
 
-export class Informer<T extends KubeObject> implements Service, Lister<T> {
+export class Informer<T extends KubeObject> implements Service, Lister<Stored<T>> {
   readonly name: string;
-  private readonly objects = new Map<string, T>();
-  private readonly indexes: ReadonlyMap<string, ObjectIndex<T>>;
+  private readonly objects = new Map<string, Stored<T>>();
+  private readonly indexes: ReadonlyMap<string, ObjectIndex<Stored<T>>>;
   private readonly handlers: InformerHandler<T>[] = [];
   private readonly firstSync = deferred();
   private readonly abort = new AbortController();
@@ -74,12 +74,12 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
   private readonly supervisor: Supervisor;
   private readonly component: string;
   /** Keys of quarantined objects, with the last version that the handlers heard of. */
-  private readonly withheld = new Map<string, T | undefined>();
+  private readonly withheld = new Map<string, Stored<T> | undefined>();
   private cancelRecheck: Cancel | undefined;
 
   constructor(
     private readonly deps: InformerDeps,
-    readonly resource: ResourceRef,
+    readonly resource: ResourceRef<T>,
     private readonly options: InformerOptions<T> = {},
   ) {
     this.name = `informer/${groupResourceOf(resource)}`;
@@ -124,7 +124,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     await this.running;
   }
 
-  get(namespace: string, name: string): T | undefined {
+  get(namespace: string, name: string): Stored<T> | undefined {
     return this.objects.get(namespace ? `${namespace}/${name}` : name);
   }
 
@@ -134,12 +134,12 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     return object && { resource: this.resource, object };
   }
 
-  list(namespace?: string): T[] {
+  list(namespace?: string): Stored<T>[] {
     const all = [...this.objects.values()];
     return namespace === undefined ? all : all.filter((object) => object.metadata.namespace === namespace);
   }
 
-  byIndex(index: string, value: string): T[] {
+  byIndex(index: string, value: string): Stored<T>[] {
     return this.indexes.get(index)?.find(value) ?? [];
   }
 
@@ -158,7 +158,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
       try {
         revision ??= await this.relist(signal);
         watchingSinceMs = this.deps.clock.monotonicMs();
-        for await (const event of this.deps.client.watch<T>(this.resource, {
+        for await (const event of this.deps.client.watch(this.resource, {
           ...this.selection(),
           resourceVersion: revision,
           signal,
@@ -168,7 +168,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
             revision = event.resourceVersion;
             continue;
           }
-          revision = event.object.metadata.resourceVersion ?? revision;
+          revision = event.object.metadata.resourceVersion;
           if (event.type === 'DELETED') this.remove(keyOf(event.object), event.object);
           else this.upsert(event.object);
         }
@@ -202,7 +202,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
   }
 
   private async relist(signal: AbortSignal): Promise<string> {
-    const { items, resourceVersion } = await this.deps.client.list<T>(this.resource, {
+    const { items, resourceVersion } = await this.deps.client.list(this.resource, {
       ...this.selection(),
       resourceVersion: '0',
     });
@@ -233,7 +233,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     };
   }
 
-  private upsert(object: T): void {
+  private upsert(object: Stored<T>): void {
     const key = keyOf(object);
     const previous = this.objects.get(key);
     if (previous && previous.metadata.resourceVersion === object.metadata.resourceVersion) return;
@@ -242,7 +242,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     this.deliver(key, object, this.withheld.has(key) ? this.withheld.get(key) : previous);
   }
 
-  private remove(key: string, last: T): void {
+  private remove(key: string, last: Stored<T>): void {
     const previous = this.objects.get(key);
     if (!previous) return;
     this.objects.delete(key);
@@ -252,7 +252,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     if (known) this.tell(this.itemOf(key, known), this.handlers, (handler) => handler.onDelete?.(known));
   }
 
-  private reindex(key: string, previous: T | undefined, object: T | undefined): void {
+  private reindex(key: string, previous: Stored<T> | undefined, object: Stored<T> | undefined): void {
     for (const index of this.indexes.values()) {
       try {
         index.replace(key, previous, object);
@@ -262,7 +262,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     }
   }
 
-  private deliver(key: string, object: T, previous: T | undefined): void {
+  private deliver(key: string, object: Stored<T>, previous: Stored<T> | undefined): void {
     if (this.handlers.length === 0) return;
     const item = this.itemOf(key, object);
     if (this.supervisor.isQuarantined(item)) {
@@ -273,7 +273,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     this.tell(item, this.handlers, (handler) => handler.onUpsert?.(object, previous));
   }
 
-  private withhold(key: string, known: T | undefined): void {
+  private withhold(key: string, known: Stored<T> | undefined): void {
     this.withheld.set(key, known);
     this.cancelRecheck ??= this.deps.clock.timer(QUARANTINE_RECHECK_MS, () => {
       this.cancelRecheck = undefined;
@@ -300,7 +300,7 @@ export class Informer<T extends KubeObject> implements Service, Lister<T> {
     });
   }
 
-  private itemOf(key: string, object: T): WorkItem {
+  private itemOf(key: string, object: Stored<T>): WorkItem {
     return { component: this.component, key, subject: { resource: this.resource, object } };
   }
 

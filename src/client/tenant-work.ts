@@ -5,7 +5,7 @@
  * Such objects are {@link Sealed} where they are read, which `scripts/check/tenants.mjs` enforces, and only
  * {@link TenantWork} opens them. An owner reference to another namespace therefore finds nothing.
  */
-import type { KubeObject } from '../api/object.js';
+import type { KubeObject, Stored } from '../api/object.js';
 import { groupBy } from '../base/group-by.js';
 import { errorText, type Logger } from '../base/log.js';
 import type { Informer } from './informer.js';
@@ -17,8 +17,8 @@ export interface Sealed<T> {
   readonly [BY_NAMESPACE]: ReadonlyMap<string, readonly T[]>;
 }
 
-export const sealed = <T extends KubeObject>(objects: readonly KubeObject[]): Sealed<T> => ({
-  [BY_NAMESPACE]: groupBy(objects as readonly T[], ({ metadata }) => metadata.namespace ?? ''),
+export const sealed = <T extends KubeObject>(objects: readonly T[]): Sealed<T> => ({
+  [BY_NAMESPACE]: groupBy(objects, ({ metadata }) => metadata.namespace ?? ''),
 });
 
 /** An informer's handlers are supervised already, and its lookups name what they want. */
@@ -26,8 +26,8 @@ export interface SealedInformer<T extends KubeObject> extends Pick<
   Informer<T>,
   'start' | 'stop' | 'synced' | 'hasSynced' | 'addHandler' | 'get' | 'byIndex'
 > {
-  list(namespace: string): T[];
-  all(): Sealed<T>;
+  list(namespace: string): Stored<T>[];
+  all(): Sealed<Stored<T>>;
 }
 
 export const sealedInformer = <T extends KubeObject>(informer: Informer<T>): SealedInformer<T> => ({

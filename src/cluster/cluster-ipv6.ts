@@ -50,7 +50,7 @@ export class ClusterIpv6Setting implements Service {
     private readonly deps: Deps,
     private readonly options: { readonly prefix: string | undefined; readonly clusterId: string },
   ) {
-    this.informer = new Informer<ConfigMap>(deps, CONFIGMAPS, {
+    this.informer = new Informer(deps, CONFIGMAPS, {
       namespace: IPV6_NAMESPACE,
       fieldSelector: `metadata.name=${IPV6_NAME}`,
     });
@@ -101,7 +101,7 @@ export class ClusterIpv6Setting implements Service {
     }
     if (this.informer.get(IPV6_NAMESPACE, IPV6_NAME)) return undefined;
     try {
-      await this.deps.client.create<ConfigMap>(CONFIGMAPS, ipv6ConfigMap(wanted));
+      await this.deps.client.create(CONFIGMAPS, ipv6ConfigMap(wanted));
     } catch (error) {
       // A cluster that is being founded has no namespaces yet.
       if (isNotFound(error)) return { requeueAfterMs: FOUNDING_MS };

@@ -72,7 +72,7 @@ export function firstUseAfter(
 ): string | undefined {
   if (minor >= NEWEST_MINOR) return undefined;
   for (const info of storedKinds(kinds)) {
-    for (const object of store.list(info.group, info.resource)) {
+    for (const object of store.list(info)) {
       const need = needOf(info, object, minor);
       if (need !== undefined) return need;
     }
@@ -152,7 +152,7 @@ export class KubernetesRelease implements Service {
   private async removeNewerStatus(): Promise<void> {
     const { kinds, store, client, log } = this.deps;
     for (const info of storedKinds(kinds).filter(({ subresources }) => subresources.has('status'))) {
-      for (const { metadata } of store.list(info.group, info.resource)) {
+      for (const { metadata } of store.list(info)) {
         if (this.ignore === undefined || kinds.features.minor === NEWEST_MINOR) return;
         const { namespace = '', name = '' } = metadata;
         const object = store.get({ group: info.group, resource: info.resource, namespace, name });

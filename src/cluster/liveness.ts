@@ -87,7 +87,7 @@ export function createMachineWatch(
     silenced() {
       const members = nodesOf(membership);
       const heard = new Set(members.filter(({ liveness }) => liveness === 'alive').map(({ name }) => name));
-      const nodes = reader.list(NODES.group, NODES.resource) as unknown as readonly Node[];
+      const nodes = reader.list(NODES);
       const nodeOf = ({ name }: Member) => nodes.find(({ metadata }) => metadata.name === name);
       const silent = members.filter(({ name }) => !heard.has(name)).map((one) => silencedMember(one, nodeOf(one)));
       const known = new Set(members.map(({ name }) => name));

@@ -105,7 +105,7 @@ export class MajorityConditions implements Service {
       lastTransitionTime: at,
     };
     const others = conditions.filter((one) => one !== present);
-    await this.deps.client.updateStatus<Node>(NODES, {
+    await this.deps.client.updateStatus(NODES, {
       ...node,
       status: { ...node.status, conditions: [...others, next] },
     });
@@ -113,7 +113,7 @@ export class MajorityConditions implements Service {
 
   private async read(name: string): Promise<Node | undefined> {
     try {
-      return await this.deps.client.get<Node>(NODES, '', name);
+      return await this.deps.client.get(NODES, '', name);
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;

@@ -43,7 +43,7 @@ export function worldOf(store: ProblemStore, nowMs: number): World {
   const present = new Set(peers.filter(({ id }) => view?.members.includes(id) ?? true).map(({ name }) => name));
   return {
     nowMs,
-    list: (({ group, resource }, namespace) => store.list(group, resource, namespace)) as World['list'],
+    list: (resource, namespace) => store.list(resource, namespace),
     missing: peers.filter(({ name }) => name !== '' && !present.has(name)),
     majority: view && majorityState(registry, view.voters),
   };

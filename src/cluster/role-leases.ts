@@ -61,12 +61,12 @@ export class RoleLeases {
       return this.create({ metadata: { name, namespace: NAMESPACE }, spec });
     }
     if (present.spec?.holderIdentity === holderIdentity && present.spec.leaseTransitions === term.epoch) return;
-    await this.deps.client.update<Lease>(LEASES, { ...present, spec });
+    await this.deps.client.update(LEASES, { ...present, spec });
   }
 
   private async create(lease: Lease): Promise<{ requeueAfterMs: number } | void> {
     try {
-      await this.deps.client.create<Lease>(LEASES, lease);
+      await this.deps.client.create(LEASES, lease);
     } catch (error) {
       // The controllers are about to make the namespace of a new cluster.
       if (isNotFound(error)) return { requeueAfterMs: RETRY_MS };
@@ -76,7 +76,7 @@ export class RoleLeases {
 
   private async read(name: string): Promise<Lease | undefined> {
     try {
-      return await this.deps.client.get<Lease>(LEASES, NAMESPACE, name);
+      return await this.deps.client.get(LEASES, NAMESPACE, name);
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;

@@ -106,7 +106,7 @@ export class StoreConditions implements Service {
         lastHeartbeatTime: at,
         lastTransitionTime: at,
       };
-      await this.deps.client.updateStatus<Node>(NODES, {
+      await this.deps.client.updateStatus(NODES, {
         ...node,
         status: { ...node.status, conditions: [...conditions.filter((one) => one !== present), next] },
       });
@@ -117,7 +117,7 @@ export class StoreConditions implements Service {
 
   private async read(): Promise<Node | undefined> {
     try {
-      return await this.deps.client.get<Node>(NODES, '', this.nodeName);
+      return await this.deps.client.get(NODES, '', this.nodeName);
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;

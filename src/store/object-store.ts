@@ -3,7 +3,8 @@
  * synchronous function on the component's sequencer, against the newest state, so nothing can come between its read and
  * its write.
  */
-import type { KubeObject } from '../api/object.js';
+import type { KubeObject, Stored } from '../api/object.js';
+import type { GroupResource } from '../api/resource.js';
 
 /** A revision: one increasing integer, the same on all peers for the same write. Fits 53 bits. */
 export type Revision = number;
@@ -59,8 +60,11 @@ export interface ObjectReader {
   readonly revision: Revision;
   /** A frozen object with its resourceVersion set. */
   get(key: ObjectKey): KubeObject | undefined;
-  /** All objects of a resource in key order (namespace, name); of one namespace when given. */
-  list(group: string, resource: string, namespace?: string): readonly KubeObject[];
+  /**
+   * All objects of a resource in key order (namespace, name); of one namespace when given. They are in the version in
+   * which they are stored. The store's own records (`internal.skein.dev`) have no uid, whatever their type says.
+   */
+  list<T extends KubeObject>(resource: GroupResource<T>, namespace?: string): readonly Stored<T>[];
   /**
    * Delivers every event of the resource after `from`: those still in the history at once, the rest as they happen.
    * Returns a function that ends the watch. Throws {@link RevisionGone} if the history does not reach back to `from`,
@@ -100,6 +104,13 @@ export interface WriteTransaction {
   /** Removes the object and returns its last state with the deletion's revision. Does nothing for an absent key. */
   delete(key: ObjectKey): KubeObject | undefined;
 }
+
+/** Lets a write use what was written for an {@link ObjectReader}. */
+export const readerOf = (transaction: Pick<WriteTransaction, 'get' | 'list'>): Pick<ObjectReader, 'get' | 'list'> => ({
+  get: (key) => transaction.get(key),
+  list: <T extends KubeObject>({ group, resource }: GroupResource<T>, namespace?: string) =>
+    transaction.list(group, resource, namespace) as readonly Stored<T>[],
+});
 
 /** A write's answer as it is logged and sent back. */
 export interface WriteReply {
@@ -143,7 +154,7 @@ export function withWrite(store: ObjectStore, write: ObjectStore['write']): Obje
       return store.revision;
     },
     get: (key) => store.get(key),
-    list: (group, resource, namespace) => store.list(group, resource, namespace),
+    list: (resource, namespace) => store.list(resource, namespace),
     watch: (group, resource, namespace, from, watcher) => store.watch(group, resource, namespace, from, watcher),
     barrier: (signal) => store.barrier(signal),
     waitFor: (revision, signal) => store.waitFor(revision, signal),

@@ -46,7 +46,7 @@ export class ResourceObserver implements Service {
   private follow(followed: ObservedResource): void {
     if (this.stopped) return;
     const { group, resource, namespace } = followed;
-    this.reset(followed, this.store.list(group, resource, namespace));
+    this.reset(followed, this.store.list({ group, resource }, namespace));
     const cancel = this.store.watch(group, resource, namespace, this.store.revision, {
       onEvents: (events) => {
         for (const event of events) this.change(followed, event);

@@ -4,7 +4,7 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import { createKubelet } from '../../src/node/kubelet/node-kubelet.js';
-import type { KubeObject } from '../../src/api/object.js';
+import type { KubeObject, Stored } from '../../src/api/object.js';
 import { CONFIGMAPS, groupResourceOf, NODES, SERVICES, type ResourceRef } from '../../src/api/resource.js';
 import { parseFieldSelector } from '../../src/api/selectors/field.js';
 import type { Node } from '../../src/api/types/core-v1.js';
@@ -56,7 +56,7 @@ class ReplicaClient extends LinkedClient {
 
   constructor(port: MessagePort) {
     super(port);
-    this.nodes = new Informer<Node>({ ...base, client: this }, NODES);
+    this.nodes = new Informer({ ...base, client: this }, NODES);
     const copied = [CONFIGMAPS, SERVICES].map(
       (resource) => new Informer<KubeObject>({ ...base, client: this }, resource),
     );
@@ -70,16 +70,25 @@ class ReplicaClient extends LinkedClient {
   }
 
   /** Every ten seconds each kubelet asks for its node. */
-  override async get<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string): Promise<T> {
+  override async get<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    namespace: string,
+    name: string,
+  ): Promise<Stored<T>> {
     const node = resource === NODES ? this.nodes.get('', name) : undefined;
-    return (node as KubeObject | undefined as T | undefined) ?? super.get(resource, namespace, name);
+    return (node as KubeObject | undefined as Stored<T> | undefined) ?? super.get(resource, namespace, name);
   }
 
-  override async list<T extends KubeObject>(resource: ResourceRef, options: ListOptions = {}): Promise<ObjectList<T>> {
+  override async list<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    options: ListOptions = {},
+  ): Promise<ObjectList<Stored<T>>> {
     const copy = this.copies.get(groupResourceOf(resource));
     if (options.resourceVersion !== '0' || !copy?.hasSynced) return super.list(resource, options);
     const fields = parseFieldSelector(resource, options.fieldSelector ?? '');
-    const items = copy.list(options.namespace).filter((object) => fields.matches(object)) as KubeObject[] as T[];
+    const items = copy
+      .list(options.namespace)
+      .filter((object) => fields.matches(object)) as KubeObject[] as Stored<T>[];
     return { items, resourceVersion: '0' };
   }
 }

@@ -115,7 +115,7 @@ export class HollowCluster {
       fail,
     );
     this.client = pipeline.client;
-    const pods = new Informer<Pod>({ ...base, client: this.client }, PODS);
+    const pods = new Informer({ ...base, client: this.client }, PODS);
     pods.addHandler({
       onUpsert: (pod, previous) => {
         this.ready += Number(isReady(pod)) - Number(previous !== undefined && isReady(previous));

@@ -12,7 +12,6 @@ import { silentLogger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom } from '../../src/base/random.js';
 import { ENDPOINTSLICES, INGRESSCLASSES, INGRESSES, SERVICES } from '../../src/api/resource.js';
-import type { Service } from '../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../src/api/types/discovery-v1.js';
 import type { Ingress, IngressClass } from '../../src/api/types/networking-v1.js';
 import { isFreePort } from '../../src/node/ingress/free-port.js';
@@ -130,12 +129,12 @@ async function run(context: Context): Promise<Figure[]> {
 
   const client = new MemoryClient({ clock: systemClock, random: seededRandom(1) });
   const skein: IngressClass = { metadata: { name: 'skein' }, spec: { controller: 'skein.dev/ingress' } };
-  client.seed<IngressClass>(INGRESSCLASSES, skein);
+  client.seed(INGRESSCLASSES, skein);
   for (const i of NUMBERS) {
     const metadata = { namespace: 'ns', name: `s${i}` };
-    client.seed<Service>(SERVICES, { metadata, spec: { ports: [{ port: 80, name: 'http' }] } });
-    client.seed<EndpointSlice>(ENDPOINTSLICES, slice(i, originPort));
-    client.seed<Ingress>(INGRESSES, ingress(i, '/'));
+    client.seed(SERVICES, { metadata, spec: { ports: [{ port: 80, name: 'http' }] } });
+    client.seed(ENDPOINTSLICES, slice(i, originPort));
+    client.seed(INGRESSES, ingress(i, '/'));
   }
   const { crt, key } = await makeCertificate(directory, 'default');
   const proxy = new IngressProxy(

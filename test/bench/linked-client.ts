@@ -4,7 +4,7 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import { ApiError, internalError, type Status } from '../../src/api/errors.js';
-import type { KubeObject } from '../../src/api/object.js';
+import type { KubeObject, Stored } from '../../src/api/object.js';
 import type { ResourceRef } from '../../src/api/resource.js';
 import { systemClock } from '../../src/base/clock.js';
 import type {
@@ -80,29 +80,29 @@ export class LinkedClient implements Client {
     });
   }
 
-  get<T extends KubeObject>(...args: [ResourceRef, string, string]): Promise<T> {
+  get<T extends KubeObject>(...args: [ResourceRef<T>, string, string]): Promise<Stored<T>> {
     return this.ask('get', args);
   }
 
-  list<T extends KubeObject>(...args: [ResourceRef, ListOptions?]): Promise<ObjectList<T>> {
+  list<T extends KubeObject>(...args: [ResourceRef<T>, ListOptions?]): Promise<ObjectList<Stored<T>>> {
     return this.ask('list', args);
   }
 
-  create<T extends KubeObject>(...args: [ResourceRef, T, WriteOptions?]): Promise<T> {
+  create<T extends KubeObject>(...args: [ResourceRef<T>, T, WriteOptions?]): Promise<Stored<T>> {
     return this.ask('create', args);
   }
 
-  update<T extends KubeObject>(...args: [ResourceRef, T, WriteOptions?]): Promise<T> {
+  update<T extends KubeObject>(...args: [ResourceRef<T>, T, WriteOptions?]): Promise<Stored<T>> {
     return this.ask('update', args);
   }
 
-  updateStatus<T extends KubeObject>(...args: [ResourceRef, T]): Promise<T> {
+  updateStatus<T extends KubeObject>(...args: [ResourceRef<T>, T]): Promise<Stored<T>> {
     return this.ask('updateStatus', args);
   }
 
   patch<T extends KubeObject>(
-    ...args: [ResourceRef, string, string, PatchType, patch: unknown, WriteOptions?]
-  ): Promise<T> {
+    ...args: [ResourceRef<T>, string, string, PatchType, patch: unknown, WriteOptions?]
+  ): Promise<Stored<T>> {
     return this.ask('patch', args);
   }
 
@@ -115,9 +115,9 @@ export class LinkedClient implements Client {
   }
 
   async *watch<T extends KubeObject>(
-    resource: ResourceRef,
+    resource: ResourceRef<T>,
     { signal, ...options }: WatchOptions,
-  ): AsyncIterable<WatchEvent<T>> {
+  ): AsyncIterable<WatchEvent<Stored<T>>> {
     if (signal.aborted) return;
     const id = ++this.last;
     let waiting: (readonly [AnswerKind, string])[] = [];
@@ -140,7 +140,7 @@ export class LinkedClient implements Client {
           if (kind === 'end' || kind === 'result') return;
           yield kind === 'BOOKMARK'
             ? { type: kind, resourceVersion: text }
-            : { type: kind, object: JSON.parse(text) as T };
+            : { type: kind, object: JSON.parse(text) as Stored<T> };
         }
       }
     } finally {

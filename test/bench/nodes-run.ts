@@ -61,8 +61,7 @@ async function measure(count: number, directory: string): Promise<Measured> {
   cluster.startNodes(count);
   const { client } = cluster;
   const takesPods = (node: Node) => isReady(node) && (node.spec?.taints ?? []).length === 0;
-  const nodesForPods = async () =>
-    (await client.list<Node>(NODES, { resourceVersion: '0' })).items.filter(takesPods).length;
+  const nodesForPods = async () => (await client.list(NODES, { resourceVersion: '0' })).items.filter(takesPods).length;
   const hasAccount = () =>
     client.get(SERVICEACCOUNTS, 'default', 'default').then(
       () => true,

@@ -5,7 +5,7 @@ import { silentLogger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom } from '../../src/base/random.js';
 import { NAMESPACES, NETWORKPOLICIES, NODES, PODS } from '../../src/api/resource.js';
-import type { Namespace, Node, Pod } from '../../src/api/types/core-v1.js';
+import type { Pod } from '../../src/api/types/core-v1.js';
 import type { NetworkPolicy } from '../../src/api/types/networking-v1.js';
 import { Informer } from '../../src/client/informer.js';
 import { KernelEvents } from '../../src/node/network/kernel-events.js';
@@ -61,14 +61,14 @@ async function run(context: Context): Promise<Figure[]> {
   context.defer(() => systemCommand.run('ip', ['netns', 'del', namespace]));
 
   const client = new MemoryClient({ clock: systemClock, random: seededRandom(1) });
-  client.seed<Node>(NODES, { metadata: { name: 'here' } });
+  client.seed(NODES, { metadata: { name: 'here' } });
   for (let i = 0; i < NAMESPACE_COUNT; i++) {
-    client.seed<Namespace>(NAMESPACES, { metadata: { name: `ns${i}`, labels: {} } });
+    client.seed(NAMESPACES, { metadata: { name: `ns${i}`, labels: {} } });
   }
-  for (let i = 0; i < PODS_IN_ALL; i++) client.seed<Pod>(PODS, pod(i));
-  for (let i = 0; i < POLICIES; i++) client.seed<NetworkPolicy>(NETWORKPOLICIES, policy(i));
+  for (let i = 0; i < PODS_IN_ALL; i++) client.seed(PODS, pod(i));
+  for (let i = 0; i < POLICIES; i++) client.seed(NETWORKPOLICIES, policy(i));
   const base = { client, clock: systemClock, log: silentLogger, metrics: noMetrics };
-  const nodes = new Informer<Node>(base, NODES);
+  const nodes = new Informer(base, NODES);
   await nodes.start();
   context.defer(() => nodes.stop());
   const deps = {
@@ -101,7 +101,7 @@ async function run(context: Context): Promise<Figure[]> {
       const { metadata, spec } = policy(i, 9000);
       return client.patch(NETWORKPOLICIES, metadata.namespace ?? '', metadata.name ?? '', 'merge', { spec });
     }),
-    'a pod appears elsewhere': await several((i) => client.seed<Pod>(PODS, pod(PODS_IN_ALL + i))),
+    'a pod appears elsewhere': await several((i) => client.seed(PODS, pod(PODS_IN_ALL + i))),
   };
   const what = `${POLICIES} policies on ${PODS_HERE} pods, ${PODS_IN_ALL} pods in all`;
   return [

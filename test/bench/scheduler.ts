@@ -1,5 +1,5 @@
 /** The scheduler alone: how many pods a second it places on simulated nodes, and how long one decision takes. */
-import type { KubeObject } from '../../src/api/object.js';
+import type { KubeObject, Stored } from '../../src/api/object.js';
 import { NODES, PODS, groupResourceOf, type ResourceRef } from '../../src/api/resource.js';
 import type { Node, Pod } from '../../src/api/types/core-v1.js';
 import { systemClock } from '../../src/base/clock.js';
@@ -54,13 +54,16 @@ class StubClient implements Partial<Client> {
     return queue;
   }
 
-  list<T extends KubeObject>(resource: ResourceRef): Promise<ObjectList<T>> {
+  list<T extends KubeObject>(resource: ResourceRef<T>): Promise<ObjectList<Stored<T>>> {
     const items = resource === NODES ? this.nodes : [];
-    return Promise.resolve({ items: items as unknown as readonly T[], resourceVersion: '1' });
+    return Promise.resolve({ items: items as unknown as readonly Stored<T>[], resourceVersion: '1' });
   }
 
-  watch<T extends KubeObject>(resource: ResourceRef, { signal }: WatchOptions): AsyncIterable<WatchEvent<T>> {
-    return this.queue(resource).events(signal) as AsyncIterable<WatchEvent<T>>;
+  watch<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    { signal }: WatchOptions,
+  ): AsyncIterable<WatchEvent<Stored<T>>> {
+    return this.queue(resource).events(signal) as AsyncIterable<WatchEvent<Stored<T>>>;
   }
 
   add(pod: Pod): void {
@@ -87,8 +90,8 @@ class StubClient implements Partial<Client> {
     return Promise.resolve();
   }
 
-  create<T extends KubeObject>(_resource: ResourceRef, object: T): Promise<T> {
-    return Promise.resolve(object);
+  create<T extends KubeObject>(_resource: ResourceRef<T>, object: T): Promise<Stored<T>> {
+    return Promise.resolve(object as Stored<T>);
   }
 }
 

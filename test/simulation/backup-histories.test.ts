@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { NewMachines } from '../../src/admin/offline/new-machines.js';
 import { backupsIn } from '../../src/api/backups/catalog.js';
-import { BACKUP_ANNOTATION, BACKUPSCHEDULES, type BackupSchedule } from '../../src/api/backups/resources.js';
+import { BACKUP_ANNOTATION, BACKUPSCHEDULES } from '../../src/api/backups/resources.js';
 import { keyOf } from '../../src/api/object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../src/api/resource.js';
 import { silentLogger } from '../../src/base/log.js';
@@ -120,7 +120,7 @@ async function runHistory(seed: number, seen: Map<string, number>): Promise<void
   for (const name of ['n0', 'n1', 'n2']) world.nodes.set(name, true);
   const retention = { last: random.int(3), hourly: random.int(2) };
   const spec = { schedule: '@daily', suspend: true, retention, target: { url: 's3:host/bucket', secretName: 's' } };
-  h.client.seed<BackupSchedule>(BACKUPSCHEDULES, { metadata: { name: 'main' }, spec });
+  h.client.seed(BACKUPSCHEDULES, { metadata: { name: 'main' }, spec });
   await h.run(backupControllers({ ...h, log }, world));
   try {
     for (let round = 0; round < ROUNDS; round++) {
@@ -135,7 +135,7 @@ async function runHistory(seed: number, seen: Map<string, number>): Promise<void
       await h.client.patch(BACKUPSCHEDULES, '', 'main', 'merge', { metadata: { annotations } });
       await h.clock.advance(random.int(5) === 0 ? 1_200_000 : 2_000);
 
-      const { result = '', request, message } = h.client.all<BackupSchedule>(BACKUPSCHEDULES)[0]?.status?.lastRun ?? {};
+      const { result = '', request, message } = h.client.all(BACKUPSCHEDULES)[0]?.status?.lastRun ?? {};
       assert.equal(request, String(round));
       seen.set(result, (seen.get(result) ?? 0) + 1);
       if (result === 'Succeeded') checkRestores(world);

@@ -73,9 +73,10 @@ export class BackupWorld implements BackupActions {
   async publish(): Promise<void> {
     const { client } = this.h;
     for (const kind of [NODES, LEASES, PODS, PERSISTENTVOLUMES, PERSISTENTVOLUMECLAIMS]) {
-      for (const { metadata } of client.all(kind)) {
+      for (const { metadata } of client.all<KubeObject>(kind)) {
         const { namespace = '', name = '', finalizers } = metadata;
-        if (finalizers) await client.patch(kind, namespace, name, 'merge', { metadata: { finalizers: null } });
+        if (finalizers)
+          await client.patch<KubeObject>(kind, namespace, name, 'merge', { metadata: { finalizers: null } });
         if (!metadata.deletionTimestamp) await client.delete(kind, namespace, name, { gracePeriodSeconds: 0 });
       }
     }
@@ -102,7 +103,7 @@ export class BackupWorld implements BackupActions {
       return id;
     };
     const objects = [NAMESPACES, PERSISTENTVOLUMES, PERSISTENTVOLUMECLAIMS].flatMap((kind) =>
-      this.h.client.all(kind).map((object) => ({ ...kind, object })),
+      this.h.client.all<KubeObject>(kind).map((object) => ({ ...kind, object })),
     );
     const commit = (manifest: Manifest) =>
       step('commit', () => {

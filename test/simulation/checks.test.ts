@@ -59,9 +59,7 @@ describe('the checks of the histories', function () {
 
   it('find a peer that shows another state', () => {
     const disguise: Breakage['disguise'] = (replica, peer) =>
-      peer === 'p1'
-        ? disguised(replica, { list: (group, resource) => replica.list(group, resource).slice(1) })
-        : replica;
+      peer === 'p1' ? disguised(replica, { list: (resource) => replica.list(resource).slice(1) }) : replica;
     return assertFoundOut({ whole: true, disguise }, /^p1 and p0 differ/);
   });
 

@@ -189,14 +189,14 @@ export class Observer {
 
 /** Everything a peer shows, byte by byte. */
 export const dump = (peer: SimPeer): string =>
-  JSON.stringify(RESOURCES.map(([group, resource]) => peer.replica.list(group, resource)));
+  JSON.stringify(RESOURCES.map(([group, resource]) => peer.replica.list({ group, resource })));
 
 function differences(a: SimPeer, b: SimPeer): string {
   const objects = (peer: SimPeer) =>
     new Map(
       RESOURCES.flatMap(([group, resource]) =>
         peer.replica
-          .list(group, resource)
+          .list({ group, resource })
           .map((object) => [`${resource}/${object.metadata.name}`, JSON.stringify(object)]),
       ),
     );
@@ -341,7 +341,7 @@ function stepOf(one: Operation): Step | undefined {
 function checkNames(operations: readonly Operation[], peer: SimPeer, strict: boolean, problems: string[]): void {
   const present = new Map<string, string>();
   for (const resource of ['configmaps', 'pods']) {
-    for (const { metadata } of peer.replica.list('', resource, NAMESPACE))
+    for (const { metadata } of peer.replica.list({ group: '', resource }, NAMESPACE))
       present.set(metadata.name ?? '', metadata.uid ?? '');
   }
   const names = new Set(

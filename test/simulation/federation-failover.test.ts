@@ -1,6 +1,7 @@
 /** Protected namespaces on whole simulated agents: failover, return, planned moves and their end. `SEED=1` prints the agents' logs. */
 import assert from 'node:assert/strict';
 import { PROTECTIONS, SERVING } from '../../src/api/federation/protection.js';
+import type { KubeObject } from '../../src/api/object.js';
 import {
   DEPLOYMENTS,
   LEASES,
@@ -17,7 +18,7 @@ const SMALL = { a: 1, b: 1 };
 const phaseOf = (world: World, site: SimSite) => world.protection(site)?.status?.phase;
 const uidsIn = (world: World, site: SimSite) =>
   [DEPLOYMENTS, STATEFULSETS, SECRETS, SERVICES, PERSISTENTVOLUMECLAIMS].flatMap((kind) =>
-    world.list(site, kind).map(({ metadata }) => metadata.uid),
+    world.list<KubeObject>(site, kind).map(({ metadata }) => metadata.uid),
   );
 
 async function unprotectByForce(world: World, site: SimSite): Promise<void> {

@@ -5,10 +5,6 @@ import { PROTECTIONS, SERVING, STANDBY_FOR, type Protection } from '../../src/ap
 import type { KubeObject } from '../../src/api/object.js';
 import * as kinds from '../../src/api/resource.js';
 import type { ResourceRef } from '../../src/api/resource.js';
-import type { CustomResourceDefinition } from '../../src/api/types/apiextensions-v1.js';
-import type { Deployment } from '../../src/api/types/apps-v1.js';
-import type { Secret, Service } from '../../src/api/types/core-v1.js';
-import type { Ingress } from '../../src/api/types/networking-v1.js';
 import { CLUSTERROLES, RESOURCEQUOTAS, ROLEBINDINGS } from '../../src/features/federation/protection/objects/kinds.js';
 import { OBJECTS_METHOD, REPORT_METHOD } from '../../src/features/federation/protection/messages.js';
 import { bundleOf } from '../../src/features/federation/protection/objects/bundle.js';
@@ -58,7 +54,7 @@ describe('the objects of a protected namespace', function () {
   it('move there and back, without what belongs to one cluster, and the overrides stay in the standby', () =>
     within(new World(11, SMALL), async (world) => {
       const { a, b } = world;
-      const one = <T extends KubeObject>(site: SimSite, kind: ResourceRef, name: string) =>
+      const one = <T extends KubeObject>(site: SimSite, kind: ResourceRef<T>, name: string) =>
         world.list<T>(site, kind).find(({ metadata }) => metadata.name === name) as T;
       const backend = { service: { name: 'web', port: { number: 80 } } };
       const overrides = { replicas: { 'deployment/web': 1 }, hosts: { 'shop.example.com': 'standby.example.com' } };
@@ -96,16 +92,12 @@ describe('the objects of a protected namespace', function () {
         client.create(kinds.SECRETS, object('generated', { data: { key: 'a2V5' } }, { ownerReferences: [owner] })),
       );
       await world.write(a, (client) =>
-        client.create(kinds.DEPLOYMENTS, {
+        client.create<KubeObject>(kinds.DEPLOYMENTS, {
           ...deployment('made', 0),
           metadata: { namespace: SHOP, name: 'made', ownerReferences: [owner] },
         } as KubeObject),
       );
-      const installed = one<CustomResourceDefinition>(
-        a,
-        kinds.CUSTOMRESOURCEDEFINITIONS,
-        'protections.federation.skein.dev',
-      );
+      const installed = one(a, kinds.CUSTOMRESOURCEDEFINITIONS, 'protections.federation.skein.dev');
       assert.equal(
         installed.metadata.annotations?.[CONTENT_HASH],
         contentHash(installed.spec.versions),
@@ -130,9 +122,9 @@ describe('the objects of a protected namespace', function () {
       assert.deepEqual(world.names(b, ROLEBINDINGS), ['robot-views']);
       assert.deepEqual(world.names(b, kinds.CONFIGMAPS), ['kube-root-ca.crt']);
       assert.ok(world.running(b).includes('bare'));
-      assert.equal(one<Deployment>(b, kinds.DEPLOYMENTS, 'web').spec?.replicas, 1);
-      assert.equal(one<Ingress>(b, kinds.INGRESSES, 'web').spec?.rules?.[0]?.host, 'standby.example.com');
-      assert.equal(one<Service>(b, kinds.SERVICES, 'outside').spec?.externalIPs, undefined);
+      assert.equal(one(b, kinds.DEPLOYMENTS, 'web').spec?.replicas, 1);
+      assert.equal(one(b, kinds.INGRESSES, 'web').spec?.rules?.[0]?.host, 'standby.example.com');
+      assert.equal(one(b, kinds.SERVICES, 'outside').spec?.externalIPs, undefined);
       assert.equal(
         one(b, kinds.SECRETS, 'generated').metadata.ownerReferences?.[0]?.uid,
         one(b, WIDGETS, 'gear').metadata.uid,
@@ -148,13 +140,13 @@ describe('the objects of a protected namespace', function () {
       );
       await world.request(b, { to: 'Peer' });
       await world.settleAt(a);
-      const web = one<Deployment>(a, kinds.DEPLOYMENTS, 'web');
+      const web = one(a, kinds.DEPLOYMENTS, 'web');
       assert.equal(web.spec?.replicas, 2);
       assert.deepEqual(Object.keys(web.metadata.annotations ?? {}), ['deployment.kubernetes.io/revision']);
-      assert.equal(one<Ingress>(a, kinds.INGRESSES, 'web').spec?.rules?.[0]?.host, 'shop.example.com');
-      assert.deepEqual(one<Service>(a, kinds.SERVICES, 'outside').spec?.externalIPs, ['192.0.2.7']);
+      assert.equal(one(a, kinds.INGRESSES, 'web').spec?.rules?.[0]?.host, 'shop.example.com');
+      assert.deepEqual(one(a, kinds.SERVICES, 'outside').spec?.externalIPs, ['192.0.2.7']);
       assert.deepEqual(
-        world.list<Secret>(a, kinds.SECRETS).map(({ data }) => data),
+        world.list(a, kinds.SECRETS).map(({ data }) => data),
         [{ key: 'bmV3' }],
       );
       assert.deepEqual(one(a, WIDGETS, 'gear').spec, { teeth: 12 });
@@ -197,11 +189,11 @@ describe('the objects of a protected namespace', function () {
       await world.write(b, (client) => client.create(kinds.INGRESSCLASSES, aliased));
       const defaultBackend = { service: { name: 'web', port: { number: 80 } } };
       const ingress = (name: string) => object(name, { spec: { ingressClassName: name, defaultBackend } });
-      await world.write(a, (client) => client.create(kinds.INGRESSES, ingress('traefik')));
+      await world.write(a, (client) => client.create<KubeObject>(kinds.INGRESSES, ingress('traefik')));
       await lacks(a, kinds.INGRESSES, ingress('other'), /^IngressClass other is missing$/);
 
       await world.write(b, (client) =>
-        client.create(RESOURCEQUOTAS, object('none', { spec: { hard: { secrets: '0' } } })),
+        client.create<KubeObject>(RESOURCEQUOTAS, object('none', { spec: { hard: { secrets: '0' } } })),
       );
       await says(world, a, /^secret\/password would be refused: .*exceeded quota/);
       await world.request(a, { to: 'Peer' });

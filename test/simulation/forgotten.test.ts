@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { WATERMARK_OBJECT, upToOf } from '../../src/store/replication/watermark.js';
 import { stampMs } from '../../src/store/stamp.js';
 import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
+import { CONFIGMAPS } from '../../src/api/resource.js';
 import { configMap, requestOf } from './clients.js';
 
 const RETENTION_MS = 10_000;
@@ -23,7 +24,7 @@ describe('a peer that was away longer than deletions are remembered', function (
   const remove = (i: number, name: string) => write(i, { verb: 'delete', resource: 'configmaps', name }, 200);
   const names = (i: number) =>
     peer(i)
-      .replica.list('', 'configmaps')
+      .replica.list(CONFIGMAPS)
       .map(({ metadata }) => metadata.name);
   const collected = (i: number) => stampMs(upToOf(peer(i).replica.get(WATERMARK_OBJECT)));
 

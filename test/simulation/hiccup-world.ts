@@ -1,7 +1,7 @@
 /** Whole agents whose workloads nobody changes, so that every container that starts or stops is harm done by a fault. */
 import assert from 'node:assert/strict';
+import type { KubeObject } from '../../src/api/object.js';
 import { CONFIGMAPS, DEPLOYMENTS, JOBS, PODS, STATEFULSETS } from '../../src/api/resource.js';
-import type { ConfigMap, Pod } from '../../src/api/types/core-v1.js';
 import { isReady } from '../../src/api/readiness.js';
 import { seededRandom, type Random } from '../../src/base/random.js';
 import { conflictsIn } from '../../src/store/replication/conflict-log.js';
@@ -49,10 +49,10 @@ export class HiccupWorld {
     await sim.clock.run(8_000);
     const client = this.cluster.clientOf(this.peer(0));
     await sim.until(client.create(CONFIGMAPS, { metadata: { namespace: NAMESPACE, name: 'counter' } }));
-    await sim.until(client.create(DEPLOYMENTS, deployment('web', REPLICAS.web)));
-    await sim.until(client.create(DEPLOYMENTS, deployment('mailer', REPLICAS.mailer)));
-    await sim.until(client.create(STATEFULSETS, statefulSet('db', REPLICAS.db, 'Parallel')));
-    await sim.until(client.create(JOBS, job('batch', REPLICAS.batch, 86_400)));
+    await sim.until(client.create<KubeObject>(DEPLOYMENTS, deployment('web', REPLICAS.web)));
+    await sim.until(client.create<KubeObject>(DEPLOYMENTS, deployment('mailer', REPLICAS.mailer)));
+    await sim.until(client.create<KubeObject>(STATEFULSETS, statefulSet('db', REPLICAS.db, 'Parallel')));
+    await sim.until(client.create<KubeObject>(JOBS, job('batch', REPLICAS.batch, 86_400)));
     await sim.until(this.calm(), 120_000);
   }
 
@@ -106,9 +106,9 @@ export class HiccupWorld {
   private async increment(peer: SimPeer, phase: { readonly isOver: boolean }): Promise<void> {
     const client = this.cluster.clientOf(peer);
     const once = async () => {
-      const counter = await client.get<ConfigMap>(CONFIGMAPS, NAMESPACE, 'counter');
+      const counter = await client.get(CONFIGMAPS, NAMESPACE, 'counter');
       const value = String(Number(counter.data?.['value'] ?? 0) + 1);
-      await client.update<ConfigMap>(CONFIGMAPS, { ...counter, data: { value, by: peer.id } });
+      await client.update(CONFIGMAPS, { ...counter, data: { value, by: peer.id } });
       this.acknowledged.push(value);
     };
     for (let round = 1; !phase.isOver; round++) {
@@ -122,7 +122,7 @@ export class HiccupWorld {
   private async calm(): Promise<void> {
     for (let ms = 0, calmMs = 0; calmMs < 3_000; ms += 500) {
       await this.sim.clock.sleep(500);
-      const pods = listAt<Pod>(this.peer(0), PODS).filter(({ status }) => status?.phase !== 'Failed');
+      const pods = listAt(this.peer(0), PODS).filter(({ status }) => status?.phase !== 'Failed');
       const isWished = pods.length === POD_COUNT && pods.every(isReady) && (await this.running()).length === POD_COUNT;
       calmMs = isWished && this.sim.isSettled() ? calmMs + 500 : 0;
       assert(ms < 60_000, `not calm: ${pods.map((pod) => `${pod.metadata.name} ${isReady(pod)}`).join(', ')}`);

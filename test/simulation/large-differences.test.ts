@@ -1,6 +1,7 @@
 /** A peer that is brought over with many differences, and dies at any write to its disk meanwhile. */
 import assert from 'node:assert/strict';
 import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
+import { CONFIGMAPS } from '../../src/api/resource.js';
 import { configMap, requestOf } from './clients.js';
 
 type Part = Parameters<typeof requestOf>[1];
@@ -75,7 +76,7 @@ class Split {
 
   /** What a peer shows, revisions apart. */
   shown(i: number): Record<string, unknown> {
-    const objects = this.peer(i).replica.list('', 'configmaps') as readonly {
+    const objects = this.peer(i).replica.list(CONFIGMAPS) as readonly {
       metadata: { name?: string };
       data?: object;
     }[];

@@ -1,6 +1,7 @@
 /** A synchronisation whose messages come twice, late, or out of turn: more than a stream ever does. */
 import assert from 'node:assert/strict';
 import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
+import { CONFIGMAPS } from '../../src/api/resource.js';
 import { checkConvergence } from './checks.js';
 import { configMap, requestOf } from './clients.js';
 
@@ -33,7 +34,7 @@ async function merge(seed: number): Promise<void> {
   cluster.network.heal();
   await cluster.clock.run(() => cluster.isSettled(), { limitMs: 30_000, what: `settling, seed ${seed}` });
   assert.deepEqual(checkConvergence(cluster), [], `seed ${seed}`);
-  const shown = one.replica.list('', 'configmaps').map(({ metadata }) => metadata.name ?? '');
+  const shown = one.replica.list(CONFIGMAPS).map(({ metadata }) => metadata.name ?? '');
   assert.deepEqual(shown.toSorted(), names.toSorted(), `seed ${seed}`);
 }
 
@@ -61,6 +62,6 @@ describe('a copy of a refused request', () => {
     assert.equal(await create('refused'), 409);
     await cluster.clock.run(60_000);
     assert.equal(await create('refused'), 504);
-    assert.deepEqual(replica.list('', 'configmaps'), []);
+    assert.deepEqual(replica.list(CONFIGMAPS), []);
   });
 });

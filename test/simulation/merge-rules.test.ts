@@ -1,6 +1,7 @@
 /** How a merge decides where it takes a cluster: who lives where, what a majority held, what was counted on either side. */
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
+import { CONFIGMAPS } from '../../src/api/resource.js';
 import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { assertDocumented } from '../unit/store/merge-table.js';
 import { configMap, keyOf, requestOf } from './clients.js';
@@ -214,7 +215,7 @@ describe('how a merge decides in a cluster', function () {
       await create(2, 'configmaps', configMap('few'));
       await heal();
       const names = peer(1)
-        .replica.list('', 'configmaps', 'default')
+        .replica.list(CONFIGMAPS, 'default')
         .map(({ metadata }) => metadata.name);
       assert.deepEqual(names, ['few', 'many']);
       await write(1, { verb: 'create', resource: 'configmaps', name: '', object: configMap('third') }, 403);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { decodeRecord } from '../../src/store/record.js';
 import { decodeMessage } from '../../src/store/replication/messages.js';
+import { CONFIGMAPS } from '../../src/api/resource.js';
 import { checkConvergence } from './checks.js';
 import { Stage } from './stage.js';
 
@@ -66,8 +67,7 @@ describe('a peer that comes back from a split', function () {
         assert.deepEqual([...offered].toSorted(), own, `seed ${seed}, ${round} split`);
         assert.deepEqual(checkConvergence(stage.cluster), [], `seed ${seed}`);
         const shown = (name: string) =>
-          (one.replica.list('', 'configmaps').find(({ metadata }) => metadata.name === name) as { data?: object })
-            ?.data;
+          (one.replica.list(CONFIGMAPS).find(({ metadata }) => metadata.name === name) as { data?: object })?.data;
         assert.equal((shown('c0') as Record<string, string>)[round], one.id);
         assert.equal((shown('c9') as Record<string, string>)[round], two.id);
       }

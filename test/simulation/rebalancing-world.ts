@@ -5,9 +5,7 @@ import type { KubeObject } from '../../src/api/object.js';
 import { isReady } from '../../src/api/readiness.js';
 import { moveOf, SWITCH_NAME, SWITCH_NAMESPACE } from '../../src/api/skein/rebalancing.js';
 import { CONFIGMAPS, DEPLOYMENTS, EVENTS, LEASES, NODES, PODS, type ResourceRef } from '../../src/api/resource.js';
-import type { Deployment } from '../../src/api/types/apps-v1.js';
-import type { Lease } from '../../src/api/types/coordination-v1.js';
-import type { Event, Node, Pod } from '../../src/api/types/core-v1.js';
+import type { Pod } from '../../src/api/types/core-v1.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom, type Random } from '../../src/base/random.js';
 import { isPodActive } from '../../src/control/controllers/pod-state.js';
@@ -67,23 +65,21 @@ export class RebalancingWorld {
     return this.sim.leader ?? (this.sim.up[0] as SimPeer);
   }
 
-  list<T extends KubeObject>({ group, resource }: ResourceRef): readonly T[] {
-    return this.observer.replica.list(group, resource) as readonly T[];
+  list<T extends KubeObject>({ group, resource }: ResourceRef<T>): readonly T[] {
+    return this.observer.replica.list({ group, resource }) as readonly T[];
   }
 
-  pods = () => this.list<Pod>(PODS);
+  pods = () => this.list(PODS);
   ready = () => this.pods().filter((pod) => isPodActive(pod) && isReady(pod));
   starting = () => this.pods().find((pod) => isPodActive(pod) && moveOf(pod)?.phase === 'starting');
   uids = () => this.pods().map(({ metadata }) => metadata.uid ?? '');
   spread = () => this.sim.peers.map(({ id }) => this.pods().filter(({ spec }) => spec?.nodeName === id).length);
   peer = (id: string | undefined) => this.sim.peers.find((one) => one.id === id) as SimPeer;
   anyPeer = () => this.sim.peers[this.random.int(3)] as SimPeer;
-  replicas = () => this.list<Deployment>(DEPLOYMENTS)[0]?.spec?.replicas ?? 0;
-  events = () => this.list<Event>(EVENTS).filter(({ reason }) => reason?.startsWith('Rebalanc'));
+  replicas = () => this.list(DEPLOYMENTS)[0]?.spec?.replicas ?? 0;
+  events = () => this.list(EVENTS).filter(({ reason }) => reason?.startsWith('Rebalanc'));
   holder = () =>
-    this.peer(
-      this.list<Lease>(LEASES).find(({ metadata }) => metadata.name === 'skein-controllers')?.spec?.holderIdentity,
-    );
+    this.peer(this.list(LEASES).find(({ metadata }) => metadata.name === 'skein-controllers')?.spec?.holderIdentity);
 
   /** Whether the wished replicas are ready, with no other pod and no move. */
   isCalm = () => this.ready().length === this.replicas() && this.pods().length === this.replicas() && !this.starting();
@@ -110,11 +106,11 @@ export class RebalancingWorld {
 
   async prepare(): Promise<void> {
     const { sim, cluster } = this;
-    const allReady = () => sim.isMeshed() && this.list<Node>(NODES).filter(isReady).length === 3;
+    const allReady = () => sim.isMeshed() && this.list(NODES).filter(isReady).length === 3;
     await sim.found();
     await this.until('the nodes are ready', MINUTE, allReady);
     await this.run(2_000);
-    await sim.until(this.client.create(DEPLOYMENTS, deployment('web', REPLICAS)));
+    await sim.until(this.client.create<KubeObject>(DEPLOYMENTS, deployment('web', REPLICAS)));
     await this.until('the pods are ready', MINUTE, this.isCalm);
     const lost = this.anyPeer();
     await cluster.losePower(lost);

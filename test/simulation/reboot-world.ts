@@ -72,7 +72,7 @@ export class RebootWorld {
   }
 
   private list<T>(resource: string): readonly T[] {
-    return (this.cluster.serving.length > 0 ? this.asked.replica.list('', resource) : []) as readonly T[];
+    return (this.cluster.serving.length > 0 ? this.asked.replica.list({ group: '', resource }) : []) as readonly T[];
   }
 
   nodes = (): readonly Node[] => this.list('nodes');

@@ -29,7 +29,7 @@ interface Source {
 }
 
 const revokedAt = ({ replica }: Pick<Life, 'replica'>): string[] =>
-  replica.list(REVOKED_PEERS.group, REVOKED_PEERS.resource).map(({ metadata }) => metadata.name ?? '');
+  replica.list(REVOKED_PEERS).map(({ metadata }) => metadata.name ?? '');
 
 export class Removals implements Trait {
   readonly problems: string[] = [];

@@ -1,7 +1,7 @@
 /** What both sides of a split gave away is one object's again after the merge, by the real controllers on real write paths. */
 import assert from 'node:assert/strict';
-import { SERVICES, NODES } from '../../src/api/resource.js';
-import type { Node, Service } from '../../src/api/types/core-v1.js';
+import { EVENTS, IPADDRESSES, SERVICES, NODES } from '../../src/api/resource.js';
+import type { Node } from '../../src/api/types/core-v1.js';
 import { silentLogger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
 import { seededRandom } from '../../src/base/random.js';
@@ -16,7 +16,6 @@ import { serviceAllocationController } from '../../src/control/controllers/servi
 import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { assertDocumented } from '../unit/store/merge-table.js';
 import { requestOf } from './clients.js';
-import type { IPAddress } from '../../src/api/types/networking-v1.js';
 import { ManualMajority } from '../simulator/manual-majority.js';
 
 const say = (line: string) => process.stdout.write(`      ${line}\n`);
@@ -60,7 +59,7 @@ describe('repairs after a merge', function () {
     const environment = { client, clock, random, log: silentLogger, metrics: noMetrics };
     const informers = new InformerSet(environment);
     const deps = { ...environment, informers, events: eventRecorders(environment), majority: new ManualMajority() };
-    const nodes = new Informer<Node>(environment, NODES);
+    const nodes = new Informer(environment, NODES);
     const events = deps.events('node-ipam');
     const running = [
       serviceAllocationController(deps),
@@ -75,13 +74,16 @@ describe('repairs after a merge', function () {
     };
   }
 
-  const services = () => peer(0).replica.list('', SERVICES.resource, 'default') as Service[];
+  const services = () => peer(0).replica.list(SERVICES, 'default');
   const claims = () =>
     services().flatMap(({ spec }) => [
       spec?.clusterIP ?? '',
       ...(spec?.ports ?? []).map((port) => String(port.nodePort)),
     ]);
-  const networks = () => (peer(0).replica.list('', NODES.resource) as Node[]).map(({ spec }) => spec?.podCIDR ?? '');
+  const networks = () =>
+    peer(0)
+      .replica.list(NODES)
+      .map(({ spec }) => spec?.podCIDR ?? '');
   const isUnique = (values: readonly string[]) => new Set(values).size === values.length;
 
   beforeEach(async () => {
@@ -136,12 +138,12 @@ describe('repairs after a merge', function () {
   });
 
   const mirrors = (i: number) =>
-    (peer(i).replica.list('networking.k8s.io', 'ipaddresses') as readonly IPAddress[]).map(
-      ({ metadata, spec }) => `${metadata.name} ${spec.parentRef.name}`,
-    );
+    peer(i)
+      .replica.list(IPADDRESSES)
+      .map(({ metadata, spec }) => `${metadata.name} ${spec.parentRef.name}`);
 
   const told = () =>
-    (peer(0).replica.list('', 'events') as readonly { reason?: string; involvedObject?: { name?: string } }[])
+    (peer(0).replica.list(EVENTS) as readonly { reason?: string; involvedObject?: { name?: string } }[])
       .filter(({ reason }) => reason === 'Reallocated')
       .map(({ involvedObject }) => involvedObject?.name);
 });

@@ -1,6 +1,7 @@
 /** What a cluster of replicas does in the situations that people ask about, on simulated parts, with the times it takes. */
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
+import { CONFIGMAPS } from '../../src/api/resource.js';
 import { RevisionGone, StoreUnavailable } from '../../src/store/object-store.js';
 import { SIM_SETTINGS, SimCluster, type SimClusterOptions, type SimPeer } from '../simulator/sim-cluster.js';
 import { dump } from './checks.js';
@@ -56,7 +57,7 @@ class Scenario {
   }
 
   names(peer: SimPeer): string[] {
-    return peer.replica.list('', 'configmaps').map(({ metadata }) => metadata.name ?? '');
+    return peer.replica.list(CONFIGMAPS).map(({ metadata }) => metadata.name ?? '');
   }
 
   async settled(limitMs = 5_000, peers: readonly SimPeer[] = this.cluster.peers): Promise<number> {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import type { PeerRemoval } from '../../src/cluster/peer-removal.js';
 import { SIM_SETTINGS, SimCluster, type SimClusterOptions, type SimPeer } from '../simulator/sim-cluster.js';
+import { CONFIGMAPS } from '../../src/api/resource.js';
 import { configMap, requestOf } from './clients.js';
 
 export class Stage {
@@ -62,6 +63,6 @@ export class Stage {
   }
 
   names(at: SimPeer): string[] {
-    return at.replica.list('', 'configmaps').map(({ metadata }) => metadata.name ?? '');
+    return at.replica.list(CONFIGMAPS).map(({ metadata }) => metadata.name ?? '');
   }
 }

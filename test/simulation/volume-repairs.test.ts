@@ -4,7 +4,6 @@ import { PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { copyStateOf } from '../../src/api/storage/current-copies.js';
 import { followersOf, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
-import type { PersistentVolume, Pod } from '../../src/api/types/core-v1.js';
 import { MOVED_LOOK_MS } from '../../src/node/volumes/replicated/moved-copies.js';
 import { ADOPT_MS } from '../../src/node/volumes/replicated/repair-plan.js';
 import { includes } from '../simulator/sim-snapshot-disk.js';
@@ -23,7 +22,7 @@ describe('the two volumes of a pod', function () {
     await world.clock.run(20_000);
     assert.deepEqual([world.writer?.name, homes()], ['a', ['a,b', 'a,b']]);
   }
-  const homes = () => world.api.all<PersistentVolume>(PERSISTENTVOLUMES).map((one) => nodesOfVolume(one).join());
+  const homes = () => world.api.all(PERSISTENTVOLUMES).map((one) => nodesOfVolume(one).join());
   const until = (what: string, isSo: () => boolean, limitMs = 100_000) => world.clock.run(isSo, { limitMs, what });
   const runsOn = (one: VolumeMachine) => until(`the pod runs on ${one.name}`, () => world.writer === one);
   function boot(machine: VolumeMachine): void {
@@ -98,7 +97,7 @@ describe('the two volumes of a pod', function () {
     boot(a);
     b.isCrowded = c.isCrowded = true;
     world.drained = 'a';
-    await until('the pod waits at the copy', () => world.api.all<Pod>(PODS)[0]?.spec?.nodeName === 'b');
+    await until('the pod waits at the copy', () => world.api.all(PODS)[0]?.spec?.nodeName === 'b');
     await until('the pod runs', () => world.writer !== undefined);
   });
 

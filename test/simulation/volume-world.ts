@@ -8,7 +8,7 @@ import { isReady } from '../../src/api/readiness.js';
 import { COPIES, SKEIN_DRIVER, usableCopies } from '../../src/api/storage/claims.js';
 import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
-import type { Node, PersistentVolume, Pod } from '../../src/api/types/core-v1.js';
+import type { Node, PersistentVolume } from '../../src/api/types/core-v1.js';
 import { rfc3339 } from '../../src/base/clock.js';
 import { silentLogger, type Logger } from '../../src/base/log.js';
 import { seededRandom } from '../../src/base/random.js';
@@ -93,7 +93,7 @@ export class World implements VolumeWorld {
     this.volumeNames = volumeNames;
     this.isManual = failover === 'manual';
     for (const name of volumeNames) {
-      this.api.seed<PersistentVolume>(PERSISTENTVOLUMES, {
+      this.api.seed(PERSISTENTVOLUMES, {
         metadata: { name, annotations: { [COPIES]: 'a' }, finalizers: ['kubernetes.io/pv-protection'] },
         spec: {
           claimRef: { namespace: 'default', name },
@@ -126,13 +126,11 @@ export class World implements VolumeWorld {
   }
 
   leaseOf(volume: string): Lease | undefined {
-    return this.api.all<Lease>(LEASES).find(({ metadata }) => metadata.name === leaseNameOf(volume));
+    return this.api.all(LEASES).find(({ metadata }) => metadata.name === leaseNameOf(volume));
   }
 
   get volume(): PersistentVolume {
-    return this.api
-      .all<PersistentVolume>(PERSISTENTVOLUMES)
-      .find(({ metadata }) => metadata.name === SIM_VOLUME) as PersistentVolume;
+    return this.api.all(PERSISTENTVOLUMES).find(({ metadata }) => metadata.name === SIM_VOLUME) as PersistentVolume;
   }
 
   get writer(): VolumeMachine | undefined {
@@ -189,7 +187,7 @@ export class World implements VolumeWorld {
   // ---- The control plane
 
   private node(name: string): Node | undefined {
-    return this.api.all<Node>(NODES).find(({ metadata }) => metadata.name === name);
+    return this.api.all(NODES).find(({ metadata }) => metadata.name === name);
   }
 
   isReady(name: string): boolean {
@@ -258,10 +256,8 @@ export class World implements VolumeWorld {
   }
 
   private schedule(): string | undefined {
-    const [pod] = this.api.all<Pod>(PODS);
-    const homes = this.api
-      .all<PersistentVolume>(PERSISTENTVOLUMES)
-      .map((one) => usableCopies(one, (name) => this.isReady(name)));
+    const [pod] = this.api.all(PODS);
+    const homes = this.api.all(PERSISTENTVOLUMES).map((one) => usableCopies(one, (name) => this.isReady(name)));
     const usable = this.peers.filter(
       (name) => name !== this.shunned && homes.every((one) => one.includes(name)) && this.isReady(name),
     );
@@ -280,7 +276,7 @@ export class World implements VolumeWorld {
     const matchFields = [{ key: 'metadata.name', operator: 'NotIn' as const, values: [this.shunned ?? 'none'] }];
     const nodeAffinity = { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [{ matchFields }] } };
     const volumes = this.volumeNames.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
-    this.api.seed<Pod>(PODS, {
+    this.api.seed(PODS, {
       metadata: { namespace: 'default', name: 'db-0', ownerReferences },
       spec: { nodeName, containers: [], volumes, affinity: { nodeAffinity } },
     });
@@ -307,7 +303,7 @@ export class World implements VolumeWorld {
     }
     if (lease.kind !== 'Lease') return;
     this.lastAuthors.set(lease.metadata.name, machine);
-    if (this.onTorn && new Set(this.api.all<Lease>(LEASES).map(({ spec }) => spec?.holderIdentity)).size > 1)
+    if (this.onTorn && new Set(this.api.all(LEASES).map(({ spec }) => spec?.holderIdentity)).size > 1)
       this.clock.timer(0, () => this.onTorn?.(machine));
     if (lease.metadata.name !== leaseNameOf(SIM_VOLUME)) return;
     const [before, holder] = [this.lastLease, lease.spec?.holderIdentity];

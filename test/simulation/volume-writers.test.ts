@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import { LEASES } from '../../src/api/resource.js';
-import type { Lease } from '../../src/api/types/coordination-v1.js';
 import { seededRandom, type Random } from '../../src/base/random.js';
 import { silentLogger } from '../../src/base/log.js';
 import { Informer } from '../../src/client/informer.js';
@@ -54,7 +53,7 @@ class Holder {
   async serve(life: Life, cluster: WholeCluster): Promise<void> {
     const { clock } = life;
     const deps = { client: cluster.clientOf(this.peer), clock, log: silentLogger, random: this.random };
-    const leases = new Informer<Lease>(deps, LEASES, { namespace: LEASE_NAMESPACE });
+    const leases = new Informer(deps, LEASES, { namespace: LEASE_NAMESPACE });
     const own = new WriteLeases(
       {
         ...deps,

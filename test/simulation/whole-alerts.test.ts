@@ -38,7 +38,7 @@ describe('alerts of whole agents', function () {
     metadata: { labels: { app: 'web' } },
     spec: { terminationGracePeriodSeconds: 1, containers: [{ name: 'c', image }], ...more },
   });
-  const web = () => anyPeer().replica.list('apps', 'deployments', 'default')[0] as Deployment | undefined;
+  const web = () => anyPeer().replica.list(DEPLOYMENTS, 'default')[0] as Deployment | undefined;
 
   const transport: Transport = (receiver, message) => {
     if (isReceiverDown) return Promise.reject(Object.assign(new Error('refused'), { code: 'ECONNREFUSED' }));
@@ -168,7 +168,7 @@ describe('alerts of whole agents', function () {
     const isDone = () => web()?.status?.readyReplicas === 2 && web()?.status?.updatedReplicas === 2;
     for (let round = 0; round < 5 && !isDone(); round++) {
       const client = cluster.clientOf(anyPeer());
-      for (const { metadata } of anyPeer().replica.list('', 'pods', 'default'))
+      for (const { metadata } of anyPeer().replica.list(PODS, 'default'))
         await cluster.sim.until(
           client.patch(PODS, 'default', metadata.name ?? '', 'strategic', warm, { subresource: 'status' }),
         );

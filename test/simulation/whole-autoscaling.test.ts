@@ -1,7 +1,14 @@
 /** An autoscaled workload on whole agents, when some of its pods cannot be seen. */
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
-import { DEPLOYMENTS, HORIZONTALPODAUTOSCALERS, NODES, PODS, SERVICEACCOUNTS } from '../../src/api/resource.js';
+import {
+  DEPLOYMENTS,
+  HORIZONTALPODAUTOSCALERS,
+  NODES,
+  PODS,
+  SERVICEACCOUNTS,
+  type ResourceRef,
+} from '../../src/api/resource.js';
 import type { Deployment } from '../../src/api/types/apps-v1.js';
 import type { HorizontalPodAutoscaler } from '../../src/api/types/autoscaling-v2.js';
 import type { Node, Pod } from '../../src/api/types/core-v1.js';
@@ -34,13 +41,11 @@ describe('an autoscaled workload on whole agents', function () {
     const { sim } = cluster;
     await sim.found();
     const leader = () => sim.leader ?? (sim.up[0] as SimPeer);
-    const list = <T>(resource: { group: string; resource: string }) =>
-      leader().replica.list(resource.group, resource.resource) as unknown as readonly T[];
+    const list = <T extends KubeObject>(resource: ResourceRef<T>) => leader().replica.list(resource);
     const isReady = ({ status }: Pod | Node) =>
       status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') === true;
-    const allReady = () => list<Node>(NODES).filter(isReady).length === 3;
-    const isFurnished = () =>
-      list<KubeObject>(SERVICEACCOUNTS).some(({ metadata }) => metadata.namespace === NAMESPACE);
+    const allReady = () => list(NODES).filter(isReady).length === 3;
+    const isFurnished = () => list(SERVICEACCOUNTS).some(({ metadata }) => metadata.namespace === NAMESPACE);
     await sim.clock.run(() => sim.isMeshed() && allReady() && isFurnished());
     const last = sim.peers.find((peer) => peer !== sim.leader) as SimPeer;
     silent = last.id;
@@ -49,18 +54,15 @@ describe('an autoscaled workload on whole agents', function () {
     for (const container of web.spec?.template.spec?.containers ?? [])
       container.resources = { requests: { cpu: '100m' } };
     await sim.until(client.create(DEPLOYMENTS, web));
-    const pods = () => list<Pod>(PODS).filter(({ metadata }) => metadata.namespace === NAMESPACE);
+    const pods = () => list(PODS).filter(({ metadata }) => metadata.namespace === NAMESPACE);
     await sim.clock.run(() => pods().filter(isReady).length === REPLICAS, { limitMs: 60_000, what: 'all pods run' });
     // Their use tells of their work from then on.
     await sim.clock.run(330_000);
     await sim.until(client.create(HORIZONTALPODAUTOSCALERS, autoscaler));
     await sim.clock.run(20_000);
-    const replicas = () =>
-      list<Deployment>(DEPLOYMENTS).find(({ metadata }) => metadata.name === 'web')?.spec?.replicas;
+    const replicas = () => list(DEPLOYMENTS).find(({ metadata }) => metadata.name === 'web')?.spec?.replicas;
     const limit = () =>
-      list<HorizontalPodAutoscaler>(HORIZONTALPODAUTOSCALERS)[0]?.status?.conditions?.find(
-        ({ type }) => type === 'ScalingLimited',
-      )?.reason;
+      list(HORIZONTALPODAUTOSCALERS)[0]?.status?.conditions?.find(({ type }) => type === 'ScalingLimited')?.reason;
     assert.equal(replicas(), REPLICAS);
     last.crash();
     await sim.clock.run(90_000);

@@ -1,11 +1,17 @@
 /** What must hold of workloads: looked at all the time on the machines themselves, and at the end in what the API shows. */
-import { DEPLOYMENTS, ENDPOINTSLICES, JOBS, NODES, PODS, SERVICES, STATEFULSETS } from '../../src/api/resource.js';
+import {
+  DEPLOYMENTS,
+  ENDPOINTSLICES,
+  JOBS,
+  NODES,
+  PODS,
+  SERVICES,
+  STATEFULSETS,
+  type GroupResource,
+} from '../../src/api/resource.js';
 import type { KubeObject } from '../../src/api/object.js';
 import { KindRegistry } from '../../src/api/schema/registry.js';
-import type { Deployment, StatefulSet } from '../../src/api/types/apps-v1.js';
-import type { Job } from '../../src/api/types/batch-v1.js';
-import type { Node, Pod, Service } from '../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../src/api/types/discovery-v1.js';
+import type { Pod } from '../../src/api/types/core-v1.js';
 import type { PodIdentity } from '../../src/node/runtime/runtime.js';
 import type { WholeCluster } from '../simulator/sim-agent.js';
 import type { SimPeer } from '../simulator/sim-cluster.js';
@@ -38,8 +44,8 @@ function storedKinds(): readonly Resource[] {
   return stored;
 }
 
-const listOf = <T>(peer: SimPeer, { group, resource }: Resource): readonly T[] =>
-  peer.replica.list(group, resource) as unknown as readonly T[];
+const listOf = <T extends KubeObject>(peer: SimPeer, resource: GroupResource<T>): readonly T[] =>
+  peer.replica.list(resource);
 
 /** Everything that a peer shows, byte by byte. */
 export const wholeState = (peer: SimPeer): string =>
@@ -65,7 +71,7 @@ export class MachineObserver {
     this.checkIdentities(running);
     const { leader } = sim;
     if (!leader) return;
-    for (const { metadata, spec } of listOf<Deployment>(leader, DEPLOYMENTS)) {
+    for (const { metadata, spec } of listOf(leader, DEPLOYMENTS)) {
       const prefix = `${metadata.name ?? ''}-`;
       const own = running.filter(
         ({ pod }) => pod.namespace === metadata.namespace && pod.name.startsWith(prefix) && !/-\d+$/.test(pod.name),
@@ -103,7 +109,7 @@ export class MachineObserver {
 export async function unsettled(cluster: WholeCluster): Promise<string[]> {
   const [peer] = cluster.sim.peers as [SimPeer];
   if (!cluster.sim.isSettled()) return ['the replicas differ'];
-  const pods = listOf<Pod>(peer, PODS);
+  const pods = listOf(peer, PODS);
   const byUid = new Map(pods.map((pod) => [pod.metadata.uid, pod]));
   const workloads = [
     ...deployments(peer, pods),
@@ -126,7 +132,7 @@ const isReady = ({ status }: Pod) =>
   status?.conditions?.some(({ type, status: truth }) => type === 'Ready' && truth === 'True') === true;
 
 function deployments(peer: SimPeer, pods: readonly Pod[]): string[] {
-  return listOf<Deployment>(peer, DEPLOYMENTS).flatMap(({ metadata, spec, status }) => {
+  return listOf(peer, DEPLOYMENTS).flatMap(({ metadata, spec, status }) => {
     const wished = spec?.replicas ?? 1;
     const app = spec?.selector.matchLabels?.['app'];
     const own = pods.filter(
@@ -141,7 +147,7 @@ function deployments(peer: SimPeer, pods: readonly Pod[]): string[] {
 }
 
 function statefulSets(peer: SimPeer, pods: readonly Pod[]): string[] {
-  return listOf<StatefulSet>(peer, STATEFULSETS).flatMap(({ metadata: { name = '' }, spec }) => {
+  return listOf(peer, STATEFULSETS).flatMap(({ metadata: { name = '' }, spec }) => {
     const wished = Array.from({ length: spec?.replicas ?? 1 }, (_, i) => `${name}-${i}`).join(' ');
     const own = pods.filter(({ metadata }) => metadata.labels?.['app'] === name);
     const ready = own
@@ -156,7 +162,7 @@ function statefulSets(peer: SimPeer, pods: readonly Pod[]): string[] {
 }
 
 function jobs(peer: SimPeer): string[] {
-  return listOf<Job>(peer, JOBS).flatMap(({ metadata, spec, status }) => {
+  return listOf(peer, JOBS).flatMap(({ metadata, spec, status }) => {
     const complete = status?.conditions?.some(({ type, status: truth }) => type === 'Complete' && truth === 'True');
     if (!complete) return [`job ${metadata.name ?? ''} is not complete: ${JSON.stringify(status)}`];
     return status?.succeeded === spec?.completions
@@ -166,8 +172,8 @@ function jobs(peer: SimPeer): string[] {
 }
 
 function endpoints(peer: SimPeer, pods: readonly Pod[]): string[] {
-  const slices = listOf<EndpointSlice>(peer, ENDPOINTSLICES);
-  return listOf<Service>(peer, SERVICES).flatMap(({ metadata, spec }) => {
+  const slices = listOf(peer, ENDPOINTSLICES);
+  return listOf(peer, SERVICES).flatMap(({ metadata, spec }) => {
     const app = spec?.selector?.['app'];
     if (app === undefined) return [];
     const wished = pods
@@ -224,13 +230,13 @@ async function onMachines(cluster: WholeCluster, byUid: ReadonlyMap<string | und
 
 /** What may be only once: checked at the end, when the repairs are done. */
 export function duplicates(peer: SimPeer): string[] {
-  const services = listOf<Service>(peer, SERVICES);
+  const services = listOf(peer, SERVICES);
   const claims = [
     ...services.map(({ spec }) => spec?.clusterIP ?? '').filter((ip) => ip !== '' && ip !== 'None'),
     ...services
       .flatMap(({ spec }) => spec?.ports ?? [])
       .flatMap(({ nodePort }) => (nodePort === undefined ? [] : [`port ${nodePort}`])),
-    ...listOf<Node>(peer, NODES).map(({ spec }) => spec?.podCIDR ?? ''),
+    ...listOf(peer, NODES).map(({ spec }) => spec?.podCIDR ?? ''),
   ];
   return claims.filter((claim, i) => claims.indexOf(claim) !== i).map((claim) => `${claim} is held twice`);
 }

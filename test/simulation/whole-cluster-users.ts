@@ -10,7 +10,6 @@ import {
 } from '../../src/api/resource.js';
 import { isNotFound } from '../../src/api/errors.js';
 import type { KubeObject } from '../../src/api/object.js';
-import type { Pod } from '../../src/api/types/core-v1.js';
 import type { Random } from '../../src/base/random.js';
 import type { Client } from '../../src/client/client.js';
 import type { WholeCluster } from '../simulator/sim-agent.js';
@@ -165,7 +164,7 @@ export class Users {
 
   async deleteSomePod(n: number): Promise<void> {
     await this.ask(async (client, peer) => {
-      const { items } = await client.list<Pod>(PODS, { namespace: NAMESPACE, resourceVersion: '0' });
+      const { items } = await client.list(PODS, { namespace: NAMESPACE, resourceVersion: '0' });
       const pod = items[n % Math.max(1, items.length)];
       if (!pod) return;
       try {

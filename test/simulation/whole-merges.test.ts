@@ -1,6 +1,7 @@
 /** What histories of whole agents found in merges, each by itself. */
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
+import { STATEFULSETS } from '../../src/api/resource.js';
 import type { PodTemplate } from '../../src/api/types/core-v1.js';
 import { SimCluster, type SimPeer } from '../simulator/sim-cluster.js';
 import { configMap, keyOf, NAMESPACE, requestOf } from './clients.js';
@@ -100,7 +101,7 @@ describe('a merge', function () {
     await cluster.clock.run(500);
     await patch(peer(2), 'statefulsets', 'db', { status: { replicas: 1 } }, 'status');
     await heal();
-    assert.deepEqual(peer(0).replica.list('apps', 'statefulsets'), []);
+    assert.deepEqual(peer(0).replica.list(STATEFULSETS), []);
   });
 
   it('never shows an object under an older version than before', async () => {

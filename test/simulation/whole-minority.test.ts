@@ -11,8 +11,7 @@ import {
   REPLICASETS,
   type ResourceRef,
 } from '../../src/api/resource.js';
-import type { Job } from '../../src/api/types/batch-v1.js';
-import type { PersistentVolumeClaim, Pod } from '../../src/api/types/core-v1.js';
+import type { Pod } from '../../src/api/types/core-v1.js';
 import { WholeCluster } from '../simulator/sim-agent.js';
 import type { SimPeer } from '../simulator/sim-cluster.js';
 
@@ -42,17 +41,17 @@ describe('a minority of whole agents', function () {
   const peer = (i: number) => cluster.sim.peers[i] as SimPeer;
   const run = (ms: number) => cluster.sim.clock.run(ms);
   const until = (what: string, holds: () => boolean) => cluster.sim.clock.run(holds, { limitMs: 120_000, what });
-  const list = <T extends KubeObject>({ replica }: SimPeer, { group, resource }: ResourceRef) =>
-    replica.list(group, resource, NAMESPACE) as readonly T[];
-  const named = <T extends KubeObject>(at: SimPeer, resource: ResourceRef, name: string) =>
+  const list = <T extends KubeObject>({ replica }: SimPeer, { group, resource }: ResourceRef<T>) =>
+    replica.list({ group, resource }, NAMESPACE) as readonly T[];
+  const named = <T extends KubeObject>(at: SimPeer, resource: ResourceRef<T>, name: string) =>
     list<T>(at, resource).find(({ metadata }) => metadata.name === name);
   const running = (at: SimPeer, app: string) =>
-    list<Pod>(at, PODS).filter(
+    list(at, PODS).filter(
       ({ metadata, status }) =>
         metadata.labels?.['app'] === app && !metadata.deletionTimestamp && status?.phase === 'Running',
     );
   const conditions = (at: SimPeer, job: string) =>
-    (named<Job>(at, JOBS, job)?.status?.conditions ?? []).map(({ type }) => type);
+    (named(at, JOBS, job)?.status?.conditions ?? []).map(({ type }) => type);
   const isKept = (at: SimPeer, resource: ResourceRef, { metadata }: KubeObject) =>
     list(at, resource).some((one) => one.metadata.uid === metadata.uid && !one.metadata.deletionTimestamp);
 
@@ -112,7 +111,7 @@ describe('a minority of whole agents', function () {
       await until('all pods run', () => pods(alone).length === 3);
       const before = pods(home);
       assert.deepEqual(new Set(before.map(({ spec }) => spec?.nodeName)), new Set([home.id]));
-      const [claim] = list<PersistentVolumeClaim>(home, PERSISTENTVOLUMECLAIMS);
+      const [claim] = list(home, PERSISTENTVOLUMECLAIMS);
       assert.ok(claim);
       const owned = await create(home, CONFIGMAPS, 'owned', {}, before[0]);
       await run(1_000);
@@ -131,7 +130,7 @@ describe('a minority of whole agents', function () {
       assert.equal(list(alone, PERSISTENTVOLUMECLAIMS).length, 1, "the replacement's claim is collected");
       for (const job of ['once', 'retried']) {
         assert.deepEqual(conditions(alone, job), []);
-        assert.equal(named<Job>(alone, JOBS, job)?.status?.failed, undefined);
+        assert.equal(named(alone, JOBS, job)?.status?.failed, undefined);
       }
     });
   }
@@ -144,7 +143,7 @@ describe('a minority of whole agents', function () {
       const spec = jobSpec('job', home, { backoffLimit: 0 });
       await create(home, JOBS, 'job', { spec });
       await until('the pod runs', () => running(alone, 'job').length === 1);
-      const { startTime = '' } = named<Job>(home, JOBS, 'job')?.status ?? {};
+      const { startTime = '' } = named(home, JOBS, 'job')?.status ?? {};
       const ranSeconds = Math.ceil((cluster.sim.clock.nowMs() - Date.parse(startTime)) / 1_000);
       const patch = { spec: { activeDeadlineSeconds: ranSeconds + deadlineSeconds } };
       await cluster.sim.until(cluster.clientOf(alone).patch(JOBS, NAMESPACE, 'job', 'merge', patch));
@@ -167,7 +166,7 @@ describe('a minority of whole agents', function () {
     await heal();
     for (const job of ['j0', 'j1']) {
       assert.equal(running(peer(0), job).length, 1);
-      assert.equal(named<Job>(peer(0), JOBS, job)?.status?.failed, undefined);
+      assert.equal(named(peer(0), JOBS, job)?.status?.failed, undefined);
     }
     assert.equal(list(peer(0), PODS).length, 2, 'the evicted pods are gone');
   });

@@ -26,13 +26,13 @@ describe('an orderly shutdown', function () {
   let homes: readonly string[];
   let undelivered: readonly string[];
 
-  const list = <T>({ group, resource }: ResourceRef) =>
-    (cluster.sim.leader ?? (cluster.sim.up[0] as SimPeer)).replica.list(group, resource) as unknown as readonly T[];
-  const pods = () => list<Pod>(PODS).filter(({ metadata }) => metadata.namespace === NAMESPACE);
+  const list = <T extends KubeObject>({ group, resource }: ResourceRef<T>) =>
+    (cluster.sim.leader ?? (cluster.sim.up[0] as SimPeer)).replica.list({ group, resource }) as unknown as readonly T[];
+  const pods = () => list(PODS).filter(({ metadata }) => metadata.namespace === NAMESPACE);
   const podNamed = (name: string) => pods().find(({ metadata }) => metadata.name === name);
   const ready = () => pods().filter((pod) => isReady(pod) && !pod.metadata.deletionTimestamp);
   const uids = () => new Set(pods().map(({ metadata }) => metadata.uid));
-  const nodeOf = ({ id }: SimPeer) => list<Node>(NODES).find(({ metadata }) => metadata.name === id) as Node;
+  const nodeOf = ({ id }: SimPeer) => list(NODES).find(({ metadata }) => metadata.name === id) as Node;
   const running = async ({ id }: SimPeer) =>
     (await cluster.sim.until(cluster.machineOf(id).running())).map(({ name }) => name);
   const wait = (what: string, holds: () => boolean) => cluster.sim.clock.run(holds, { limitMs: 60_000, what });
@@ -46,14 +46,16 @@ describe('an orderly shutdown', function () {
     await sim.found();
     await wait('the nodes are ready', () => sim.isMeshed() && sim.peers.every((peer) => isReady(nodeOf(peer))));
     await sim.clock.run(2_000);
-    await sim.until(cluster.clientOf(sim.peers[0] as SimPeer).create(DEPLOYMENTS, deployment('web', REPLICAS)));
+    await sim.until(
+      cluster.clientOf(sim.peers[0] as SimPeer).create<KubeObject>(DEPLOYMENTS, deployment('web', REPLICAS)),
+    );
     await wait('the replicas are ready', () => ready().length === REPLICAS);
   }
 
   async function addPod(peer: SimPeer, name: string, spec: object = {}): Promise<void> {
     const containers = [{ name: 'c', image: 'app:1' }];
     const pod = { metadata: { name, namespace: NAMESPACE }, spec: { nodeName: peer.id, containers, ...spec } };
-    await cluster.sim.until(cluster.clientOf(peer).create(PODS, pod as unknown as KubeObject));
+    await cluster.sim.until(cluster.clientOf(peer).create<KubeObject>(PODS, pod as unknown as KubeObject));
     await wait(`${name} is ready`, () => isReady(podNamed(name)));
   }
 

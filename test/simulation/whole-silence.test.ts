@@ -1,6 +1,6 @@
 /** Agents that are silent for a while on machines that live, and machines that are gone: what becomes of their pods. */
 import assert from 'node:assert/strict';
-import { DEPLOYMENTS, NODES, PODS } from '../../src/api/resource.js';
+import { DEPLOYMENTS, NODES, PODS, type ResourceRef } from '../../src/api/resource.js';
 import type { KubeObject } from '../../src/api/object.js';
 import type { Node, Pod } from '../../src/api/types/core-v1.js';
 import { WholeCluster } from '../simulator/sim-agent.js';
@@ -15,12 +15,9 @@ describe('workloads on whole agents', function () {
   let cluster: WholeCluster;
   let last: SimPeer;
 
-  const list = <T>(resource: { group: string; resource: string }): readonly T[] =>
-    (cluster.sim.leader ?? (cluster.sim.up[0] as SimPeer)).replica.list(
-      resource.group,
-      resource.resource,
-    ) as unknown as readonly T[];
-  const pods = () => list<Pod>(PODS).filter(({ metadata }) => metadata.namespace === NAMESPACE);
+  const list = <T extends KubeObject>(resource: ResourceRef<T>) =>
+    (cluster.sim.leader ?? (cluster.sim.up[0] as SimPeer)).replica.list(resource);
+  const pods = () => list(PODS).filter(({ metadata }) => metadata.namespace === NAMESPACE);
   const isReady = ({ status }: Pod | Node) =>
     status?.conditions?.some(({ type, status: truth }) => type === 'Ready' && truth === 'True') === true;
   const ready = () => pods().filter((pod) => isReady(pod) && !pod.metadata.deletionTimestamp);
@@ -28,7 +25,7 @@ describe('workloads on whole agents', function () {
     pods()
       .map(({ metadata }) => metadata.uid ?? '')
       .toSorted();
-  const nodeReady = (id: string) => list<Node>(NODES).some((node) => node.metadata.name === id && isReady(node));
+  const nodeReady = (id: string) => list(NODES).some((node) => node.metadata.name === id && isReady(node));
   const settled = (limitMs = 60_000) =>
     cluster.sim.clock.run(() => ready().length === REPLICAS + 1 && cluster.sim.up.every(({ id }) => nodeReady(id)), {
       limitMs,
@@ -42,13 +39,13 @@ describe('workloads on whole agents', function () {
     await sim.clock.run(() => sim.isMeshed() && sim.peers.every(({ id }) => nodeReady(id)));
     await sim.clock.run(2_000);
     const client = cluster.clientOf(sim.peers[0] as SimPeer);
-    await sim.until(client.create(DEPLOYMENTS, deployment('web', REPLICAS)));
+    await sim.until(client.create<KubeObject>(DEPLOYMENTS, deployment('web', REPLICAS)));
     last = sim.peers.find((peer) => peer !== sim.leader) as SimPeer;
     const bare = {
       metadata: { name: BARE, namespace: NAMESPACE },
       spec: { nodeName: last.id, containers: [{ name: 'c', image: 'app:1' }] },
     };
-    await sim.until(client.create(PODS, bare as unknown as KubeObject));
+    await sim.until(client.create<KubeObject>(PODS, bare as unknown as KubeObject));
     await settled();
   });
   afterEach(() => cluster.sim.peers.forEach((peer) => peer.crash()));

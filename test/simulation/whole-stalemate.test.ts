@@ -1,7 +1,7 @@
 /** When no side of a partition has a majority, the merge undoes every side's evictions, whichever side leads it. */
 import assert from 'node:assert/strict';
+import type { KubeObject } from '../../src/api/object.js';
 import { DEPLOYMENTS, JOBS, PODS } from '../../src/api/resource.js';
-import type { Job } from '../../src/api/types/batch-v1.js';
 import type { Pod } from '../../src/api/types/core-v1.js';
 import type { SimPeer } from '../simulator/sim-cluster.js';
 import { remove } from './data/commands.js';
@@ -24,9 +24,7 @@ describe('a partition in which no side has a majority', function () {
   let world: World;
   const peers = () => world.cluster.sim.peers;
   const running = (peer: SimPeer) =>
-    listAt<Pod>(peer, PODS).filter(
-      ({ metadata, status }) => status?.phase === 'Running' && !metadata.deletionTimestamp,
-    );
+    listAt(peer, PODS).filter(({ metadata, status }) => status?.phase === 'Running' && !metadata.deletionTimestamp);
   const uids = (pods: readonly Pod[]) => pods.map(({ metadata }) => metadata.uid ?? '').toSorted();
 
   /** Runs a Deployment and a Job on each node, all with ephemeral volumes. */
@@ -37,8 +35,8 @@ describe('a partition in which no side has a majority', function () {
       const metadata = { namespace: 'default', name: node };
       const deployment = { selector: { matchLabels: { app: node } }, template: template(node, node, {}) };
       const job = { backoffLimit: 1, template: template(node, 'job', { restartPolicy: 'Never' }) };
-      await client.create(DEPLOYMENTS, { metadata, spec: deployment });
-      await client.create(JOBS, { metadata, spec: job });
+      await client.create<KubeObject>(DEPLOYMENTS, { metadata, spec: deployment });
+      await client.create<KubeObject>(JOBS, { metadata, spec: job });
     }
     assert.ok(await world.waitFor(() => running(first).length === nodes.length * 2, 20_000));
     assert.deepEqual(new Set(running(first).map(({ spec }) => spec?.nodeName)), new Set(nodes));
@@ -55,7 +53,7 @@ describe('a partition in which no side has a majority', function () {
     assert.deepEqual([...world.problems.keys()], []);
     for (const peer of peers()) {
       assert.deepEqual(uids(running(peer)), uids(before));
-      for (const { status } of listAt<Job>(peer, JOBS)) assert.equal(status?.failed, undefined);
+      for (const { status } of listAt(peer, JOBS)) assert.equal(status?.failed, undefined);
     }
   }
 
@@ -121,18 +119,20 @@ describe('a partition in which no side has a majority', function () {
       const first = peers()[0] as SimPeer;
       for (const node of ids()) {
         const { spec } = template(node, 'bare', {});
-        await world.cluster.clientOf(first).create(PODS, { metadata: { namespace: 'default', name: node }, spec });
+        await world.cluster
+          .clientOf(first)
+          .create<KubeObject>(PODS, { metadata: { namespace: 'default', name: node }, spec });
       }
       assert.ok(await world.waitFor(() => running(first).length === 2, 20_000));
       await stalemate(world, first);
       for (const peer of peers()) {
-        const pod = listAt<Pod>(peer, PODS).find(({ spec }) => spec?.nodeName !== peer.id);
+        const pod = listAt(peer, PODS).find(({ spec }) => spec?.nodeName !== peer.id);
         await remove(world, peer, PODS, pod, { gracePeriodSeconds: 0 });
       }
       await repair(world);
       assert.ok(await world.waitFor(() => world.cluster.sim.isSettled(), 20_000));
       assert.deepEqual(
-        listAt<Pod>(first, PODS).map(({ spec }) => spec?.nodeName),
+        listAt(first, PODS).map(({ spec }) => spec?.nodeName),
         [first.replica.leader],
       );
     });

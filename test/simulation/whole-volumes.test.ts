@@ -1,10 +1,15 @@
 /** Volumes on whole agents that are killed at any step of making, using and deleting them: each claim has its data, and none is left over. */
 import assert from 'node:assert/strict';
-import { LEASES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STATEFULSETS } from '../../src/api/resource.js';
+import {
+  LEASES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+  STATEFULSETS,
+  type ResourceRef,
+} from '../../src/api/resource.js';
 import type { KubeObject } from '../../src/api/object.js';
-import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../src/api/types/core-v1.js';
 import { seededRandom } from '../../src/base/random.js';
-import type { Lease } from '../../src/api/types/coordination-v1.js';
 import { isReady } from '../../src/api/readiness.js';
 import { ANNOTATION, annotationOf, nodesOfVolume } from '../../src/api/storage/claims.js';
 import { WholeCluster } from '../simulator/sim-agent.js';
@@ -42,22 +47,20 @@ describe('volumes on whole agents', function () {
   it('are made elsewhere within half a minute when the selected machine dies first, and stay there', async () => {
     const cluster = new WholeCluster({ seed: 1, peers: 3 });
     const { sim } = cluster;
-    const list = <T>({ group, resource }: { group: string; resource: string }) =>
-      (sim.leader ?? (sim.up[0] as SimPeer)).replica.list(group, resource) as unknown as readonly T[];
-    const homes = () => list<PersistentVolume>(PERSISTENTVOLUMES).flatMap((volume) => nodesOfVolume(volume));
-    const areReady = () => list<Pod>(PODS).filter(isReady).length === REPLICAS;
+    const list = <T extends KubeObject>(resource: ResourceRef<T>) =>
+      (sim.leader ?? (sim.up[0] as SimPeer)).replica.list(resource);
+    const homes = () => list(PERSISTENTVOLUMES).flatMap((volume) => nodesOfVolume(volume));
+    const areReady = () => list(PODS).filter(isReady).length === REPLICAS;
     try {
       await sim.found();
       await sim.clock.run(() => sim.isMeshed(), { what: 'a mesh' });
       await sim.clock.run(5_000);
       // A scheduler that takes over would select again anyway.
-      const scheduler = list<Lease>(LEASES).find(({ metadata }) => metadata.name === 'skein-scheduler');
+      const scheduler = list(LEASES).find(({ metadata }) => metadata.name === 'skein-scheduler');
       const victim = sim.peers.find(({ id }) => id !== scheduler?.spec?.holderIdentity) as SimPeer;
       const isSelected = () =>
-        list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS).some(
-          (claim) => annotationOf(claim, ANNOTATION.selectedNode) === victim.id,
-        );
-      await sim.until(cluster.clientOf(victim).create(STATEFULSETS, set));
+        list(PERSISTENTVOLUMECLAIMS).some((claim) => annotationOf(claim, ANNOTATION.selectedNode) === victim.id);
+      await sim.until(cluster.clientOf(victim).create<KubeObject>(STATEFULSETS, set));
       await sim.clock.run(isSelected, { what: 'the machine is selected' });
       await cluster.losePower(victim);
       await sim.clock.run(areReady, { limitMs: 30_000, what: 'all members are ready' });
@@ -78,10 +81,10 @@ describe('volumes on whole agents', function () {
       const random = seededRandom(seed);
       const cluster = new WholeCluster({ seed, peers: 3 });
       const { sim } = cluster;
-      const list = <T>({ group, resource }: { group: string; resource: string }): readonly T[] =>
-        (sim.leader ?? (sim.up[0] as SimPeer)).replica.list(group, resource) as unknown as readonly T[];
-      const claims = () => list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-      const volumes = () => list<PersistentVolume>(PERSISTENTVOLUMES);
+      const list = <T extends KubeObject>(resource: ResourceRef<T>) =>
+        (sim.leader ?? (sim.up[0] as SimPeer)).replica.list(resource);
+      const claims = () => list(PERSISTENTVOLUMECLAIMS);
+      const volumes = () => list(PERSISTENTVOLUMES);
       /** One agent after the other, at any moment, and back a little later. */
       const trouble = async () => {
         for (let i = 0; i < 4; i++) {
@@ -98,10 +101,10 @@ describe('volumes on whole agents', function () {
         await sim.found();
         await sim.clock.run(() => sim.isMeshed(), { what: 'a mesh' });
         await sim.clock.run(5_000);
-        await sim.until(client().create(STATEFULSETS, set));
+        await sim.until(client().create<KubeObject>(STATEFULSETS, set));
         await trouble();
         const running = () =>
-          list<Pod>(PODS).filter(({ status }) =>
+          list(PODS).filter(({ status }) =>
             status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True'),
           );
         await sim.clock.run(() => running().length === REPLICAS, { limitMs: 180_000, what: 'all members are ready' });

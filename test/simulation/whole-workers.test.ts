@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { NODES, PODS } from '../../src/api/resource.js';
 import { isReady } from '../../src/api/readiness.js';
-import type { Node, Pod } from '../../src/api/types/core-v1.js';
 import { isReadyWorker } from '../../src/api/workers/nodes.js';
 import type { SimPeer } from '../simulator/sim-cluster.js';
 import type { SimWorker } from '../simulator/sim-worker.js';
@@ -28,7 +27,7 @@ describe('a worker', function () {
       await apply(world, first, { namespace: 'shop', apps: ['cache'] });
       assert.ok(await world.waitFor(() => contents.size === 1, 10_000));
       const [volumes, uid] = [[...contents.keys()], listAt(first, PODS)[0]?.metadata.uid];
-      const podAt = (peer: SimPeer) => listAt<Pod>(peer, PODS).find(({ metadata }) => metadata.uid === uid);
+      const podAt = (peer: SimPeer) => listAt(peer, PODS).find(({ metadata }) => metadata.uid === uid);
       await isolateBystander(world, worker, first);
       assert.ok(await world.waitFor(() => !sim.peers.every(podAt), 90_000), 'the minority evicts the pod');
       await repair(world);
@@ -39,7 +38,7 @@ describe('a worker', function () {
       for (const peer of sim.peers) {
         assert.equal(podAt(peer)?.status?.phase, 'Running');
         assert.equal(podAt(peer)?.metadata.deletionTimestamp, undefined);
-        assert.ok(isReady(findAt<Node>(peer, NODES, '', worker.id)));
+        assert.ok(isReady(findAt(peer, NODES, '', worker.id)));
       }
     };
     await sim.until(scenario(), 300_000).finally(() => world.end());
@@ -75,7 +74,7 @@ describe('a worker', function () {
     const state = async () => ({
       containers: (await machine.runtime.list()).containers.map(({ id, state: is }) => `${id} ${is}`),
       volumes: [...machine.volumes.contents.keys()],
-      pods: listAt<Pod>(first, PODS).map(({ metadata, status }) => [
+      pods: listAt(first, PODS).map(({ metadata, status }) => [
         metadata.uid,
         metadata.deletionTimestamp,
         status?.phase,
@@ -96,7 +95,7 @@ describe('a worker', function () {
         // This outlasts the eviction of the pods of a peer that is gone.
         await world.sleep(20_000);
         assert.equal(first.replica.registry?.peers.length, peers);
-        assert.equal(isReadyWorker(findAt<Node>(first, NODES, '', 'w0')), peers === 2);
+        assert.equal(isReadyWorker(findAt(first, NODES, '', 'w0')), peers === 2);
         assert.deepEqual(await state(), before);
       }
       assert.deepEqual([...world.problems.keys()], []);

@@ -1,6 +1,7 @@
 /** Two machines and a witness: either machine may die, and what is secret stays among the two. */
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../src/api/object.js';
+import { SECRETS } from '../../src/api/resource.js';
 import type { PeerId } from '../../src/p2p/transport.js';
 import { pack, seal, START, unseal, type Position } from '../../src/store/log-entry.js';
 import { encodeHeld } from '../../src/store/packed-record.js';
@@ -95,8 +96,8 @@ describe('two machines and a witness', function () {
     await stage.cluster.clock.run(5_000);
     for (const peer of [a, b]) peer.crash();
     for (const peer of [a, b, witness]) await stage.cluster.until(peer.start());
-    await stage.until(() => witness.replica.list('', 'secrets').length === 100, 'the witness has caught up');
-    assert.ok(!JSON.stringify(witness.replica.list('', 'secrets')).includes(secret.data.password));
+    await stage.until(() => witness.replica.list(SECRETS).length === 100, 'the witness has caught up');
+    assert.ok(!JSON.stringify(witness.replica.list(SECRETS)).includes(secret.data.password));
   });
 
   it('take no write from it, directly or in the name of a peer, and do not follow it', async () => {

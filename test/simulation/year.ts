@@ -118,7 +118,7 @@ function measure(quarter: number, peer: SimPeer): Quarter {
     diskKeys: keys,
     objects: live.length,
     tombstones: records.length - live.length,
-    events: peer.replica.list(EVENTS.group, EVENTS.resource).length,
+    events: peer.replica.list(EVENTS).length,
     recordBytes: records.reduce((sum, { value, document }) => {
       return sum + (value ? JSON.stringify(value).length : 0) + (document?.length ?? 0);
     }, 0),

@@ -18,7 +18,7 @@ import {
   OPTIMISTIC_LOCK_TEXT,
 } from '../../src/api/errors.js';
 import { applyJsonPatch } from '../../src/api/patch/json.js';
-import { keyOf, type KubeObject } from '../../src/api/object.js';
+import { keyOf, type KubeObject, type Stored } from '../../src/api/object.js';
 import { apiVersionOf, groupResourceOf, type ResourceRef } from '../../src/api/resource.js';
 import type { Binding, Namespace, Pod } from '../../src/api/types/core-v1.js';
 import type {
@@ -105,15 +105,15 @@ export class MemoryClient implements Client {
   }
 
   /** Puts an object in as it is, status included, without any rule of the API. */
-  seed<T extends KubeObject>(resource: ResourceRef, object: T): T {
-    return this.insert(resource, structuredClone(object)) as T;
+  seed<T extends KubeObject>(resource: ResourceRef<T>, object: NoInfer<T>): Stored<T> {
+    return this.insert(resource, structuredClone(object)) as Stored<T>;
   }
 
   /** The present objects of a resource, without counting as a call. */
-  all<T extends KubeObject>(resource: ResourceRef, namespace?: string): T[] {
+  all<T extends KubeObject>(resource: ResourceRef<T>, namespace?: string): Stored<T>[] {
     return [...this.bucket(resource).values()].filter(
       (object) => namespace === undefined || object.metadata.namespace === namespace,
-    ) as T[];
+    ) as Stored<T>[];
   }
 
   /** Writes among {@link calls}: everything but get, list and watch. */
@@ -127,12 +127,15 @@ export class MemoryClient implements Client {
 
   // The Client interface.
 
-  async get<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string): Promise<T> {
+  async get<T extends KubeObject>(resource: ResourceRef<T>, namespace: string, name: string): Promise<Stored<T>> {
     await this.called('get', resource, namespace, name);
-    return this.present(resource, namespace, name) as T;
+    return this.present(resource, namespace, name) as Stored<T>;
   }
 
-  async list<T extends KubeObject>(resource: ResourceRef, options: ListOptions = {}): Promise<ObjectList<T>> {
+  async list<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    options: ListOptions = {},
+  ): Promise<ObjectList<Stored<T>>> {
     await this.called('list', resource, options.namespace ?? '', '');
     const matches = matcher(resource, options);
     return {
@@ -141,7 +144,10 @@ export class MemoryClient implements Client {
     };
   }
 
-  async *watch<T extends KubeObject>(resource: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent<T>> {
+  async *watch<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    options: WatchOptions,
+  ): AsyncIterable<WatchEvent<Stored<T>>> {
     await this.called('watch', resource, options.namespace ?? '', '');
     const matches = matcher(resource, options);
     const type = groupResourceOf(resource);
@@ -160,12 +166,12 @@ export class MemoryClient implements Client {
       }
       seen = change.revision;
       if (change.resource !== type) continue;
-      const event = selected<T>(change, matches);
+      const event = selected<Stored<T>>(change, matches);
       if (event) yield event;
     }
   }
 
-  async create<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T> {
+  async create<T extends KubeObject>(resource: ResourceRef<T>, object: T, options?: WriteOptions): Promise<Stored<T>> {
     const namespace = object.metadata.namespace ?? '';
     await this.called('create', resource, namespace, object.metadata.name ?? object.metadata.generateName ?? '');
     if (options?.subresource) throw badRequest('use createSubresource');
@@ -181,37 +187,37 @@ export class MemoryClient implements Client {
       made.spec = { finalizers: ['kubernetes'] };
       made.status = { phase: 'Active' };
     }
-    return (options?.dryRun ? made : this.insert(resource, made)) as T;
+    return (options?.dryRun ? made : this.insert(resource, made)) as Stored<T>;
   }
 
-  async update<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T> {
+  async update<T extends KubeObject>(resource: ResourceRef<T>, object: T, options?: WriteOptions): Promise<Stored<T>> {
     const { namespace = '', name = '' } = object.metadata;
     await this.called('update', resource, namespace, name);
-    return this.write(resource, namespace, name, structuredClone(object), options?.subresource) as T;
+    return this.write(resource, namespace, name, structuredClone(object), options?.subresource) as Stored<T>;
   }
 
-  async updateStatus<T extends KubeObject>(resource: ResourceRef, object: T): Promise<T> {
+  async updateStatus<T extends KubeObject>(resource: ResourceRef<T>, object: T): Promise<Stored<T>> {
     const { namespace = '', name = '' } = object.metadata;
     await this.called('updateStatus', resource, namespace, name);
-    return this.write(resource, namespace, name, structuredClone(object), 'status') as T;
+    return this.write(resource, namespace, name, structuredClone(object), 'status') as Stored<T>;
   }
 
   async patch<T extends KubeObject>(
-    resource: ResourceRef,
+    resource: ResourceRef<T>,
     namespace: string,
     name: string,
     type: PatchType,
     patch: unknown,
     options?: WriteOptions,
-  ): Promise<T> {
+  ): Promise<Stored<T>> {
     await this.called('patch', resource, namespace, name);
     const changed = structuredClone(this.present(resource, namespace, name));
     if (type === 'apply') throw badRequest('MemoryClient has no server-side apply');
     if (type === 'json') {
-      return this.write(resource, namespace, name, applyJsonPatch(changed, patch), options?.subresource) as T;
+      return this.write(resource, namespace, name, applyJsonPatch(changed, patch), options?.subresource) as Stored<T>;
     }
     const merged = mergePatch(changed, patch, type === 'strategic') as KubeObject;
-    return this.write(resource, namespace, name, merged, options?.subresource) as T;
+    return this.write(resource, namespace, name, merged, options?.subresource) as Stored<T>;
   }
 
   async delete(resource: ResourceRef, namespace: string, name: string, options: DeleteOptions = {}): Promise<void> {
@@ -444,8 +450,8 @@ function selected<T extends KubeObject>(
 ): WatchEvent<T> | undefined {
   const before = previous !== undefined && matches(previous);
   const after = type !== 'DELETED' && matches(object);
-  if (after) return { type: before ? 'MODIFIED' : 'ADDED', object: object as T };
-  return before ? { type: 'DELETED', object: object as T } : undefined;
+  if (after) return { type: before ? 'MODIFIED' : 'ADDED', object: object as Stored<T> };
+  return before ? { type: 'DELETED', object: object as Stored<T> } : undefined;
 }
 
 function withStatus(object: KubeObject, from: KubeObject): KubeObject {

@@ -5,7 +5,8 @@
 import type { Clock } from '../../src/base/clock.js';
 import { errorText } from '../../src/base/log.js';
 import { internalError } from '../../src/api/errors.js';
-import type { KubeObject } from '../../src/api/object.js';
+import type { KubeObject, Stored } from '../../src/api/object.js';
+import type { GroupResource } from '../../src/api/resource.js';
 import {
   type ObjectKey,
   type ObjectStore,
@@ -69,7 +70,7 @@ class MemoryTransaction implements WriteTransaction {
   }
 
   list(group: string, resource: string, namespace?: string): readonly KubeObject[] {
-    return this.store.list(group, resource, namespace);
+    return this.store.list({ group, resource }, namespace);
   }
 
   put(key: ObjectKey, object: KubeObject): KubeObject {
@@ -130,8 +131,8 @@ export class MemoryStore implements ObjectStore {
     return this.buckets.get(bucketOf(key.group, key.resource))?.objects.get(sortKey(key));
   }
 
-  list(group: string, resource: string, namespace?: string): readonly KubeObject[] {
-    return this.buckets.get(bucketOf(group, resource))?.list(namespace) ?? [];
+  list<T extends KubeObject>({ group, resource }: GroupResource<T>, namespace?: string): readonly Stored<T>[] {
+    return (this.buckets.get(bucketOf(group, resource))?.list(namespace) ?? []) as Stored<T>[];
   }
 
   watch(

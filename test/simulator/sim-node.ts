@@ -1,7 +1,7 @@
 /** The node of a simulated peer or worker: the real kubelet, provisioner and trash on a simulated machine. */
 import { createKubelet, type NodeDeps, type NodeKubelet } from '../../src/node/kubelet/node-kubelet.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../src/api/resource.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../src/api/types/core-v1.js';
+import type { Node } from '../../src/api/types/core-v1.js';
 import type { Clock } from '../../src/base/clock.js';
 import type { Service } from '../../src/base/lifecycle.js';
 import { createEventRecorder } from '../../src/client/event-recorder.js';
@@ -46,10 +46,10 @@ export function createSimNode(
   { nodeName, trashMs, isCurrent, extend }: SimNodeSettings,
 ): SimNode {
   const { clock } = node;
-  const nodes = new Informer<Node>(node, NODES);
+  const nodes = new Informer(node, NODES);
   const pool = onClock(machine.volumes, clock);
-  const claims = new Informer<PersistentVolumeClaim>(node, PERSISTENTVOLUMECLAIMS);
-  const volumes = new Informer<PersistentVolume>(node, PERSISTENTVOLUMES);
+  const claims = new Informer(node, PERSISTENTVOLUMECLAIMS);
+  const volumes = new Informer(node, PERSISTENTVOLUMES);
   const keeper = new TrashKeeper(
     {
       ...node,

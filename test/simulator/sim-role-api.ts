@@ -6,7 +6,6 @@ import { generateKeyPairSync } from 'node:crypto';
 import { isWorkerIn, removeMachine } from '../../src/admin/join-endpoints.js';
 import { createTokenStore } from '../../src/admin/tokens.js';
 import { NODES } from '../../src/api/resource.js';
-import type { Node } from '../../src/api/types/core-v1.js';
 import { subscription } from '../../src/base/lifecycle.js';
 import type { ComponentBase } from '../../src/client/component.js';
 import { Informer } from '../../src/client/informer.js';
@@ -41,7 +40,7 @@ export function createRoleApi(base: ComponentBase, { membership, replica, pipeli
   const { client, reads } = pipeline;
   const { self } = membership;
   const tokens = createTokenStore(client);
-  const nodes = new Informer<Node>({ ...base, client }, NODES);
+  const nodes = new Informer({ ...base, client }, NODES);
   const directory = new WorkerDirectory();
   nodes.addHandler(directory);
   const own = { identity: { nodeName: self.name }, mesh: { peerMesh: { selfId: self.id } } };

@@ -4,7 +4,6 @@
  */
 import { serviceUnavailable, timeout } from '../../src/api/errors.js';
 import { NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
-import type { Node, PersistentVolume } from '../../src/api/types/core-v1.js';
 import type { Cancel, Clock } from '../../src/base/clock.js';
 import type { Logger } from '../../src/base/log.js';
 import { noMetrics } from '../../src/base/metrics.js';
@@ -143,8 +142,8 @@ export class VolumeMachine {
     const { random } = world;
     const clock = world.clock.skewed(random.int(200_000) - 100_000);
     const base = { clock, random, log: world.logOf(this), metrics: noMetrics, client: this.connect(clock) };
-    const nodes = new Informer<Node>(base, NODES);
-    const volumes = new Informer<PersistentVolume>(base, PERSISTENTVOLUMES);
+    const nodes = new Informer(base, NODES);
+    const volumes = new Informer(base, PERSISTENTVOLUMES);
     const pause = async () => {
       await clock.sleep(this.delayMs());
       while (this.isHung) await clock.sleep(1_000);

@@ -4,7 +4,7 @@
  */
 import { PassThrough, Writable, type Readable } from 'node:stream';
 import { serviceUnavailable, timeout, unauthorized } from '../../src/api/errors.js';
-import type { KubeObject } from '../../src/api/object.js';
+import type { KubeObject, Stored } from '../../src/api/object.js';
 import type { ResourceRef } from '../../src/api/resource.js';
 import { workerUser, type WorkerName } from '../../src/api/workers/nodes.js';
 import type { Clock } from '../../src/base/clock.js';
@@ -104,7 +104,7 @@ export class SimWorkerConnection implements Client {
       client.update(resource, structuredClone(object), options),
     );
 
-  updateStatus<T extends KubeObject>(resource: ResourceRef, object: T): Promise<T> {
+  updateStatus<T extends KubeObject>(resource: ResourceRef<T>, object: T): Promise<Stored<T>> {
     return this.update(resource, object, { subresource: 'status' });
   }
 

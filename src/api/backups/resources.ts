@@ -5,10 +5,10 @@ import type { ResourceRef } from '../resource.js';
 export const BACKUP_GROUP = 'backup.skein.dev';
 export const BACKUP_API_VERSION = `${BACKUP_GROUP}/v1`;
 
-const ref = (resource: string, kind: string): ResourceRef =>
+const ref = <T extends KubeObject>(resource: string, kind: string): ResourceRef<T> =>
   Object.freeze({ group: BACKUP_GROUP, version: 'v1', resource, kind, namespaced: false });
-export const BACKUPSCHEDULES = ref('backupschedules', 'BackupSchedule');
-export const BACKUPRESTORES = ref('backuprestores', 'BackupRestore');
+export const BACKUPSCHEDULES = ref<BackupSchedule>('backupschedules', 'BackupSchedule');
+export const BACKUPRESTORES = ref<BackupRestore>('backuprestores', 'BackupRestore');
 
 /** Where the Secrets of targets are. */
 export const BACKUP_NAMESPACE = 'kube-system';

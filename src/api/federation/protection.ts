@@ -6,7 +6,7 @@
 import type { ObjectMeta } from '../object.js';
 import type { ResourceRef } from '../resource.js';
 
-export const PROTECTIONS: ResourceRef = Object.freeze({
+export const PROTECTIONS: ResourceRef<Protection> = Object.freeze({
   group: 'federation.skein.dev',
   version: 'v1alpha1',
   resource: 'protections',

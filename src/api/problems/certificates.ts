@@ -1,10 +1,7 @@
 /** Certificates that expire: those that Ingresses and Gateways serve, and the cluster's CA. */
 import { X509Certificate } from 'node:crypto';
 import { GATEWAYS } from '../gateway/resources.js';
-import type { KubeObject } from '../object.js';
 import { CONFIGMAPS, INGRESSES, SECRETS } from '../resource.js';
-import type { ConfigMap, Secret } from '../types/core-v1.js';
-import type { Ingress } from '../types/networking-v1.js';
 import { rfc3339 } from '../../base/clock.js';
 import { CLUSTER, MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
 
@@ -17,14 +14,6 @@ const LAST_SHARE = 1 / 5;
 const MAX_PARSED = 100;
 /** Only the first certificate of a chain is read, from at most this many characters. */
 const MAX_PEM_LENGTH = 32_768;
-
-interface Gateway extends KubeObject {
-  readonly spec?: {
-    readonly listeners?: readonly {
-      readonly tls?: { readonly certificateRefs?: readonly { readonly namespace?: string; readonly name: string }[] };
-    }[];
-  };
-}
 
 /** `null`: the text is no certificate. */
 type Validity = { readonly fromMs: number; readonly untilMs: number } | null;
@@ -41,10 +30,10 @@ function validityOf(pem: string | Buffer): Validity {
 /** Returns the Secrets that listeners refer to, as `namespace/name`. */
 const servedSecrets = ({ list }: World) =>
   new Set([
-    ...list<Ingress>(INGRESSES).flatMap(({ metadata, spec }) =>
+    ...list(INGRESSES).flatMap(({ metadata, spec }) =>
       (spec?.tls ?? []).map(({ secretName }) => `${metadata.namespace}/${secretName}`),
     ),
-    ...list<Gateway>(GATEWAYS).flatMap(({ metadata, spec }) =>
+    ...list(GATEWAYS).flatMap(({ metadata, spec }) =>
       (spec?.listeners ?? []).flatMap(({ tls }) =>
         (tls?.certificateRefs ?? []).map(({ namespace = metadata.namespace, name }) => `${namespace}/${name}`),
       ),
@@ -66,7 +55,7 @@ export function certificateRule(): (world: World) => Problem[] {
     const served = servedSecrets(world);
     const [before, parsed] = [known, new Map<string, number>()];
     known = new Map();
-    const found = (served.size === 0 ? [] : world.list<Secret>(SECRETS)).flatMap((secret) => {
+    const found = (served.size === 0 ? [] : world.list(SECRETS)).flatMap((secret) => {
       const { namespace = '', name, uid, resourceVersion } = secret.metadata;
       if (!served.has(`${namespace}/${name}`)) return [];
       const version = `${uid}/${resourceVersion}`;
@@ -89,7 +78,7 @@ export function certificateRule(): (world: World) => Problem[] {
 }
 
 function caProblems({ list, nowMs }: World): Problem[] {
-  const root = list<ConfigMap>(CONFIGMAPS, 'kube-system').find(({ metadata }) => metadata.name === 'kube-root-ca.crt');
+  const root = list(CONFIGMAPS, 'kube-system').find(({ metadata }) => metadata.name === 'kube-root-ca.crt');
   const pem = root?.data?.['ca.crt'];
   const diagnosis = expiry(pem ? validityOf(pem) : null, CA_NOTICE_MS, nowMs);
   const remedy = 'Replace the CA with `skein rotate`.';

@@ -1,19 +1,11 @@
 /** Volumes without a current copy, and backups that fail or are overdue. Pure. */
-import {
-  BACKUPRESTORES,
-  BACKUPSCHEDULES,
-  isFinished,
-  type BackupRestore,
-  type BackupSchedule,
-} from '../backups/resources.js';
+import { BACKUPRESTORES, BACKUPSCHEDULES, isFinished } from '../backups/resources.js';
 import { scheduleWarnings } from '../backups/summary.js';
 import { isReady } from '../readiness.js';
 import { CONFIGMAPS, LEASES, NODES, PERSISTENTVOLUMES } from '../resource.js';
 import { SALVAGE_NOTE } from '../skein/salvage.js';
 import { writeLeaseName } from '../storage/claims.js';
 import { copyStateOf } from '../storage/current-copies.js';
-import type { Lease } from '../types/coordination-v1.js';
-import type { Node, PersistentVolume } from '../types/core-v1.js';
 import { someOf } from './text.js';
 import { CLUSTER, MINUTE_MS, problem, subjectOf, type Problem, type World } from './problem.js';
 
@@ -23,9 +15,9 @@ const COPY_MS = 5 * MINUTE_MS;
 const BACKUP_MS = 24 * 60 * MINUTE_MS;
 
 export function copyProblems({ list }: World): Problem[] {
-  const leases = new Map(list<Lease>(LEASES, 'kube-system').map((lease) => [lease.metadata.name, lease]));
-  const ready = new Set(list<Node>(NODES).flatMap((node) => (isReady(node) ? [node.metadata.name] : [])));
-  return list<PersistentVolume>(PERSISTENTVOLUMES).flatMap((volume) => {
+  const leases = new Map(list(LEASES, 'kube-system').map((lease) => [lease.metadata.name, lease]));
+  const ready = new Set(list(NODES).flatMap((node) => (isReady(node) ? [node.metadata.name] : [])));
+  return list(PERSISTENTVOLUMES).flatMap((volume) => {
     const lease = leases.get(writeLeaseName(volume.metadata.name ?? ''));
     const state = copyStateOf(volume, lease, (node) => ready.has(node));
     if (!state?.isReplicated || state.current.length > 0 || volume.status?.phase !== 'Bound') return [];
@@ -50,7 +42,7 @@ export function copyProblems({ list }: World): Problem[] {
 }
 
 export function backupProblems({ list, nowMs }: World): Problem[] {
-  return list<BackupSchedule>(BACKUPSCHEDULES).flatMap((schedule) => {
+  return list(BACKUPSCHEDULES).flatMap((schedule) => {
     if (schedule.spec.suspend)
       return problem({
         rule: 'BackupSuspended',
@@ -83,7 +75,7 @@ export function backupProblems({ list, nowMs }: World): Problem[] {
 }
 
 export const restoreProblems = ({ list }: World): Problem[] =>
-  list<BackupRestore>(BACKUPRESTORES)
+  list(BACKUPRESTORES)
     .filter((restore) => !isFinished(restore))
     .map((restore) =>
       problem({

@@ -65,7 +65,7 @@ export function byUid(events: readonly Event[]): ReadonlyMap<string, readonly Ev
 const isOwnWarning = ({ type, metadata, involvedObject }: Partial<Event>) =>
   type === 'Warning' && !!involvedObject && (involvedObject.namespace || 'default') === metadata?.namespace;
 
-export const warningsIn = ({ list }: World): Event[] => list<Event>(EVENTS).filter(isOwnWarning);
+export const warningsIn = ({ list }: World): Event[] => list(EVENTS).filter(isOwnWarning);
 
 /** A node gets only its newest notices, so that its Events cannot crowd out those of the others. */
 export const eventProblems = (world: World): Problem[] =>

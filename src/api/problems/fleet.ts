@@ -16,7 +16,7 @@ const namesOf = (nodes: readonly Node[]) =>
   );
 
 export function releaseProblems({ list }: World): Problem[] {
-  const releases = [...groupBy(list<Node>(NODES), ({ status }) => releaseOf(status?.nodeInfo?.kubeletVersion))].flatMap(
+  const releases = [...groupBy(list(NODES), ({ status }) => releaseOf(status?.nodeInfo?.kubeletVersion))].flatMap(
     ([release, nodes]) => (release === undefined ? [] : `${release} on ${namesOf(nodes)}`),
   );
   if (releases.length < 2) return [];
@@ -34,9 +34,7 @@ export function releaseProblems({ list }: World): Problem[] {
 }
 
 export function isolationProblems({ list }: World): Problem[] {
-  const nodes = list<Node>(NODES).filter(({ status }) =>
-    status?.nodeInfo?.containerRuntimeVersion?.startsWith('process:'),
-  );
+  const nodes = list(NODES).filter(({ status }) => status?.nodeInfo?.containerRuntimeVersion?.startsWith('process:'));
   if (nodes.length === 0 || list(NETWORKPOLICIES).length === 0) return [];
   return [
     problem({

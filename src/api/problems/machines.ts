@@ -41,9 +41,7 @@ const unreachable = (name: string, world: World) =>
   }) as const;
 
 export function machineProblems(world: World): Problem[] {
-  const found = world
-    .list<Node>(NODES)
-    .flatMap((node) => [...readiness(node, world), ...conditions(node), ...cordon(node)]);
+  const found = world.list(NODES).flatMap((node) => [...readiness(node, world), ...conditions(node), ...cordon(node)]);
   const known = new Set(found.map(({ key }) => key));
   // The view loses a peer before its Node says so, and a witness has no Node.
   const missing = world.missing.map(({ name, witness }) =>

@@ -1,7 +1,7 @@
 /** Which nodes the pods and claims depend on. Pure. */
 import { PERSISTENTVOLUMES, PODS } from '../resource.js';
 import { claimNamesOf, nodesOfVolume } from '../storage/claims.js';
-import type { PersistentVolume, Pod } from '../types/core-v1.js';
+import type { Pod } from '../types/core-v1.js';
 import type { World } from './problem.js';
 
 export interface Placements {
@@ -12,12 +12,12 @@ export interface Placements {
 
 export function placementsOf({ list }: World): Placements {
   const claims = new Map<string, readonly string[]>();
-  for (const volume of list<PersistentVolume>(PERSISTENTVOLUMES)) {
+  for (const volume of list(PERSISTENTVOLUMES)) {
     const claim = volume.spec?.claimRef;
     if (claim && volume.status?.phase === 'Bound')
       claims.set(`${claim.namespace}/${claim.name}`, nodesOfVolume(volume));
   }
-  return { pods: list<Pod>(PODS), claims };
+  return { pods: list(PODS), claims };
 }
 
 /** Returns the pod's own node. A pod that waits to start also depends on the nodes of its volumes. */

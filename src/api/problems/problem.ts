@@ -2,7 +2,7 @@
  * Something that is wrong now, with its cause and remedy (ADR 68). `skein status`, `skein up`, the dashboard and alerts
  * all show this type.
  */
-import type { KubeObject } from '../object.js';
+import type { KubeObject, Stored } from '../object.js';
 import type { ResourceRef } from '../resource.js';
 import { oneLine } from './text.js';
 
@@ -19,7 +19,7 @@ export interface ProblemList {
 /** What the rules read: the cluster as one peer sees it. */
 export interface World {
   readonly nowMs: number;
-  readonly list: <T extends KubeObject>(resource: ResourceRef, namespace?: string) => readonly T[];
+  readonly list: <T extends KubeObject>(resource: ResourceRef<T>, namespace?: string) => readonly Stored<T>[];
   /** Runs the check of one namespace, and returns undefined if that fails or is suspended. */
   readonly tenants?: { run(namespace: string, check: () => Problem[]): Problem[] | undefined };
   /** The registered peers that are not in this part of the cluster. */

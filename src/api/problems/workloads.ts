@@ -3,9 +3,7 @@ import { groupBy } from '../../base/group-by.js';
 import { POOLS_NAME, POOLS_NAMESPACE } from '../skein/address-holders.js';
 import { controllerOf, type KubeObject } from '../object.js';
 import { CONFIGMAPS, DEPLOYMENTS, JOBS, PERSISTENTVOLUMECLAIMS, SERVICES } from '../resource.js';
-import type { Deployment } from '../types/apps-v1.js';
-import type { Job } from '../types/batch-v1.js';
-import type { Event, PersistentVolumeClaim, Pod, Service } from '../types/core-v1.js';
+import type { Event, Pod } from '../types/core-v1.js';
 import { warningsIn } from './events.js';
 import { objectProblems, type Seen } from './objects.js';
 import { nodesOfPod, placementsOf } from './placements.js';
@@ -38,9 +36,9 @@ export function workloadProblems(world: World): Problem[] {
   const isAboutOwn = ({ metadata: { namespace }, involvedObject: { uid } }: Event) =>
     uid === undefined || (homes.get(uid) ?? namespace) === namespace;
   const [pods, warnings] = [split(placements.pods), split(warningsIn(world).filter(isAboutOwn))];
-  const [deployments, jobs] = [split(list<Deployment>(DEPLOYMENTS)), split(list<Job>(JOBS))];
-  const services = split(list<Service>(SERVICES));
-  const claims = split(list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS));
+  const [deployments, jobs] = [split(list(DEPLOYMENTS)), split(list(JOBS))];
+  const services = split(list(SERVICES));
+  const claims = split(list(PERSISTENTVOLUMECLAIMS));
   const hasAddressPools = list(CONFIGMAPS, POOLS_NAMESPACE).some(({ metadata }) => metadata.name === POOLS_NAME);
   const isNew = ({ metadata }: Pod) => nowMs - (timeOf(metadata.creationTimestamp) ?? 0) < START_MS;
 

@@ -2,16 +2,16 @@
  * Snapshots of volumes as `snapshot.storage.k8s.io/v1` has them. Their kinds come from definitions, so their types are
  * kept here.
  */
-import type { KubeObject } from '../object.js';
+import type { KubeObject, NamespacedMeta } from '../object.js';
 import type { ResourceRef } from '../resource.js';
 
 const GROUP = 'snapshot.storage.k8s.io';
-const ref = (resource: string, kind: string, namespaced = false): ResourceRef =>
+const ref = <T extends KubeObject>(resource: string, kind: string, namespaced = false): ResourceRef<T> =>
   Object.freeze({ group: GROUP, version: 'v1', resource, kind, namespaced });
 
-export const VOLUMESNAPSHOTS = ref('volumesnapshots', 'VolumeSnapshot', true);
-export const VOLUMESNAPSHOTCONTENTS = ref('volumesnapshotcontents', 'VolumeSnapshotContent');
-export const VOLUMESNAPSHOTCLASSES = ref('volumesnapshotclasses', 'VolumeSnapshotClass');
+export const VOLUMESNAPSHOTS = ref<VolumeSnapshot>('volumesnapshots', 'VolumeSnapshot', true);
+export const VOLUMESNAPSHOTCONTENTS = ref<VolumeSnapshotContent>('volumesnapshotcontents', 'VolumeSnapshotContent');
+export const VOLUMESNAPSHOTCLASSES = ref<VolumeSnapshotClass>('volumesnapshotclasses', 'VolumeSnapshotClass');
 
 export interface SnapshotError {
   readonly message?: string;
@@ -25,6 +25,7 @@ export interface VolumeSnapshotClass extends KubeObject {
 }
 
 export interface VolumeSnapshot extends KubeObject {
+  readonly metadata: NamespacedMeta;
   readonly spec: {
     readonly source: {
       readonly persistentVolumeClaimName?: string;

@@ -1,5 +1,5 @@
 /** Gateway API, `gateway.networking.k8s.io/v1`, as far as it is served here. What has a default always has a value. */
-import type { Condition, LabelSelector, ObjectMeta } from './meta-v1.js';
+import type { Condition, LabelSelector, NamespacedMeta, ObjectMeta } from './meta-v1.js';
 
 export interface GatewayClass {
   apiVersion?: string;
@@ -12,7 +12,7 @@ export interface GatewayClass {
 export interface Gateway {
   apiVersion?: string;
   kind?: string;
-  metadata: ObjectMeta;
+  metadata: NamespacedMeta;
   spec: {
     gatewayClassName: string;
     listeners: Listener[];
@@ -84,7 +84,7 @@ export interface RouteParentStatus {
 export interface AnyRoute<Rule = unknown> {
   apiVersion?: string;
   kind?: string;
-  metadata: ObjectMeta;
+  metadata: NamespacedMeta;
   spec: { parentRefs?: ParentReference[]; hostnames?: string[]; rules?: Rule[] };
   status?: { parents: RouteParentStatus[] };
 }
@@ -160,7 +160,7 @@ export interface RouteFilter {
 export interface ReferenceGrant {
   apiVersion?: string;
   kind?: string;
-  metadata: ObjectMeta;
+  metadata: NamespacedMeta;
   spec: {
     from: { group: string; kind: string; namespace: string }[];
     to: { group: string; kind: string; name?: string }[];

@@ -335,3 +335,9 @@ export interface WatchEvent {
   object: RawExtension;
   type: string;
 }
+
+/** The metadata of a namespaced kind. It tells `Stored` that the object has a namespace. */
+export interface NamespacedMeta extends ObjectMeta {
+  /** Exists only for the compiler. */
+  readonly scope?: 'Namespaced';
+}

@@ -1,6 +1,6 @@
 /** `skein backup restore`: a claim or a namespace, into the running cluster. */
 import type { Command } from 'commander';
-import { BACKUP_API_VERSION, BACKUPRESTORES, isFinished, type BackupRestore } from '../../api/backups/resources.js';
+import { BACKUP_API_VERSION, BACKUPRESTORES, isFinished } from '../../api/backups/resources.js';
 import { dns1123Label, dns1123Subdomain } from '../../api/names.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -42,7 +42,7 @@ async function restore(what: string, flags: Flags, context: CliContext): Promise
     throw new UsageError(`--as takes ${from.claim === undefined ? 'a NAMESPACE' : 'NAMESPACE/CLAIM'} here`);
   const { client } = await connect(flags, context);
   const { spec } = await scheduleNamed(client, flags.schedule);
-  const created = await client.create<BackupRestore>(BACKUPRESTORES, {
+  const created = await client.create(BACKUPRESTORES, {
     apiVersion: BACKUP_API_VERSION,
     kind: BACKUPRESTORES.kind,
     metadata: { generateName: `${to.namespace.slice(0, 50)}-` },

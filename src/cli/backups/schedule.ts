@@ -171,7 +171,7 @@ async function schedule(name: string, flags: Flags, context: CliContext): Promis
     ...(request === undefined ? {} : { [BACKUP_ANNOTATION.run]: request }),
   };
   const saved = before
-    ? await client.patch<BackupSchedule>(BACKUPSCHEDULES, '', name, 'json', [
+    ? await client.patch(BACKUPSCHEDULES, '', name, 'json', [
         { op: 'add', path: '/spec', value: spec },
         { op: 'add', path: '/metadata/annotations', value: annotations },
       ])
@@ -185,9 +185,7 @@ const unless = (isExpected: (error: unknown) => boolean) => (error: unknown) => 
 };
 
 async function saveSecret(client: Client, secret: Secret, isSameRepository: boolean): Promise<void> {
-  const present = await client
-    .get<Secret>(SECRETS, BACKUP_NAMESPACE, secret.metadata.name ?? '')
-    .catch(unless(isNotFound));
+  const present = await client.get(SECRETS, BACKUP_NAMESPACE, secret.metadata.name ?? '').catch(unless(isNotFound));
   if (!present) return void (await client.create(SECRETS, secret));
   // This may be the only copy of the passphrase that opens the repository.
   const previous = present.data?.['passphrase'];

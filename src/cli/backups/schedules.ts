@@ -15,7 +15,7 @@ const MAX_UNREACHABLE_MS = 60_000;
 
 export async function allSchedules(client: Client): Promise<readonly BackupSchedule[]> {
   try {
-    return (await client.list<BackupSchedule>(BACKUPSCHEDULES)).items;
+    return (await client.list(BACKUPSCHEDULES)).items;
   } catch (error) {
     if (isNotFound(error)) return [];
     throw error;
@@ -38,7 +38,7 @@ export async function scheduleNamed(client: Client, name: string | undefined): P
 export async function follow<T extends KubeObject, R>(
   client: Client,
   { clock }: CliContext,
-  resource: ResourceRef,
+  resource: ResourceRef<T>,
   { metadata }: T,
   judge: (object: T) => R | undefined,
 ): Promise<R> {

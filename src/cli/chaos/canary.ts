@@ -10,7 +10,7 @@ import type { KubeObject } from '../../api/object.js';
 import { Register, registerValue, type Outcome } from './registers.js';
 import type { Target } from './targets.js';
 
-const CONFIG_MAPS: ResourceRef = {
+const CONFIG_MAPS: ResourceRef<CanaryObject> = {
   group: '',
   version: 'v1',
   resource: 'configmaps',
@@ -101,7 +101,7 @@ export class Canary {
   private async read({ client }: Target): Promise<Readonly<Record<string, string>> | undefined> {
     const { namespace, name } = this.at;
     try {
-      return (await client.get<CanaryObject>(CONFIG_MAPS, namespace, name)).data ?? {};
+      return (await client.get(CONFIG_MAPS, namespace, name)).data ?? {};
     } catch (error) {
       return isNotFound(error) ? {} : undefined;
     }

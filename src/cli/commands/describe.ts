@@ -92,7 +92,7 @@ async function objectsOf(
 async function eventsOf(client: HttpClient, object: KubeObject): Promise<Event[]> {
   const { name = '', namespace = '' } = object.metadata;
   const fieldSelector = [`involvedObject.name=${name}`, `involvedObject.kind=${object.kind ?? ''}`].join(',');
-  const { items } = await client.list<Event>(EVENTS, { namespace, fieldSelector });
+  const { items } = await client.list(EVENTS, { namespace, fieldSelector });
   const uid = object.metadata.uid;
   return items
     .filter(({ involvedObject }) => !involvedObject.uid || involvedObject.uid === uid || involvedObject.uid === name)

@@ -141,12 +141,12 @@ export async function podOf(client: HttpClient, namespace: string, target: strin
   const [found] = resolveTargets(parseTargets([target]), served);
   const [name = ''] = found?.names ?? [];
   if (!found) throw new UsageError(`"${target}" names nothing`);
-  if (found.resource.group === '' && found.resource.resource === 'pods') return client.get<Pod>(PODS, namespace, name);
+  if (found.resource.group === '' && found.resource.resource === 'pods') return client.get(PODS, namespace, name);
   const owner = await client.get(found.resource, namespace, name);
   const labelSelector = selectorOf(owner);
   if (labelSelector === undefined)
     throw new CliError(`${found.resource.resource}/${name} has no pods to take logs from`);
-  const { items } = await client.list<Pod>(PODS, { namespace, labelSelector });
+  const { items } = await client.list(PODS, { namespace, labelSelector });
   const [pod] = items.toSorted(byReadiness);
   if (!pod) throw new CliError(`no pods found for ${found.resource.resource}/${name} (${labelSelector})`);
   if (items.length > 1) context.stderr.write(`Found ${items.length} pods, using pod/${pod.metadata.name ?? ''}\n`);
@@ -156,7 +156,7 @@ export async function podOf(client: HttpClient, namespace: string, target: strin
 /** In a Compose project, an unknown name is more likely a mistyped service. */
 async function podNamed(client: HttpClient, namespace: string, name: string, context: CliContext): Promise<Pod> {
   try {
-    return await client.get<Pod>(PODS, namespace, name);
+    return await client.get(PODS, namespace, name);
   } catch (cause) {
     const services = isNotFound(cause) ? (await import('../compose/operations/deployed.js')).servicesHere(context) : [];
     if (services.length === 0) throw cause;

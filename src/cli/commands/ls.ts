@@ -9,11 +9,10 @@ import {
   NODES,
   SERVICES,
   STATEFULSETS,
+  type ResourceRef,
 } from '../../api/resource.js';
 import { applicationsOf, readyText, type Application } from '../../api/summaries/applications.js';
 import type { WorkloadObject } from '../../api/summaries/workload-state.js';
-import type { Node, Service } from '../../api/types/core-v1.js';
-import type { Ingress } from '../../api/types/networking-v1.js';
 import type { CliContext } from '../context.js';
 import { addListingOptions, openListing, type ListingFlags } from '../listing.js';
 import { columns } from '../printers/columns.js';
@@ -41,12 +40,12 @@ function rowOf(application: Application): string[] {
 }
 
 async function ls(flags: ListingFlags, context: CliContext): Promise<void> {
-  const { items: deployments, related } = await openListing<WorkloadObject>(DEPLOYMENTS, flags, context);
+  const { items: deployments, related } = await openListing(DEPLOYMENTS as ResourceRef<WorkloadObject>, flags, context);
   const [others, services = [], ingresses = [], nodes = []] = await Promise.all([
-    Promise.all([STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS].map((kind) => related<WorkloadObject>(kind))),
-    related<Service>(SERVICES),
-    related<Ingress>(INGRESSES),
-    related<Node>(NODES),
+    Promise.all([STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS].map((kind) => related(kind as ResourceRef<WorkloadObject>))),
+    related(SERVICES),
+    related(INGRESSES),
+    related(NODES),
   ]);
   const workloads = [...deployments, ...others.flatMap((list) => list ?? [])];
   const items = applicationsOf({ workloads, services, ingresses, nodes });

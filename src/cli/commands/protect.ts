@@ -9,6 +9,7 @@ import {
   type Protection,
   type ProtectionSpec,
 } from '../../api/federation/protection.js';
+import type { KubeObject } from '../../api/object.js';
 import { apiVersionOf, NAMESPACES } from '../../api/resource.js';
 import type { Client } from '../../client/client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
@@ -132,7 +133,7 @@ async function create(client: Client, namespace: string, flags: Flags, context: 
   await pollUntil(context, SETTLE_MS, isServed);
   const metadata = { name: namespace, finalizers: [PROTECTION_FINALIZER] };
   await client
-    .create(PROTECTIONS, { apiVersion: apiVersionOf(PROTECTIONS), kind: PROTECTIONS.kind, metadata, spec })
+    .create<KubeObject>(PROTECTIONS, { apiVersion: apiVersionOf(PROTECTIONS), kind: PROTECTIONS.kind, metadata, spec })
     .catch((error: unknown) => {
       throw isNotFound(error)
         ? new CliError('this cluster has no links: see "skein link --help"', 1, { cause: error })

@@ -104,7 +104,7 @@ async function run(key: string, command: readonly string[], flags: Flags, contex
   const source = sourceOf(project, deployed, quiet, { storageClass: flags.storageClass });
   const setup = await setUp(session, source, { ...flags, key });
   const name = flags.name ? objectName(flags.name) : `${objectName(key)}-run-${safeSuffix(systemRandom, 5)}`;
-  const { items } = await deployed.http.list<Pod>(PODS, { namespace: deployed.client.namespace });
+  const { items } = await deployed.http.list(PODS, { namespace: deployed.client.namespace });
   const pod = oneOffPod(
     setup.service,
     { name, stdin: isAttached, tty, isAttached, isPublished: publishes(flags) },

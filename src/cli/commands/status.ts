@@ -100,7 +100,7 @@ export function configure(command: Command, context: CliContext): void {
         if (!(error instanceof ApiError)) throw error;
       };
       const network = await client.connection.json<NetworkReport>({ path: NETWORK_PATH }).catch(optional);
-      const protections = (await client.list<Protection>(PROTECTIONS, { resourceVersion: '0' }).catch(optional))?.items;
+      const protections = (await client.list(PROTECTIONS, { resourceVersion: '0' }).catch(optional))?.items;
       const uncopied = await uncopiedVolumes(client).catch(optional);
       const status = {
         ...own,

@@ -96,7 +96,9 @@ async function observe(client: HttpClient, namespace: string, context: CliContex
   const volumes = (await client.list<PersistentVolume>(PERSISTENTVOLUMES)).items;
   const trash = await listAll(client, { namespace }, context);
   const claims = (await client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { namespace })).items;
-  const restored = new Set(claims.filter(({ spec }) => spec?.volumeName).map(({ metadata }) => metadata.name));
+  const restored = new Set<string | undefined>(
+    claims.filter(({ spec }) => spec?.volumeName).map(({ metadata }) => metadata.name),
+  );
   const sources = new Map<string | undefined, ClaimSource<Found>>();
   const objects = planObjects(stored, { namespace }, (claim) => {
     if (controllerOf(claim)?.kind === 'Pod') return undefined;

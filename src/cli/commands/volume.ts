@@ -13,8 +13,7 @@ import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '
 import { claimGroups } from '../../api/storage/claim-groups.js';
 import { nodesOfVolume, boundVolumeOf, isFullyBound, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
 import { lastHolderOf } from '../../api/storage/current-copies.js';
-import type { Lease } from '../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
+import type { PersistentVolume } from '../../api/types/core-v1.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
@@ -66,7 +65,7 @@ export async function saveVolumes(client: HttpClient, directory: string, context
   const taken = all.find(({ file }) => existsSync(file));
   if (taken) throw new CliError(`${taken.file} exists already: it is not overwritten`);
   let failed = 0;
-  const pods = await client.list<Pod>(PODS).catch((error: unknown) => {
+  const pods = await client.list(PODS).catch((error: unknown) => {
     context.stderr.write(`Warning: the claims of a pod are saved one by one: ${printable(systemText(error))}\n`);
     return { items: [] };
   });
@@ -76,7 +75,7 @@ export async function saveVolumes(client: HttpClient, directory: string, context
     const aliases = await holdInstant(client, group.nodes, members, context);
     for (const { key, volume, file } of members) {
       try {
-        const sources = sourcesOf(volume, await leaseOf(client, volume), (await client.list<Node>(NODES)).items);
+        const sources = sourcesOf(volume, await leaseOf(client, volume), (await client.list(NODES)).items);
         const { name = '' } = volume.metadata;
         const { source } = await fromFirst(sources, (one) =>
           download(client, aliases.get(`${one.node}/${name}`) ?? name, one, file),
@@ -165,16 +164,13 @@ async function loadVolumes(
 }
 
 async function claimsOf(client: HttpClient) {
-  const [claims, volumes] = await Promise.all([
-    client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS),
-    client.list<PersistentVolume>(PERSISTENTVOLUMES),
-  ]);
+  const [claims, volumes] = await Promise.all([client.list(PERSISTENTVOLUMECLAIMS), client.list(PERSISTENTVOLUMES)]);
   const byName = new Map(volumes.items.map((volume) => [volume.metadata.name, volume]));
   return claims.items.map((claim) => ({ claim, volume: boundVolumeOf(claim, (name) => byName.get(name)) }));
 }
 
 const leaseOf = (client: HttpClient, { metadata }: PersistentVolume) =>
-  client.get<Lease>(LEASES, 'kube-system', writeLeaseName(metadata.name ?? '')).catch((error: unknown) => {
+  client.get(LEASES, 'kube-system', writeLeaseName(metadata.name ?? '')).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
     return undefined;
   });

@@ -8,10 +8,9 @@ import { isUpstreamKubelet } from '../../api/skein/node-kinds.js';
 import { isReady } from '../../api/readiness.js';
 import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
 import { claimNamesOf } from '../../api/storage/claims.js';
-import { VOLUMESNAPSHOTCONTENTS, type VolumeSnapshotContent } from '../../api/storage/snapshots.js';
+import { VOLUMESNAPSHOTCONTENTS } from '../../api/storage/snapshots.js';
 import { isTrashRecord, TRASH_PATH } from '../../api/storage/trash.js';
-import type { Lease } from '../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume, Pod } from '../../api/types/core-v1.js';
+import type { PersistentVolume } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { HttpClient } from '../../client/http-client.js';
 import { readStoredVolumes } from './stored-volumes.js';
@@ -45,13 +44,13 @@ const listed = (lines: readonly string[]) => lines.map((line) => `  ${printable(
 
 /** The Leases come first: a volume's copies are recorded before its Lease is released. */
 async function readCluster(client: Client, node: string): Promise<ClusterVolumes> {
-  const leases = (await client.list<Lease>(LEASES, { namespace: 'kube-system' })).items;
-  const volumes = (await client.list<PersistentVolume>(PERSISTENTVOLUMES)).items;
-  const nodes = (await client.list<Node>(NODES)).items;
-  const snapshots = await client.list<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS).catch((error: unknown) => {
+  const leases = (await client.list(LEASES, { namespace: 'kube-system' })).items;
+  const volumes = (await client.list(PERSISTENTVOLUMES)).items;
+  const nodes = (await client.list(NODES)).items;
+  const snapshots = await client.list(VOLUMESNAPSHOTCONTENTS).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
   });
-  const pods = (await client.list<Pod>(PODS, { fieldSelector: `spec.nodeName=${node}` })).items;
+  const pods = (await client.list(PODS, { fieldSelector: `spec.nodeName=${node}` })).items;
   return { leases, volumes, nodes, pods, snapshots: snapshots?.items ?? [] };
 }
 
@@ -135,7 +134,7 @@ export async function uncordon(client: Client, node: string, { stderr }: CliCont
 /** Deletes them with their grace period. A disruption budget cannot keep a pod on a machine that leaves. */
 async function stopUsers(client: Client, node: string, volumes: readonly PersistentVolume[]): Promise<void> {
   const claims = new Set(volumes.map(({ spec }) => `${spec?.claimRef?.namespace}/${spec?.claimRef?.name}`));
-  for (const pod of (await client.list<Pod>(PODS, { fieldSelector: `spec.nodeName=${node}` })).items) {
+  for (const pod of (await client.list(PODS, { fieldSelector: `spec.nodeName=${node}` })).items) {
     const { namespace = '', name = '', uid = '', deletionTimestamp } = pod.metadata;
     const hasEnded = pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed';
     if (deletionTimestamp || hasEnded || !claimNamesOf(pod).some((claim) => claims.has(`${namespace}/${claim}`)))

@@ -5,6 +5,7 @@
 import type { Clock } from '../../base/clock.js';
 import { parseAddress, specialRangeOf } from '../../base/ip-address.js';
 import { errorText } from '../../base/log.js';
+import { NETWORKPOLICIES, PODS } from '../../api/resource.js';
 import type { ReportedPath } from '../../api/skein/network-report.js';
 import { keyOf } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
@@ -53,10 +54,10 @@ export class PathTester {
    */
   private podsByNode(): Map<string, Pod[]> {
     const { objects } = this.deps;
-    const policies = objects.list('networking.k8s.io', 'networkpolicies');
+    const policies = objects.list(NETWORKPOLICIES);
     const guarded = new Set(policies.map(({ metadata }) => metadata.namespace));
     const found = new Map<string, Pod[]>();
-    for (const pod of objects.list('', 'pods') as readonly Pod[]) {
+    for (const pod of objects.list(PODS)) {
       const { metadata, spec, status } = pod;
       const address = parseAddress(status?.podIP);
       if (!spec?.nodeName || spec.hostNetwork || !address || specialRangeOf(address) || !isReady(pod)) continue;

@@ -43,7 +43,7 @@ export class Quarantine implements Service {
     this.unpublished = new Map(unpublished.map((record) => [record.name, record]));
     this.rules = new QuarantineRules(unpublished, deps.clock.nowMs());
     this.gauge = deps.metrics.gauge('skein_quarantines', 'Quarantine records that cause work to be skipped');
-    this.maps = new Informer<ConfigMap>(deps, CONFIGMAPS, { namespace: RECORD_NAMESPACE, labelSelector: RECORD_LABEL });
+    this.maps = new Informer(deps, CONFIGMAPS, { namespace: RECORD_NAMESPACE, labelSelector: RECORD_LABEL });
     this.controller = new Controller(deps, { name: this.name, waitFor: [], reconcile: (name) => this.reconcile(name) });
   }
 
@@ -119,7 +119,7 @@ export class Quarantine implements Service {
     const next = await this.withObjectState(record);
     if (next !== record) {
       const { metadata, data = {} } = toConfigMap(next);
-      await client.update<ConfigMap>(CONFIGMAPS, { ...map, metadata: { ...map.metadata, ...metadata }, data });
+      await client.update(CONFIGMAPS, { ...map, metadata: { ...map.metadata, ...metadata }, data });
       return;
     }
     this.count();
@@ -144,7 +144,7 @@ export class Quarantine implements Service {
     const { client, clock } = this.deps;
     const wanted = eventOf(record, message, clock.nowMs());
     const { namespace = '', name = '' } = wanted.metadata;
-    const present = await this.read<Event>(EVENTS, namespace, name);
+    const present = await this.read(EVENTS, namespace, name);
     if ((present?.message ?? '') === message) return;
     if (message === '') await tolerating(isNotFound, client.delete(EVENTS, namespace, name));
     else if (present) await client.update(EVENTS, { ...wanted, metadata: present.metadata });
@@ -155,7 +155,7 @@ export class Quarantine implements Service {
     }
   }
 
-  private async read<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string) {
+  private async read<T extends KubeObject>(resource: ResourceRef<T>, namespace: string, name: string) {
     try {
       return await this.deps.client.get<T>(resource, namespace, name);
     } catch (error) {

@@ -94,25 +94,25 @@ export class ProjectClient {
   }
 
   pods(): Promise<readonly Pod[]> {
-    return this.list<Pod>(resources.PODS);
+    return this.list(resources.PODS);
   }
 
   async restoredClaims(): Promise<PersistentVolumeClaim[]> {
     const options = { namespace: this.namespace, labelSelector: `!${PROJECT_LABEL}` };
-    const list = () => this.client.list<PersistentVolumeClaim>(resources.PERSISTENTVOLUMECLAIMS, options);
+    const list = () => this.client.list(resources.PERSISTENTVOLUMECLAIMS, options);
     return (await this.retried(list)).items.filter(isRestored);
   }
 
   /** Secrets in the namespace, whoever made them. */
   async secrets(labelSelector: string): Promise<readonly Secret[]> {
     const options = { namespace: this.namespace, labelSelector };
-    return (await this.retried(() => this.client.list<Secret>(resources.SECRETS, options))).items;
+    return (await this.retried(() => this.client.list(resources.SECRETS, options))).items;
   }
 
   /** NetworkPolicies in the namespace, whoever made them. */
   async policies(labelSelector: string): Promise<readonly NetworkPolicy[]> {
     const options = { namespace: this.namespace, labelSelector };
-    return (await this.retried(() => this.client.list<NetworkPolicy>(resources.NETWORKPOLICIES, options))).items;
+    return (await this.retried(() => this.client.list(resources.NETWORKPOLICIES, options))).items;
   }
 
   /** A merge patch. Its fields belong to another manager, so the next `up` keeps them. */
@@ -123,7 +123,7 @@ export class ProjectClient {
 
   /** Undefined for a user who may not list them. */
   nodes(): Promise<readonly Node[] | undefined> {
-    return this.client.list<Node>(resources.NODES).then(
+    return this.client.list(resources.NODES).then(
       ({ items }) => items,
       (error: unknown) => (isForbidden(error) ? undefined : Promise.reject(error as Error)),
     );
@@ -131,8 +131,7 @@ export class ProjectClient {
 
   /** The claims of the projects in other namespaces. Undefined for a user who may not list them. */
   async foreignClaims(): Promise<readonly PersistentVolumeClaim[] | undefined> {
-    const list = () =>
-      this.client.list<PersistentVolumeClaim>(resources.PERSISTENTVOLUMECLAIMS, { labelSelector: PROJECT_LABEL });
+    const list = () => this.client.list(resources.PERSISTENTVOLUMECLAIMS, { labelSelector: PROJECT_LABEL });
     const all = await this.retried(list).catch(unless(isForbidden));
     return all?.items.filter(({ metadata }) => metadata.namespace !== this.namespace);
   }
@@ -152,7 +151,7 @@ export class ProjectClient {
 
   async warnings(): Promise<readonly Event[]> {
     const options = { namespace: this.namespace, fieldSelector: 'type=Warning' };
-    return (await this.retried(() => this.client.list<Event>(resources.EVENTS, options))).items;
+    return (await this.retried(() => this.client.list(resources.EVENTS, options))).items;
   }
 
   /** Empty when there is none to be had. */
@@ -299,7 +298,7 @@ export class ProjectClient {
     }
   }
 
-  private async list<T extends KubeObject>(kind: resources.ResourceRef): Promise<readonly T[]> {
+  private async list<T extends KubeObject>(kind: resources.ResourceRef<T>): Promise<readonly T[]> {
     const { namespace, labelSelector } = this;
     return (await this.retried(() => this.client.list<T>(kind, { namespace, labelSelector }))).items;
   }

@@ -6,7 +6,7 @@ import { noMetrics, type Counter, type Metrics } from '../../base/metrics.js';
 import { uuid, type Random } from '../../base/random.js';
 import { ApiError, badRequest, isConflict, isNotFound, notFoundPath, type Status } from '../../api/errors.js';
 import type { Features } from '../../api/features/gates.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import { SERVICEACCOUNTS, type ResourceRef } from '../../api/resource.js';
 import type { TokenRequest } from '../../api/types/authentication-v1.js';
 import type {
@@ -86,21 +86,27 @@ export class InProcessClient implements Client {
     return new InProcessClient(this.deps, { ...this.options, identity });
   }
 
-  async get<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string): Promise<T> {
-    return (await this.deps.reads.get(resource, namespace, name)) as T;
+  async get<T extends KubeObject>(resource: ResourceRef<T>, namespace: string, name: string): Promise<Stored<T>> {
+    return (await this.deps.reads.get(resource, namespace, name)) as Stored<T>;
   }
 
-  async list<T extends KubeObject>(resource: ResourceRef, options: ListOptions = {}): Promise<ObjectList<T>> {
+  async list<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    options: ListOptions = {},
+  ): Promise<ObjectList<Stored<T>>> {
     const selection = parseSelection(resource, options);
     await this.deps.reads.fresh(options.resourceVersion);
     const resourceVersion = String(this.deps.store.revision);
-    return { items: (await this.deps.reads.selectAll(resource, selection)) as readonly T[], resourceVersion };
+    return { items: (await this.deps.reads.selectAll(resource, selection)) as readonly Stored<T>[], resourceVersion };
   }
 
-  async *watch<T extends KubeObject>(resource: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent<T>> {
+  async *watch<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    options: WatchOptions,
+  ): AsyncIterable<WatchEvent<Stored<T>>> {
     const { signal, resourceVersion } = options;
     if (signal.aborted) return;
-    const queue = new WatchQueue<T>(this.options.watchBuffer ?? 10_000);
+    const queue = new WatchQueue<Stored<T>>(this.options.watchBuffer ?? 10_000);
     const from = resourceVersion === undefined || resourceVersion === '0' ? undefined : Number(resourceVersion);
     if (from !== undefined && from > this.deps.store.revision) await this.deps.reads.beforeResuming(from);
     const { store, reads } = this.deps;
@@ -113,14 +119,14 @@ export class InProcessClient implements Client {
     }
   }
 
-  create<T extends KubeObject>(resource: ResourceRef, object: T, options: WriteOptions = {}): Promise<T> {
+  create<T extends KubeObject>(resource: ResourceRef<T>, object: T, options: WriteOptions = {}): Promise<Stored<T>> {
     if (options.subresource) throw badRequest('use createSubresource');
     const namespace = object.metadata.namespace ?? '';
     const dryRun = options.dryRun ?? false;
     return this.write(resource, { verb: 'create', namespace, name: '', object, dryRun, ...managerOf(options) });
   }
 
-  update<T extends KubeObject>(resource: ResourceRef, object: T, options: WriteOptions = {}): Promise<T> {
+  update<T extends KubeObject>(resource: ResourceRef<T>, object: T, options: WriteOptions = {}): Promise<Stored<T>> {
     const { namespace = '', name = '' } = object.metadata;
     return this.write(resource, {
       verb: 'update',
@@ -133,18 +139,18 @@ export class InProcessClient implements Client {
     });
   }
 
-  updateStatus<T extends KubeObject>(resource: ResourceRef, object: T): Promise<T> {
+  updateStatus<T extends KubeObject>(resource: ResourceRef<T>, object: T): Promise<Stored<T>> {
     return this.update(resource, object, { subresource: 'status' });
   }
 
   patch<T extends KubeObject>(
-    resource: ResourceRef,
+    resource: ResourceRef<T>,
     namespace: string,
     name: string,
     type: PatchType,
     patch: unknown,
     options: WriteOptions = {},
-  ): Promise<T> {
+  ): Promise<Stored<T>> {
     return this.write(resource, {
       verb: 'patch',
       namespace,
@@ -201,10 +207,10 @@ export class InProcessClient implements Client {
   }
 
   private async write<T extends KubeObject>(
-    resource: ResourceRef,
+    resource: ResourceRef<T>,
     target: Target,
     { identity } = this.options,
-  ): Promise<T> {
+  ): Promise<Stored<T>> {
     const request: Omit<WriteRequest, 'actor'> & { actor?: string } = {
       id: uuid(this.deps.random),
       group: resource.group,
@@ -231,7 +237,7 @@ export class InProcessClient implements Client {
       throw storeFailure(error, true);
     }
     count(String(reply.code));
-    if (reply.code < 400) return reply.body as T;
+    if (reply.code < 400) return reply.body as Stored<T>;
     const isUpkeep = identity && (identity.isUpkeep || request.subresource === 'status');
     if (isUpkeep && this.mayBeDenial(reply.code)) return this.write(resource, target, {});
     throw ApiError.fromStatus(reply.body as Partial<Status>);
@@ -239,7 +245,8 @@ export class InProcessClient implements Client {
 
   /** Whether a policy or webhook may have caused this refusal. Replies do not say who refused. */
   private mayBeDenial(code: number): boolean {
-    const exists = (resource: string) => this.deps.store.list('admissionregistration.k8s.io', resource).length > 0;
+    const exists = (resource: string) =>
+      this.deps.store.list({ group: 'admissionregistration.k8s.io', resource }).length > 0;
     return DENIAL_CODES.has(code) && ADMISSION_RESOURCES.some(exists);
   }
 }

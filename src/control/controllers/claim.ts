@@ -11,7 +11,7 @@ import type { Client } from '../../client/client.js';
 export interface ClaimOptions<T extends KubeObject> {
   readonly client: Client;
   /** The resource of the candidates. */
-  readonly resource: ResourceRef;
+  readonly resource: ResourceRef<T>;
   readonly ownerResource: ResourceRef;
   readonly owner: KubeObject;
   readonly candidates: readonly T[];

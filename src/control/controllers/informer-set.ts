@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
-import { controllerOf, type KubeObject } from '../../api/object.js';
+import { controllerOf, type KubeObject, type Stored } from '../../api/object.js';
 import { groupResourceOf, type ResourceRef } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
@@ -32,7 +32,7 @@ export function withLabels<T extends KubeObject>(
   informer: Informer<T>,
   namespace: string,
   labels: Readonly<Record<string, string>>,
-): T[] {
+): Stored<T>[] {
   const [rarest] = labelKeys(namespace, labels).toSorted(
     (a, b) => informer.countByIndex(BY_LABEL, a) - informer.countByIndex(BY_LABEL, b),
   );
@@ -47,7 +47,7 @@ export function withLabels<T extends KubeObject>(
  * Returns the objects that may belong to an owner: those that it controls, and those without a controller. Using its
  * whole namespace would make the work quadratic in the namespace's size.
  */
-export function candidatesOf<T extends KubeObject>(informer: Informer<T>, { metadata }: KubeObject): T[] {
+export function candidatesOf<T extends KubeObject>(informer: Informer<T>, { metadata }: KubeObject): Stored<T>[] {
   return [
     ...informer.byIndex(BY_CONTROLLER, metadata.uid ?? ''),
     ...informer.byIndex(ORPHANS, metadata.namespace ?? ''),
@@ -65,7 +65,7 @@ export class InformerSet implements Service {
   constructor(private readonly deps: { readonly client: Client; readonly clock: Clock; readonly log: Logger }) {}
 
   /** The shared informer of a resource, with the indexes above. Throws once the set has been started. */
-  of<T extends KubeObject>(resource: ResourceRef): Informer<T> {
+  of<T extends KubeObject>(resource: ResourceRef<T>): Informer<T> {
     const key = groupResourceOf(resource);
     const present = this.informers.get(key);
     if (present) return present as Informer<KubeObject> as unknown as Informer<T>;

@@ -106,12 +106,12 @@ class Scheduler implements Service {
       },
     });
     this.informers = {
-      pods: new Informer<Pod>(deps, PODS, { slicesFirstList: true }),
-      nodes: new Informer<Node>(deps, NODES, { indexes: UNUSUAL_NODES }),
-      policies: new Informer<NetworkPolicy>(deps, NETWORKPOLICIES, { indexes: BY_NAMESPACE }),
-      services: new Informer<KubeService>(deps, SERVICES, { indexes: BY_NAMESPACE }),
-      namespaces: new Informer<Namespace>(deps, NAMESPACES),
-      budgets: new Informer<PodDisruptionBudget>(deps, PODDISRUPTIONBUDGETS, { indexes: BY_NAMESPACE }),
+      pods: new Informer(deps, PODS, { slicesFirstList: true }),
+      nodes: new Informer(deps, NODES, { indexes: UNUSUAL_NODES }),
+      policies: new Informer(deps, NETWORKPOLICIES, { indexes: BY_NAMESPACE }),
+      services: new Informer(deps, SERVICES, { indexes: BY_NAMESPACE }),
+      namespaces: new Informer(deps, NAMESPACES),
+      budgets: new Informer(deps, PODDISRUPTIONBUDGETS, { indexes: BY_NAMESPACE }),
     };
     this.volumes = new VolumeView(deps);
     this.devices = new DynamicResources(deps);

@@ -6,7 +6,7 @@
  */
 import { ALERTS_ANNOTATION, ALERTS_NAMESPACE, RECORD_PREFIX } from '../../api/alerts/objects.js';
 import { CONFIGMAPS, NAMESPACES, NODES } from '../../api/resource.js';
-import type { ConfigMap, Node } from '../../api/types/core-v1.js';
+import type { ConfigMap } from '../../api/types/core-v1.js';
 import { isTakenBack, type Cancel } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
 import type { Client } from '../../client/client.js';
@@ -86,7 +86,7 @@ export class Sender {
   }
 
   private records(): ConfigMap[] {
-    const all = this.deps.replica.list('', 'configmaps', ALERTS_NAMESPACE) as readonly ConfigMap[];
+    const all = this.deps.replica.list(CONFIGMAPS, ALERTS_NAMESPACE);
     return all.filter(({ metadata }) => metadata.name?.startsWith(RECORD_PREFIX));
   }
 
@@ -110,7 +110,7 @@ export class Sender {
     const ofMessages = this.configured.filter(({ receiver }) => receiver?.type !== 'heartbeat');
     ({ ledger: this.ledger, details: this.details } = advance(this.ledger, {
       nowMs: world.nowMs,
-      nodes: world.list<Node>(NODES),
+      nodes: world.list(NODES),
       problems: worthSending(this.deps.problems(), world, ofMessages[0]?.addedMs ?? world.nowMs),
       placements: this.placements ? [this.placements, placements] : [placements],
       missing: world.missing.map(({ name }) => name),

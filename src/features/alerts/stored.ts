@@ -1,5 +1,6 @@
 /** Reads the receivers and the sender's reports from this peer's store. Every peer loads this file. */
 import { ALERTS_NAMESPACE, isReceiverSecret, receiverNameOf, RECORD_PREFIX } from '../../api/alerts/objects.js';
+import { SECRETS } from '../../api/resource.js';
 import type { ConfigMap, Secret } from '../../api/types/core-v1.js';
 import { isRecord } from '../../base/is-record.js';
 import type { ObjectReader } from '../../store/object-store.js';
@@ -8,7 +9,7 @@ import type { Replica } from '../../store/replication/replica.js';
 export type AlertStore = ObjectReader & Pick<Replica, 'registry' | 'view'>;
 
 export const receiverSecrets = (store: ObjectReader): Secret[] =>
-  (store.list('', 'secrets', ALERTS_NAMESPACE) as readonly Secret[]).filter(isReceiverSecret);
+  store.list(SECRETS, ALERTS_NAMESPACE).filter(isReceiverSecret);
 
 export const recordBy = (store: ObjectReader, peer: string) =>
   store.get({ group: '', resource: 'configmaps', namespace: ALERTS_NAMESPACE, name: RECORD_PREFIX + peer }) as

@@ -6,6 +6,7 @@ import { keyOf, type KubeObject } from '../../api/object.js';
 import { ENDPOINTSLICES, NAMESPACES, SERVICES } from '../../api/resource.js';
 import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
 import { composeServiceKeys, replicasOf } from '../../api/skein/compose-replicas.js';
+import type { Namespace } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Cancel } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
@@ -31,7 +32,7 @@ const MAX_SOCKETS_OF_POD = 8;
 export class DockerSockets {
   private readonly services: SealedInformer<KubeObject>;
   private readonly slices: SealedInformer<EndpointSlice>;
-  private readonly namespaces: Informer<KubeObject>;
+  private readonly namespaces: Informer<Namespace>;
   /** The servers by their directories. */
   private readonly servers = new Map<string, SocketServer>();
   /** Counts the changes of the cluster. */
@@ -44,7 +45,7 @@ export class DockerSockets {
     const labelSelector = PROJECT_LABEL;
     this.services = sealedInformer(new Informer(deps, SERVICES, { labelSelector }));
     this.slices = sealedInformer(
-      new Informer<EndpointSlice>(deps, ENDPOINTSLICES, {
+      new Informer(deps, ENDPOINTSLICES, {
         labelSelector,
         indexes: { service: composeServiceKeys },
       }),

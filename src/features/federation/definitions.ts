@@ -89,11 +89,9 @@ export async function install(client: Client, manifests: readonly KubeObject[], 
       [REVISION_KEY]: String(revision),
       [CONTENT_HASH]: contentHash(spec.versions),
     };
-    const present = await client
-      .get<CustomResourceDefinition>(CUSTOMRESOURCEDEFINITIONS, '', metadata.name ?? '')
-      .catch((error: unknown) => {
-        if (!isNotFound(error)) throw error;
-      });
+    const present = await client.get(CUSTOMRESOURCEDEFINITIONS, '', metadata.name ?? '').catch((error: unknown) => {
+      if (!isNotFound(error)) throw error;
+    });
     if (!present) {
       await client
         .create(CUSTOMRESOURCEDEFINITIONS, { ...manifest, metadata: { ...metadata, annotations } })

@@ -40,7 +40,7 @@ export class Moves {
     await requireMajority(majority, `moving ${what}`);
     // This write comes first, so that the workload rests after any failure, even one that no rebalancer sees.
     await this.annotate(old, MOVE_ATTEMPTED, rfc3339(clock.nowMs()));
-    const created = await this.creator.create<Pod>(PODS, pod);
+    const created = await this.creator.create(PODS, pod);
     this.events.event(deployment, 'Normal', 'Rebalancing', `Moving ${what}: created pod ${created.metadata.name}`);
     return created;
   }
@@ -92,7 +92,7 @@ export class Moves {
       admitted.spec?.nodeName === to && scheduler.fits(admitted, to)
         ? tieOf(admitted.spec)
         : 'the new pod does not fit';
-    return this.creator.create<Pod>(PODS, pod, { dryRun: true }).then(judge, refusalIn);
+    return this.creator.create(PODS, pod, { dryRun: true }).then(judge, refusalIn);
   }
 
   private async annotate({ metadata }: Pod, key: string, value: string | null): Promise<void> {

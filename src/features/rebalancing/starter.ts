@@ -7,9 +7,7 @@ import { keyOf } from '../../api/object.js';
 import { readyCondition } from '../../api/readiness.js';
 import { isSwitchedOn, moveOf, SWITCH_NAME, SWITCH_NAMESPACE } from '../../api/skein/rebalancing.js';
 import { CONFIGMAPS, DEPLOYMENTS, NAMESPACES, NETWORKPOLICIES, NODES, PODS, REPLICASETS } from '../../api/resource.js';
-import type { Deployment, ReplicaSet } from '../../api/types/apps-v1.js';
-import type { ConfigMap, Namespace, Node, Pod } from '../../api/types/core-v1.js';
-import type { NetworkPolicy } from '../../api/types/networking-v1.js';
+import type { ConfigMap, Node } from '../../api/types/core-v1.js';
 import type { Service } from '../../base/lifecycle.js';
 import { Controller } from '../../client/controller.js';
 import { sealedInformer } from '../../client/tenant-work.js';
@@ -31,14 +29,14 @@ export function rebalancingController(
   absentPeers: () => readonly string[],
   load: LoadRebalancer,
 ): Service {
-  const maps = sealedInformer(deps.informers.of<ConfigMap>(CONFIGMAPS));
+  const maps = sealedInformer(deps.informers.of(CONFIGMAPS));
   const informers = {
-    nodes: deps.informers.of<Node>(NODES),
-    pods: sealedInformer(deps.informers.of<Pod>(PODS)),
-    replicaSets: sealedInformer(deps.informers.of<ReplicaSet>(REPLICASETS)),
-    deployments: sealedInformer(deps.informers.of<Deployment>(DEPLOYMENTS)),
-    namespaces: deps.informers.of<Namespace>(NAMESPACES),
-    policies: sealedInformer(deps.informers.of<NetworkPolicy>(NETWORKPOLICIES)),
+    nodes: deps.informers.of(NODES),
+    pods: sealedInformer(deps.informers.of(PODS)),
+    replicaSets: sealedInformer(deps.informers.of(REPLICASETS)),
+    deployments: sealedInformer(deps.informers.of(DEPLOYMENTS)),
+    namespaces: deps.informers.of(NAMESPACES),
+    policies: sealedInformer(deps.informers.of(NETWORKPOLICIES)),
   };
   const starting = new Set<string>();
   const isOn = () => isSwitchedOn(maps.get(SWITCH_NAMESPACE, SWITCH_NAME));

@@ -8,8 +8,7 @@ import {
 } from '../../api/skein/rebalancing.js';
 import type { KubeObject } from '../../api/object.js';
 import { CONFIGMAPS, DEPLOYMENTS, NAMESPACES, NODES, PODS, REPLICASETS, type ResourceRef } from '../../api/resource.js';
-import type { Deployment, ReplicaSet } from '../../api/types/apps-v1.js';
-import type { ConfigMap, Namespace, Node, Pod } from '../../api/types/core-v1.js';
+import type { ConfigMap } from '../../api/types/core-v1.js';
 import { groupBy } from '../../base/group-by.js';
 import { sealed, TenantWork, type TenantWorkDeps } from '../../client/tenant-work.js';
 import type { ObjectReader } from '../../store/object-store.js';
@@ -32,15 +31,15 @@ export function rebalancingStatus(
   absentPeers: readonly string[],
   nowMs: number,
 ): RebalancingStatus {
-  const nodes = store.list(NODES.group, NODES.resource) as readonly Node[];
+  const nodes = store.list(NODES);
   const topology = new Topology(nodes, new Set(nodes.filter(isAvailable).map(({ metadata }) => metadata.name ?? '')));
-  const all = <T extends KubeObject>({ group, resource }: ResourceRef) => sealed<T>(store.list(group, resource));
+  const all = <T extends KubeObject>({ group, resource }: ResourceRef<T>) => sealed<T>(store.list({ group, resource }));
   const lists = {
-    deployments: all<Deployment>(DEPLOYMENTS),
-    replicaSets: all<ReplicaSet>(REPLICASETS),
-    pods: all<Pod>(PODS),
+    deployments: all(DEPLOYMENTS),
+    replicaSets: all(REPLICASETS),
+    pods: all(PODS),
   };
-  const named = groupBy(store.list('', NAMESPACES.resource) as readonly Namespace[], ({ metadata }) => metadata.name);
+  const named = groupBy(store.list(NAMESPACES), ({ metadata }) => metadata.name);
   const { results: uneven } = new TenantWork(deps, 'rebalancing').scan(lists, (own, name) =>
     workloadsOf({ ...own, namespaces: named.get(name) ?? [] }).flatMap((one) => assess(one, topology, nowMs) ?? []),
   );

@@ -1,5 +1,6 @@
 /** The state of the cluster from which reboots are decided, as of one revision of this peer's replica. */
 import { controllerOf, type KubeObject } from '../../api/object.js';
+import { NODES, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
 import { writeLeaseName } from '../../api/storage/claims.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, Pod } from '../../api/types/core-v1.js';
@@ -54,7 +55,7 @@ export interface ClusterStateDeps extends TenantWorkDeps {
 export function readClusterState(deps: ClusterStateDeps): ClusterState {
   const { replica, clock } = deps;
   const tenants = new TenantWork(deps, 'reboots');
-  const lists = { pods: sealed<Pod>(replica.list('', 'pods')) };
+  const lists = { pods: sealed(replica.list(PODS)) };
   const voters = replica.view?.voters ?? [];
   const leaseOf = (volume: PersistentVolume) => {
     const name = writeLeaseName(nameOf(volume));
@@ -68,9 +69,9 @@ export function readClusterState(deps: ClusterStateDeps): ClusterState {
       isWitness: witness === true,
       isPresent: voters.includes(id),
     })),
-    nodes: replica.list('', 'nodes') as readonly Node[],
+    nodes: replica.list(NODES),
     scanPods: (work) => tenants.scan(lists, ({ pods }, namespace) => work(pods.filter(hasNotEnded), namespace)),
-    volumes: (replica.list('', 'persistentvolumes') as readonly PersistentVolume[]).map((volume) => ({
+    volumes: replica.list(PERSISTENTVOLUMES).map((volume) => ({
       volume,
       lease: leaseOf(volume),
     })),

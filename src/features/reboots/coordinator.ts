@@ -72,7 +72,7 @@ export class Coordinator {
     for (const node of nodes) {
       try {
         const marks = marksPatch(node, round, nowMs);
-        const patched = marks ? await client.patch<Node>(NODES, '', nameOf(node), 'merge', marks) : node;
+        const patched = marks ? await client.patch(NODES, '', nameOf(node), 'merge', marks) : node;
         // One write of the status causes another pass, which makes the next.
         const status = failurePatch(patched, round, nowMs) ?? unblockingPatch(patched, round, nowMs);
         if (status) await client.patch(NODES, '', nameOf(node), 'merge', status, { subresource: 'status' });

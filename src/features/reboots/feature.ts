@@ -1,6 +1,5 @@
 /** Coordinated reboots on a full peer (ADR 62). Their code is loaded by a request, a round or a Node that needs it. */
 import { NODES } from '../../api/resource.js';
-import type { Node } from '../../api/types/core-v1.js';
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import { Controller } from '../../client/controller.js';
 import { adminRoute, json } from '../../control/apiserver/http/admin-routes.js';
@@ -24,7 +23,7 @@ export function createReboots(deps: RebootsDeps): Feature {
     routes: rebootRoutes(deps),
     controller: (shared) => rebootController(shared, deps),
     warnings: () => ({
-      RebootPending: rebootWarnings(readRound(replica), { nodes: replica.list('', 'nodes') as readonly Node[] }),
+      RebootPending: rebootWarnings(readRound(replica), { nodes: replica.list(NODES) }),
     }),
   };
 }
@@ -47,7 +46,7 @@ export function rebootController(
   { replica, calls }: RebootsDeps,
   load: () => Promise<{ readonly Coordinator: typeof Coordinator }> = () => import('./coordinator.js'),
 ): Service {
-  const nodes = shared.informers.of<Node>(NODES);
+  const nodes = shared.informers.of(NODES);
   let coordinator: Coordinator | undefined;
   const controller = new Controller(shared, {
     name: 'reboots',

@@ -8,7 +8,6 @@ import type { FaultReporter } from '../../api/problems/node-faults.js';
 import { isWindowOpen, type RebootWindow } from '../../api/skein/reboot-window.js';
 import { REBOOT_BOOT, REBOOT_REQUIRED, WINDOW_OPEN } from '../../api/skein/reboots.js';
 import { NODES } from '../../api/resource.js';
-import type { Node } from '../../api/types/core-v1.js';
 import type { Cancel, Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -96,7 +95,7 @@ export class Machine implements Service {
     const { nodeName, window } = this.settings;
     const reason = this.isOpen() ? WINDOW_OPEN : 'WindowClosed';
     const wanted = window && (await host.needsReboot()) ? { reason, message: 'An update needs a reboot' } : undefined;
-    const patch = conditionPatch(await client.get<Node>(NODES, '', nodeName), REBOOT_REQUIRED, wanted, clock.nowMs());
+    const patch = conditionPatch(await client.get(NODES, '', nodeName), REBOOT_REQUIRED, wanted, clock.nowMs());
     if (patch) await client.patch(NODES, '', nodeName, 'merge', patch, { subresource: 'status' });
     if (!window) this.cancel?.();
   }
@@ -118,7 +117,7 @@ export class Machine implements Service {
     if (boot !== host.boot) throw new NodeCallError(409, 'the machine has booted since the request');
     const isInhibited = await host.isInhibited?.();
     // The right to `nodes/proxy` reaches this method, but cannot write the annotation.
-    const node = await client.get<Node>(NODES, '', this.settings.nodeName);
+    const node = await client.get(NODES, '', this.settings.nodeName);
     if (node.metadata.annotations?.[REBOOT_BOOT] !== boot) throw new NodeCallError(403, "it is not this node's turn");
     if (Math.abs(clock.nowMs() - answeredMs) > ANSWER_VALID_MS) throw new NodeCallError(409, 'the request has expired');
     if (this.attempt?.round === round) return {};

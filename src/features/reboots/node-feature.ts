@@ -1,7 +1,6 @@
 /** Reboots on every node. The code is loaded by the first call, or at the start if there is a window. */
 import { requiresReboot } from '../../api/skein/reboots.js';
 import { NODES } from '../../api/resource.js';
-import type { Node } from '../../api/types/core-v1.js';
 import { lazyHandlers } from '../../client/node-calls/calls.js';
 import type { CreateNodeFeature } from '../node-feature.js';
 import type { Machine } from './machine.js';
@@ -17,7 +16,7 @@ export const createNodeReboots =
     const hasReported = async () => {
       const own = { resourceVersion: '0', fieldSelector: `metadata.name=${nodeName}` };
       // The local copy may be unreadable this early. The condition then stays until the next start.
-      const nodes = await deps.client.list<Node>(NODES, own).catch(() => undefined);
+      const nodes = await deps.client.list(NODES, own).catch(() => undefined);
       return nodes?.items.some(requiresReboot) === true;
     };
     const service = {

@@ -3,7 +3,6 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { RECORD_LABEL, RECORD_NAMESPACE } from '../../api/registry/records.js';
 import { CONFIGMAPS } from '../../api/resource.js';
-import type { ConfigMap } from '../../api/types/core-v1.js';
 import type { Feature } from '../feature.js';
 import type { NodeDeps } from '../../node/kubelet/node-kubelet.js';
 import { registryImagesController } from './collector/controller.js';
@@ -32,7 +31,7 @@ export function createRegistry(
   settings: RegistrySettings & { readonly isCurrent: () => boolean },
 ): Registry {
   const directory = join(settings.config.dataDir, 'registry');
-  const records = new Informer<ConfigMap>(deps, CONFIGMAPS, {
+  const records = new Informer(deps, CONFIGMAPS, {
     namespace: RECORD_NAMESPACE,
     labelSelector: RECORD_LABEL,
   });

@@ -95,7 +95,7 @@ export class RotationCoordinator implements Service {
     await replica.barrier().catch(() => undefined);
     const rotation = readRotation(replica);
     const peers = this.peers();
-    const revoked = replica.list(REVOKED_PEERS.group, REVOKED_PEERS.resource) as readonly RevokedPeer[];
+    const revoked = replica.list(REVOKED_PEERS);
     const lastPeers = rotation && [...rotation.peers, ...rotation.missed];
     // Times of removal are whole seconds.
     const isSince = ({ revoked: at, metadata }: RevokedPeer) =>

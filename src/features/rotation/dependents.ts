@@ -1,5 +1,6 @@
 /** Finds what outside the peers has not yet followed a key rotation. Reads this peer's store. */
 import { X509Certificate } from 'node:crypto';
+import { NODES, SECRETS } from '../../api/resource.js';
 import { CA_HASH_ANNOTATION } from '../../api/skein/key-rotation.js';
 import { isUpstreamKubelet } from '../../api/skein/node-kinds.js';
 import type { KubeObject } from '../../api/object.js';
@@ -34,7 +35,7 @@ const text = (base64: unknown) => Buffer.from(typeof base64 === 'string' ? base6
 const holdsOwnCertificate = ({ metadata }: KubeObject) =>
   isUpstreamKubelet(metadata.labels) || isWorkerNode({ metadata });
 
-export const keylessNodes = (store: Store): KubeObject[] => store.list('', 'nodes').filter(holdsOwnCertificate);
+export const keylessNodes = (store: Store): KubeObject[] => store.list(NODES).filter(holdsOwnCertificate);
 
 export function dependentsOf({ phase, to, peers }: Rotation, { store, caPem, isOutgoing }: DependentsDeps): Dependents {
   if (phase === 'distribute') {
@@ -50,7 +51,8 @@ export function dependentsOf({ phase, to, peers }: Rotation, { store, caPem, isO
   const hasOldToken = ({ type, data, metadata }: Secret) =>
     type === 'kubernetes.io/service-account-token' && !metadata.deletionTimestamp && isOutgoing(text(data?.['token']));
   return {
-    objects: (store.list('', 'secrets') as readonly Secret[])
+    objects: store
+      .list(SECRETS)
       .filter(hasOldToken)
       .map(({ metadata }) => `a new token in Secret ${metadata.namespace}/${metadata.name}`),
     nodes: keylessNodes(store)
@@ -61,10 +63,10 @@ export function dependentsOf({ phase, to, peers }: Rotation, { store, caPem, isO
 
 /** Names of the nodes to whose kubelets that CA has issued a client certificate lately. */
 export function renewedKubelets(store: Store, caPem: string): string[] {
-  const requests = store.list(
-    'certificates.k8s.io',
-    'certificatesigningrequests',
-  ) as readonly CertificateSigningRequest[];
+  const requests = store.list<CertificateSigningRequest>({
+    group: 'certificates.k8s.io',
+    resource: 'certificatesigningrequests',
+  });
   return requests.flatMap(({ spec, status }) => {
     if (spec?.signerName !== KUBELET_SIGNER || !status?.certificate) return [];
     try {

@@ -6,11 +6,18 @@
 import { BOOTSTRAP_NAMESPACE, BOOTSTRAP_TOKEN_TYPE } from '../../api/bootstrap-token.js';
 import { CAPABILITIES } from '../../api/capabilities.js';
 import { ApiError, conflict } from '../../api/errors.js';
+import { NODES, SECRETS } from '../../api/resource.js';
 import type { RotationPeer, RotationPhase, RotationStage } from '../../api/skein/key-rotation.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import { isOfOtherCa } from '../../api/workers/nodes.js';
-import type { ObjectKey, ObjectReader, WriteExecutor, WriteTransaction } from '../../store/object-store.js';
+import {
+  readerOf,
+  type ObjectKey,
+  type ObjectReader,
+  type WriteExecutor,
+  type WriteTransaction,
+} from '../../store/object-store.js';
 import { PARTITION_ANNOTATION } from '../../cluster/partitions.js';
 
 export interface Rotation {
@@ -79,7 +86,7 @@ export const needsAttention = (rotation: Rotation | undefined): boolean =>
 /** Names of the workers that missed a finished rotation and have not joined again. */
 export function workersLeftOut(store: Pick<ObjectReader, 'get' | 'list'>, caHash: string): string[] {
   if (readRotation(store)?.phase !== 'done') return [];
-  return store.list('', 'nodes').flatMap((node) => (isOfOtherCa(node, caHash) ? (node.metadata.name ?? []) : []));
+  return store.list(NODES).flatMap((node) => (isOfOtherCa(node, caHash) ? (node.metadata.name ?? []) : []));
 }
 
 /** Lines for `skein status`. */
@@ -113,12 +120,12 @@ const RESEAL_CHARS = 1024 * 1024;
  */
 export function staleSecrets(store: Pick<ObjectReader, 'get' | 'list'>): KubeObject[] {
   const since = Number(store.get(ROTATION_OBJECT)?.metadata.resourceVersion);
-  return store.list('', 'secrets').filter(({ metadata }) => Number(metadata.resourceVersion) < since);
+  return store.list(SECRETS).filter(({ metadata }) => Number(metadata.resourceVersion) < since);
 }
 
 function reseal(transaction: WriteTransaction): void {
   let chars = 0;
-  for (const secret of staleSecrets(transaction).slice(0, RESEAL_COUNT)) {
+  for (const secret of staleSecrets(readerOf(transaction)).slice(0, RESEAL_COUNT)) {
     const { namespace = '', name = '' } = secret.metadata;
     transaction.put({ group: '', resource: 'secrets', namespace, name }, secret);
     chars += JSON.stringify(secret).length;

@@ -1,6 +1,5 @@
 /** What a peer adds to the orderly shutdown (ADR 61): its roles, and the warnings of all nodes in `skein status`. */
 import { NODES } from '../../api/resource.js';
-import type { Node } from '../../api/types/core-v1.js';
 import type { Clock } from '../../base/clock.js';
 import type { PeerAttributes } from '../../cluster/liveness.js';
 import type { Feature } from '../feature.js';
@@ -24,7 +23,7 @@ export function createShutdown(
   const self = mesh.transport.self.id;
   return {
     warnings: () => ({
-      ShutdownUnsafe: shutdownWarnings(replica.list(NODES.group, NODES.resource) as readonly Node[], clock.nowMs()),
+      ShutdownUnsafe: shutdownWarnings(replica.list(NODES), clock.nowMs()),
     }),
     roles: {
       decline() {

@@ -16,7 +16,7 @@ const RETRY = { baseMs: 200, maxMs: 10_000 };
 /** The write names the version that was read, so that it never replaces a mark that another client has just set. */
 function writeMark({ client }: ShutdownDeps, { metadata }: Node, mark: string | null): Promise<Node> {
   const { name = '', resourceVersion } = metadata;
-  return client.patch<Node>(NODES, '', name, 'merge', {
+  return client.patch(NODES, '', name, 'merge', {
     metadata: { resourceVersion, annotations: { [MAINTENANCE]: mark } },
   });
 }
@@ -24,7 +24,7 @@ function writeMark({ client }: ShutdownDeps, { metadata }: Node, mark: string | 
 /** Marks the node as away on purpose. The mark of a reboot stays: whatever set it also removes it. */
 export async function markAway(deps: ShutdownDeps, nodeName: string, until: number): Promise<void> {
   for (let tries = 1; ; tries++) {
-    const node = await deps.client.get<Node>(NODES, '', nodeName);
+    const node = await deps.client.get(NODES, '', nodeName);
     if (inMaintenance(node, deps.clock.nowMs()) && maintenanceOf(node)?.reason === 'reboot') return;
     try {
       return void (await writeMark(deps, node, formatMaintenance({ reason: 'shutdown', until })));
@@ -44,7 +44,7 @@ export async function reportReturn(
   const { client, clock, log } = deps;
   for (let tries = 0; !signal.aborted; tries++) {
     try {
-      const node = await writeCondition(deps, await client.get<Node>(NODES, '', nodeName), problem);
+      const node = await writeCondition(deps, await client.get(NODES, '', nodeName), problem);
       if (maintenanceOf(node)?.reason !== 'shutdown' || signal.aborted) return;
       if (isReady(node)) return void (await writeMark(deps, node, null));
     } catch (error) {
@@ -61,5 +61,5 @@ async function writeCondition({ client, clock }: ShutdownDeps, node: Node, probl
   const lastTransitionTime = rfc3339(clock.nowMs());
   if (problem) conditions.push({ type: ORDERLY_SHUTDOWN, status: 'False', ...problem, lastTransitionTime });
   const patch = { metadata: { resourceVersion }, status: { conditions } };
-  return client.patch<Node>(NODES, '', name, 'merge', patch, { subresource: 'status' });
+  return client.patch(NODES, '', name, 'merge', patch, { subresource: 'status' });
 }

@@ -144,7 +144,7 @@ export class Shutdown {
   private async boundVolumes(withinMs: number): Promise<ReadonlyMap<string, PersistentVolume>> {
     const { client, clock, log } = this.deps;
     let volumes: readonly PersistentVolume[] = [];
-    const reading = client.list<PersistentVolume>(PERSISTENTVOLUMES, { resourceVersion: '0' }).then(
+    const reading = client.list(PERSISTENTVOLUMES, { resourceVersion: '0' }).then(
       ({ items }) => (volumes = items),
       (error: unknown) => log.warn('cannot read the volumes, so their pods stay', { error: errorText(error) }),
     );

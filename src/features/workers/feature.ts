@@ -52,7 +52,7 @@ export function createWorkers(
   const { clusterId, clusterCidr, serviceCidr, nodeName } = identity;
   const deps = { ...base, client: api.client };
   peerMesh.setAttribute(CAPABILITIES.workers, true);
-  const nodes = new Informer<Node>(deps, NODES);
+  const nodes = new Informer(deps, NODES);
   nodes.addHandler(directory);
   const peers = () => peerMesh.peers().filter(({ witness }) => !witness);
   let hub: FeedHub | undefined;

@@ -14,7 +14,6 @@ import {
 } from '../../api/devices/claims.js';
 import { RESOURCECLAIMS } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
-import type { ResourceClaim } from '../../api/types/resource-v1.js';
 import type { Client } from '../../client/client.js';
 import { DeviceError } from '../kubelet/pod-devices.js';
 import type { DraDrivers } from './dra-drivers.js';
@@ -106,7 +105,7 @@ export class DraClaims {
   private async take(pod: Pod, name: string, isGenerated: boolean): Promise<HeldClaim> {
     const { client, ledger } = this.deps;
     const { namespace = '', uid: podUid = '' } = pod.metadata;
-    const claim = await client.get<ResourceClaim>(RESOURCECLAIMS, namespace, name);
+    const claim = await client.get(RESOURCECLAIMS, namespace, name);
     const foreign = isGenerated ? foreignClaimText(pod, claim) : undefined;
     if (foreign) throw new Error(foreign);
     if (!claim.status?.allocation || !isReservedFor(claim, pod)) throw new Error('it is not reserved for this pod');

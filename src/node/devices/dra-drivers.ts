@@ -8,7 +8,6 @@ import { errorText, type Logger } from '../../base/log.js';
 import { RESOURCESLICES } from '../../api/resource.js';
 import { isNotFound } from '../../api/errors.js';
 import { dns1123Subdomain } from '../../api/names.js';
-import type { ResourceSlice } from '../../api/types/resource-v1.js';
 import type { Client } from '../../client/client.js';
 import type { ClaimedDevice, HeldClaim, Ledger, PreparedDevice } from './ledger.js';
 import type { PluginHandler, PluginInfo } from './plugin-registry.js';
@@ -120,7 +119,7 @@ export class DraDrivers implements PluginHandler {
       else if (!this.awaySinceMs.has(driver)) this.awaySinceMs.set(driver, clock.monotonicMs());
       if (clock.monotonicMs() - (this.awaySinceMs.get(driver) ?? Infinity) < AWAY_MS) continue;
       const fieldSelector = `spec.nodeName=${nodeName},spec.driver=${driver}`;
-      const { items } = await client.list<ResourceSlice>(RESOURCESLICES, { fieldSelector });
+      const { items } = await client.list(RESOURCESLICES, { fieldSelector });
       for (const { metadata } of items) {
         if (!isAway()) break;
         await client.delete(RESOURCESLICES, '', metadata.name ?? '').catch((error: unknown) => {

@@ -95,9 +95,9 @@ export class DnsServer implements Service {
     this.listeners = options.addresses.map(
       (address) => new Listener(address, deps.clock, (...request) => this.respond(...request), limits),
     );
-    this.services = new Informer<KubeService>(deps, SERVICES, { indexes: SERVICE_INDEXES });
-    this.slices = new Informer<EndpointSlice>(deps, ENDPOINTSLICES, { indexes: SLICE_INDEXES });
-    this.namespaces = new Informer<Namespace>(deps, NAMESPACES);
+    this.services = new Informer(deps, SERVICES, { indexes: SERVICE_INDEXES });
+    this.slices = new Informer(deps, ENDPOINTSLICES, { indexes: SLICE_INDEXES });
+    this.namespaces = new Informer(deps, NAMESPACES);
     this.names = {
       services: this.services,
       slices: this.slices,
@@ -105,7 +105,7 @@ export class DnsServer implements Service {
       podAt: options.podAt ?? (() => undefined),
       isInZone: (name) => Boolean(this.answerHere({ name, type: 'ANY' })?.answers.length),
     };
-    this.settingsMap = new Informer<ConfigMap>(deps, CONFIGMAPS, {
+    this.settingsMap = new Informer(deps, CONFIGMAPS, {
       namespace: KUBE_DNS.namespace,
       fieldSelector: `metadata.name=${KUBE_DNS.name}`,
     });

@@ -24,17 +24,8 @@ import {
   SECRETS,
   SERVICES,
 } from '../../api/resource.js';
-import type { ConfigMap, Namespace, Secret, Service } from '../../api/types/core-v1.js';
-import type { EndpointSlice } from '../../api/types/discovery-v1.js';
-import type {
-  Gateway,
-  GatewayClass,
-  GRPCRoute,
-  HTTPRoute,
-  ReferenceGrant,
-  TLSRoute,
-} from '../../api/types/gateway-v1.js';
-import type { Ingress, IngressClass } from '../../api/types/networking-v1.js';
+import type { ConfigMap, Service } from '../../api/types/core-v1.js';
+import type { Gateway } from '../../api/types/gateway-v1.js';
 import type { Client } from '../../client/client.js';
 import { Informer } from '../../client/informer.js';
 import type { IsQuarantined, ObjectSteps } from '../../client/shared-work.js';
@@ -72,28 +63,28 @@ const GATEWAYS_WAIT_MS = 5_000;
 type Caches = ReturnType<typeof cachesOf>;
 
 const cachesOf = (deps: SourcesDeps) => ({
-  ingresses: new Informer<Ingress>(deps, INGRESSES),
-  classes: new Informer<IngressClass>(deps, INGRESSCLASSES),
-  services: new Informer<Service>(deps, SERVICES),
-  secrets: new Informer<Secret>(deps, SECRETS),
-  challenges: new Informer<ConfigMap>(deps, CONFIGMAPS, {
+  ingresses: new Informer(deps, INGRESSES),
+  classes: new Informer(deps, INGRESSCLASSES),
+  services: new Informer(deps, SERVICES),
+  secrets: new Informer(deps, SECRETS),
+  challenges: new Informer(deps, CONFIGMAPS, {
     namespace: CHALLENGES.namespace,
     fieldSelector: `metadata.name=${CHALLENGES.name}`,
   }),
-  places: new Informer<ConfigMap>(deps, CONFIGMAPS, {
+  places: new Informer(deps, CONFIGMAPS, {
     namespace: GATEWAY_ADDRESSES.namespace,
     fieldSelector: `metadata.name=${GATEWAY_ADDRESSES.name}`,
   }),
-  slices: new Informer<EndpointSlice>(deps, ENDPOINTSLICES, {
+  slices: new Informer(deps, ENDPOINTSLICES, {
     indexes: { [BY_SERVICE]: (slice) => [serviceKeyOf(slice)].filter((key) => key !== undefined) },
   }),
-  namespaces: new Informer<Namespace>(deps, NAMESPACES),
-  gatewayClasses: new Informer<GatewayClass>(deps, GATEWAYCLASSES),
-  gateways: new Informer<Gateway>(deps, GATEWAYS),
-  httpRoutes: new Informer<HTTPRoute>(deps, HTTPROUTES),
-  grpcRoutes: new Informer<GRPCRoute>(deps, GRPCROUTES),
-  tlsRoutes: new Informer<TLSRoute>(deps, TLSROUTES),
-  grants: new Informer<ReferenceGrant>(deps, REFERENCEGRANTS),
+  namespaces: new Informer(deps, NAMESPACES),
+  gatewayClasses: new Informer(deps, GATEWAYCLASSES),
+  gateways: new Informer(deps, GATEWAYS),
+  httpRoutes: new Informer(deps, HTTPROUTES),
+  grpcRoutes: new Informer(deps, GRPCROUTES),
+  tlsRoutes: new Informer(deps, TLSROUTES),
+  grants: new Informer(deps, REFERENCEGRANTS),
 });
 
 export class RoutingSources implements Running {

@@ -144,7 +144,7 @@ export class Kubelet implements Service {
     const { client, clock, log, runtime } = deps;
     const { nodeName } = options.context;
     this.metrics = new KubeletMetrics(clock, deps.metrics ?? noMetrics);
-    this.pods = new Informer<Pod>({ client, clock, log }, PODS, { fieldSelector: `spec.nodeName=${nodeName}` });
+    this.pods = new Informer({ client, clock, log }, PODS, { fieldSelector: `spec.nodeName=${nodeName}` });
     this.events = createEventRecorder(deps, { component: 'kubelet', host: nodeName, gathers: true });
     this.queue = new WorkQueue(clock, RETRY);
     this.slots = new SyncSlots(clock, options.workers ?? 10);

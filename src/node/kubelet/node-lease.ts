@@ -5,7 +5,6 @@
 import { rfc3339Micro, type Clock } from '../../base/clock.js';
 import { isAlreadyExists, isNotFound } from '../../api/errors.js';
 import { LEASES } from '../../api/resource.js';
-import type { Lease } from '../../api/types/coordination-v1.js';
 import type { Node } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 
@@ -17,7 +16,7 @@ const LEASE_SECONDS = 40;
 export async function ensureNodeLease(client: Client, clock: Clock, node: Node): Promise<boolean> {
   const { name = '', uid = '' } = node.metadata;
   try {
-    await client.get<Lease>(LEASES, NAMESPACE, name);
+    await client.get(LEASES, NAMESPACE, name);
     return true;
   } catch (error) {
     if (!isNotFound(error)) throw error;
@@ -25,7 +24,7 @@ export async function ensureNodeLease(client: Client, clock: Clock, node: Node):
   const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid }];
   const renewTime = rfc3339Micro(clock.nowMs());
   try {
-    await client.create<Lease>(LEASES, {
+    await client.create(LEASES, {
       metadata: { name, namespace: NAMESPACE, ownerReferences },
       spec: { holderIdentity: name, leaseDurationSeconds: LEASE_SECONDS, renewTime },
     });

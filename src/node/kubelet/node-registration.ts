@@ -85,7 +85,7 @@ export class NodeRegistration implements Service {
   /** The node as the API has it now; undefined when it is not there. Throws what else the API answers. */
   async read(): Promise<Node | undefined> {
     try {
-      return (this.current = await this.deps.client.get<Node>(NODES, '', this.options.nodeName));
+      return (this.current = await this.deps.client.get(NODES, '', this.options.nodeName));
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;
@@ -160,7 +160,7 @@ export class NodeRegistration implements Service {
     this.current = present;
     await this.lease(present, late);
     if (!changed && !late && this.writtenMs > 0) return;
-    this.current = await this.deps.client.patch<Node>(
+    this.current = await this.deps.client.patch(
       NODES,
       '',
       this.options.nodeName,
@@ -198,17 +198,17 @@ export class NodeRegistration implements Service {
     const { nodeName } = this.options;
     const { architecture } = this.deps.machine;
     try {
-      const present = this.unchanged() ?? (await this.deps.client.get<Node>(NODES, '', nodeName));
+      const present = this.unchanged() ?? (await this.deps.client.get(NODES, '', nodeName));
       const patch = identityPatch(present, this.options, architecture);
-      return patch ? await this.deps.client.patch<Node>(NODES, '', nodeName, 'merge', patch) : present;
+      return patch ? await this.deps.client.patch(NODES, '', nodeName, 'merge', patch) : present;
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }
     try {
-      return await this.deps.client.create<Node>(NODES, newNode(this.options, architecture));
+      return await this.deps.client.create(NODES, newNode(this.options, architecture));
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
-      return this.deps.client.get<Node>(NODES, '', nodeName);
+      return this.deps.client.get(NODES, '', nodeName);
     }
   }
 

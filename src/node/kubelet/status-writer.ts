@@ -201,7 +201,7 @@ export class StatusWriter {
       metadata: { uid, ...(resourceVersion === undefined ? {} : { resourceVersion }) },
       status: { ...cleared, ...next, ...removedAmounts(known.status, next) },
     };
-    return this.deps.client.patch<Pod>(PODS, namespace, name, 'merge', patch, {
+    return this.deps.client.patch(PODS, namespace, name, 'merge', patch, {
       subresource: 'status',
       fieldManager: 'kubelet',
     });
@@ -211,7 +211,7 @@ export class StatusWriter {
   private async learnNewest(state: PodState): Promise<boolean> {
     const { namespace, name } = identityOf(state.known);
     try {
-      const live = await this.deps.client.get<Pod>(PODS, namespace, name);
+      const live = await this.deps.client.get(PODS, namespace, name);
       if (live.metadata.uid !== state.uid) return false;
       learn(state, live);
       return true;

@@ -318,7 +318,7 @@ export class PolicyEnforcer implements Service {
   /** Whether what was just applied knew the pod and all policies of its namespace that the API has. */
   private async covers({ uid, namespace }: PodName, known: Known): Promise<boolean> {
     if (!known.pods.has(uid)) return this.policies.list().length === 0;
-    const { items } = await this.deps.client.list<NetworkPolicy>(NETWORKPOLICIES, { namespace, resourceVersion: '0' });
+    const { items } = await this.deps.client.list(NETWORKPOLICIES, { namespace, resourceVersion: '0' });
     return items.every(
       (policy) => known.policies.get(keyOf(policy))?.metadata.resourceVersion === policy.metadata.resourceVersion,
     );

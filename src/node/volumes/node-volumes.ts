@@ -5,8 +5,8 @@ import { launchedCommand } from '../../platform/host/launcher.js';
 import { readMachineInstance } from '../../platform/host/machine-instance.js';
 import type { Service } from '../../base/lifecycle.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
-import { VOLUMESNAPSHOTCONTENTS, type VolumeSnapshotContent } from '../../api/storage/snapshots.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
+import { VOLUMESNAPSHOTCONTENTS } from '../../api/storage/snapshots.js';
+import type { Node, Pod } from '../../api/types/core-v1.js';
 import { createEventRecorder } from '../../client/event-recorder.js';
 import { Informer } from '../../client/informer.js';
 import { archiveHandlers, trialCleaner } from './archives/volume-archives.js';
@@ -193,9 +193,9 @@ function createPool(
       ...(volumeDevice === undefined ? {} : { device: volumeDevice }),
     },
   );
-  const claims = new Informer<PersistentVolumeClaim>(deps, PERSISTENTVOLUMECLAIMS);
-  const volumes = new Informer<PersistentVolume>(deps, PERSISTENTVOLUMES);
-  const contents = new Informer<VolumeSnapshotContent>(deps, VOLUMESNAPSHOTCONTENTS);
+  const claims = new Informer(deps, PERSISTENTVOLUMECLAIMS);
+  const volumes = new Informer(deps, PERSISTENTVOLUMES);
+  const contents = new Informer(deps, VOLUMESNAPSHOTCONTENTS);
   const events = createEventRecorder(deps, { component: 'kubelet', host: nodeName });
   const keeper = new TrashKeeper(
     { ...deps, events, volumes, claims, disk: new PoolTrashDisk(command, pool) },

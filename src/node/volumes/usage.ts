@@ -179,7 +179,7 @@ export class VolumeUsage implements Service {
       return [was(type) ?? { type, status: 'True', reason: REASONS[type] ?? type, message, lastTransitionTime }];
     });
     const status = { ...claim.status, conditions: [...others, ...conditions] };
-    await this.deps.client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, status });
+    await this.deps.client.updateStatus(PERSISTENTVOLUMECLAIMS, { ...claim, status });
     const object = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim };
     for (const { type, reason, message } of conditions) {
       if (!was(type)) this.deps.events.event(object, 'Warning', reason ?? type, message ?? '');

@@ -10,7 +10,7 @@ import { hash } from 'node:crypto';
 import { stringifyJson } from '../../base/json.js';
 import type { KubeObject } from '../../api/object.js';
 import type { Conflict } from '../crdt/conflicts.js';
-import { keyString, type ObjectKey, type WriteTransaction } from '../object-store.js';
+import { keyString, readerOf, type ObjectKey, type ObjectReader, type WriteTransaction } from '../object-store.js';
 
 export interface ConflictLimits {
   /** Overridden values kept; the oldest go first. */
@@ -108,7 +108,7 @@ export class ConflictLog {
 
   private load(transaction: WriteTransaction): void {
     if (this.kept) return;
-    this.kept = conflictsIn(transaction).map(keptOf);
+    this.kept = conflictsIn(readerOf(transaction)).map(keptOf);
     this.bytes = this.kept.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
@@ -151,7 +151,7 @@ export class ConflictLog {
 }
 
 /** Returns all stored conflicts, oldest first. */
-export const conflictsIn = (reader: Pick<WriteTransaction, 'list'>): MergeConflict[] =>
-  (reader.list(PLACE.group, PLACE.resource) as readonly MergeConflict[]).toSorted(
-    (a, b) => a.mergedAtMs - b.mergedAtMs || ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1),
-  );
+export const conflictsIn = (reader: Pick<ObjectReader, 'list'>): MergeConflict[] =>
+  reader
+    .list<MergeConflict>(PLACE)
+    .toSorted((a, b) => a.mergedAtMs - b.mergedAtMs || ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1));

@@ -13,7 +13,8 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { uuid, type Random } from '../../base/random.js';
 import type { VersionRange } from '../../base/version-range.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
+import type { GroupResource } from '../../api/resource.js';
 import type { Disk } from '../disk.js';
 import { FORMATS } from '../formats.js';
 import type { KindPolicies } from '../kind-policy.js';
@@ -302,8 +303,8 @@ export class Replica implements Service, ObjectStore {
     return conflictsIn(this);
   }
 
-  list(group: string, resource: string, namespace?: string): readonly KubeObject[] {
-    return this.state.table.list(group, resource, namespace);
+  list<T extends KubeObject>({ group, resource }: GroupResource<T>, namespace?: string): readonly Stored<T>[] {
+    return this.state.table.list(group, resource, namespace) as Stored<T>[];
   }
 
   watch(

@@ -4,6 +4,7 @@
  * has those of both. A record may go when the cluster's CA has expired: what it signed proves nothing then.
  */
 import type { KubeObject } from '../../api/object.js';
+import type { GroupResource } from '../../api/resource.js';
 import { keyString, type ObjectKey } from '../object-store.js';
 
 export interface RevokedPeer extends KubeObject {
@@ -14,7 +15,10 @@ export interface RevokedPeer extends KubeObject {
   readonly expires: string;
 }
 
-export const REVOKED_PEERS = Object.freeze({ group: 'internal.skein.dev', resource: 'revokedpeers' });
+export const REVOKED_PEERS: GroupResource<RevokedPeer> = Object.freeze({
+  group: 'internal.skein.dev',
+  resource: 'revokedpeers',
+});
 
 export const revokedPeerKey = (id: string): ObjectKey => ({ ...REVOKED_PEERS, namespace: '', name: id });
 

@@ -14,8 +14,7 @@ import {
 } from '../../../src/api/resource.js';
 import { ANNOTATION, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { GROUP } from '../../../src/api/storage/lease-notes.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim, ResourceQuota } from '../../../src/api/types/core-v1.js';
-import type { StorageClass } from '../../../src/api/types/storage-v1.js';
+import type { PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { Prefetcher } from '../../../src/features/federation/images/prefetcher.js';
 import { imageServer } from '../../../src/features/federation/images/registry-copies.js';
@@ -64,19 +63,19 @@ describe("a protected namespace's data", function () {
   }
   const promote = () => standby.promote(scopeAt('standby', 'home', 2), [claim]);
   async function promotedRows(): Promise<string> {
-    const { items } = await world.client('standby').list<PersistentVolume>(PERSISTENTVOLUMES);
+    const { items } = await world.client('standby').list(PERSISTENTVOLUMES);
     const made = items.find(({ metadata }) => metadata.annotations?.[COPIES] === 'standby-0');
     assert.deepEqual([made?.spec?.claimRef?.name, made?.spec?.claimRef?.uid], ['data', undefined]);
     return readFile(machines.standby.fileOf(made?.metadata.name ?? '', 'rows'), 'utf8');
   }
   const setReady = (cluster: string, status: string) =>
-    world.client(cluster).updateStatus<Node>(NODES, {
+    world.client(cluster).updateStatus(NODES, {
       metadata: { name: `${cluster}-0` },
       status: { conditions: [{ type: 'Ready', status }] },
     });
 
   async function bind(cluster: string, name: string, claimName = 'data'): Promise<PersistentVolumeClaim> {
-    await world.client(cluster).create<PersistentVolume>(PERSISTENTVOLUMES, {
+    await world.client(cluster).create(PERSISTENTVOLUMES, {
       metadata: { name, annotations: { [COPIES]: cluster === 'home' ? 'home-0' : 'elsewhere' } },
       spec: {
         claimRef: { namespace: 'shop', name: claimName },
@@ -84,7 +83,7 @@ describe("a protected namespace's data", function () {
         csi: { driver: SKEIN_DRIVER, volumeHandle: name },
       },
     });
-    return world.client(cluster).create<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+    return world.client(cluster).create(PERSISTENTVOLUMECLAIMS, {
       metadata: { ...claim.metadata, name: claimName, annotations: { [ANNOTATION.bindCompleted]: 'yes' } },
       spec: { ...claim.spec, volumeName: name },
     });
@@ -104,7 +103,7 @@ describe("a protected namespace's data", function () {
       await client.create(NODES, { metadata: { name: `${name}-0` } });
       await setReady(name, 'True');
       const copied = { metadata: { name: 'copied' }, provisioner: SKEIN_DRIVER, parameters: { copies: '1' } };
-      await client.create<StorageClass>(STORAGECLASSES, copied);
+      await client.create(STORAGECLASSES, copied);
     }
     await world.link('home', 'standby', { share: ['shop'] });
     await volumeServer(world.environment('home'), machines.home.nodes).start();
@@ -204,7 +203,7 @@ describe("a protected namespace's data", function () {
     await followUntil((await offer()).source, (copy) => copy.snapshot);
     assert.match((await promote()) ?? '', /being deleted/);
     await assert.rejects(client.get(PERSISTENTVOLUMECLAIMS, 'shop', 'data'), isNotFound);
-    const own = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', 'own');
+    const own = await client.get(PERSISTENTVOLUMES, '', 'own');
     assert.equal(own.spec?.persistentVolumeReclaimPolicy, 'Retain');
     assert.equal(await promote(), undefined);
     assert.equal(await promotedRows(), '1');
@@ -212,7 +211,7 @@ describe("a protected namespace's data", function () {
 
   it("is not copied beyond the standby's quota", async () => {
     const quota = { metadata: { namespace: 'shop', name: 'small' }, spec: { hard: { 'requests.storage': '1Mi' } } };
-    await world.client('standby').create<ResourceQuota>(RESOURCEQUOTAS, quota);
+    await world.client('standby').create(RESOURCEQUOTAS, quota);
     const { source } = await offer();
     assert.deepEqual(await follow(source), { problem: 'it exceeds requests.storage of ResourceQuota small' });
     await world.client('standby').delete(RESOURCEQUOTAS, 'shop', 'small');

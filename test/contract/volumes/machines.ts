@@ -16,7 +16,6 @@ import { seededRandom } from '../../../src/base/random.js';
 import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { VOLUMESNAPSHOTCONTENTS } from '../../../src/api/storage/snapshots.js';
 import type { Lease } from '../../../src/api/types/coordination-v1.js';
-import type { Node, PersistentVolume } from '../../../src/api/types/core-v1.js';
 import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { VolumeBusyError } from '../../../src/node/volumes/mounts/payloads.js';
@@ -145,7 +144,7 @@ async function createAgent(site: Site, node: string, root: string) {
   const client = intercepted(site.client, (verb, { resource }, object, write) => {
     if (resource !== 'leases') return mortal(`${verb} ${resource}`, write);
     const holder = (object as Lease).spec?.holderIdentity;
-    const isRenewal = holder === site.client.all<Lease>(LEASES)[0]?.spec?.holderIdentity;
+    const isRenewal = holder === site.client.all(LEASES)[0]?.spec?.holderIdentity;
     return mortal(isRenewal ? undefined : `${verb} leases: ${holder ? 'take' : 'give back'}`, write);
   });
   const h = harness(1, client, site.clock);
@@ -156,8 +155,8 @@ async function createAgent(site: Site, node: string, root: string) {
     pool,
     trash: new Trash({ ...h, disk: new PoolTrashDisk(command, pool) }),
     events: h.events('kubelet'),
-    nodes: h.informers.of<Node>(NODES),
-    volumes: h.informers.of<PersistentVolume>(PERSISTENTVOLUMES),
+    nodes: h.informers.of(NODES),
+    volumes: h.informers.of(PERSISTENTVOLUMES),
   };
   const volumes = new ReplicatedVolumes(
     {

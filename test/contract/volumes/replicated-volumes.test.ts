@@ -6,17 +6,20 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { OUTDATED_COPY_HEADER } from '../../../src/api/backups/volume-sources.js';
-import { EVENTS, LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../src/api/resource.js';
+import type { KubeObject } from '../../../src/api/object.js';
+import {
+  EVENTS,
+  LEASES,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+  type ResourceRef,
+} from '../../../src/api/resource.js';
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { recentFailovers } from '../../../src/api/storage/failovers.js';
 import { nodesOfSnapshot } from '../../../src/node/volumes/snapshots/snapshotter.js';
-import {
-  CONTENT_FINALIZER,
-  VOLUMESNAPSHOTCONTENTS,
-  type VolumeSnapshotContent,
-} from '../../../src/api/storage/snapshots.js';
-import type { Lease } from '../../../src/api/types/coordination-v1.js';
-import type { Event, PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
+import { CONTENT_FINALIZER, VOLUMESNAPSHOTCONTENTS } from '../../../src/api/storage/snapshots.js';
 import {
   FINAL_SNAPSHOT,
   LAST_HOLDER,
@@ -46,8 +49,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     for (const one of [a, b]) await one.start();
   }
 
-  const lease = () => site.client.all<Lease>(LEASES)[0];
-  const notes = (resource = PERSISTENTVOLUMES) => site.client.all(resource)[0]?.metadata.annotations ?? {};
+  const lease = () => site.client.all(LEASES)[0];
+  const notes = (resource: ResourceRef = PERSISTENTVOLUMES) => site.client.all(resource)[0]?.metadata.annotations ?? {};
   const givenBack = () => site.until('the volume is given back', () => !lease()?.spec?.holderIdentity);
   const copiedTo = (one: Machine) =>
     site.until(`a copy is on ${one.name}`, async () => (await one.volumes.list('data')).length > 0);
@@ -154,7 +157,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
 
   it('says on its claim where its pod cannot follow, and what is lost with its writer', async () => {
     site.client.seed(PERSISTENTVOLUMECLAIMS, { metadata: { namespace: 'ns', name: 'claim' } });
-    const claims = () => site.client.all<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
+    const claims = () => site.client.all(PERSISTENTVOLUMECLAIMS);
     const claimRef = { namespace: 'ns', uid: claims()[0]?.metadata.uid };
     await site.client.patch(PERSISTENTVOLUMES, '', 'data', 'merge', { spec: { claimRef } });
     const says = (wanted: string) =>
@@ -364,7 +367,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     it(`waits for a machine that was wiped ${when}, until the user does what an Event says`, async () => {
       await prepare();
       await a.wipe();
-      const said = () => site.client.all<Event>(EVENTS).find(({ reason }) => reason === 'VolumeDataMissing');
+      const said = () => site.client.all(EVENTS).find(({ reason }) => reason === 'VolumeDataMissing');
       await site.until('an Event', said);
       assert.equal(said()?.involvedObject.name, 'claim');
       // For so long that the copy counts as outdated.
@@ -459,7 +462,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
 
   it('gets a copy, and its snapshots, on another machine when one is lost', async () => {
     await inUse();
-    site.client.seed(VOLUMESNAPSHOTCONTENTS, {
+    site.client.seed<KubeObject>(VOLUMESNAPSHOTCONTENTS, {
       metadata: { name: 'snap' },
       spec: { driver: SKEIN_DRIVER, source: { volumeHandle: 'data' } },
     });
@@ -489,12 +492,12 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await a.volumes.userSnapshots.take('data', 'retained');
     await a.volumes.userSnapshots.send('retained', 'b');
     for (const snapshotHandle of ['retained', 'data', '../volumes/data']) {
-      site.client.seed(VOLUMESNAPSHOTCONTENTS, {
+      site.client.seed<KubeObject>(VOLUMESNAPSHOTCONTENTS, {
         metadata: { name: `of-${snapshotHandle.length}`, finalizers: [CONTENT_FINALIZER] },
         spec: { driver: SKEIN_DRIVER, deletionPolicy: 'Delete', source: { snapshotHandle } },
       });
     }
-    const contents = () => site.client.all<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS);
+    const contents = () => site.client.all(VOLUMESNAPSHOTCONTENTS);
     await site.until('all have a status', () => contents().every(({ status }) => status));
     const [found, ...others] = contents().toSorted(
       (x, y) => Number(y.status?.readyToUse) - Number(x.status?.readyToUse),

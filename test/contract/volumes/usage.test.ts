@@ -9,7 +9,6 @@ import { systemCommand } from '../../../src/platform/host/command.js';
 import { noMetrics, type Labels, type Metrics } from '../../../src/base/metrics.js';
 import { EVENTS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { ANNOTATION, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
-import type { Event, PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { VolumeUsage } from '../../../src/node/volumes/usage.js';
@@ -82,11 +81,9 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await h.clock.advance(60_000);
     await usage.stop();
     await h.clock.advance(1_000);
-    return (
-      h.client.all<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS)[0]?.status?.conditions?.map(({ type }) => type) ?? []
-    );
+    return h.client.all(PERSISTENTVOLUMECLAIMS)[0]?.status?.conditions?.map(({ type }) => type) ?? [];
   }
-  const said = () => h.client.all<Event>(EVENTS).map(({ count, reason, message }) => `${count} ${reason}: ${message}`);
+  const said = () => h.client.all(EVENTS).map(({ count, reason, message }) => `${count} ${reason}: ${message}`);
 
   it('is among the metrics until another machine takes the volume', async () => {
     assert.deepEqual(await conditions(), []);

@@ -120,7 +120,7 @@ function opensEveryObject(fixture: string): void {
     );
     assert.ok(workloads.length > 1);
     for (const { resource, namespace, name } of workloads) {
-      const read = () => client.get<Deployment>(resource, namespace, name);
+      const read = () => client.get(resource as ResourceRef<Deployment>, namespace, name);
       const { metadata, spec } = await read();
       const { resourceVersion: _, ...unversioned } = metadata;
       const same = await client.update<KubeObject>(resource, { metadata: unversioned, spec });
@@ -130,9 +130,12 @@ function opensEveryObject(fixture: string): void {
       await eventually(`the controller of ${name}`, 60_000, async () => {
         return Number((await read()).status?.observedGeneration) >= (changed.metadata.generation ?? Infinity);
       });
-      const { items } = await client.list(resource.kind === 'Deployment' ? REPLICASETS : CONTROLLERREVISIONS, {
-        namespace,
-      });
+      const { items } = await client.list<KubeObject>(
+        resource.kind === 'Deployment' ? REPLICASETS : CONTROLLERREVISIONS,
+        {
+          namespace,
+        },
+      );
       const revisions = items.filter((item) => item.metadata.ownerReferences?.[0]?.uid === metadata.uid);
       const areStored = revisions.map((item) => Date.parse(item.metadata.creationTimestamp ?? '') < startedMs);
       assert.deepEqual([...new Set(areStored)], [true], name);

@@ -6,7 +6,6 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { KubeObject } from '../../../src/api/object.js';
 import { APISERVICES, ENDPOINTSLICES, NAMESPACES, SERVICES, type ResourceRef } from '../../../src/api/resource.js';
-import type { APIService } from '../../../src/api/types/apiregistration-v1.js';
 import { ADMIN } from '../../../src/security/ca/authority.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { API_VERSION, ExtensionServer, GROUP, VERSION } from './extension-server.js';
@@ -45,10 +44,10 @@ describe('aggregated API servers', function () {
   const flunder = (name: string) => JSON.stringify({ kind: 'Flunder', apiVersion: API_VERSION, metadata: { name } });
 
   async function setAvailable(available: boolean): Promise<void> {
-    const live = await cluster.client.get<APIService>(APISERVICES, '', NAME);
+    const live = await cluster.client.get(APISERVICES, '', NAME);
     const status = available ? 'True' : 'False';
     const conditions = [{ type: 'Available', status, reason: available ? 'Passed' : 'MissingEndpoints' }];
-    await cluster.client.updateStatus<APIService>(APISERVICES, { ...live, status: { conditions } });
+    await cluster.client.updateStatus(APISERVICES, { ...live, status: { conditions } });
   }
 
   before(async () => {
@@ -80,10 +79,7 @@ describe('aggregated API servers', function () {
     const { code, text, headers } = await send('GET', `${ROOT}/flunders`);
     assert.deepEqual([code, text], [503, 'service unavailable\n']);
     assert.match(headers['content-type'] ?? '', /^text\/plain/);
-    assert.equal(
-      await cluster.aggregation.check(await cluster.client.get<APIService>(APISERVICES, '', NAME)),
-      undefined,
-    );
+    assert.equal(await cluster.aggregation.check(await cluster.client.get(APISERVICES, '', NAME)), undefined);
     await setAvailable(true);
     assert.equal((await send('GET', `${ROOT}/flunders`)).code, 200);
   });
@@ -275,10 +271,10 @@ describe('aggregated API servers', function () {
   });
 
   it('that do not answer are 503, and stay in discovery as stale once they were asked', async () => {
-    const live = await cluster.client.get<APIService>(APISERVICES, '', NAME);
+    const live = await cluster.client.get(APISERVICES, '', NAME);
     const { caBundle: _bundle, ...spec } = live.spec ?? { groupPriorityMinimum: 1, versionPriority: 1 };
     // Nobody on this machine vouches for it now.
-    await cluster.client.update<APIService>(APISERVICES, { ...live, spec });
+    await cluster.client.update(APISERVICES, { ...live, spec });
     const { code, text } = await send('GET', `${ROOT}/flunders`);
     assert.equal(code, 503);
     assert.match(
@@ -294,8 +290,8 @@ describe('aggregated API servers', function () {
       const { text: found } = await send('GET', '/apis', { Accept: accept });
       return /"resource":"flunders".*?"freshness":"Stale"/.test(found);
     });
-    const again = await cluster.client.get<APIService>(APISERVICES, '', NAME);
-    await cluster.client.update<APIService>(APISERVICES, { ...again, spec: { ...spec, insecureSkipTLSVerify: true } });
+    const again = await cluster.client.get(APISERVICES, '', NAME);
+    await cluster.client.update(APISERVICES, { ...again, spec: { ...spec, insecureSkipTLSVerify: true } });
     assert.equal((await send('GET', `${ROOT}/flunders`)).code, 200);
   });
 
@@ -305,9 +301,9 @@ describe('aggregated API servers', function () {
     const { apiService } = extension.registration('wardle', 'sample');
     const name = 'v1beta1.metrics.k8s.io';
     const spec = { ...apiService.spec, group: 'metrics.k8s.io', version: 'v1beta1', groupPriorityMinimum: 100 };
-    const made = await cluster.client.create<APIService>(APISERVICES, { metadata: { name }, spec });
+    const made = await cluster.client.create(APISERVICES, { metadata: { name }, spec });
     const conditions = [{ type: 'Available', status: 'True' }];
-    await cluster.client.updateStatus<APIService>(APISERVICES, { ...made, status: { conditions } });
+    await cluster.client.updateStatus(APISERVICES, { ...made, status: { conditions } });
     assert.equal((await send('GET', path)).code, 404);
     assert.ok(extension.seen.some((seen) => seen.path === path));
     await cluster.client.delete(APISERVICES, '', name);
@@ -321,7 +317,7 @@ describe('aggregated API servers', function () {
     assert.ok(!groups.some(({ name }) => name === GROUP));
     const { apiService } = extension.registration('wardle', 'sample');
     const spec = { ...apiService.spec, group: 'apps', version: 'v1' };
-    await cluster.client.create<APIService>(APISERVICES, { metadata: { name: 'v1.apps' }, spec });
+    await cluster.client.create(APISERVICES, { metadata: { name: 'v1.apps' }, spec });
     assert.equal((await json('/apis/apps/v1/deployments'))['kind'], 'DeploymentList');
   });
 });

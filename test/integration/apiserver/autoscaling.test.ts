@@ -6,9 +6,6 @@ import { noMetrics } from '../../../src/base/metrics.js';
 import { systemRandom } from '../../../src/base/random.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import { APISERVICES, DEPLOYMENTS, ENDPOINTSLICES, NODES, PODS, SERVICES } from '../../../src/api/resource.js';
-import type { APIService } from '../../../src/api/types/apiregistration-v1.js';
-import type { Deployment } from '../../../src/api/types/apps-v1.js';
-import type { Pod } from '../../../src/api/types/core-v1.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { podAutoscalerController } from '../../../src/control/controllers/podautoscaler/controller.js';
@@ -72,21 +69,21 @@ describe('autoscalers', function () {
     const place = { namespace: 'kube-system', name: 'adapter' };
     adapter = await ExtensionServer.open(place, await cluster.frontProxy.authorityPem());
     const { service, slice, apiService } = adapter.registration(place.namespace, place.name);
-    await client.create<KubeObject>(SERVICES, service);
+    await client.create(SERVICES, service);
     await client.create<KubeObject>(ENDPOINTSLICES, slice as KubeObject);
     for (const [group, version] of [
       ['custom.metrics.k8s.io', 'v1beta2'],
       ['external.metrics.k8s.io', 'v1beta1'],
     ] as const) {
-      const made = await client.create<APIService>(APISERVICES, {
+      const made = await client.create(APISERVICES, {
         metadata: { name: `${version}.${group}` },
         spec: { ...apiService.spec, group, version },
       });
       const conditions = [{ type: 'Available', status: 'True' }];
-      await client.updateStatus<APIService>(APISERVICES, { ...made, status: { conditions } });
+      await client.updateStatus(APISERVICES, { ...made, status: { conditions } });
     }
     const conditions = [{ type: 'Ready', status: 'True' }];
-    await client.create<KubeObject>(NODES, { metadata: { name: 'one' }, status: { conditions } });
+    await client.create(NODES, { metadata: { name: 'one' }, status: { conditions } });
     const environment = { client, clock: systemClock, random: systemRandom, log: silentLogger, metrics: noMetrics };
     const informers = new InformerSet(environment);
     const versions = (group: string, kind: string) =>
@@ -108,17 +105,17 @@ describe('autoscalers', function () {
     const labels = { app: name };
     const template = { metadata: { labels }, spec: { containers: [{ name: 'c', image: 'i' }] } };
     const spec = { replicas: 1, selector: { matchLabels: labels }, template };
-    const made = await cluster.client.create<Deployment>(DEPLOYMENTS, {
+    const made = await cluster.client.create(DEPLOYMENTS, {
       metadata: { name, namespace: 'default' },
       spec,
     });
-    await cluster.client.updateStatus<Deployment>(DEPLOYMENTS, { ...made, status: { replicas: 1 } });
-    const pod = await cluster.client.create<Pod>(PODS, {
+    await cluster.client.updateStatus(DEPLOYMENTS, { ...made, status: { replicas: 1 } });
+    const pod = await cluster.client.create(PODS, {
       metadata: { name, namespace: 'default', labels },
       spec: { nodeName: 'one', containers: [{ name: 'c', image: 'i' }] },
     });
     const conditions = [{ type: 'Ready', status: 'True' }];
-    await cluster.client.updateStatus<Pod>(PODS, { ...pod, status: { phase: 'Running', conditions } });
+    await cluster.client.updateStatus(PODS, { ...pod, status: { phase: 'Running', conditions } });
   }
   const run = async (args: readonly string[], input?: string) => {
     const { code, stdout, stderr } = await cluster.kubectl(kubectl, args, input);
@@ -128,7 +125,7 @@ describe('autoscalers', function () {
   async function becomes(name: string, replicas: number): Promise<void> {
     const end = systemClock.monotonicMs() + DEADLINE_MS;
     for (;;) {
-      const { spec } = await cluster.client.get<Deployment>(DEPLOYMENTS, 'default', name);
+      const { spec } = await cluster.client.get(DEPLOYMENTS, 'default', name);
       if (spec?.replicas === replicas) return;
       if (systemClock.monotonicMs() > end) assert.equal(spec?.replicas, replicas);
       await systemClock.sleep(20);

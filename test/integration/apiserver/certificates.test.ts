@@ -66,7 +66,7 @@ describe('certificate signing requests', function () {
     };
     const informers = new InformerSet(environment);
     const deps = { ...environment, informers, events: eventRecorders(environment), majority: new ManualMajority() };
-    nodes = informers.of<Node>(NODES);
+    nodes = informers.of(NODES);
     const { ca } = cluster;
     running.push(
       certificateSignerController(deps, {
@@ -84,7 +84,7 @@ describe('certificate signing requests', function () {
   });
 
   const create = (name: string, spec: Partial<Request['spec']>) =>
-    cluster.client.create<Request>(CERTIFICATE_REQUESTS, {
+    cluster.client.create(CERTIFICATE_REQUESTS, {
       metadata: { name },
       spec: { request: '', signerName: 'kubernetes.io/kube-apiserver-client', usages: ['client auth'], ...spec },
     });
@@ -92,13 +92,13 @@ describe('certificate signing requests', function () {
   /** The request once it looks as expected. */
   const until = (name: string, done: (request: Request) => boolean) =>
     waiter(60_000, { pollMs: 10, failOnError: true })(String(done), async () => {
-      const request = await cluster.client.get<Request>(CERTIFICATE_REQUESTS, '', name);
+      const request = await cluster.client.get(CERTIFICATE_REQUESTS, '', name);
       return done(request) && request;
     });
   const decide = async (name: string, type: string) => {
-    const request = await cluster.client.get<Request>(CERTIFICATE_REQUESTS, '', name);
+    const request = await cluster.client.get(CERTIFICATE_REQUESTS, '', name);
     const conditions = [...(request.status?.conditions ?? []), { type, status: 'True', reason: 'Test' }];
-    return cluster.client.update<Request>(
+    return cluster.client.update(
       CERTIFICATE_REQUESTS,
       { ...request, status: { ...request.status, conditions } },
       { subresource: 'approval' },
@@ -201,8 +201,8 @@ describe('certificate signing requests', function () {
       usages: ['digital signature', 'client auth'],
     });
     const isRefusal = ({ message = '' }: Event) => message.includes('the node taken exists');
-    while (!(await cluster.client.list<Event>(EVENTS, {})).items.some(isRefusal)) await systemClock.sleep(10);
-    const request = await cluster.client.get<Request>(CERTIFICATE_REQUESTS, '', 'second');
+    while (!(await cluster.client.list(EVENTS, {})).items.some(isRefusal)) await systemClock.sleep(10);
+    const request = await cluster.client.get(CERTIFICATE_REQUESTS, '', 'second');
     assert.deepEqual(request.status?.conditions ?? [], []);
   });
 
@@ -232,10 +232,10 @@ describe('certificate signing requests', function () {
     await create('final', { request });
     await decide('final', 'Denied');
     await refused(decide('final', 'Approved'), 422, /Approved and Denied conditions are mutually exclusive/);
-    const denied = await cluster.client.get<Request>(CERTIFICATE_REQUESTS, '', 'final');
+    const denied = await cluster.client.get(CERTIFICATE_REQUESTS, '', 'final');
     const status = { ...denied.status, conditions: [] };
     await refused(
-      cluster.client.update<Request>(CERTIFICATE_REQUESTS, { ...denied, status }, { subresource: 'approval' }),
+      cluster.client.update(CERTIFICATE_REQUESTS, { ...denied, status }, { subresource: 'approval' }),
       422,
       /updates may not remove a condition of type "Denied"/,
     );
@@ -251,7 +251,7 @@ describe('certificate signing requests', function () {
       /status.certificate: Invalid value: "<certificate data>": must contain/,
     );
     const spec = { ...denied.spec, signerName: 'example.com/other' };
-    const kept = await cluster.client.update<Request>(CERTIFICATE_REQUESTS, { ...denied, spec });
+    const kept = await cluster.client.update(CERTIFICATE_REQUESTS, { ...denied, spec });
     assert.equal(kept.spec.signerName, denied.spec.signerName);
   });
 

@@ -67,7 +67,7 @@ describe('constrained access', function () {
     const volumes = [
       { name: 'vault', projected: { sources: [{ serviceAccountToken: { path: 'token', audience: 'vault' } }] } },
     ];
-    pod = await cluster.client.create<KubeObject>(PODS, {
+    pod = await cluster.client.create(PODS, {
       metadata,
       spec: { nodeName: 'n1', serviceAccountName: 'agent', containers: [{ name: 'app', image: 'app' }], volumes },
     });

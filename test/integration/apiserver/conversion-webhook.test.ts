@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { NAMESPACES } from '../../../src/api/resource.js';
+import { NAMESPACES, type ResourceRef } from '../../../src/api/resource.js';
 import { DEFINITIONS } from '../../../src/api/customresources/status.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
@@ -74,7 +74,7 @@ describe('conversion webhooks', () => {
   const kind = (version: string) => {
     const info = registry.find('example.com', version, 'hosts');
     assert.ok(info);
-    return info;
+    return info as typeof info & ResourceRef<Host>;
   };
   const host = (name: string, spec: Host['spec']): Host => ({ metadata: { namespace: 'default', name }, spec });
 

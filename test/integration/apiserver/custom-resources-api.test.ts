@@ -257,7 +257,7 @@ describe('custom resources over HTTP', function () {
     const services = new ServiceGroup('test', [collector, deps.informers], silentLogger);
     await services.start();
     try {
-      const owner = await client.create<KubeObject>(CONFIGMAPS, { metadata: { namespace: 'default', name: 'owner' } });
+      const owner = await client.create(CONFIGMAPS, { metadata: { namespace: 'default', name: 'owner' } });
       const { group, plural, kind, path, object } = await define([version('v1', OPEN)]);
       added.push({ group, version: 'v1', resource: plural, kind, namespaced: true });
       // Any change of a definition makes the collector look again.

@@ -7,8 +7,7 @@ import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import * as kinds from '../../../src/api/resource.js';
-import type { Pod } from '../../../src/api/types/core-v1.js';
-import type { Device, ResourceClaim } from '../../../src/api/types/resource-v1.js';
+import type { Device } from '../../../src/api/types/resource-v1.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { resourceClaimControllers } from '../../../src/control/controllers/resourceclaim/controllers.js';
@@ -48,9 +47,9 @@ describe('dynamic resource allocation', function () {
       },
     });
   const TEMPLATE = { resourceClaimTemplateName: 'one' };
-  const pod = (name: string) => cluster.client.get<Pod>(PODS, 'default', name);
-  const claim = (name: string) => cluster.client.get<ResourceClaim>(RESOURCECLAIMS, 'default', name);
-  const claims = async () => (await cluster.client.list<ResourceClaim>(RESOURCECLAIMS)).items;
+  const pod = (name: string) => cluster.client.get(PODS, 'default', name);
+  const claim = (name: string) => cluster.client.get(RESOURCECLAIMS, 'default', name);
+  const claims = async () => (await cluster.client.list(RESOURCECLAIMS)).items;
   const until = waiter(30_000);
   const nodeOf = (name: string) => until(`${name} is bound`, async () => (await pod(name)).spec?.nodeName);
   const waits = (name: string, text: string) =>

@@ -10,8 +10,6 @@ import {
   PODS,
   SERVICEACCOUNTS,
 } from '../../../src/api/resource.js';
-import type { Deployment } from '../../../src/api/types/apps-v1.js';
-import type { ConfigMap, Pod } from '../../../src/api/types/core-v1.js';
 import { deployment } from '../../unit/control/controllers/harness.js';
 import { KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 
@@ -38,21 +36,21 @@ describe('MutatingAdmissionPolicy', function () {
       metadata: { name },
       spec: { matchConstraints: rule('configmaps'), reinvocationPolicy: 'Never', ...spec },
     });
-    await cluster.client.create<KubeObject>(MUTATINGADMISSIONPOLICYBINDINGS, {
+    await cluster.client.create(MUTATINGADMISSIONPOLICYBINDINGS, {
       metadata: { name },
       spec: { policyName: name, ...binding },
     });
   }
   const configMap = (name: string, data: Record<string, string> = { trail: '' }) =>
-    cluster.client.create<ConfigMap>(CONFIGMAPS, { metadata: { namespace: 'default', name }, data });
+    cluster.client.create(CONFIGMAPS, { metadata: { namespace: 'default', name }, data });
   const pod = (name: string) =>
-    cluster.client.create<Pod>(PODS, {
+    cluster.client.create(PODS, {
       metadata: { namespace: 'default', name },
       spec: { containers: [{ name: 'app', image: 'app:1' }] },
     });
 
   it('merges a sidecar from a parameter, which then gets defaults and the built-in mutations', async () => {
-    await cluster.client.create<KubeObject>(SERVICEACCOUNTS, { metadata: { namespace: 'default', name: 'default' } });
+    await cluster.client.create(SERVICEACCOUNTS, { metadata: { namespace: 'default', name: 'default' } });
     await configMap('sidecar', { image: 'proxy:2' });
     await policy(
       'sidecar',
@@ -115,7 +113,8 @@ describe('MutatingAdmissionPolicy', function () {
         sideEffects: 'None',
         admissionReviewVersions: ['v1'],
       };
-      await cluster.client.create(configurations ?? assert.fail(), { metadata: { name: 'away' }, webhooks: [webhook] });
+      const away = { metadata: { name: 'away' }, webhooks: [webhook] };
+      await cluster.client.create(configurations ?? assert.fail(), away);
       await policy('a', { mutations: [append('a')] });
       assert.equal((await configMap('judged')).data?.['trail'], 'a');
       assert.ok(calls > 0);
@@ -136,12 +135,12 @@ describe('MutatingAdmissionPolicy', function () {
       matchConstraints: rule('deployments/scale', 'apps'),
       mutations: [apply('Object{spec: Object.spec{replicas: object.spec.replicas * 2}}')],
     });
-    const made = await cluster.client.create<Deployment>(DEPLOYMENTS, {
+    const made = await cluster.client.create(DEPLOYMENTS, {
       ...deployment(1),
       metadata: { namespace: 'default', name: 'web' },
     });
     assert.deepEqual([made.spec?.replicas, made.status?.replicas, made.metadata.uid?.length], [4, undefined, 36]);
-    const told = await cluster.client.updateStatus<Deployment>(DEPLOYMENTS, { ...made, status: { replicas: 1 } });
+    const told = await cluster.client.updateStatus(DEPLOYMENTS, { ...made, status: { replicas: 1 } });
     assert.deepEqual([told.spec?.replicas, told.status?.replicas, told.metadata.generation], [4, 1, 1]);
     await cluster.client.patch(
       DEPLOYMENTS,
@@ -151,7 +150,7 @@ describe('MutatingAdmissionPolicy', function () {
       { spec: { replicas: 3 } },
       { subresource: 'scale' },
     );
-    const scaled = await cluster.client.get<Deployment>(DEPLOYMENTS, 'default', 'web');
+    const scaled = await cluster.client.get(DEPLOYMENTS, 'default', 'web');
     assert.deepEqual([scaled.spec?.replicas, scaled.metadata.generation], [6, 2]);
   });
 

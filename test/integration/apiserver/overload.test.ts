@@ -6,6 +6,7 @@ import { OverloadControl, REVIEW_MS } from '../../../src/control/apiserver/fairn
 import { SYSTEM_USER } from '../../../src/control/apiserver/writes/executor.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 import { eventually } from '../../support/eventually.js';
+import { CONFIGMAPS } from '../../../src/api/resource.js';
 import { startCluster, type TestCluster } from './cluster.js';
 
 describe('an overloaded API server', () => {
@@ -51,6 +52,6 @@ describe('an overloaded API server', () => {
     });
     assert.deepEqual([value.status, value.headers.get('retry-after')], [429, '1']);
     assert.match(value.headers.get('content-type') ?? '', /^text\/plain/);
-    assert.deepEqual(cluster.store.list('', 'configmaps', 'default'), []);
+    assert.deepEqual(cluster.store.list(CONFIGMAPS, 'default'), []);
   });
 });

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
-import type { KubeObject } from '../../../src/api/object.js';
 import { CONFIGMAPS, PODS, SERVICEACCOUNTS } from '../../../src/api/resource.js';
 import type { TokenReview } from '../../../src/api/types/authentication-v1.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
@@ -52,7 +51,7 @@ describe('the token of a pod', function () {
     root = await mkdtemp(join(tmpdir(), 'pod-tokens-'));
     cluster = await startCluster();
     await cluster.client.create(SERVICEACCOUNTS, { metadata: { name: 'default', namespace: 'default' } });
-    await cluster.client.create<KubeObject & { data: object }>(CONFIGMAPS, {
+    await cluster.client.create(CONFIGMAPS, {
       metadata: { name: 'kube-root-ca.crt', namespace: 'default' },
       data: { 'ca.crt': 'CA' },
     });
@@ -69,7 +68,7 @@ describe('the token of a pod', function () {
   const until = waiter(10_000, { pollMs: 20, failOnError: true });
 
   const run = async (name: string): Promise<Pod> => {
-    await cluster.client.create<Pod>(PODS, {
+    await cluster.client.create(PODS, {
       metadata: { name, namespace: 'default' },
       spec: {
         nodeName: 'a',
@@ -78,7 +77,7 @@ describe('the token of a pod', function () {
       },
     });
     return until(`${name} running`, async () => {
-      const pod = await cluster.client.get<Pod>(PODS, 'default', name);
+      const pod = await cluster.client.get(PODS, 'default', name);
       return pod.status?.phase === 'Running' ? pod : undefined;
     });
   };

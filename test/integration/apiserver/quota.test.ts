@@ -6,7 +6,6 @@ import { systemRandom } from '../../../src/base/random.js';
 import type { Service } from '../../../src/base/lifecycle.js';
 import { NAMESPACES, PODS } from '../../../src/api/resource.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
-import type { Pod } from '../../../src/api/types/core-v1.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { InformerSet } from '../../../src/control/controllers/informer-set.js';
 import { resourceQuotaController } from '../../../src/control/controllers/resourcequota/controller.js';
@@ -135,8 +134,8 @@ describe('quotas and limits over HTTP', function () {
     );
     await ok(['delete', 'pod', 'one', '--wait=false', '--grace-period=0', '--force']);
     await usedBecomes('q', { pods: '1', 'requests.cpu': '100m', memory: '1Mi', 'requests.example.com/gpu': '0' });
-    const two = await cluster.client.get<Pod>(PODS, namespace, 'two');
-    await cluster.client.updateStatus<Pod>(PODS, { ...two, status: { ...two.status, phase: 'Succeeded' } });
+    const two = await cluster.client.get(PODS, namespace, 'two');
+    await cluster.client.updateStatus(PODS, { ...two, status: { ...two.status, phase: 'Succeeded' } });
     await usedBecomes('q', { pods: '0', 'requests.cpu': '0', memory: '0' });
   });
 
@@ -259,7 +258,7 @@ describe('quotas and limits over HTTP', function () {
     ];
     await create(JSON.stringify({ apiVersion: 'v1', kind: 'LimitRange', metadata: { name: 'l' }, spec: { limits } }));
     await create(pod('plain'));
-    const made = await cluster.client.get<Pod>(PODS, namespace, 'plain');
+    const made = await cluster.client.get(PODS, namespace, 'plain');
     assert.deepEqual(made.spec?.containers[0]?.resources, {
       limits: { cpu: '200m', memory: '300Mi' },
       requests: { cpu: '100m', memory: '300Mi' },
@@ -309,7 +308,7 @@ describe('quotas and limits over HTTP', function () {
       }),
     );
     await create(pod('p', {}, { runtimeClassName: `heavy-${namespace}` }));
-    const made = await cluster.client.get<Pod>(PODS, namespace, 'p');
+    const made = await cluster.client.get(PODS, namespace, 'p');
     assert.deepEqual(made.spec?.overhead, { cpu: '10m' });
     assert.deepEqual(made.spec?.nodeSelector, { a: 'b' });
     assert.equal(

@@ -7,7 +7,6 @@ import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { systemRandom } from '../../../src/base/random.js';
-import type { KubeObject } from '../../../src/api/object.js';
 import { NAMESPACES, NODES, PODS, SECRETS, SERVICEACCOUNTS } from '../../../src/api/resource.js';
 import { bootstrapPolicyController } from '../../../src/control/controllers/bootstrappolicy/controller.js';
 import { CLUSTERROLES, DEFAULT_POLICY } from '../../../src/control/controllers/bootstrappolicy/policy.js';
@@ -28,7 +27,7 @@ async function startPolicy({ client, store }: TestCluster): Promise<() => Promis
   const wanted = Object.values(DEFAULT_POLICY).flat().length;
   const isDone = () => {
     const count = ['clusterroles', 'roles', 'clusterrolebindings', 'rolebindings']
-      .map((resource) => store.list('rbac.authorization.k8s.io', resource).length)
+      .map((resource) => store.list({ group: 'rbac.authorization.k8s.io', resource }).length)
       .reduce((a, b) => a + b);
     const key = { group: 'rbac.authorization.k8s.io', resource: 'clusterroles', namespace: '', name: 'admin' };
     const admin = store.get(key) as { rules?: unknown[] } | undefined;
@@ -142,7 +141,7 @@ rules: [{apiGroups: [example.com], resources: [widgets], verbs: [get]}]
       );
       const hasWidgets = ({ rules }: { rules?: { resources?: string[] }[] }) =>
         rules?.some(({ resources }) => resources?.includes('widgets'));
-      while (!hasWidgets(await cluster.client.get<KubeObject & { rules?: [] }>(CLUSTERROLES, '', 'admin'))) {
+      while (!hasWidgets(await cluster.client.get(CLUSTERROLES, '', 'admin'))) {
         await systemClock.sleep(5);
       }
     });

@@ -35,7 +35,7 @@ describe('reviews', () => {
   before(async () => {
     cluster = await startCluster();
     const rules = [{ verbs: ['list'], apiGroups: [''], resources: ['pods'] }];
-    await cluster.client.create<KubeObject>(CLUSTERROLES, { metadata: { name: 'r' }, rules } as KubeObject);
+    await cluster.client.create(CLUSTERROLES, { metadata: { name: 'r' }, rules } as KubeObject);
     await cluster.client.create<KubeObject>(CLUSTERROLEBINDINGS, {
       metadata: { name: 'b' },
       roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'r' },

@@ -11,8 +11,6 @@ import {
   VOLUMEATTRIBUTESCLASSES,
   type ResourceRef,
 } from '../../../src/api/resource.js';
-import type { PersistentVolumeClaim, Service } from '../../../src/api/types/core-v1.js';
-import type { IPAddress, ServiceCIDR } from '../../../src/api/types/networking-v1.js';
 import { ServiceGroup } from '../../../src/base/lifecycle.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
@@ -58,7 +56,7 @@ describe('kinds that protect what refers to them', function () {
     await cluster.stop();
   });
 
-  const find = <T extends KubeObject>(resource: ResourceRef, name: string, namespace = '') =>
+  const find = <T extends KubeObject>(resource: ResourceRef<T>, name: string, namespace = '') =>
     cluster.client.get<T>(resource, namespace, name).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
       return undefined;
@@ -74,19 +72,19 @@ describe('kinds that protect what refers to them', function () {
 
   describe('ServiceCIDR and IPAddress', () => {
     const service = (name: string, clusterIP?: string) =>
-      cluster.client.create<Service>(SERVICES, {
+      cluster.client.create(SERVICES, {
         metadata: { namespace: 'default', name },
         spec: { ports: [{ port: 80 }], ...(clusterIP ? { clusterIP } : {}) },
       });
     const range = (name: string, cidr: string) =>
-      cluster.client.create<ServiceCIDR>(SERVICECIDRS, { metadata: { name }, spec: { cidrs: [cidr] } });
+      cluster.client.create(SERVICECIDRS, { metadata: { name }, spec: { cidrs: [cidr] } });
     const says = (name: string, reason: string) =>
       until(
         `${name} is ${reason}`,
-        async () => (await find<ServiceCIDR>(SERVICECIDRS, name))?.status?.conditions?.[0]?.reason === reason,
+        async () => (await find(SERVICECIDRS, name))?.status?.conditions?.[0]?.reason === reason,
       );
     const mirrored = (ip: string, name: string) =>
-      until(`${ip} is ${name}'s`, async () => (await find<IPAddress>(IPADDRESSES, ip))?.spec.parentRef.name === name);
+      until(`${ip} is ${name}'s`, async () => (await find(IPADDRESSES, ip))?.spec.parentRef.name === name);
 
     it('appear for the default range and existing Services once every peer is upgraded', async () => {
       cluster.registry.serve(32);
@@ -96,7 +94,7 @@ describe('kinds that protect what refers to them', function () {
       assert.equal(await find(SERVICECIDRS, 'kubernetes'), undefined);
       cluster.registry.serve(36);
       await says('kubernetes', 'Ready');
-      assert.deepEqual((await find<ServiceCIDR>(SERVICECIDRS, 'kubernetes'))?.spec, { cidrs: ['10.96.0.0/16'] });
+      assert.deepEqual((await find(SERVICECIDRS, 'kubernetes'))?.spec, { cidrs: ['10.96.0.0/16'] });
       await mirrored('10.96.0.77', 'old');
     });
 
@@ -115,7 +113,7 @@ describe('kinds that protect what refers to them', function () {
 
     it('reserve an address that somebody made an IPAddress for', async () => {
       const spec = { parentRef: { group: 'example.com', resource: 'gateways', name: 'g' } };
-      await cluster.client.create<IPAddress>(IPADDRESSES, { metadata: { name: '10.96.0.8' }, spec });
+      await cluster.client.create(IPADDRESSES, { metadata: { name: '10.96.0.8' }, spec });
       await assert.rejects(service('a', '10.96.0.8'), { code: 422, message: /already allocated/ });
     });
 
@@ -155,7 +153,7 @@ describe('kinds that protect what refers to them', function () {
   describe('VolumeAttributesClass', () => {
     const ask = (volumeAttributesClassName: string | null) =>
       cluster.client.patch(PERSISTENTVOLUMECLAIMS, 'default', 'data', 'merge', { spec: { volumeAttributesClassName } });
-    const claimNow = () => find<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, 'data', 'default');
+    const claimNow = () => find(PERSISTENTVOLUMECLAIMS, 'data', 'default');
 
     async function boundClaim(driver: string, attributes: object): Promise<void> {
       const common = { accessModes: ['ReadWriteOnce'], storageClassName: '', ...attributes };
@@ -173,7 +171,7 @@ describe('kinds that protect what refers to them', function () {
 
     it("can be changed on a bound claim, and stays until the driver's resizer has moved the volume", async () => {
       const slow = { metadata: { name: 'slow' }, driverName: 'csi.example.com', parameters: { iops: '100' } };
-      await cluster.client.create<KubeObject>(VOLUMEATTRIBUTESCLASSES, slow);
+      await cluster.client.create(VOLUMEATTRIBUTESCLASSES, slow);
       await boundClaim('csi.example.com', { volumeAttributesClassName: 'slow' });
       assert.equal((await claimNow())?.status?.currentVolumeAttributesClassName, 'slow');
       await assert.rejects(ask(null), { code: 422, message: /update to nil is forbidden/ });

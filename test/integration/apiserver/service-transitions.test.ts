@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { SERVICES } from '../../../src/api/resource.js';
-import type { Service, ServiceSpec } from '../../../src/api/types/core-v1.js';
+import type { ServiceSpec } from '../../../src/api/types/core-v1.js';
 import { KUBECTLS, startCluster, type TestCluster } from './cluster.js';
 import { skipWithout } from './kubectl-runs.js';
 
@@ -18,7 +18,7 @@ describe('changes of a Service over HTTP', function () {
   const patch = async (name: string, spec: object): Promise<ServiceSpec> => {
     const { code, stderr } = await cluster.kubectl(path, ['patch', 'svc', name, '-p', JSON.stringify({ spec })]);
     assert.equal(code, 0, stderr);
-    return (await cluster.client.get<Service>(SERVICES, 'default', name)).spec ?? {};
+    return (await cluster.client.get(SERVICES, 'default', name)).spec ?? {};
   };
 
   it('takes addresses and ports with a type, and gives them back', async () => {

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { createPublicKey, type JsonWebKey, verify } from 'node:crypto';
-import type { KubeObject } from '../../../src/api/object.js';
 import { NODES, PODS, SECRETS, SERVICEACCOUNTS } from '../../../src/api/resource.js';
 import type { TokenRequest, TokenReview } from '../../../src/api/types/authentication-v1.js';
 import { isPresent, KUBECTLS, startCluster, type TestCluster } from './cluster.js';
@@ -25,7 +24,7 @@ describe('service account tokens over HTTP', function () {
   after(async () => cluster?.stop());
 
   const account = (name: string) =>
-    cluster.client.create<KubeObject>(SERVICEACCOUNTS, { metadata: { name, namespace: 'default' } });
+    cluster.client.create(SERVICEACCOUNTS, { metadata: { name, namespace: 'default' } });
 
   async function call<T>(method: string, path: string, body?: unknown, token?: string): Promise<Answer<T>> {
     const response = await fetch(`${cluster.url}${path}`, {
@@ -124,8 +123,8 @@ describe('service account tokens over HTTP', function () {
 
   it('binds tokens to pods, secrets and nodes, and refuses them when those are gone', async () => {
     await account('bound');
-    const node = await cluster.client.create<KubeObject>(NODES, { metadata: { name: 'machine' } });
-    const pod = await cluster.client.create<KubeObject>(PODS, {
+    const node = await cluster.client.create(NODES, { metadata: { name: 'machine' } });
+    const pod = await cluster.client.create(PODS, {
       metadata: { name: 'p', namespace: 'default' },
       spec: { serviceAccountName: 'bound', nodeName: 'machine', containers: [{ name: 'c', image: 'i' }] },
     });
@@ -179,7 +178,7 @@ describe('service account tokens over HTTP', function () {
   });
 
   it('marks the tokens that pods are given and lets them count for a year', async () => {
-    await cluster.client.create<KubeObject>(PODS, {
+    await cluster.client.create(PODS, {
       metadata: { name: 'long', namespace: 'default' },
       spec: { serviceAccountName: 'checked', containers: [{ name: 'c', image: 'i' }] },
     });

@@ -9,7 +9,6 @@ import { systemRandom } from '../../../src/base/random.js';
 import { ApiError } from '../../../src/api/errors.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import { CONFIGMAPS, ENDPOINTSLICES, NAMESPACES, PODS, type ResourceRef } from '../../../src/api/resource.js';
-import type { Pod } from '../../../src/api/types/core-v1.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import { InProcessClient } from '../../../src/control/apiserver/client.js';
 import { createApiPipeline, createWritePipeline, type ApiPipeline } from '../../../src/control/apiserver/pipeline.js';
@@ -171,9 +170,10 @@ describe('admission webhooks and policies', function () {
     admissionReviewVersions: ['v1'],
     ...more,
   });
-  const mutating = (name: string, ...hooks: Json[]) => client.create(MUTATING, { metadata: { name }, webhooks: hooks });
+  const mutating = (name: string, ...hooks: Json[]) =>
+    client.create(MUTATING, { metadata: { name }, webhooks: hooks } as KubeObject);
   const validating = (name: string, ...hooks: Json[]) =>
-    client.create(VALIDATING, { metadata: { name }, webhooks: hooks });
+    client.create(VALIDATING, { metadata: { name }, webhooks: hooks } as KubeObject);
 
   it('changes objects in order, so that a later webhook sees what an earlier one added', async () => {
     handlers.set('/one', () => patch({ op: 'add', path: '/data/one', value: 'yes' }));
@@ -184,7 +184,7 @@ describe('admission webhooks and policies', function () {
     await mutating('a', hook('/one'));
     await mutating('b', hook('/two'));
     const made = await client.create(CONFIGMAPS, configMap('x', { start: 'yes' }));
-    assert.deepEqual(made['data' as keyof KubeObject], { start: 'yes', one: 'yes', two: 'yes' });
+    assert.deepEqual(made.data, { start: 'yes', one: 'yes', two: 'yes' });
     assert.equal(made.metadata.uid?.length, 36);
   });
 
@@ -374,16 +374,16 @@ describe('admission webhooks and policies', function () {
     await client.create(PODS, pod('p'));
     const rules = [{ operations: ['*'], apiGroups: ['*'], apiVersions: ['*'], resources: ['*/*'] }];
     await validating('v', hook('/deny', { rules }));
-    const live = await client.get<Pod>(PODS, 'default', 'p');
+    const live = await client.get(PODS, 'default', 'p');
     const status = { ...live, status: { ...live.status, podIP: '10.0.0.1' } };
     const { reads } = pipeline;
     const deps = { store: staged, reads, random: systemRandom };
     const user = new InProcessClient(deps, { user: { name: 'anna', groups: ['system:masters'] } });
-    await failure(user.updateStatus<Pod>(PODS, status));
-    await client.updateStatus<Pod>(PODS, status);
+    await failure(user.updateStatus(PODS, status));
+    await client.updateStatus(PODS, status);
     const slice = { metadata: { name: 's', namespace: 'default' }, addressType: 'IPv4', endpoints: [] };
-    await failure(user.create(ENDPOINTSLICES, slice as KubeObject));
-    await client.create(ENDPOINTSLICES, slice as KubeObject);
+    await failure(user.create<KubeObject>(ENDPOINTSLICES, slice as KubeObject));
+    await client.create<KubeObject>(ENDPOINTSLICES, slice as KubeObject);
     await failure(client.create(PODS, pod('q')));
   });
 
@@ -454,7 +454,7 @@ describe('admission webhooks and policies', function () {
     });
     await validating('v', hook('/v'));
     const patched = await client.patch(CONFIGMAPS, 'default', 'x', 'merge', { data: { n: '1' } });
-    assert.deepEqual(patched['data' as keyof KubeObject], { n: '1', other: '1' });
+    assert.deepEqual(patched.data, { n: '1', other: '1' });
     assert.equal(seen.length, 2);
     interfered = false;
     const stored = await client.get(CONFIGMAPS, 'default', 'x');
@@ -487,7 +487,7 @@ describe('admission webhooks and policies', function () {
 
   it('keeps the generation of a pod if admission restores what an update left out', async () => {
     const spec = { containers: [container], tolerations: [{ key: 'a', operator: 'Exists' }] };
-    const { metadata } = await client.create(PODS, { ...pod('p'), spec });
+    const { metadata } = await client.create<KubeObject>(PODS, { ...pod('p'), spec });
     const same = await client.patch(PODS, 'default', 'p', 'strategic', { spec });
     assert.deepEqual(same.metadata, metadata);
     const changed = await client.patch(PODS, 'default', 'p', 'merge', { spec: { activeDeadlineSeconds: 9 } });

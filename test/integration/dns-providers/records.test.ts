@@ -8,8 +8,8 @@ import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { PROTECTIONS, type Protection } from '../../../src/api/federation/protection.js';
 import { GATEWAYS, HTTPROUTES } from '../../../src/api/gateway/resources.js';
+import type { KubeObject } from '../../../src/api/object.js';
 import { EVENTS, INGRESSES, NODES, SECRETS, SERVICES } from '../../../src/api/resource.js';
-import type { Event } from '../../../src/api/types/core-v1.js';
 import { dnsNetwork } from '../../../src/dns-providers/network.js';
 import { readProviders } from '../../../src/dns-providers/settings.js';
 import { dnsRecords } from '../../../src/features/federation/records/controller.js';
@@ -65,8 +65,8 @@ describe('the DNS records of a protected namespace', function () {
     await pointsTo('www', '192.0.2.1');
     assert.deepEqual(await names.resolve('www.example.com', 'AAAA'), []);
 
-    await standby.updateStatus<Protection>(PROTECTIONS, {
-      ...(await standby.get<Protection>(PROTECTIONS, '', 'shop')),
+    await standby.updateStatus(PROTECTIONS, {
+      ...(await standby.get(PROTECTIONS, '', 'shop')),
       status: serving(2),
     });
     await pointsTo('www', '192.0.2.2');
@@ -80,7 +80,7 @@ describe('the DNS records of a protected namespace', function () {
     await untilPassing(() =>
       assert.match(
         former
-          .all<Event>(EVENTS)
+          .all(EVENTS)
           .map(({ message }) => message)
           .join(),
         /a later home has written it/,
@@ -114,7 +114,7 @@ describe('the DNS records of a protected namespace', function () {
           { metadata: { ...metadata, annotations }, status: { loadBalancer: { ingress: [{ ip: '192.0.2.4' }] } } },
         ],
       ] as const;
-      for (const [resource, object] of objects) made.seed(resource, object);
+      for (const [resource, object] of objects) made.seed<KubeObject>(resource, object);
     });
     for (const [host, address] of [
       ['www', 1],
@@ -126,7 +126,7 @@ describe('the DNS records of a protected namespace', function () {
       await pointsTo(host, `192.0.2.${address}`);
     assert.deepEqual(await names.resolve('blog.example.com', 'A'), ['192.0.2.98']);
     await untilPassing(() => {
-      const warnings = client.all<Event>(EVENTS).filter(({ reason }) => reason === 'DnsNotUpdated');
+      const warnings = client.all(EVENTS).filter(({ reason }) => reason === 'DnsNotUpdated');
       assert.match(warnings.map(({ message }) => message).join(), /alias.example.com has a CNAME record/);
     });
   });

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { buffer } from 'node:stream/consumers';
 import { ApiError } from '../../../src/api/errors.js';
 import { SECRETS } from '../../../src/api/resource.js';
-import type { Secret } from '../../../src/api/types/core-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { deferred } from '../../../src/base/deferred.js';
 import { seededRandom, systemRandom } from '../../../src/base/random.js';
@@ -80,7 +79,7 @@ describe('links', function () {
       const text = await token();
       assert.throws(() => parseToken(text, clock.nowMs()));
       assert.throws(() => parseLinkToken('skein1.abc'), /not a link token/);
-      const [secret] = (await world.client('a').list<Secret>(SECRETS)).items;
+      const [secret] = (await world.client('a').list(SECRETS)).items;
       assert.equal(tokenFromSecret(secret!), undefined);
       assert.ok(!Buffer.from(secret!.data!['record']!, 'base64').includes(parseLinkToken(text).secret));
     });
@@ -194,11 +193,11 @@ describe('links', function () {
     await open({ a: {}, b: {} });
     await world.link('a', 'b');
     const link = world.links('b').get('a')!;
-    const { metadata, ...secret } = await world.client('a').get<Secret>(SECRETS, 'kube-system', 'skein-link-b');
+    const { metadata, ...secret } = await world.client('a').get(SECRETS, 'kube-system', 'skein-link-b');
     await admin('a').remove('b');
     await withHeartbeats(() => link.record.unlinked, 'b has stored it');
     const restored = { namespace: 'kube-system', name: 'skein-link-b', labels: metadata.labels! };
-    await world.client('a').create<Secret>(SECRETS, { ...secret, metadata: restored });
+    await world.client('a').create(SECRETS, { ...secret, metadata: restored });
     await withHeartbeats(() => link.isConnected() && !link.isUnlinked, 'the link is back');
   });
 

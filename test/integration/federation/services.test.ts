@@ -5,21 +5,16 @@ import { connect, createServer, type AddressInfo, type Server } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { ApiError } from '../../../src/api/errors.js';
 import { IMPORT_NAME_LABEL } from '../../../src/api/multicluster.js';
+import type { KubeObject } from '../../../src/api/object.js';
 import { ENDPOINTSLICES, NAMESPACES, SERVICES } from '../../../src/api/resource.js';
 import type { Service as KubeService } from '../../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import { ServiceGroup, type Service } from '../../../src/base/lifecycle.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { encodeMessage, readMessage } from '../../../src/features/federation/links/messages.js';
 import { CONNECT } from '../../../src/features/federation/services/exporter.js';
 import { WATCH } from '../../../src/features/federation/services/feed.js';
 import { servicesPart } from '../../../src/features/federation/services/part.js';
-import {
-  SERVICEEXPORTS,
-  SERVICEIMPORTS,
-  type ServiceExport,
-  type ServiceImport,
-} from '../../../src/features/federation/services/resources.js';
+import { SERVICEEXPORTS, SERVICEIMPORTS } from '../../../src/features/federation/services/resources.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 import type { MemoryClient } from '../../simulator/memory-client.js';
 import { linkedClusters, type LinkedClusters } from '../../support/linked-clusters.js';
@@ -75,8 +70,8 @@ describe('Services across clusters', function () {
     servers.push(server);
     await once(server.listen(0, POD_IP), 'listening');
     const [client, metadata] = [world.client(cluster), { namespace, name }];
-    await client.create<KubeService>(SERVICES, { metadata, spec: { ports: [{ name: 'http', port: 80 }], ...spec } });
-    await client.create<EndpointSlice>(ENDPOINTSLICES, {
+    await client.create(SERVICES, { metadata, spec: { ports: [{ name: 'http', port: 80 }], ...spec } });
+    await client.create(ENDPOINTSLICES, {
       metadata: { ...metadata, labels: { 'kubernetes.io/service-name': name } },
       addressType: 'IPv4',
       endpoints: [{ addresses: [POD_IP], conditions: { ready: true } }],
@@ -85,13 +80,13 @@ describe('Services across clusters', function () {
     await client.create(SERVICEEXPORTS, { metadata });
   }
 
-  const imports = async (cluster: string) => (await world.client(cluster).list<ServiceImport>(SERVICEIMPORTS)).items;
+  const imports = async (cluster: string) => (await world.client(cluster).list(SERVICEIMPORTS)).items;
   const importNames = async (cluster: string) =>
     (await imports(cluster)).map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
   /** Where the proxy would send connections to an import. */
   async function endpoints(cluster: string, name = 'web') {
     const labelSelector = `${IMPORT_NAME_LABEL}=${name}`;
-    const { items } = await world.client(cluster).list<EndpointSlice>(ENDPOINTSLICES, { labelSelector });
+    const { items } = await world.client(cluster).list(ENDPOINTSLICES, { labelSelector });
     return items.flatMap(({ endpoints: all, ports }) =>
       all!.filter((one) => one.conditions?.ready).map((one) => ({ host: one.addresses[0]!, port: ports![0]!.port! })),
     );
@@ -100,7 +95,7 @@ describe('Services across clusters', function () {
     (await endpoints(cluster)).map((one) => one.host).join() === host;
   const dial = async (cluster: string) => connect({ ...(await endpoints(cluster))[0]!, allowHalfOpen: true });
   async function conditionOf(cluster: string, namespace: string, name: string, type: string): Promise<string> {
-    const { status } = await world.client(cluster).get<ServiceExport>(SERVICEEXPORTS, namespace, name);
+    const { status } = await world.client(cluster).get(SERVICEEXPORTS, namespace, name);
     const found = status?.conditions?.find((one) => one.type === type);
     return `${found?.status} ${found?.reason}: ${found?.message}`;
   }
@@ -116,7 +111,9 @@ describe('Services across clusters', function () {
     await reports('a', 'shop/web', 'Ready', /^True Exported: exported to b/);
     await world.client('a').delete(SERVICEEXPORTS, 'shop', 'web');
     await until('b has nothing left', async () => {
-      const lists = [SERVICEIMPORTS, SERVICES, ENDPOINTSLICES].map((resource) => world.client('b').list(resource));
+      const lists = [SERVICEIMPORTS, SERVICES, ENDPOINTSLICES].map((resource) =>
+        world.client('b').list<KubeObject>(resource),
+      );
       return (await Promise.all(lists)).every(({ items }) => items.length === 0);
     });
   });
@@ -134,8 +131,8 @@ describe('Services across clusters', function () {
   it('removes the gateway of a peer that is dead', async () => {
     await serve('a', 'shop', 'web');
     await until('b has a gateway', leadsTo('b', '127.0.0.1'));
-    const { metadata, ports } = (await world.client('b').list<EndpointSlice>(ENDPOINTSLICES)).items[0]!;
-    await world.client('b').create<EndpointSlice>(ENDPOINTSLICES, {
+    const { metadata, ports } = (await world.client('b').list(ENDPOINTSLICES)).items[0]!;
+    await world.client('b').create(ENDPOINTSLICES, {
       metadata: { namespace: 'shop', name: 'left-behind', labels: metadata.labels! },
       addressType: 'IPv4',
       endpoints: [{ addresses: ['10.244.1.1'], conditions: { ready: true }, nodeName: 'b-1' }],

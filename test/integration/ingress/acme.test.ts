@@ -11,8 +11,6 @@ import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { CONFIGMAPS, EVENTS, INGRESSCLASSES, INGRESSES, NODES, SECRETS } from '../../../src/api/resource.js';
-import type { ConfigMap, Event, Node, Secret } from '../../../src/api/types/core-v1.js';
-import type { Ingress, IngressClass } from '../../../src/api/types/networking-v1.js';
 import { eventRecorders } from '../../../src/control/controllers/deps.js';
 import { challengeProbe } from '../../../src/control/controllers/gateway/acme/challenge-probe.js';
 import { acmeController } from '../../../src/control/controllers/gateway/acme/controller.js';
@@ -54,17 +52,17 @@ describe('certificates for Ingresses', function () {
       records: ['www', 'second', 'third'].map((name) => `${name} A 127.0.0.1`),
     });
     const server = await startPebble(directory, httpPort);
-    await client.create<IngressClass>(INGRESSCLASSES, {
+    await client.create(INGRESSCLASSES, {
       metadata: { name: 'skein' },
       spec: { controller: 'skein.dev/ingress' },
     });
-    await client.create<ConfigMap>(CONFIGMAPS, {
+    await client.create(CONFIGMAPS, {
       metadata: { namespace: 'kube-system', name: 'skein-acme' },
       data: { server: server.url, ca: server.certificate },
     });
-    await client.create<Node>(NODES, { metadata: { name: 'n' } });
-    await client.updateStatus<Node>(NODES, {
-      ...(await client.get<Node>(NODES, '', 'n')),
+    await client.create(NODES, { metadata: { name: 'n' } });
+    await client.updateStatus(NODES, {
+      ...(await client.get(NODES, '', 'n')),
       status: {
         addresses: [{ type: 'InternalIP', address: '127.0.0.1' }],
         conditions: [{ type: 'Ready', status: 'True' }],
@@ -80,7 +78,7 @@ describe('certificates for Ingresses', function () {
 
   after(async () => {
     for (const service of running) await service.stop();
-    for (const { metadata } of bench?.client.all<Ingress>(INGRESSES) ?? []) {
+    for (const { metadata } of bench?.client.all(INGRESSES) ?? []) {
       await bench.client.delete(INGRESSES, 'ns', metadata.name ?? '');
     }
     await bench?.stop();
@@ -116,9 +114,9 @@ describe('certificates for Ingresses', function () {
     return { url: `https://localhost:${api}/dir`, certificate: crt };
   }
 
-  const secret = (name: string) => bench.client.all<Secret>(SECRETS).find(({ metadata }) => metadata.name === name);
+  const secret = (name: string) => bench.client.all(SECRETS).find(({ metadata }) => metadata.name === name);
   const ingress = (name: string, host: string, ...more: string[]) =>
-    bench.client.create<Ingress>(INGRESSES, {
+    bench.client.create(INGRESSES, {
       metadata: { namespace: 'ns', name, annotations: { 'kubernetes.io/tls-acme': 'true' } },
       spec: {
         ingressClassName: 'skein',
@@ -136,7 +134,7 @@ describe('certificates for Ingresses', function () {
 
   const events = () =>
     bench.client
-      .all<Event>(EVENTS)
+      .all(EVENTS)
       .map(({ reason, message }) => `${reason}: ${message}`)
       .join('\n');
 
@@ -158,7 +156,7 @@ describe('certificates for Ingresses', function () {
     await ingress('second', 'second.example.com');
     await untilPassing(() => assert.ok(certificateOf('second').checkHost('second.example.com')));
     const data = { email: 'ann@example.com' };
-    await bench.client.patch<ConfigMap>(CONFIGMAPS, 'kube-system', 'skein-acme', 'merge', { data });
+    await bench.client.patch(CONFIGMAPS, 'kube-system', 'skein-acme', 'merge', { data });
     await ingress('third', 'third.example.com');
     await untilPassing(() => assert.ok(certificateOf('third').checkHost('third.example.com')));
   });
@@ -167,10 +165,10 @@ describe('certificates for Ingresses', function () {
     await ingress('all', '*.apps.example.com', 'apps.example.com');
     await untilPassing(() => assert.match(events(), /a wildcard certificate needs a DNS provider/));
     const data = { ...names.secretData('ns'), domains: 'apps.example.com' };
-    await bench.client.create<Secret>(SECRETS, providerSecret({ ...data, tsigSecret: 'd3Jvbmc=' }));
+    await bench.client.create(SECRETS, providerSecret({ ...data, tsigSecret: 'd3Jvbmc=' }));
     await untilPassing(() => assert.match(events(), /^CertificateNotIssued: .*the TSIG secret is wrong/m));
 
-    await bench.client.patch<Secret>(SECRETS, 'kube-system', 'zone', 'merge', { data: providerSecret(data).data });
+    await bench.client.patch(SECRETS, 'kube-system', 'zone', 'merge', { data: providerSecret(data).data });
     await untilPassing(async () => {
       assert.deepEqual(certificateOf('all').subjectAltName?.split(', ').toSorted(), [
         'DNS:*.apps.example.com',
@@ -190,7 +188,7 @@ describe('certificates for Ingresses', function () {
   });
 
   it('report a provider whose settings are wrong', async () => {
-    await bench.client.create<Secret>(SECRETS, providerSecret({ provider: 'route53' }, 'other'));
+    await bench.client.create(SECRETS, providerSecret({ provider: 'route53' }, 'other'));
     await untilPassing(() =>
       assert.match(events(), /^InvalidDnsProvider: Secret kube-system\/other: provider must be one of/m),
     );

@@ -2,8 +2,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { INGRESSCLASSES, INGRESSES, SECRETS } from '../../../src/api/resource.js';
-import type { Secret } from '../../../src/api/types/core-v1.js';
-import type { Ingress, IngressClass } from '../../../src/api/types/networking-v1.js';
 import { base64, untilPassing, ProxyBench, type Answer, type Question } from './harness.js';
 
 interface Row {
@@ -207,8 +205,8 @@ describe('annotations of ingress-nginx by HAProxy', function () {
     await bench.service('both', ['a1', 'a2']);
     const hash = execFileSync('openssl', ['passwd', '-6', 'secret'], { encoding: 'utf8' }).trim();
     const data = { auth: base64(`ann:${hash}\n`) };
-    await bench.client.create<Secret>(SECRETS, { metadata: { namespace: 'ns', name: 'users' }, data });
-    await bench.client.create<IngressClass>(INGRESSCLASSES, {
+    await bench.client.create(SECRETS, { metadata: { namespace: 'ns', name: 'users' }, data });
+    await bench.client.create(INGRESSCLASSES, {
       metadata: { name: 'skein' },
       spec: { controller: 'skein.dev/ingress' },
     });
@@ -224,7 +222,7 @@ describe('annotations of ingress-nginx by HAProxy', function () {
   });
 
   after(async () => {
-    for (const { metadata } of bench?.client.all<Ingress>(INGRESSES) ?? []) {
+    for (const { metadata } of bench?.client.all(INGRESSES) ?? []) {
       await bench.client.delete(INGRESSES, 'ns', metadata.name ?? '');
     }
     await bench?.stop();

@@ -6,9 +6,6 @@ import type { AddressInfo } from 'node:net';
 import type { Command } from '../../../src/platform/host/command.js';
 import { launchedCommand } from '../../../src/platform/host/launcher.js';
 import { ENDPOINTSLICES, INGRESSCLASSES, INGRESSES, SERVICES } from '../../../src/api/resource.js';
-import type { Service } from '../../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
-import type { Ingress, IngressClass } from '../../../src/api/types/networking-v1.js';
 import { untilPassing, ProxyBench } from './harness.js';
 
 const HOST = 'app.com';
@@ -48,14 +45,14 @@ describe('Ingresses with an authenticator', function () {
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
     const metadata = { namespace: 'sso', name: 'proxy', labels: { 'kubernetes.io/service-name': 'proxy' } };
-    await bench.client.create<Service>(SERVICES, { metadata, spec: { ports: [{ port: 4180, name: 'http' }] } });
-    await bench.client.create<EndpointSlice>(ENDPOINTSLICES, {
+    await bench.client.create(SERVICES, { metadata, spec: { ports: [{ port: 4180, name: 'http' }] } });
+    await bench.client.create(ENDPOINTSLICES, {
       metadata,
       addressType: 'IPv4',
       ports: [{ name: 'http', port }],
       endpoints: [{ addresses: ['127.0.0.1'], conditions: { ready: true } }],
     });
-    await bench.client.create<IngressClass>(INGRESSCLASSES, {
+    await bench.client.create(INGRESSCLASSES, {
       metadata: { name: 'skein' },
       spec: { controller: 'skein.dev/ingress' },
     });
@@ -74,7 +71,7 @@ describe('Ingresses with an authenticator', function () {
   });
 
   after(async () => {
-    for (const { metadata } of bench?.client.all<Ingress>(INGRESSES) ?? []) {
+    for (const { metadata } of bench?.client.all(INGRESSES) ?? []) {
       await bench.client.delete(INGRESSES, 'ns', metadata.name ?? '');
     }
     await bench?.stop();
@@ -158,7 +155,7 @@ describe('Ingresses with an authenticator where HAProxy has no Lua', function ()
   it('are closed, and told why', async function () {
     const bench = await ProxyBench.start({ command: withoutLua, loopbackAuth: true });
     if (!bench) return this.skip();
-    await bench.client.create<IngressClass>(INGRESSCLASSES, {
+    await bench.client.create(INGRESSCLASSES, {
       metadata: { name: 'skein' },
       spec: { controller: 'skein.dev/ingress' },
     });
@@ -168,7 +165,7 @@ describe('Ingresses with an authenticator where HAProxy has no Lua', function ()
       ['secret', { 'nginx.ingress.kubernetes.io/auth-url': 'http://127.0.0.1:1/' }],
     ] as const) {
       const path = name === 'open' ? '/' : '/secret';
-      await bench.client.create<Ingress>(INGRESSES, {
+      await bench.client.create(INGRESSES, {
         metadata: { namespace: 'ns', name, annotations },
         spec: {
           ingressClassName: 'skein',

@@ -10,8 +10,7 @@ import {
   TLSROUTES,
 } from '../../../src/api/gateway/resources.js';
 import { CONFIGMAPS, SERVICES } from '../../../src/api/resource.js';
-import type { ConfigMap } from '../../../src/api/types/core-v1.js';
-import type { Gateway, GatewayClass, HTTPRoute, HTTPRouteRule, Listener } from '../../../src/api/types/gateway-v1.js';
+import type { GRPCRoute, HTTPRoute, HTTPRouteRule, Listener } from '../../../src/api/types/gateway-v1.js';
 import { freePort } from '../../support/ports.js';
 import { untilPassing, ProxyBench, type Question } from './harness.js';
 
@@ -25,7 +24,7 @@ describe('Gateways by HAProxy', function () {
     if (!started) return this.skip();
     bench = started;
     other = await freePort();
-    await bench.client.create<GatewayClass>(GATEWAYCLASSES, {
+    await bench.client.create(GATEWAYCLASSES, {
       metadata: { name: 'skein' },
       spec: { controllerName: 'skein.dev/gateway' },
     });
@@ -39,20 +38,20 @@ describe('Gateways by HAProxy', function () {
   });
 
   after(async () => {
-    for (const { metadata } of bench?.client.all<Gateway>(GATEWAYS) ?? []) {
+    for (const { metadata } of bench?.client.all(GATEWAYS) ?? []) {
       await bench.client.delete(GATEWAYS, 'ns', metadata.name ?? '');
     }
     await bench?.stop();
   });
 
   const gateway = (name: string, listeners: Listener[]) =>
-    bench.client.create<Gateway>(GATEWAYS, {
+    bench.client.create(GATEWAYS, {
       metadata: { namespace: 'ns', name },
       spec: { gatewayClassName: 'skein', listeners },
     });
   let count = 0;
   const route = (hostnames: string[], rules: HTTPRouteRule[], sectionName?: string) =>
-    bench.client.create<HTTPRoute>(HTTPROUTES, {
+    bench.client.create(HTTPROUTES, {
       metadata: { namespace: 'ns', name: `route-${++count}` },
       spec: { parentRefs: [{ name: 'main', ...(sectionName ? { sectionName } : {}) }], hostnames, rules },
     });
@@ -192,7 +191,7 @@ describe('Gateways by HAProxy', function () {
     await bench.client.create(SERVICES, {
       metadata: { namespace: 'other', name: 'lent' },
       spec: { ports: [{ port: 80, name: 'http' }] },
-    } as object as HTTPRoute);
+    });
     await route(['lent.com'], [{ backendRefs: [{ name: 'lent', namespace: 'other', port: 80 }] }]);
     await untilPassing(async () => assert.equal((await bench.ask('/', 'lent.com')).status, 500));
     await bench.client.create(REFERENCEGRANTS, {
@@ -201,7 +200,7 @@ describe('Gateways by HAProxy', function () {
         from: [{ group: 'gateway.networking.k8s.io', kind: 'HTTPRoute', namespace: 'ns' }],
         to: [{ group: '', kind: 'Service' }],
       },
-    } as object as HTTPRoute);
+    });
     // It may be used now, and has no pods.
     await untilPassing(async () => assert.equal((await bench.ask('/', 'lent.com')).status, 503));
   });
@@ -228,13 +227,13 @@ describe('Gateways by HAProxy', function () {
       const { metadata } = await gateway(name, [all]);
       data[metadata.uid ?? ''] = address;
       const parentRefs = [{ name }];
-      await bench.client.create<HTTPRoute>(HTTPROUTES, {
+      await bench.client.create(HTTPROUTES, {
         metadata: { namespace: 'ns', name: `of-${name}` },
         spec: { parentRefs, rules: [{ matches: [{ path: { value: `/${name}` } }], ...to(pod) }, { ...to(pod) }] },
       });
     }
     const metadata = { namespace: 'kube-system', name: 'skein-gateway-addresses' };
-    await bench.client.create<ConfigMap>(CONFIGMAPS, { metadata, data });
+    await bench.client.create(CONFIGMAPS, { metadata, data });
     const pods = (at: string) =>
       Promise.all(['/', '/first', '/second', '/shared'].map((path) => bench.podOf(path, 'any.com', { port, at })));
     await untilPassing(async () => assert.deepEqual(await pods('127.0.0.3'), ['b1', 'b1', 'b1', 'b1']));
@@ -270,7 +269,7 @@ describe('Gateways by HAProxy', function () {
       metadata: { namespace: 'ns', name: 'pass' },
       spec: { parentRefs: [{ name: 'passing' }], hostnames: ['pass.com'], rules: [to('a')] },
     } as object as HTTPRoute);
-    await bench.client.create<HTTPRoute>(HTTPROUTES, {
+    await bench.client.create(HTTPROUTES, {
       metadata: { namespace: 'ns', name: 'ended' },
       spec: { parentRefs: [{ name: 'passing' }], hostnames: ['ended.com'], rules: [to('b')] },
     });
@@ -292,7 +291,7 @@ describe('Gateways by HAProxy', function () {
         hostnames: ['grpc.com'],
         rules: [{ matches: [{ method: { service: 'shop.Orders', method: 'List' } }], ...to('grpc') }],
       },
-    } as object as HTTPRoute);
+    } as object as GRPCRoute);
     await untilPassing(async () => assert.equal(await bench.podOf('/shop.Orders/List', 'grpc.com'), 'h2'));
     assert.equal((await bench.ask('/shop.Orders/Make', 'grpc.com')).status, 404);
   });

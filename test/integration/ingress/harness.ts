@@ -16,7 +16,6 @@ import { silentLogger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { ENDPOINTSLICES, INGRESSES, SECRETS, SERVICES } from '../../../src/api/resource.js';
-import type { Secret, Service } from '../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { Ingress } from '../../../src/api/types/networking-v1.js';
 import { conf, type Fragment } from '../../../src/node/ingress/emitter.js';
@@ -203,7 +202,7 @@ export class ProxyBench {
   ): Promise<Ingress> {
     const named = Object.entries(annotations).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]);
     const backend = { service: { name: service, port: { number: 80 } } };
-    return this.client.create<Ingress>(INGRESSES, {
+    return this.client.create(INGRESSES, {
       metadata: { namespace, name, annotations: Object.fromEntries(named) },
       spec: {
         ingressClassName: 'skein',
@@ -217,8 +216,8 @@ export class ProxyBench {
   async service(name: string, names: readonly string[], namespace = 'ns'): Promise<void> {
     const { client } = this;
     const metadata = { namespace, name, labels: { 'kubernetes.io/service-name': name } };
-    if (!client.all<Service>(SERVICES).some((one) => one.metadata.name === name)) {
-      await client.create<Service>(SERVICES, { metadata, spec: { ports: [{ port: 80, name: 'http' }] } });
+    if (!client.all(SERVICES).some((one) => one.metadata.name === name)) {
+      await client.create(SERVICES, { metadata, spec: { ports: [{ port: 80, name: 'http' }] } });
     }
     for (const [i, pod] of PODS.entries()) {
       const server = this.pods.get(pod);
@@ -230,15 +229,15 @@ export class ProxyBench {
         ports: [{ name: 'http', port }],
         endpoints: names.includes(pod) ? [{ addresses: ['127.0.0.1'], conditions: { ready: true } }] : [],
       };
-      const present = client.all<EndpointSlice>(ENDPOINTSLICES).find((one) => one.metadata.name === `${name}-${i}`);
-      if (present) await client.update<EndpointSlice>(ENDPOINTSLICES, { ...present, endpoints: slice.endpoints ?? [] });
-      else await client.create<EndpointSlice>(ENDPOINTSLICES, slice);
+      const present = client.all(ENDPOINTSLICES).find((one) => one.metadata.name === `${name}-${i}`);
+      if (present) await client.update(ENDPOINTSLICES, { ...present, endpoints: slice.endpoints ?? [] });
+      else await client.create(ENDPOINTSLICES, slice);
     }
   }
 
   async secret(name: string, { crt, key }: Certificate, namespace = 'ns'): Promise<void> {
     const data = { 'tls.crt': base64(crt), 'tls.key': base64(key) };
-    await this.client.create<Secret>(SECRETS, { metadata: { namespace, name }, type: 'kubernetes.io/tls', data });
+    await this.client.create(SECRETS, { metadata: { namespace, name }, type: 'kubernetes.io/tls', data });
   }
 
   ask(

@@ -6,9 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ENDPOINTSLICES, INGRESSCLASSES, INGRESSES, SECRETS } from '../../../src/api/resource.js';
-import type { Secret } from '../../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
-import type { HTTPIngressPath, Ingress, IngressClass, IngressSpec } from '../../../src/api/types/networking-v1.js';
+import type { HTTPIngressPath, IngressSpec } from '../../../src/api/types/networking-v1.js';
 import { freePort } from '../../support/ports.js';
 import { base64, untilPassing, ProxyBench } from './harness.js';
 import { conf } from '../../../src/node/ingress/emitter.js';
@@ -21,14 +19,14 @@ describe('Ingresses by HAProxy', function () {
     const started = await ProxyBench.start();
     if (!started) return this.skip();
     bench = started;
-    await bench.client.create<IngressClass>(INGRESSCLASSES, {
+    await bench.client.create(INGRESSCLASSES, {
       metadata: { name: 'skein' },
       spec: { controller: 'skein.dev/ingress' },
     });
   });
 
   after(async () => {
-    for (const { metadata } of bench?.client.all<Ingress>(INGRESSES) ?? []) {
+    for (const { metadata } of bench?.client.all(INGRESSES) ?? []) {
       await bench.client.delete(INGRESSES, 'ns', metadata.name ?? '');
     }
     await bench?.stop();
@@ -40,7 +38,7 @@ describe('Ingresses by HAProxy', function () {
     backend: { service: { name, port: { name: 'http' } } },
   });
   const ingress = (name: string, host: string, paths: HTTPIngressPath[], annotations = {}, more: IngressSpec = {}) =>
-    bench.client.create<Ingress>(INGRESSES, {
+    bench.client.create(INGRESSES, {
       metadata: { namespace: 'ns', name, annotations },
       spec: { ingressClassName: 'skein', rules: [{ host, http: { paths } }], ...more },
     });
@@ -195,7 +193,7 @@ describe('Ingresses by HAProxy', function () {
     await ingress('moved', 'n.com', [to('a', '/old')], nginx({ 'permanent-redirect': 'https://new.com$request_uri' }));
     await ingress('closed', 'n.com', [to('a', '/closed')], nginx({ 'whitelist-source-range': '10.0.0.0/8' }));
     const hash = execFileSync('openssl', ['passwd', '-6', 'secret'], { encoding: 'utf8' }).trim();
-    await bench.client.create<Secret>(SECRETS, {
+    await bench.client.create(SECRETS, {
       metadata: { namespace: 'ns', name: 'users' },
       data: { auth: base64(`ann:${hash}\n`) },
     });
@@ -212,12 +210,12 @@ describe('Ingresses by HAProxy', function () {
   it('asks another pod at once when one has just gone', async () => {
     await bench.service('half', ['a1']);
     const [slice] = bench.client
-      .all<EndpointSlice>(ENDPOINTSLICES)
+      .all(ENDPOINTSLICES)
       .filter(({ metadata, endpoints = [] }) => metadata.name?.startsWith('half-') && endpoints.length === 0);
     assert.ok(slice);
     const ports = [{ name: 'http', port: await freePort() }];
     const endpoints = [{ addresses: ['127.0.0.1'], conditions: { ready: true } }];
-    await bench.client.update<EndpointSlice>(ENDPOINTSLICES, { ...slice, ports, endpoints });
+    await bench.client.update(ENDPOINTSLICES, { ...slice, ports, endpoints });
     await ingress('half', 'half.com', [to('half')]);
     await bench.settled();
     for (let i = 0; i < 8; i++) assert.equal(await podOf('/', 'half.com'), 'a1');
@@ -275,7 +273,7 @@ describe('Ingresses by HAProxy', function () {
   });
 
   it('frees its ports when the last Ingress is deleted', async () => {
-    for (const { metadata } of bench.client.all<Ingress>(INGRESSES))
+    for (const { metadata } of bench.client.all(INGRESSES))
       await bench.client.delete(INGRESSES, 'ns', metadata.name ?? '');
     await untilPassing(() => assert.rejects(ask('/'), /ECONNREFUSED/));
   });

@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict';
 import { GATEWAYCLASSES, GATEWAYS, HTTPROUTES, TLSROUTES } from '../../../src/api/gateway/resources.js';
 import { INGRESSCLASSES, INGRESSES } from '../../../src/api/resource.js';
-import type { Gateway, GatewayClass, HTTPRoute, TLSRoute } from '../../../src/api/types/gateway-v1.js';
-import type { Ingress, IngressClass } from '../../../src/api/types/networking-v1.js';
+import type { Gateway } from '../../../src/api/types/gateway-v1.js';
 import { untilPassing, makeCertificate, ProxyBench, type IngressRule } from './harness.js';
 
 describe('Ingresses of several namespaces', function () {
@@ -65,7 +64,7 @@ describe('Ingresses of several namespaces', function () {
       { path: '/(a|aa)+b|/(a|aa)+!' },
     );
     await newer('local', 'local.com', { 'auth-url': `http://127.0.0.1:${httpPort}/` });
-    await client.create<Ingress>(INGRESSES, {
+    await client.create(INGRESSES, {
       metadata: { namespace: 'other', name: 'default' },
       spec: {
         ingressClassName: 'skein',
@@ -75,7 +74,7 @@ describe('Ingresses of several namespaces', function () {
     });
 
     const metadata = { namespace: 'other', name: 'gateway' };
-    await client.create<GatewayClass>(GATEWAYCLASSES, {
+    await client.create(GATEWAYCLASSES, {
       metadata: { name: 'skein' },
       spec: { controllerName: 'skein.dev/gateway' },
     });
@@ -84,16 +83,16 @@ describe('Ingresses of several namespaces', function () {
       { name: 'https', port: httpsPort, protocol: 'HTTPS', tls: { certificateRefs: [{ name: 'ecdsa' }] } },
       { name: 'tls', port: httpsPort, protocol: 'TLS', hostname: host, tls: { mode: 'Passthrough' } },
     ];
-    await client.create<Gateway>(GATEWAYS, { metadata, spec: { gatewayClassName: 'skein', listeners } });
+    await client.create(GATEWAYS, { metadata, spec: { gatewayClassName: 'skein', listeners } });
     const spec = { parentRefs: [{ name: 'gateway' }], hostnames: [host] };
     const backendRefs = [{ name: 'theirs', port: 80 }];
-    await client.create<HTTPRoute>(HTTPROUTES, {
+    await client.create(HTTPROUTES, {
       metadata,
       spec: { ...spec, rules: [{ matches: [{ method: 'GET' }], backendRefs }] },
     });
-    await client.create<TLSRoute>(TLSROUTES, { metadata, spec: { ...spec, rules: [{ backendRefs }] } });
+    await client.create(TLSROUTES, { metadata, spec: { ...spec, rules: [{ backendRefs }] } });
 
-    await client.create<IngressClass>(INGRESSCLASSES, {
+    await client.create(INGRESSCLASSES, {
       metadata: { name: 'skein' },
       spec: { controller: 'skein.dev/ingress' },
     });

@@ -5,7 +5,6 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { INGRESSCLASSES, INGRESSES, SECRETS } from '../../../src/api/resource.js';
-import type { IngressClass } from '../../../src/api/types/networking-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { runOrThrow } from '../../../src/platform/host/command.js';
 import { launchedCommand } from '../../../src/platform/host/launcher.js';
@@ -18,7 +17,7 @@ const start = ({ prepare, ...options }: BenchOptions) =>
     ...options,
     prepare: async (bench) => {
       const skein = { metadata: { name: 'skein' }, spec: { controller: 'skein.dev/ingress' } };
-      await bench.client.create<IngressClass>(INGRESSCLASSES, skein);
+      await bench.client.create(INGRESSCLASSES, skein);
       await prepare?.(bench);
     },
   });

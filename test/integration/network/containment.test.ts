@@ -6,9 +6,7 @@ import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { keyOf, type KubeObject } from '../../../src/api/object.js';
 import { ENDPOINTSLICES, NAMESPACES, NETWORKPOLICIES, NODES, PODS, SERVICES } from '../../../src/api/resource.js';
-import type { Node, Pod, Service, ServiceSpec } from '../../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
-import type { NetworkPolicy } from '../../../src/api/types/networking-v1.js';
+import type { ServiceSpec } from '../../../src/api/types/core-v1.js';
 import { Informer } from '../../../src/client/informer.js';
 import { runOrThrow, type Command } from '../../../src/platform/host/command.js';
 import { iptablesProblem } from '../../../src/installation/iptables-support.js';
@@ -37,7 +35,7 @@ describe('faulty objects on a node', function () {
       }),
   };
   const deps = { client, clock: systemClock, log: silentLogger, metrics: noMetrics, command, recorder };
-  const nodes = new Informer<Node>(deps, NODES);
+  const nodes = new Informer(deps, NODES);
   const running: { stop(): Promise<void> }[] = [nodes];
   const output = (program: string, ...args: string[]) => runOrThrow(lab.commandOf(1), program, args);
 
@@ -49,7 +47,7 @@ describe('faulty objects on a node', function () {
       this.skip();
     }
     await lab.open();
-    client.seed<Node>(NODES, {
+    client.seed(NODES, {
       metadata: { name: 'n1' },
       status: { addresses: [{ type: 'InternalIP', address: '192.0.2.1' }] },
     });
@@ -75,12 +73,12 @@ describe('faulty objects on a node', function () {
     function seed(key: string, spec: ServiceSpec, ip?: string): void {
       const [namespace = '', name = ''] = key.split('/');
       const { ports = [{ port: 80, protocol: 'TCP' }] } = spec;
-      client.seed<Service>(SERVICES, {
+      client.seed(SERVICES, {
         metadata: { namespace, name, creationTimestamp: `2025-01-01T00:00:${10 + count}Z` },
         spec: { clusterIP: `10.96.7.${24 + count++}`, ports, ...spec },
         status: { loadBalancer: { ingress: ip ? [{ ip }] : [] } },
       });
-      client.seed<EndpointSlice>(ENDPOINTSLICES, {
+      client.seed(ENDPOINTSLICES, {
         metadata: { namespace, name, labels: { 'kubernetes.io/service-name': name } },
         addressType: 'IPv4',
         ports: [{ port: 8080, protocol: ports[0]?.protocol ?? 'TCP' }],
@@ -145,7 +143,7 @@ describe('faulty objects on a node', function () {
     });
 
     it("are left out past their namespace's budget, while later ones of other namespaces are served", async () => {
-      for (let i = 0; i < 9; i++) client.seed<Service>(SERVICES, serviceOf('big', i, 200, 490));
+      for (let i = 0; i < 9; i++) client.seed(SERVICES, serviceOf('big', i, 200, 490));
       seed('c/last', {});
       await until(async () => events.has('big/o8') && (await served()).includes('c/last 10.96.7.31'));
       assert.match(events.get('big/o0') ?? '', /^NamespaceOverBudget: the Service is not served/);
@@ -164,12 +162,12 @@ describe('faulty objects on a node', function () {
       ['y', '10.244.1.3', 'TCP'],
     ] as const) {
       client.seed(NAMESPACES, { metadata: { name: namespace } });
-      client.seed<Pod>(PODS, {
+      client.seed(PODS, {
         metadata: { namespace, name: 'p' },
         spec: { nodeName: 'n1', containers: [] },
         status: { podIPs: [{ ip }] },
       });
-      client.seed<NetworkPolicy>(NETWORKPOLICIES, {
+      client.seed(NETWORKPOLICIES, {
         metadata: { namespace, name: 'p' },
         spec: { podSelector: {}, ingress: [{ ports: [{ protocol, port: 80 }] }] },
       });

@@ -30,7 +30,7 @@ describe('IPv6 beside IPv4', function () {
   const lab = new TwoNodes();
   const client = new MemoryClient({ clock: systemClock, random: seededRandom(1) });
   const deps = { client, clock: systemClock, log: silentLogger, metrics: noMetrics };
-  const nodes = new Informer<Node>(deps, NODES);
+  const nodes = new Informer(deps, NODES);
   const listeners = new Set<() => void>();
   const ipv6 = {
     current: undefined as ClusterIpv6 | undefined,
@@ -73,7 +73,7 @@ describe('IPv6 beside IPv4', function () {
     await refuseElsewhere();
     await nodes.start();
     for (const i of [1, 2]) {
-      client.seed<Node>(NODES, {
+      client.seed(NODES, {
         metadata: { name: `n${i}` },
         status: { addresses: [{ type: 'InternalIP', address: lab.addressOf(i) }] },
       } as Node);
@@ -126,7 +126,7 @@ describe('IPv6 beside IPv4', function () {
 
   it('serves cluster IPs, NodePorts and host ports of both families', async () => {
     const ips = ['10.96.0.10', 'fd12:3456:789a:ffff::10'];
-    client.seed<Service>(SERVICES, {
+    client.seed(SERVICES, {
       metadata: { name: 'web', namespace: 'default' },
       spec: {
         type: 'NodePort',
@@ -137,14 +137,14 @@ describe('IPv6 beside IPv4', function () {
       },
     } as Service);
     for (const [family, addressType] of ['IPv4', 'IPv6'].entries()) {
-      client.seed<EndpointSlice>(ENDPOINTSLICES, {
+      client.seed(ENDPOINTSLICES, {
         metadata: { name: `web-${family}`, namespace: 'default', labels: { 'kubernetes.io/service-name': 'web' } },
         addressType,
         ports: [{ name: '', port: 8080, protocol: 'TCP' }],
         endpoints: [{ addresses: [pod(2).ips[family]], conditions: { ready: true }, nodeName: 'n2' }],
       } as EndpointSlice);
     }
-    client.seed<Pod>(PODS, {
+    client.seed(PODS, {
       metadata: { name: 'hostport', namespace: 'default' },
       spec: { nodeName: 'n1', containers: [{ name: 'c', ports: [{ containerPort: 8080, hostPort: 8088 }] }] },
       status: { podIP: pod(1).ips[0], podIPs: pod(1).ips.map((ip) => ({ ip })), phase: 'Running' },

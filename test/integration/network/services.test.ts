@@ -33,7 +33,7 @@ for (const mode of ['direct', 'vxlan'] as const) {
     const lab = new TwoNodes();
     const client = new MemoryClient({ clock: systemClock, random: seededRandom(1) });
     const deps = { client, clock: systemClock, log, metrics: noMetrics };
-    const nodes = new Informer<Node>(deps, NODES);
+    const nodes = new Informer(deps, NODES);
     const networks: NodeNetwork[] = [];
     const proxies: Proxy[] = [];
     const rules: KernelEvents<'rules-lost' | 'events-missed'>[] = [];
@@ -48,7 +48,7 @@ for (const mode of ['direct', 'vxlan'] as const) {
       await lab.open();
       await nodes.start();
       for (const i of [1, 2]) {
-        client.seed<Node>(NODES, {
+        client.seed(NODES, {
           metadata: { name: `n${i}` },
           spec: { podCIDR: `10.244.${i}.0/24` },
           status: { addresses: [{ type: 'InternalIP', address: lab.addressOf(i) }] },
@@ -83,12 +83,12 @@ for (const mode of ['direct', 'vxlan'] as const) {
 
     function seedServices(): void {
       const service = (name: string, clusterIP: string, more: object = {}) =>
-        client.seed<Service>(SERVICES, {
+        client.seed(SERVICES, {
           metadata: { name, namespace: 'default' },
           spec: { clusterIP, clusterIPs: [clusterIP], ports: [{ port: 80, protocol: 'TCP' }], ...more },
         } as Service);
       const slice = (name: string, members: readonly number[]) =>
-        client.seed<EndpointSlice>(ENDPOINTSLICES, {
+        client.seed(ENDPOINTSLICES, {
           metadata: { name, namespace: 'default', labels: { 'kubernetes.io/service-name': name } },
           addressType: 'IPv4',
           ports: [{ name: '', port: 8080, protocol: 'TCP' }],
@@ -109,7 +109,7 @@ for (const mode of ['direct', 'vxlan'] as const) {
         ports: [{ port: 80, nodePort: 30082, protocol: 'TCP' }],
       });
       slice('local', [2]);
-      client.seed<Pod>(PODS, {
+      client.seed(PODS, {
         metadata: { name: 'hostport', namespace: 'default' },
         spec: { nodeName: 'n1', containers: [{ name: 'c', ports: [{ containerPort: 8080, hostPort: 8088 }] }] },
         status: { podIP: pod(0).ip, phase: 'Running' },

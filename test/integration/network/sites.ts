@@ -60,7 +60,7 @@ export class Sites {
   private readonly pods = new TwoNodes();
   private readonly client = new MemoryClient({ clock: systemClock, random: seededRandom(1) });
   private readonly deps = { client: this.client, clock: systemClock, log: silentLogger, metrics: noMetrics };
-  private readonly nodes = new Informer<Node>(this.deps, NODES);
+  private readonly nodes = new Informer(this.deps, NODES);
   private readonly hosts = new Map<string, Host>();
   private readonly routers = new Map<string, string>();
   private readonly places: string[] = [];
@@ -104,7 +104,7 @@ export class Sites {
     const index = this.hosts.size + 1;
     const publicAddress = this.routers.get(site) ?? address;
     this.hosts.set(name, { index, address, publicAddress, openSocket: this.socketMaker(name) });
-    this.client.seed<Node>(NODES, {
+    this.client.seed(NODES, {
       metadata: { name },
       spec: { podCIDR: `10.244.${index}.0/24`, podCIDRs: [`10.244.${index}.0/24`, `fd00:0:0:${index}::/64`] },
       status: { addresses: [{ type: 'InternalIP', address }], nodeInfo: { kubeletVersion } },

@@ -33,7 +33,7 @@ describe('NetworkPolicies between pods on two nodes', function () {
   }
 
   async function replace(policies: readonly NetworkPolicy[]): Promise<void> {
-    for (const { metadata } of lab.client.all<NetworkPolicy>(NETWORKPOLICIES)) {
+    for (const { metadata } of lab.client.all(NETWORKPOLICIES)) {
       await lab.client.delete(NETWORKPOLICIES, metadata.namespace ?? '', metadata.name ?? '');
     }
     for (const one of policies) await lab.client.create(NETWORKPOLICIES, one);

@@ -11,8 +11,7 @@ import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { nodeNetwork6, type ClusterIpv6 } from '../../../src/api/skein/cluster-ipv6.js';
 import { NAMESPACES, NETWORKPOLICIES, NODES, PODS } from '../../../src/api/resource.js';
-import type { Namespace, Node, Pod } from '../../../src/api/types/core-v1.js';
-import type { NetworkPolicy } from '../../../src/api/types/networking-v1.js';
+import type { Pod } from '../../../src/api/types/core-v1.js';
 import { Informer } from '../../../src/client/informer.js';
 import { gatewayOf6 } from '../../../src/node/network/cidr.js';
 import { KernelEvents } from '../../../src/node/network/kernel-events.js';
@@ -94,7 +93,7 @@ export class PolicyLab {
   readonly ends = new Map<string, EndPoint>();
   private readonly networks: NodeNetwork[] = [];
   private readonly deps = { client: this.client, clock: systemClock, log: silentLogger, metrics: noMetrics };
-  private readonly nodes = new Informer<Node>(this.deps, NODES);
+  private readonly nodes = new Informer(this.deps, NODES);
 
   async open(): Promise<void> {
     await this.hosts.open();
@@ -105,7 +104,7 @@ export class PolicyLab {
       const podCIDR = `10.244.${i}.0/24`;
       const podCIDR6 = nodeNetwork6(IPV6, '10.244.0.0/16', podCIDR) ?? '';
       const addresses = [this.hosts.addressOf(i), gatewayOf6(podCIDR6)];
-      this.client.seed<Node>(NODES, {
+      this.client.seed(NODES, {
         metadata: { name: nodeName },
         spec: { podCIDR, podCIDRs: [podCIDR, podCIDR6] },
         status: { addresses: addresses.map((address) => ({ type: 'InternalIP', address })) },
@@ -121,7 +120,7 @@ export class PolicyLab {
     }
     while (!this.networks.every(({ ready }) => ready)) await systemClock.sleep(10);
     for (const namespace of ['x', 'y', 'z']) {
-      this.client.seed<Namespace>(NAMESPACES, {
+      this.client.seed(NAMESPACES, {
         metadata: { name: namespace, labels: { ns: namespace, 'kubernetes.io/metadata.name': namespace } },
       });
       for (const [name, node] of [
@@ -157,14 +156,14 @@ export class PolicyLab {
 
   async addPod(namespace: string, name: string, node: number): Promise<void> {
     const { pod, addresses, place } = await this.makePod(namespace, name, node);
-    this.client.seed<Pod>(PODS, { ...pod, status: { phase: 'Running', podIPs: addresses.map((ip) => ({ ip })) } });
+    this.client.seed(PODS, { ...pod, status: { phase: 'Running', podIPs: addresses.map((ip) => ({ ip })) } });
     this.ends.set(`${namespace}/${name}`, new EndPoint(addresses, place, PORTS));
   }
 
   /** As agents do: its program begins when the nodes know the pod, which is before the API shows its addresses. */
   async startPod(namespace: string, name: string, node: number): Promise<EndPoint> {
     const { pod, addresses, place } = await this.makePod(namespace, name, node);
-    this.client.seed<Pod>(PODS, { ...pod, status: { phase: 'Pending' } });
+    this.client.seed(PODS, { ...pod, status: { phase: 'Pending' } });
     const named = { namespace, name, uid: pod.metadata.uid ?? '' };
     const own = this.enforcers[node - 1];
     await own?.ready(named, addresses);
@@ -193,16 +192,16 @@ export class PolicyLab {
 
   get cluster(): Cluster {
     return {
-      policies: this.client.all<NetworkPolicy>(NETWORKPOLICIES),
-      namespaces: this.client.all<Namespace>(NAMESPACES),
-      pods: this.client.all<Pod>(PODS),
+      policies: this.client.all(NETWORKPOLICIES),
+      namespaces: this.client.all(NAMESPACES),
+      pods: this.client.all(PODS),
     };
   }
 
   /** Resolves when both nodes have the policies that the API has. */
   async settled(): Promise<void> {
     await Promise.all(
-      this.client.all<Pod>(PODS).map(async ({ metadata: { namespace = '', name = '', uid = '' }, spec, status }) => {
+      this.client.all(PODS).map(async ({ metadata: { namespace = '', name = '', uid = '' }, spec, status }) => {
         const addresses = status?.podIPs?.map(({ ip }) => ip) ?? [];
         await this.enforcers[spec?.nodeName === 'n1' ? 0 : 1]?.ready({ namespace, name, uid }, addresses);
       }),

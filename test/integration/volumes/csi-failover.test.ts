@@ -17,9 +17,6 @@ import {
   VOLUMEATTACHMENTS,
 } from '../../../src/api/resource.js';
 import { ANNOTATION } from '../../../src/api/storage/claims.js';
-import type { Lease } from '../../../src/api/types/coordination-v1.js';
-import type { Pod } from '../../../src/api/types/core-v1.js';
-import type { CSINode, VolumeAttachment } from '../../../src/api/types/storage-v1.js';
 import { attachDetachController } from '../../../src/control/controllers/attachdetach/controller.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { VOLUME_FENCE_MS } from '../../../src/node/volumes/replicated/lease-plan.js';
@@ -54,9 +51,9 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
     await rm(directory, { recursive: true, force: true, maxRetries: 3 });
   });
 
-  const attachments = () => h.client.all<VolumeAttachment>(VOLUMEATTACHMENTS);
+  const attachments = () => h.client.all(VOLUMEATTACHMENTS);
   const places = () => [
-    h.client.all<Lease>(LEASES)[0]?.spec?.holderIdentity,
+    h.client.all(LEASES)[0]?.spec?.holderIdentity,
     ...attachments().map(({ spec }) => spec.nodeName),
   ];
 
@@ -94,8 +91,8 @@ const VOLUME = { name: 'data', persistentVolumeClaim: { claimName: 'data' } };
       () => agent.stop(),
     );
     await agent.run(...services);
-    await until(() => h.client.all<CSINode>(CSINODES).some(({ spec }) => spec.drivers[0]?.nodeID === nodeName));
-    const pod = h.client.seed<Pod>(PODS, {
+    await until(() => h.client.all(CSINODES).some(({ spec }) => spec.drivers[0]?.nodeID === nodeName));
+    const pod = h.client.seed(PODS, {
       metadata: { namespace: 'ns', name: nodeName },
       spec: { nodeName, containers: [], volumes: [VOLUME] },
     });

@@ -16,8 +16,8 @@ import {
   VOLUMEATTACHMENTS,
 } from '../../../src/api/resource.js';
 import { attachmentName } from '../../../src/api/storage/attachments.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, Secret } from '../../../src/api/types/core-v1.js';
-import type { CSIDriver, CSINode, VolumeAttachment } from '../../../src/api/types/storage-v1.js';
+import type { PersistentVolume, Pod } from '../../../src/api/types/core-v1.js';
+import type { CSINode, VolumeAttachment } from '../../../src/api/types/storage-v1.js';
 import { CsiPaths } from '../../../src/node/volumes/csi/csi-paths.js';
 import { CsiVolumes } from '../../../src/node/volumes/csi/csi-volumes.js';
 import { DriverRegistry } from '../../../src/node/volumes/csi/driver-registry.js';
@@ -84,12 +84,12 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
     held = [];
     warnings = [];
     client = new MemoryClient({ clock: systemClock, random: systemRandom });
-    client.seed<Node>(NODES, { metadata: { name: 'n1', uid: 'n1' } });
-    client.seed<Secret>(SECRETS, {
+    client.seed(NODES, { metadata: { name: 'n1', uid: 'n1' } });
+    client.seed(SECRETS, {
       metadata: { namespace: 'default', name: 'key' },
       data: { password: Buffer.from('swordfish').toString('base64') },
     });
-    client.seed<CSIDriver>(CSIDRIVERS, { metadata: { name: DRIVER }, spec: { podInfoOnMount: true } });
+    client.seed(CSIDRIVERS, { metadata: { name: DRIVER }, spec: { podInfoOnMount: true } });
     driver = new TestDriver({
       name: DRIVER,
       kubeletDir: join(directory, 'kubelet'),
@@ -114,7 +114,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
   const attach = (
     status: NonNullable<VolumeAttachment['status']> = { attached: true, attachmentMetadata: { device: 'sdx' } },
   ) =>
-    client.seed<VolumeAttachment>(VOLUMEATTACHMENTS, {
+    client.seed(VOLUMEATTACHMENTS, {
       metadata: { name: attachmentName('handle-1', DRIVER, 'n1') },
       spec: { attacher: DRIVER, nodeName: 'n1', source: { persistentVolumeName: 'pv-1' } },
       status,
@@ -124,15 +124,15 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
 
   it('registers, and the cluster knows it by its CSINode and the topology of the Node', async () => {
     assert.equal(driver.count('notify'), 1);
-    const [csiNode] = client.all<CSINode>(CSINODES);
+    const [csiNode] = client.all(CSINODES);
     assert.deepEqual(csiNode?.spec.drivers, [
       { name: DRIVER, nodeID: 'machine-1', topologyKeys: ['example.org/zone'], allocatable: { count: 7 } },
     ]);
-    assert.equal(client.all<Node>(NODES)[0]?.metadata.labels?.['example.org/zone'], 'z1');
+    assert.equal(client.all(NODES)[0]?.metadata.labels?.['example.org/zone'], 'z1');
     await driver.stop();
     await registry.look();
     assert.equal(registry.find(DRIVER), undefined);
-    assert.deepEqual(client.all<CSINode>(CSINODES)[0]?.spec.drivers, []);
+    assert.deepEqual(client.all(CSINODES)[0]?.spec.drivers, []);
   });
 
   it('gives a volume to two pods, staged once, and takes it back with the last', async () => {
@@ -203,7 +203,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
     attach();
     const volumes = createVolumes();
     const shared: PersistentVolume = { ...volume, spec: { ...volume.spec, accessModes: ['ReadWriteMany'] } };
-    const inUse = () => client.all<Node>(NODES)[0]?.status?.volumesInUse;
+    const inUse = () => client.all(NODES)[0]?.status?.volumesInUse;
     for (const uid of ['a', 'b']) await volumes.publish(pod(uid), shared, false, directory);
     await volumes.release('a');
     assert.deepEqual(inUse(), [`kubernetes.io/csi/${DRIVER}^handle-1`]);
@@ -243,7 +243,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
     const limitAfter = async (ms: number) => {
       await clock.advance(ms);
       await periodic.look();
-      return (await client.get<CSINode>(CSINODES, '', 'n1')).spec.drivers[0]?.allocatable?.count;
+      return (await client.get(CSINODES, '', 'n1')).spec.drivers[0]?.allocatable?.count;
     };
     await limitAfter(0);
     driver.maxVolumes = 3;
@@ -277,7 +277,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
     attach();
     const volumes = createVolumes();
     const { path } = await volumes.publish(pod('a'), volume, false, directory);
-    const { metadata } = client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+    const { metadata } = client.seed(PERSISTENTVOLUMECLAIMS, {
       ...claim('data', '8Gi'),
       status: { capacity: { storage: '1Gi' }, conditions: [{ type: 'FileSystemResizePending', status: 'True' }] },
     });
@@ -286,7 +286,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
       spec: { ...volume.spec, ...refersTo('data', metadata.uid), capacity: { storage: '8Gi' } },
     };
     const refresh = () => volumes.publish(pod('a'), grown, false, directory);
-    const status = () => client.all<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS)[0]?.status;
+    const status = () => client.all(PERSISTENTVOLUMECLAIMS)[0]?.status;
     driver.fail = (method) => assert.notEqual(method, 'expand', 'the disk is busy');
     await volumes.publish(pod('a'), grown, true, directory);
     assert.equal(driver.count('expand'), 0, 'not through a mount that is only read');

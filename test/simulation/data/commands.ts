@@ -11,7 +11,7 @@ import {
 } from '../../../src/api/resource.js';
 import { ANNOTATION, requestOf } from '../../../src/api/storage/claims.js';
 import { trashSource } from '../../../src/api/storage/trash.js';
-import type { PersistentVolume, PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
+import type { PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import { uuid } from '../../../src/base/random.js';
 import type { DeleteOptions } from '../../../src/client/client.js';
 import { nameFor } from '../../../src/node/volumes/local/provisioner.js';
@@ -93,7 +93,8 @@ const reuse =
     await deletion(world, peer, project);
     const isEnding = ({ metadata }: KubeObject) =>
       metadata.deletionTimestamp !== undefined && (metadata.namespace ?? metadata.name) === project.namespace;
-    const ending = () => [NAMESPACES, PERSISTENTVOLUMECLAIMS].flatMap((kind) => listAt(peer, kind)).some(isEnding);
+    const ending = () =>
+      [NAMESPACES, PERSISTENTVOLUMECLAIMS].flatMap((kind) => listAt<KubeObject>(peer, kind)).some(isEnding);
     await world.waitFor(() => !peer.isUp || !ending(), 15_000);
     if (world.random.int(4) > 0) await passDays(world);
     await apply(world, peer, project);
@@ -102,7 +103,7 @@ const reuse =
 export const reuseNamespace = reuse(deleteNamespace);
 
 const deleteVolume: Command = async (world, peer) => {
-  const volume = world.pick(listAt<PersistentVolume>(peer, PERSISTENTVOLUMES));
+  const volume = world.pick(listAt(peer, PERSISTENTVOLUMES));
   await remove(world, peer, PERSISTENTVOLUMES, volume, {
     gracePeriodSeconds: 0,
     dependents: [volume?.metadata.name ?? ''],
@@ -113,12 +114,14 @@ const deleteVolume: Command = async (world, peer) => {
 const removeFinalizers: Command = async (world, peer, project) => {
   await (world.random.int(2) === 0 ? deleteVolume : deleteOne(PERSISTENTVOLUMECLAIMS))(world, peer, project);
   for (const resource of [PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES]) {
-    for (const { metadata } of peer.isUp ? listAt(peer, resource) : []) {
+    for (const { metadata } of peer.isUp ? listAt<KubeObject>(peer, resource) : []) {
       const { namespace = '', name = '', resourceVersion, deletionTimestamp } = metadata;
       if (deletionTimestamp === undefined) continue;
       world.note(`remove-finalizers of ${name} at ${peer.id}`);
       await world.ask(peer, (client) =>
-        client.patch(resource, namespace, name, 'merge', { metadata: { resourceVersion, finalizers: null } }),
+        client.patch<KubeObject>(resource, namespace, name, 'merge', {
+          metadata: { resourceVersion, finalizers: null },
+        }),
       );
     }
   }

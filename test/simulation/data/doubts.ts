@@ -17,7 +17,6 @@ import {
 } from '../../../src/api/resource.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import { nodesOfVolume } from '../../../src/api/storage/claims.js';
-import type { PersistentVolume, PersistentVolumeClaim, Secret } from '../../../src/api/types/core-v1.js';
 import { uuid } from '../../../src/base/random.js';
 import { createKindPolicies } from '../../../src/cluster/kind-policies.js';
 import { salvage } from '../../../src/store/backup/salvage.js';
@@ -47,9 +46,9 @@ async function install(world: World, peer: SimPeer, app: App): Promise<void> {
   });
 }
 
-const passwordAt = (peer: SimPeer, app: App) => findAt<Secret>(peer, SECRETS, NAMESPACE, app)?.data?.['password'];
+const passwordAt = (peer: SimPeer, app: App) => findAt(peer, SECRETS, NAMESPACE, app)?.data?.['password'];
 const volumeAt = (peer: SimPeer, app: App) =>
-  findAt<PersistentVolumeClaim>(peer, PERSISTENTVOLUMECLAIMS, NAMESPACE, CLAIM_OF[app])?.spec?.volumeName ?? '';
+  findAt(peer, PERSISTENTVOLUMECLAIMS, NAMESPACE, CLAIM_OF[app])?.spec?.volumeName ?? '';
 
 /** Returns how many claims had volumes with different passwords. */
 async function installOnAllSides(world: World): Promise<number> {
@@ -77,7 +76,7 @@ async function installOnAllSides(world: World): Promise<number> {
   await settle(world);
   const peer = ledger.members[0] as SimPeer;
   for (const app of APPS) {
-    const volume = findAt<PersistentVolume>(peer, PERSISTENTVOLUMES, '', volumeAt(peer, app));
+    const volume = findAt(peer, PERSISTENTVOLUMES, '', volumeAt(peer, app));
     const first = volume && initialized.get(`${nodesOfVolume(volume).join()}/${volume.metadata.name}`);
     if (first && first.password !== passwordAt(peer, app))
       world.problem(`password: the volume of ${app} was initialized with another`);
@@ -95,7 +94,7 @@ async function salvageTheOnlyPeer(world: World): Promise<number> {
   await world.sleep(2_000 + random.int(8_000));
   const present = (): KubeObject[] =>
     [SECRETS, STATEFULSETS, DEPLOYMENTS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES]
-      .flatMap((kind) => listAt(peer, kind))
+      .flatMap((kind) => listAt<KubeObject>(peer, kind))
       .filter(({ metadata }) => !metadata.deletionTimestamp);
   const before = present();
   await cluster.losePower(peer);

@@ -4,7 +4,6 @@
  * does often (Groce et al., "Swarm testing", 2012).
  */
 import { NODES } from '../../../src/api/resource.js';
-import type { Node } from '../../../src/api/types/core-v1.js';
 import { isReadyWorker } from '../../../src/api/workers/nodes.js';
 import { seededRandom } from '../../../src/base/random.js';
 import type { WholeClusterOptions } from '../../simulator/sim-agent.js';
@@ -109,9 +108,7 @@ export async function runDataHistory(
 const missingWorkers = (world: World, peer: SimPeer) =>
   world.cluster.workers.filter(
     (worker) =>
-      strangersAt(world, peer).includes(worker) ||
-      !worker.server ||
-      !isReadyWorker(findAt<Node>(peer, NODES, '', worker.id)),
+      strangersAt(world, peer).includes(worker) || !worker.server || !isReadyWorker(findAt(peer, NODES, '', worker.id)),
   );
 
 export async function addWorkers(world: World): Promise<void> {

@@ -18,7 +18,6 @@ import { JOBS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../
 import { nodesOfVolume } from '../../../src/api/storage/claims.js';
 import type { TrashRecord } from '../../../src/api/storage/trash.js';
 import type { Job } from '../../../src/api/types/batch-v1.js';
-import type { PersistentVolume, PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import { conflictsIn } from '../../../src/store/replication/conflict-log.js';
 import type { WholeCluster } from '../../simulator/sim-agent.js';
 import type { SimPeer } from '../../simulator/sim-cluster.js';
@@ -79,9 +78,9 @@ export class Invariants {
       for (const { metadata } of [...listAt(peer, NAMESPACES), ...listAt(peer, PERSISTENTVOLUMECLAIMS)])
         this.seen.set(metadata.uid, { firstMs: this.seen.get(metadata.uid)?.firstMs ?? lastMs, lastMs });
     for (const id of this.cluster.machines.keys()) this.checkDisk(id);
-    for (const peer of this.cluster.serving) for (const job of listAt<Job>(peer, JOBS)) this.checkJob(job);
+    for (const peer of this.cluster.serving) for (const job of listAt(peer, JOBS)) this.checkJob(job);
     for (const peer of this.cluster.serving)
-      for (const volume of listAt<PersistentVolume>(peer, PERSISTENTVOLUMES))
+      for (const volume of listAt(peer, PERSISTENTVOLUMES))
         for (const key of nodesOfVolume(volume).map((machine) => `${machine}/${volume.metadata.name}`))
           this.knownTo.set(key, (this.knownTo.get(key) ?? new Set<SimPeer>()).add(peer));
   }
@@ -156,7 +155,7 @@ export class Invariants {
     for (const { id } of [...this.ledger.members, ...this.cluster.workers]) {
       const listed = new Set((await this.cluster.trashOf(id)?.entries())?.map((entry) => entry.id));
       for (const name of this.cluster.machineOf(id).volumes.contents.keys()) {
-        const volume = findAt<PersistentVolume>(peer, PERSISTENTVOLUMES, '', name);
+        const volume = findAt(peer, PERSISTENTVOLUMES, '', name);
         const hasObject = volume !== undefined && nodesOfVolume(volume).includes(id);
         if (hasObject && listed.has(name)) problems.push(`listed: ${name} on ${id} is in use, but in the trash list`);
         if (!hasObject && !listed.has(name))
@@ -168,7 +167,7 @@ export class Invariants {
 
   /** What must hold once all faults are repaired and the controllers have caught up. */
   unsettled(peer: SimPeer): string[] {
-    const claims = listAt<PersistentVolumeClaim>(peer, PERSISTENTVOLUMECLAIMS);
+    const claims = listAt(peer, PERSISTENTVOLUMECLAIMS);
     const members = new Set<string>([...this.ledger.members, ...this.cluster.workers].map(({ id }) => id));
     const kept = [...this.data.values()].filter(
       (data) => data.place === 'volume' && members.has(data.machine) && !this.isDeleted(data),
@@ -186,7 +185,7 @@ export class Invariants {
         if (isListed) this.retained.add(`${data.machine}/${data.volume}`);
         return isListed ? [] : problem(`${how} and no conflict lists that`);
       };
-      const volume = findAt<PersistentVolume>(peer, PERSISTENTVOLUMES, '', data.volume);
+      const volume = findAt(peer, PERSISTENTVOLUMES, '', data.volume);
       if (!volume || volume.metadata.deletionTimestamp) return problem('its PersistentVolume is deleted');
       // One claim that was provisioned on both sides of a partition has two volumes of one name.
       if (!nodesOfVolume(volume).includes(data.machine))

@@ -13,7 +13,6 @@ import {
   STATEFULSETS,
   type ResourceRef,
 } from '../../../src/api/resource.js';
-import type { Pod } from '../../../src/api/types/core-v1.js';
 import type { WholeCluster } from '../../simulator/sim-agent.js';
 import type { SimPeer } from '../../simulator/sim-cluster.js';
 
@@ -45,12 +44,14 @@ export interface Deletion {
   isRecorded: boolean;
 }
 
-export const listAt = <T = KubeObject>({ replica }: SimPeer, { group, resource }: ResourceRef): readonly T[] =>
-  replica.list(group, resource) as unknown as readonly T[];
+export const listAt = <T extends KubeObject = KubeObject>(
+  { replica }: SimPeer,
+  { group, resource }: ResourceRef<T>,
+): readonly T[] => replica.list({ group, resource }) as unknown as readonly T[];
 
-export const findAt = <T = KubeObject>(
+export const findAt = <T extends KubeObject = KubeObject>(
   peer: SimPeer,
-  { group, resource }: ResourceRef,
+  { group, resource }: ResourceRef<T>,
   namespace: string,
   name: string,
 ) => peer.replica.get({ group, resource, namespace, name }) as T | undefined;
@@ -160,8 +161,9 @@ export class Ledger {
       if (isOverdue || (!isUp && this.attachedMs.has(id) && !isRestarting(id))) this.noteAbsence(id, 0);
     }
     for (const peer of this.cluster.serving) {
-      for (const resource of TRACKED) for (const object of listAt(peer, resource)) this.see(peer, resource, object);
-      for (const { metadata, spec } of listAt<Pod>(peer, PODS))
+      for (const resource of TRACKED)
+        for (const object of listAt<KubeObject>(peer, resource)) this.see(peer, resource, object);
+      for (const { metadata, spec } of listAt(peer, PODS))
         if ((this.absentUntilMs.get(spec?.nodeName ?? '') ?? 0) > nowMs) this.evictable.add(metadata.uid ?? '');
     }
   }

@@ -1,6 +1,13 @@
 /** For replays: logs how namespaces, claims, volumes, pods, Jobs and conflicts change on each peer. */
 import type { KubeObject } from '../../../src/api/object.js';
-import { JOBS, NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../src/api/resource.js';
+import {
+  JOBS,
+  NAMESPACES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+  type ResourceRef,
+} from '../../../src/api/resource.js';
 import { nodesOfVolume } from '../../../src/api/storage/claims.js';
 import type { PersistentVolume } from '../../../src/api/types/core-v1.js';
 import { conflictsIn } from '../../../src/store/replication/conflict-log.js';
@@ -32,7 +39,7 @@ export function tracer(sim: SimCluster): () => void {
     for (const peer of sim.up) {
       const now = new Map<string, string>();
       for (const kind of [NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, JOBS])
-        for (const object of listAt<Traced>(peer, kind))
+        for (const object of listAt(peer, kind as ResourceRef<Traced>))
           now.set(`${kind.resource}/${object.metadata.namespace ?? ''}/${object.metadata.name}`, summaryOf(object));
       for (const { metadata, object, conflict } of conflictsIn(peer.replica))
         now.set(`conflict ${metadata.name?.slice(0, 8)}`, `${object} ${conflict.path}`);

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { receiverSecret } from '../../../src/api/alerts/receiver.js';
 import { BACKUP_DEFINITIONS } from '../../../src/api/backups/definitions.js';
-import { BACKUPSCHEDULES, type BackupSchedule } from '../../../src/api/backups/resources.js';
+import { BACKUPSCHEDULES } from '../../../src/api/backups/resources.js';
 import { conditionOf, PROTECTIONS, STANDBY_READY, type Protection } from '../../../src/api/federation/protection.js';
+import type { KubeObject } from '../../../src/api/object.js';
 import { isReady } from '../../../src/api/readiness.js';
 import { OCI_MANIFEST } from '../../../src/api/registry/manifest.js';
 import { toConfigMap, UNUSED_SINCE } from '../../../src/api/registry/records.js';
 import * as kinds from '../../../src/api/resource.js';
 import { PROJECT_LABEL, SERVICE_LABEL } from '../../../src/api/skein/compose-labels.js';
 import { DESCRIPTION, MEMBER, networkLabel } from '../../../src/api/skein/compose-networks.js';
-import type { Event, Node, Pod } from '../../../src/api/types/core-v1.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import type { Client } from '../../../src/client/client.js';
 import { TenantWork } from '../../../src/client/tenant-work.js';
@@ -44,7 +44,7 @@ const workers = (world: FeatureWorld): Scenario => ({
     await world.create(kinds.PERSISTENTVOLUMECLAIMS, 'data', { spec: CLAIM });
     const nodeSelector = { 'kubernetes.io/hostname': WORKER };
     await world.addPod('db', { nodeName: '', nodeSelector, ...mounting('data') });
-    await world.until('the worker runs a pod on a new volume', () => isReady(world.find<Pod>(kinds.PODS, 'db')));
+    await world.until('the worker runs a pod on a new volume', () => isReady(world.find(kinds.PODS, 'db')));
   },
 });
 
@@ -79,7 +79,7 @@ function backups(world: FeatureWorld): Scenario {
   const done = () => Promise.resolve();
   const objects = () =>
     [kinds.NAMESPACES, kinds.PERSISTENTVOLUMES, kinds.PERSISTENTVOLUMECLAIMS, kinds.PODS].flatMap((kind) =>
-      world.list(kind).map((object) => ({ ...kind, object })),
+      world.list<KubeObject>(kind).map((object) => ({ ...kind, object })),
     );
   const target: Partial<OpenTarget> = {
     list: () => Promise.resolve([]),
@@ -103,7 +103,7 @@ function backups(world: FeatureWorld): Scenario {
     async act() {
       const spec = { schedule: '@daily', trialSchedule: 'never', target: { url: 's3:host/bucket', secretName: 's' } };
       await world.create(BACKUPSCHEDULES, 'main', { spec });
-      const run = () => world.find<BackupSchedule>(BACKUPSCHEDULES, 'main')?.status?.lastRun;
+      const run = () => world.find(BACKUPSCHEDULES, 'main')?.status?.lastRun;
       await world.until('the backup ends', () => run()?.endTime);
       assert.equal(run()?.result, 'Succeeded', run()?.message);
     },
@@ -172,11 +172,11 @@ const rebalancing = (world: FeatureWorld): Scenario => ({
     await world.create(kinds.DEPLOYMENTS, 'web', {
       spec: { replicas: 2, selector: { matchLabels: labels }, template },
     });
-    await world.until('both run on the peer', () => world.list<Pod>(kinds.PODS).filter(isReady).length === 2);
+    await world.until('both run on the peer', () => world.list(kinds.PODS).filter(isReady).length === 2);
   },
   act() {
     world.cluster.skip(SETTLE_MS);
-    const reasons = () => world.list<Event>(kinds.EVENTS, BYSTANDER).map(({ reason }) => reason);
+    const reasons = () => world.list(kinds.EVENTS, BYSTANDER).map(({ reason }) => reason);
     return world.until('a pod moves', () => reasons().includes('Rebalancing'));
   },
 });
@@ -240,7 +240,7 @@ const shutdown = (world: FeatureWorld): Scenario => ({
     const deps = { client, clock, log: world.cluster.sim.logger(WORKER) };
     await world.finish(new Shutdown(deps, parts, { nodeName: WORKER, shutdownSeconds: 20 }).run());
     assert.ok(reads < 20, `${reads} requests`);
-    assert.ok(!isReady(world.find<Node>(kinds.NODES, WORKER)));
+    assert.ok(!isReady(world.find(kinds.NODES, WORKER)));
     await world.until('the pod has moved', () => !world.find(kinds.PODS, 'moved'));
     assert.ok(world.find(kinds.PODS, 'db'), 'the pod whose data is on the worker stays');
   },

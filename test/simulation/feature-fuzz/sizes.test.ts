@@ -7,7 +7,6 @@ import { readdirSync } from 'node:fs';
 import { ApiError } from '../../../src/api/errors.js';
 import { NAMESPACES, PODS, RESOURCEQUOTAS, SERVICEACCOUNTS } from '../../../src/api/resource.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
-import type { ResourceQuota } from '../../../src/api/types/core-v1.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { ExtremeObjects } from '../../unit/fuzz/extreme-objects.js';
 import { FUZZ_SCALE, FUZZ_SEED } from '../../unit/fuzz/fuzz.js';
@@ -46,7 +45,7 @@ async function addLargeObjects(world: FeatureWorld, seed: number): Promise<void>
 async function addExtremeObjects(world: FeatureWorld, seed: number): Promise<void> {
   const spec = { hard: { 'count/pods': '10', persistentvolumeclaims: '10' } };
   await world.create(RESOURCEQUOTAS, '', { metadata: { namespace: EXTREME, name: 'ten' }, spec });
-  await world.until('the quota counts', () => world.list<ResourceQuota>(RESOURCEQUOTAS)[0]?.status?.used);
+  await world.until('the quota counts', () => world.list(RESOURCEQUOTAS)[0]?.status?.used);
   // Probes would open real connections.
   const without = ['httpGet', 'tcpSocket', 'grpc'];
   const objects = new ExtremeObjects(KindRegistry.load(), seededRandom(seed), { without });

@@ -60,11 +60,11 @@ export class FeatureWorld {
     return this.cluster.agentOf(this.peer);
   }
 
-  list<T extends KubeObject>({ group, resource }: ResourceRef, namespace?: string): readonly T[] {
-    return this.peer.replica.list(group, resource, namespace) as readonly T[];
+  list<T extends KubeObject>({ group, resource }: ResourceRef<T>, namespace?: string): readonly T[] {
+    return this.peer.replica.list({ group, resource }, namespace) as readonly T[];
   }
 
-  find<T extends KubeObject>({ group, resource, namespaced }: ResourceRef, name: string): T | undefined {
+  find<T extends KubeObject>({ group, resource, namespaced }: ResourceRef<T>, name: string): T | undefined {
     return this.peer.replica.get({ group, resource, namespace: namespaced ? BYSTANDER : '', name }) as T | undefined;
   }
 

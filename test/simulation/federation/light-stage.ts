@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { serviceUnavailable } from '../../../src/api/errors.js';
 import { PROTECTIONS, type Protection } from '../../../src/api/federation/protection.js';
+import type { KubeObject } from '../../../src/api/object.js';
 import { LEASES, NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS, PODS, SECRETS } from '../../../src/api/resource.js';
 import { ServiceGroup } from '../../../src/base/lifecycle.js';
 import { silentLogger } from '../../../src/base/log.js';
@@ -62,7 +63,7 @@ class LightSite implements StageSite {
   }
 
   protection(): Protection | undefined {
-    return this.api.all<Protection>(PROTECTIONS)[0];
+    return this.api.all(PROTECTIONS)[0];
   }
 
   isRunning(): boolean {
@@ -113,7 +114,7 @@ class LightSite implements StageSite {
   }
 
   assertHasAllObjects(): void {
-    const objects = [SECRETS, PERSISTENTVOLUMECLAIMS, PODS].flatMap((kind) => this.api.all(kind, SHOP));
+    const objects = [SECRETS, PERSISTENTVOLUMECLAIMS, PODS].flatMap((kind) => this.api.all<KubeObject>(kind, SHOP));
     assert.deepEqual(
       objects.map(({ metadata }) => metadata.name),
       ['password', 'data', 'db'],
@@ -161,7 +162,7 @@ class LightSite implements StageSite {
       delete: gated('delete'),
       createSubresource: gated('createSubresource'),
       async *watch(resource, options) {
-        for await (const event of api.watch<never>(resource, options)) {
+        for await (const event of api.watch(resource, options)) {
           await awake();
           yield event;
         }

@@ -102,15 +102,15 @@ export class World extends SimFederation {
       metadata: { name: SHOP },
       spec: { peer: 'b', ...spec },
     };
-    await this.write(this.a, (client) => client.create(PROTECTIONS, protection));
+    await this.write(this.a, (client) => client.create<KubeObject>(PROTECTIONS, protection));
   }
 
   running(site: SimSite): readonly string[] {
     return this.pods.get(site) ?? [];
   }
 
-  list<T extends KubeObject>({ sim }: SimSite, kind: ResourceRef, namespace = kind.namespaced ? SHOP : ''): T[] {
-    const all = (sim.leader ?? sim.up[0])?.replica.list(kind.group, kind.resource) ?? [];
+  list<T extends KubeObject>({ sim }: SimSite, kind: ResourceRef<T>, namespace = kind.namespaced ? SHOP : ''): T[] {
+    const all = (sim.leader ?? sim.up[0])?.replica.list(kind) ?? [];
     return (all as unknown as T[]).filter(({ metadata }) => (metadata.namespace ?? '') === namespace);
   }
 
@@ -121,7 +121,7 @@ export class World extends SimFederation {
   }
 
   protection(site: SimSite): Protection | undefined {
-    return this.list<Protection>(site, PROTECTIONS)[0];
+    return this.list(site, PROTECTIONS)[0];
   }
 
   message(site: SimSite, type = STANDBY_READY): string {

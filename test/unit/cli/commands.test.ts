@@ -6,8 +6,6 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CONFIGMAPS, DEPLOYMENTS, EVENTS, SERVICES } from '../../../src/api/resource.js';
-import type { Deployment } from '../../../src/api/types/apps-v1.js';
-import type { ConfigMap, Event, Service } from '../../../src/api/types/core-v1.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { HttpClient } from '../../../src/client/http-client.js';
 import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
@@ -58,17 +56,17 @@ describe('commands on an API server', () => {
     assert.equal(await ok('apply -f -', WEB), 'deployment.apps/web unchanged\nservice/web unchanged\n');
     const changed = WEB.replace('nginx:1', 'nginx:2').replace(', {name: B, value: "2"}', '');
     assert.equal(await ok('apply -f -', changed), 'deployment.apps/web configured\nservice/web unchanged\n');
-    const { spec } = await cluster.client.get<Deployment>(DEPLOYMENTS, 'default', 'web');
+    const { spec } = await cluster.client.get(DEPLOYMENTS, 'default', 'web');
     assert.deepEqual(
       spec?.template.spec?.containers.map(({ image, env }) => [image, env]),
       [['nginx:2', [{ name: 'A', value: '1' }]]],
     );
-    const { spec: service } = await cluster.client.get<Service>(SERVICES, 'default', 'web');
+    const { spec: service } = await cluster.client.get(SERVICES, 'default', 'web');
     assert.ok(service?.clusterIP);
   });
 
   it('apply warns about what was not made by apply, and takes it over', async () => {
-    await cluster.client.create<ConfigMap>(CONFIGMAPS, {
+    await cluster.client.create(CONFIGMAPS, {
       metadata: { name: 'made', namespace: 'default' },
       data: { a: '1' },
     });
@@ -154,7 +152,7 @@ service/web   ClusterIP   10.96.7.7    <none>        80/TCP    0s
 
   it('describe shows an object with its events', async () => {
     const { metadata } = await cluster.client.get(DEPLOYMENTS, 'default', 'web');
-    await cluster.client.create<Event>(EVENTS, {
+    await cluster.client.create(EVENTS, {
       metadata: { name: 'web.1', namespace: 'default' },
       involvedObject: { kind: 'Deployment', name: 'web', namespace: 'default', uid: metadata.uid ?? '' },
       type: 'Normal',
@@ -219,7 +217,7 @@ service/web   ClusterIP   10.96.7.7    <none>        80/TCP    0s
     const client = new HttpClient({ clock: systemClock }, { server: cluster.url });
     const { resourceVersion } = await client.list(CONFIGMAPS, { namespace: 'default' });
     const abort = new AbortController();
-    const made = await client.create<ConfigMap>(CONFIGMAPS, { metadata: { name: 'w', namespace: 'default' } });
+    const made = await client.create(CONFIGMAPS, { metadata: { name: 'w', namespace: 'default' } });
     await client.update(CONFIGMAPS, { ...made, data: { a: '1' } });
     await assert.rejects(client.update(CONFIGMAPS, { ...made, data: { a: '2' } }), { reason: 'Conflict' });
     await client.patch(CONFIGMAPS, 'default', 'w', 'merge', { data: { b: '1' } });

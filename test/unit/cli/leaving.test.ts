@@ -8,7 +8,7 @@ import { BEHIND, COPIES, SKEIN_DRIVER, writeLeaseName } from '../../../src/api/s
 import { LAST_HOLDER } from '../../../src/api/storage/current-copies.js';
 import type { VolumeSnapshotContent } from '../../../src/api/storage/snapshots.js';
 import type { Lease } from '../../../src/api/types/coordination-v1.js';
-import type { Node, PersistentVolume, Pod } from '../../../src/api/types/core-v1.js';
+import type { Node, PersistentVolume } from '../../../src/api/types/core-v1.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { Departure } from '../../../src/cli/leaving/departure.js';
 import { lossesOnDisk, planDeparture, type ClusterVolumes, type Leaving } from '../../../src/cli/leaving/plan.js';
@@ -163,7 +163,7 @@ describe('a machine that leaves', () => {
       client.seed(LEASES, lease('a'));
       for (const name of ['data', 'other']) {
         const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: name } }];
-        client.seed<Pod>(PODS, {
+        client.seed(PODS, {
           metadata: { namespace: 'ns', name },
           spec: { nodeName: 'a', containers: [], volumes },
         });
@@ -173,7 +173,7 @@ describe('a machine that leaves', () => {
       const flags = { allowDataLoss, moveTimeout: '30s' };
       const departure = new Departure(planDeparture(cluster, LEAVING), { client, leaving: LEAVING }, flags, context);
       const outcome = departure.moveVolumes().catch((error: Error) => error.message);
-      const isCordoned = () => client.all<Node>(NODES)[0]?.spec?.unschedulable === true;
+      const isCordoned = () => client.all(NODES)[0]?.spec?.unschedulable === true;
       return { clock, client, outcome, isCordoned };
     }
 
@@ -181,7 +181,7 @@ describe('a machine that leaves', () => {
       const { clock, client, outcome, isCordoned } = begin(false);
       await clock.advance(5_000);
       assert.ok(isCordoned());
-      const stopping = client.all<Pod>(PODS).filter(({ metadata }) => metadata.deletionTimestamp);
+      const stopping = client.all(PODS).filter(({ metadata }) => metadata.deletionTimestamp);
       assert.deepEqual(
         stopping.map(({ metadata }) => metadata.name),
         ['data'],

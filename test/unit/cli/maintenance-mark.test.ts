@@ -13,7 +13,7 @@ function world(annotations = {}) {
   client.seed(NODES, { metadata: { name: 'a', annotations } });
   const warnings: string[] = [];
   const context = { clock, stderr: { write: (text: string) => warnings.push(text) } } as never;
-  const reason = () => maintenanceOf(client.all<Node>(NODES)[0] as Node)?.reason;
+  const reason = () => maintenanceOf(client.all(NODES)[0] as Node)?.reason;
   const upgrade = (work = () => Promise.resolve(reason())) =>
     whileMarked(client, { node: 'a', reason: 'upgrade', limitMs: 60_000 }, context, work);
   const guarded = (reboots: () => Promise<object>) => {

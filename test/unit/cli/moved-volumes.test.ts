@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { DATA_FINALIZER, nodesOfVolume } from '../../../src/api/storage/claims.js';
-import type { Node, PersistentVolume } from '../../../src/api/types/core-v1.js';
+import type { Node } from '../../../src/api/types/core-v1.js';
 import { moved, movesOf } from '../../../src/cli/moved-volumes.js';
 import type { MemoryClient } from '../../simulator/memory-client.js';
 import { harness } from '../control/controllers/harness.js';
@@ -24,19 +24,19 @@ describe('volumes of machines that are gone', () => {
   let client: MemoryClient;
   beforeEach(() => {
     client = harness().client;
-    client.seed<Node>(NODES, node('old', 'Unknown'));
-    client.seed<Node>(NODES, node('new', 'True'));
+    client.seed(NODES, node('old', 'Unknown'));
+    client.seed(NODES, node('new', 'True'));
     client.seed(LEASES, { metadata: { namespace: 'kube-system', name: 'volume-pv' } });
   });
   const volume = (home: string) =>
-    client.seed<PersistentVolume>(PERSISTENTVOLUMES, {
+    client.seed(PERSISTENTVOLUMES, {
       metadata: { name: 'pv', finalizers: [DATA_FINALIZER] },
       spec: { claimRef: { namespace: 'ns', name: 'data', uid: 'claim' }, ...on(home) },
     });
 
   it('belong to the machine that takes its place, and to the same claim', async () => {
     volume('old');
-    const before = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', 'pv');
+    const before = await client.get(PERSISTENTVOLUMES, '', 'pv');
     const after = await moved(client, before, movesOf(['other=old', 'old=new']));
     assert.deepEqual(nodesOfVolume(after), ['new']);
     assert.notEqual(after.metadata.uid, before.metadata.uid);
@@ -47,7 +47,7 @@ describe('volumes of machines that are gone', () => {
 
   it('stay when their machine is there, or nobody says where they go', async () => {
     volume('new');
-    const present = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', 'pv');
+    const present = await client.get(PERSISTENTVOLUMES, '', 'pv');
     assert.equal(await moved(client, present, movesOf(['new=old'])), present);
     const lost = { ...present, spec: { ...present.spec, ...on('old') } };
     await assert.rejects(moved(client, lost, new Map()), /its machine old is not there: .* --move old=NODE/);

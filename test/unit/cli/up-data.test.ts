@@ -15,7 +15,6 @@ import {
   PODS,
   STATEFULSETS,
 } from '../../../src/api/resource.js';
-import type { ConfigMap, Event, Pod } from '../../../src/api/types/core-v1.js';
 import { systemClock, type Clock } from '../../../src/base/clock.js';
 import { ONE_OFF_LABEL, PROJECT_LABEL } from '../../../src/compose/translate/names.js';
 import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
@@ -54,13 +53,13 @@ describe('the data of a Compose project on an API server', function () {
   });
 
   async function answerInspections(): Promise<void> {
-    for (const pod of (await cluster.client.list<Pod>(PODS, { namespace })).items) {
+    for (const pod of (await cluster.client.list(PODS, { namespace })).items) {
       if (!pod.metadata.annotations?.[INSPECT_IMAGE]) continue;
       const image = pod.spec?.containers[0]?.image ?? '';
       const message = JSON.stringify({ id: image, settings: VOLUMES[image] && { Volumes: VOLUMES[image] } });
       const state = { waiting: { reason: IMAGE_INSPECTED, message } };
       const containerStatuses = [{ name: 'image', image, imageID: '', ready: false, restartCount: 0, state }];
-      await cluster.client.updateStatus<Pod>(PODS, { ...pod, status: { containerStatuses } });
+      await cluster.client.updateStatus(PODS, { ...pod, status: { containerStatuses } });
     }
   }
 
@@ -101,8 +100,8 @@ describe('the data of a Compose project on an API server', function () {
     await cluster.client.create(kind, { ...workload, metadata: { ...workload.metadata, annotations: {} } });
     const { metadata, spec } = workload.spec.template;
     const wanted: Json = { metadata: { ...metadata, namespace, name: 'old' }, spec: { ...spec, nodeName: 'h1' } };
-    const pod = await cluster.client.create<Pod>(PODS, wanted);
-    await cluster.client.updateStatus<Pod>(PODS, { ...pod, status: { phase: 'Running' } });
+    const pod = await cluster.client.create(PODS, wanted);
+    await cluster.client.updateStatus(PODS, { ...pod, status: { phase: 'Running' } });
   }
   const deployments = async () =>
     (await cluster.client.list(DEPLOYMENTS, { namespace })).items.map(({ metadata }) => metadata.name);
@@ -199,7 +198,7 @@ describe('the data of a Compose project on an API server', function () {
       `services: {app: {image: x, volumes: ["/srv:/srv"], deploy: {placement: {constraints: [node.hostname == ${node}]}}}}`;
     await cli('up --timeout 1ms', on('h1'));
     assert.match((await cli('up --timeout 1ms', on('h2'))).err, /The update was rolled back/);
-    const { data } = await cluster.client.get<ConfigMap>(CONFIGMAPS, namespace, 'shop.machines');
+    const { data } = await cluster.client.get(CONFIGMAPS, namespace, 'shop.machines');
     assert.deepEqual(JSON.parse(data?.['homes'] ?? ''), [{ service: 'app', paths: ['/srv'], nodes: ['h1'] }]);
   });
 
@@ -210,7 +209,7 @@ describe('the data of a Compose project on an API server', function () {
     const labels = { [ONE_OFF_LABEL]: 'once' };
     const containers = [{ name: 'web', image: 'x' }];
     const metadata = { namespace, name: 'once', labels: { ...labels, [PROJECT_LABEL]: 'shop' } };
-    await cluster.client.create<Pod>(PODS, { metadata, spec: { containers } });
+    await cluster.client.create(PODS, { metadata, spec: { containers } });
     const spec = { podSelector: {}, policyTypes: ['Ingress', 'Egress'] };
     await cluster.client.create<Json>(NETWORKPOLICIES, { metadata: { namespace, name: 'once.db', labels }, spec });
     const types = async () =>
@@ -232,8 +231,8 @@ describe('the data of a Compose project on an API server', function () {
     const marks = { namespace, labels: { [PROJECT_LABEL]: 'shop' }, annotations: { [INSPECT_IMAGE]: 'true' } };
     const containers = [{ name: 'image', image: 'plain' }];
     const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
-    await cluster.client.create<Pod>(PODS, { metadata: { ...marks, name: 'pull' }, spec: { containers } });
-    await cluster.client.create<Pod>(PODS, { metadata: { ...marks, name: 'import' }, spec: { containers, volumes } });
+    await cluster.client.create(PODS, { metadata: { ...marks, name: 'pull' }, spec: { containers } });
+    await cluster.client.create(PODS, { metadata: { ...marks, name: 'import' }, spec: { containers, volumes } });
     const pods = async () =>
       (await cluster.client.list(PODS, { namespace })).items.map(({ metadata }) => metadata.name);
     assert.match((await cli('up --timeout 3s', 'services: {app: {image: plain}}')).out, /^app: pulling plain$/m);
@@ -247,7 +246,7 @@ describe('the data of a Compose project on an API server', function () {
     async function refuse(): Promise<void> {
       if (++seconds > 1) return;
       const { metadata } = await cluster.client.get(PERSISTENTVOLUMECLAIMS, namespace, 'data');
-      await cluster.client.create<Event>(EVENTS, {
+      await cluster.client.create(EVENTS, {
         metadata: { namespace, name: 'refusal' },
         involvedObject: { kind: 'PersistentVolumeClaim', namespace, name: 'data', uid: metadata.uid! },
         type: 'Warning',

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { KubeObject } from '../../../src/api/object.js';
 import { DEPLOYMENTS, SECRETS, SERVICES } from '../../../src/api/resource.js';
 import { startCluster, type TestCluster } from '../../integration/apiserver/cluster.js';
 import { skein } from './terminal.js';
@@ -31,7 +32,10 @@ describe('skein up on an API server', function () {
   const state = (namespace = 'shop') =>
     Promise.all(
       [DEPLOYMENTS, SERVICES, SECRETS].map(async (kind) =>
-        (await cluster.client.list(kind, { namespace })).items.map(({ metadata, spec }) => [metadata.name, spec]),
+        (await cluster.client.list<KubeObject>(kind, { namespace })).items.map(({ metadata, spec }) => [
+          metadata.name,
+          spec,
+        ]),
       ),
     );
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { KubeObject } from '../../../src/api/object.js';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../src/api/storage/claims.js';
 import { seededRandom } from '../../../src/base/random.js';
@@ -19,7 +20,7 @@ describe('volumes in skein status', () => {
       local: {},
     })) {
       const spec = { csi: { driver: SKEIN_DRIVER }, claimRef: { namespace: 'shop', name } };
-      client.seed(PERSISTENTVOLUMES, { metadata: { name, annotations }, spec });
+      client.seed<KubeObject>(PERSISTENTVOLUMES, { metadata: { name, annotations }, spec });
       client.seed(LEASES, {
         metadata: { namespace: 'kube-system', name: `volume-${name}` },
         spec: { holderIdentity: 'b' },

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { EVENTS } from '../../../src/api/resource.js';
-import type { Event } from '../../../src/api/types/core-v1.js';
 import { createEventRecorder } from '../../../src/client/event-recorder.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 import { MemoryClient } from '../../simulator/memory-client.js';
@@ -19,7 +18,7 @@ describe('event recorder', () => {
       recorder.event(pod('a'), 'Normal', 'Made', `number ${n}`);
       if (n === 20 || n === 24) await recorder.flush();
     }
-    const combined = client.all<Event>(EVENTS).filter(({ count }) => count !== 1);
+    const combined = client.all(EVENTS).filter(({ count }) => count !== 1);
     assert.deepEqual(
       combined.map(({ message, count }) => [message, count]),
       [['(combined from similar events): number 24', 14]],
@@ -45,9 +44,9 @@ describe('event recorder', () => {
     const recorder = createEventRecorder(deps, { component: 'test', gathers: true });
     for (const name of ['a', 'b', 'c', 'a', 'a']) recorder.event(pod(name), 'Normal', 'Started', 'It runs');
     await clock.advance(400);
-    assert.equal(client.all<Event>(EVENTS).length, 0);
+    assert.equal(client.all(EVENTS).length, 0);
     await recorder.flush();
-    const seen = client.all<Event>(EVENTS).map(({ involvedObject, count }) => `${involvedObject?.name} ${count}`);
+    const seen = client.all(EVENTS).map(({ involvedObject, count }) => `${involvedObject?.name} ${count}`);
     assert.deepEqual(new Set(seen), new Set(['a 3', 'b 1', 'c 1']));
     assert.equal(most, 3);
   });
@@ -60,6 +59,6 @@ describe('event recorder', () => {
     recorder.event(pod('a'), 'Normal', 'Created', 'It is there');
     recorder.event(pod('a'), 'Warning', 'Failed', 'It does not run');
     await clock.advance(1);
-    assert.deepEqual(new Set(client.all<Event>(EVENTS).map(({ reason }) => reason)), new Set(['Created', 'Failed']));
+    assert.deepEqual(new Set(client.all(EVENTS).map(({ reason }) => reason)), new Set(['Created', 'Failed']));
   });
 });

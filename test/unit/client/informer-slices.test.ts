@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import type { KubeObject } from '../../../src/api/object.js';
 import { EVENTS, PODS } from '../../../src/api/resource.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
@@ -17,7 +18,7 @@ describe("the controllers' informer with a long list", () => {
           yield* [];
         },
       } as unknown as Client;
-      const informer = new InformerSet({ client, clock: systemClock, log: silentLogger }).of(resource);
+      const informer = new InformerSet({ client, clock: systemClock, log: silentLogger }).of<KubeObject>(resource);
       let delivered = 0;
       informer.addHandler({
         onUpsert() {

@@ -27,7 +27,7 @@ describe('an informer', () => {
   afterEach(() => Promise.all(informers.map((informer) => informer.stop())));
 
   function make(options: InformerOptions<ConfigMap> = {}, through: Client = client, log: Logger = silentLogger) {
-    const informer = new Informer<ConfigMap>({ client: through, clock, log }, CONFIGMAPS, options);
+    const informer = new Informer({ client: through, clock, log }, CONFIGMAPS, options);
     informers.push(informer);
     const note = (what: string) => (object: ConfigMap, previous?: ConfigMap) =>
       void seen.push(`${what} ${object.metadata.name} ${object.data?.['v'] ?? ''}<${previous?.data?.['v'] ?? ''}`);

@@ -46,12 +46,7 @@ describe('work on the objects of all namespaces', () => {
 
   it('is the only way that `npm run check` leaves to a feature', () => {
     const isRefused = (code: string) => tenantProblems('src/features/new/feature.ts', code).length > 0;
-    const open = [
-      "replica.list('', 'pods')",
-      'client.list<Job>(JOBS)',
-      'deps.informers.of<Pod>(PODS)',
-      'new Informer(deps, kind)',
-    ];
+    const open = ['replica.list(PODS)', 'client.list(JOBS)', 'deps.informers.of(PODS)', 'new Informer(deps, kind)'];
     assert.deepEqual(open.filter(isRefused), open);
     const allowed = [
       ...open.map((code) => `sealed(${code})`),

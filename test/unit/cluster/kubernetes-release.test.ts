@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import type { KubeObject } from '../../../src/api/object.js';
+import type { KubeObject, Stored } from '../../../src/api/object.js';
+import type { GroupResource } from '../../../src/api/resource.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { firstUseAfter, KubernetesRelease, releaseState } from '../../../src/cluster/kubernetes-release.js';
@@ -23,7 +24,7 @@ function settled(start: PeerRegistry, heard: Readonly<Record<string, number | un
 }
 
 const storeOf = (objects: Readonly<Record<string, readonly object[]>>) => ({
-  list: (_group: string, resource: string) => (objects[resource] ?? []) as KubeObject[],
+  list: <T extends KubeObject>({ resource }: GroupResource<T>) => (objects[resource] ?? []) as Stored<T>[],
 });
 
 describe('the Kubernetes release of a cluster', () => {
@@ -105,7 +106,7 @@ describe('what an older build would ignore', () => {
       kinds,
       store: store as never,
       membership: { members: () => members, onChange: (listener) => ((changed = listener), () => undefined) },
-      client: { updateStatus: (_resource, object) => (wrote(object), Promise.resolve(object)) },
+      client: { updateStatus: (_resource, object) => (wrote(object), Promise.resolve(object as never)) },
     });
     await release.start();
     assert.match(release.joinRefusal() ?? '', /has Kubernetes 1.32 and would ignore spec.hostUsers of Pod shop\/web/);

@@ -110,7 +110,7 @@ describe('the machine of a node that lives by its Lease', () => {
     const watch = createMachineWatch(
       { clock, log: silentLogger },
       { membership: membership as unknown as MembershipView, tcpProbe: () => Promise.resolve(++probes < 0) },
-      { list: () => [node], get: () => lease },
+      { list: () => [node] as never, get: () => lease },
     );
     await watch.start();
     for (let renewal = 1; renewal <= 5; renewal++) {

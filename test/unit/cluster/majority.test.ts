@@ -238,7 +238,7 @@ describe('the guard of the majority', () => {
     assert.equal(await remove('b', true), 200);
     assert.equal(left(), 'a');
     assert.equal(await remove('node-a'), 400);
-    const revoked = store.list(REVOKED_PEERS.group, REVOKED_PEERS.resource);
+    const revoked = store.list(REVOKED_PEERS);
     assert.deepEqual(
       revoked.map(({ metadata }) => metadata.name),
       ['b', 'c'],

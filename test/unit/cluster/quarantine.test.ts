@@ -4,7 +4,7 @@ import { noMetrics } from '../../../src/base/metrics.js';
 import { seededRandom } from '../../../src/base/random.js';
 import type { KubeObject } from '../../../src/api/object.js';
 import { CONFIGMAPS, EVENTS, PODS } from '../../../src/api/resource.js';
-import type { ConfigMap, Event, Pod } from '../../../src/api/types/core-v1.js';
+import type { Pod } from '../../../src/api/types/core-v1.js';
 import { Informer } from '../../../src/client/informer.js';
 import { unsupervised, type WorkItem } from '../../../src/client/supervisor.js';
 import { IncidentReporter } from '../../../src/cluster/quarantine/incident-reporter.js';
@@ -137,7 +137,7 @@ describe('the quarantine of a peer', () => {
   let quarantine: Quarantine;
   let bad: Pod;
   let record: QuarantineRecord;
-  const reasons = () => client.all<Event>(EVENTS).map(({ reason }) => reason);
+  const reasons = () => client.all(EVENTS).map(({ reason }) => reason);
 
   beforeEach(async () => {
     clock = new ManualClock();
@@ -166,7 +166,7 @@ describe('the quarantine of a peer', () => {
   it('ignores records outside kube-system', async () => {
     const victim = await client.create(PODS, pod('victim'));
     const forged = toConfigMap(recordOf(item(victim)));
-    await client.create<ConfigMap>(CONFIGMAPS, { ...forged, metadata: { ...forged.metadata, namespace: 'shop' } });
+    await client.create(CONFIGMAPS, { ...forged, metadata: { ...forged.metadata, namespace: 'shop' } });
     await clock.advance(1_000);
     assert.ok(!quarantine.skips(item(victim)));
   });

@@ -10,7 +10,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { applyDefaults } from '../../../src/api/defaults/defaults.js';
 import { ApiError } from '../../../src/api/errors.js';
 import type { KubeObject } from '../../../src/api/object.js';
-import { DEPLOYMENTS, NAMESPACES } from '../../../src/api/resource.js';
+import { DEPLOYMENTS, EVENTS, NAMESPACES } from '../../../src/api/resource.js';
 import { decodeObject } from '../../../src/api/schema/decode.js';
 import { KindRegistry, type ResourceInfo } from '../../../src/api/schema/registry.js';
 import { prepareForCreate } from '../../../src/api/strategy/strategy.js';
@@ -168,7 +168,7 @@ async function runBatch(index: number): Promise<void> {
     replicas: 2,
     template: { ...workload.template, spec: { ...podSpec, priorityClassName: 'system-node-critical' } },
   };
-  await sim.until(client().create<Deployment>(DEPLOYMENTS, { metadata: { namespace: 'other', name: 'web' }, spec }));
+  await sim.until(client().create(DEPLOYMENTS, { metadata: { namespace: 'other', name: 'web' }, spec }));
   const other = keyOf(infoOf('deployments'), 'other', 'web');
   const isAvailable = () => (peer.replica.get(other) as Deployment | undefined)?.status?.availableReplicas === 2;
   await sim.clock.run(isAvailable, { limitMs: 30_000, what: `batch ${index}: the other Deployment` }).catch((error) => {
@@ -180,7 +180,7 @@ async function runBatch(index: number): Promise<void> {
     await ask(`delete ${info.kind}`, client().delete(info, namespace, name));
   }
   await sim.clock.run(3_000, { limitEvents: 300_000 });
-  for (const event of peer.replica.list('', 'events')) {
+  for (const event of peer.replica.list(EVENTS)) {
     const { reason, message = '' } = event as { reason?: string; message?: string };
     if (mode === 'accepted' && BUG.test(message)) problems.add(`Event ${reason}: ${message.slice(0, 400)}`);
   }

@@ -9,7 +9,7 @@ import { attach } from '../../../src/api/gateway/attachment.js';
 import { OVER_BUDGET } from '../../../src/api/skein/namespace-budget.js';
 import { keyOf, type KubeObject } from '../../../src/api/object.js';
 import { EVENTS, NODES, PODS } from '../../../src/api/resource.js';
-import type { Event, Node, Pod, Service } from '../../../src/api/types/core-v1.js';
+import type { Pod, Service } from '../../../src/api/types/core-v1.js';
 import type { Gateway, HTTPRoute } from '../../../src/api/types/gateway-v1.js';
 import type { Ingress, NetworkPolicy } from '../../../src/api/types/networking-v1.js';
 import type { Lister } from '../../../src/client/informer.js';
@@ -335,16 +335,14 @@ describe('budgets of namespaces', function () {
     it('refuse pods with too many terms, say so, and place them when there is room', async () => {
       const deps = { clock: systemClock, log: silentLogger, metrics: noMetrics, random: seededRandom(1) };
       const client = new MemoryClient(deps);
-      client.seed<Node>(NODES, node('n'));
+      client.seed(NODES, node('n'));
       for (const pod of [...times(14, (i) => heavy(i, 'n')), heavy(14), podWithTerms('shop', 17, 1)])
-        client.seed<Pod>(PODS, pod);
-      for (const pod of [podWithTerms('big', 15, 7_000), podWithTerms('big', 16, 7_000, 'n')])
-        client.seed<Pod>(PODS, pod);
+        client.seed(PODS, pod);
+      for (const pod of [podWithTerms('big', 15, 7_000), podWithTerms('big', 16, 7_000, 'n')]) client.seed(PODS, pod);
       const scheduler = createScheduler({ ...deps, client }, { initialBackoffMs: 5, maxBackoffMs: 20 });
-      const isPlaced = (uid: string) =>
-        client.all<Pod>(PODS).some((pod) => pod.metadata.uid === uid && pod.spec?.nodeName);
+      const isPlaced = (uid: string) => client.all(PODS).some((pod) => pod.metadata.uid === uid && pod.spec?.nodeName);
       const told = (name: string) =>
-        client.all<Event>(EVENTS).find(({ type, involvedObject }) => type === 'Warning' && involvedObject.name === name)
+        client.all(EVENTS).find(({ type, involvedObject }) => type === 'Warning' && involvedObject.name === name)
           ?.message ?? '';
       const until = waiter(60_000, { pollMs: 5, failOnError: true });
       await scheduler.start();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { seededRandom } from '../../../src/base/random.js';
 import { ApiError, isAlreadyExists, isConflict, isExpired, isNotFound } from '../../../src/api/errors.js';
 import { CONFIGMAPS, NAMESPACES, PODS } from '../../../src/api/resource.js';
-import type { ConfigMap, Namespace, Pod } from '../../../src/api/types/core-v1.js';
+import type { ConfigMap, Pod } from '../../../src/api/types/core-v1.js';
 import type { WatchEvent } from '../../../src/client/client.js';
 import { ManualClock, settle } from '../../simulator/manual-clock.js';
 import { MemoryClient } from '../../simulator/memory-client.js';
@@ -32,9 +32,9 @@ describe('MemoryClient', () => {
 
   it('keeps status and spec apart', async () => {
     const client = make();
-    const made = await client.create<Pod>(PODS, { ...pod('a'), status: { phase: 'Running' } });
+    const made = await client.create(PODS, { ...pod('a'), status: { phase: 'Running' } });
     assert.deepEqual(made.status, { phase: 'Pending' });
-    const running = await client.updateStatus<Pod>(PODS, {
+    const running = await client.updateStatus(PODS, {
       ...made,
       spec: { containers: [], nodeName: 'ignored' },
       status: { phase: 'Running' },
@@ -51,7 +51,7 @@ describe('MemoryClient', () => {
     const abort = new AbortController();
     const events: WatchEvent<ConfigMap>[] = [];
     const done = collect(
-      client.watch<ConfigMap>(CONFIGMAPS, { resourceVersion, labelSelector: 'app=x', signal: abort.signal }),
+      client.watch(CONFIGMAPS, { resourceVersion, labelSelector: 'app=x', signal: abort.signal }),
       events,
     );
     await client.update(CONFIGMAPS, {
@@ -83,7 +83,7 @@ describe('MemoryClient', () => {
     await client.create(PODS, pod('bound'));
     await client.createSubresource(PODS, 'ns', 'bound', 'binding', { target: { name: 'node' } });
     await client.delete(PODS, 'ns', 'bound');
-    const dying = await client.get<Pod>(PODS, 'ns', 'bound');
+    const dying = await client.get(PODS, 'ns', 'bound');
     assert.equal(dying.metadata.deletionGracePeriodSeconds, 30);
     assert.equal(dying.metadata.deletionTimestamp, '2026-01-01T00:00:30Z');
     await client.delete(PODS, 'ns', 'bound', { gracePeriodSeconds: 0 });
@@ -105,7 +105,7 @@ describe('MemoryClient', () => {
     await client.create(NAMESPACES, { metadata: { name: 'ns' } });
     await client.delete(NAMESPACES, '', 'ns');
     await assert.rejects(client.create(CONFIGMAPS, map('a')), (error: ApiError) => error.code === 403);
-    const namespace = structuredClone(await client.get<Namespace>(NAMESPACES, '', 'ns'));
+    const namespace = structuredClone(await client.get(NAMESPACES, '', 'ns'));
     namespace.spec = { finalizers: [] };
     await client.update(NAMESPACES, namespace, { subresource: 'finalize' });
     await assert.rejects(client.get(NAMESPACES, '', 'ns'), isNotFound);

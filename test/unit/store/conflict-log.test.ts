@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import type { KubeObject } from '../../../src/api/object.js';
-import { keyString, type WriteTransaction } from '../../../src/store/object-store.js';
+import { keyString, readerOf, type WriteTransaction } from '../../../src/store/object-store.js';
 import { ConflictLog, conflictsIn, type MergeReport } from '../../../src/store/replication/conflict-log.js';
 
 const LIMITS = { values: 5, bytes: 1_500 };
@@ -27,7 +27,7 @@ class State implements WriteTransaction {
     this.objects.delete(keyString(key));
     return before;
   }
-  names = () => conflictsIn(this).map(({ metadata }) => metadata.name);
+  names = () => conflictsIn(readerOf(this)).map(({ metadata }) => metadata.name);
 }
 
 const reportOf = (object: number, size: number): MergeReport => ({
@@ -64,7 +64,7 @@ describe('the list of what merges overrode', () => {
             const there = new State();
             there.nowMs = one.nowMs - ageMs;
             new ConflictLog({ values: 100, bytes: 1e6 }).note(there, all);
-            for (const conflict of conflictsIn(there)) {
+            for (const conflict of conflictsIn(readerOf(there))) {
               const key = { group: 'internal.skein.dev', resource: 'mergeconflicts', namespace: '' };
               const name = conflict.metadata.name ?? '';
               if (one.get({ ...key, name })) continue;

@@ -17,7 +17,6 @@ import { connectionText } from './connection-text.js';
 import { dialWithin } from '../../../base/dial-timeout.js';
 import { forwardedHeaders, forwardExchange, tunnelExchange } from './forwarding.js';
 import { checkLogOptions } from './log-options.js';
-import type { ResolverDeps } from './service-resolver.js';
 import {
   forwardedFor,
   isPort,
@@ -281,9 +280,8 @@ export class NodeProxy {
     const asked = proxiedName(path.name, 'service');
     const service = this.deps.reads.present(SERVICES, path.namespace, asked.name) as Service;
     const { store, random } = this.deps;
-    const objects = { get: store.get.bind(store), list: store.list.bind(store) } as ResolverDeps['objects'];
     return webDestination(
-      serviceTarget({ objects, random, endpointHost: this.endpointHost }, service, asked),
+      serviceTarget({ objects: store, random, endpointHost: this.endpointHost }, service, asked),
       asked,
       path,
       url,

@@ -1,8 +1,8 @@
 /** Where a Service is reached from here: a ready endpoint of its slices. */
 import type { Random } from '../../../base/random.js';
-import type { KubeObject } from '../../../api/object.js';
+import { ENDPOINTSLICES } from '../../../api/resource.js';
 import type { Service } from '../../../api/types/core-v1.js';
-import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
+import type { ObjectReader } from '../../../store/object-store.js';
 
 export interface ServiceTarget {
   readonly namespace: string;
@@ -12,10 +12,7 @@ export interface ServiceTarget {
 
 export interface ResolverDeps {
   readonly random: Random;
-  readonly objects: {
-    get(key: { group: string; resource: string; namespace: string; name: string }): KubeObject | undefined;
-    list(group: string, resource: string, namespace?: string): readonly KubeObject[];
-  };
+  readonly objects: Pick<ObjectReader, 'get' | 'list'>;
   /** Where this machine reaches that address of that node; it differs for host-network pods of another site. */
   readonly endpointHost?: ((node: string, address: string) => string) | undefined;
 }
@@ -46,9 +43,8 @@ export function readyEndpoint(
   { namespace, name, portName }: { readonly namespace: string; readonly name: string; readonly portName: string },
 ): { host: string; port: number } {
   const found: { host: string; port: number }[] = [];
-  for (const object of objects.list('discovery.k8s.io', 'endpointslices', namespace)) {
-    if (object.metadata.labels?.[SERVICE_LABEL] !== name) continue;
-    const slice = object as unknown as EndpointSlice;
+  for (const slice of objects.list(ENDPOINTSLICES, namespace)) {
+    if (slice.metadata.labels?.[SERVICE_LABEL] !== name) continue;
     const target = slice.ports?.find((candidate) => (candidate.name ?? '') === portName)?.port;
     if (target === undefined) continue;
     for (const { addresses, conditions, nodeName = '' } of slice.endpoints ?? []) {

@@ -31,7 +31,7 @@ export function consistentRead(
     key,
     objects() {
       if (key.name !== '' && namespace !== undefined) return [store.get(key) ?? []].flat();
-      return store.list(group, resource, selection.namespace).filter((object) => selection.matches(object));
+      return store.list({ group, resource }, selection.namespace).filter((object) => selection.matches(object));
     },
     isPrivileged: () =>
       !user.name.startsWith('system:serviceaccount:') &&

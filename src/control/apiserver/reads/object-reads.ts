@@ -214,7 +214,7 @@ export class ObjectReads {
     const remote = view?.remote;
     if (view === undefined || remote === undefined) return this.select(resource, selection);
     const { group, resource: plural } = view.storage;
-    const stored = this.deps.store.list(group, plural, selection.namespace);
+    const stored = this.deps.store.list({ group, resource: plural }, selection.namespace);
     this.sizes.note(resource, selection.namespace, stored.length);
     const shown = await this.converted(remote, stored);
     return selection.everything ? shown : shown.filter((object) => selection.matches(object));
@@ -246,7 +246,9 @@ export class ObjectReads {
       const shown = found && view.fromStorage(found);
       return shown && selection.matches(shown) ? [shown] : [];
     }
-    const all = this.deps.store.list(group, resource, selection.namespace).map((object) => view.fromStorage(object));
+    const all = this.deps.store
+      .list({ group, resource }, selection.namespace)
+      .map((object) => view.fromStorage(object));
     this.sizes.note(target, selection.namespace, all.length);
     return selection.everything ? all : all.filter((object) => selection.matches(object));
   }
@@ -257,7 +259,7 @@ export class ObjectReads {
       const found = store.get({ group, resource, namespace: selection.namespace, name: selection.name });
       return found && selection.matches(found) ? [found] : [];
     }
-    const all = store.list(group, resource, selection.namespace);
+    const all = store.list({ group, resource }, selection.namespace);
     this.sizes.note({ group, resource }, selection.namespace, all.length);
     return selection.everything ? all : all.filter((object) => selection.matches(object));
   }

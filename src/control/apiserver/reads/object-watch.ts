@@ -64,7 +64,7 @@ export function watchObjects(
   let start = from;
   if (start === undefined) {
     start = store.revision;
-    const stored = store.list(group, resource, selection.namespace);
+    const stored = store.list({ group, resource }, selection.namespace);
     if (remote) remote.initial(stored, start);
     else {
       initial(view === undefined ? stored : stored.map((object) => view.fromStorage(object)));

@@ -16,7 +16,7 @@ export function listAt(
   revision: Revision,
 ): readonly KubeObject[] {
   const since: StoreEvent[] = [];
-  const now = store.list(group, resource, namespace);
+  const now = store.list({ group, resource }, namespace);
   // What is in the history is delivered before `watch` returns.
   const end = store.watch(group, resource, namespace, revision, {
     onEvents: (events) => since.push(...events),

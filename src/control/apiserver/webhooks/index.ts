@@ -94,7 +94,7 @@ function judgeUnwritten(
   policies.validate?.(attributes, {
     nowMs: clock.nowMs(),
     get: (group, resource, namespace, name) => store.get({ group, resource, namespace, name }),
-    list: (group, resource, namespace) => store.list(group, resource, namespace),
+    list: (group, resource, namespace) => store.list({ group, resource }, namespace),
     // Bodies of such requests have one version.
     inVersion: (shown) => shown,
   });

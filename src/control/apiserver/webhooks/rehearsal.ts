@@ -37,7 +37,7 @@ class Halt extends Error {}
 export function createRehearsal({ store, clock, ...deps }: RehearsalDeps): Rehearse {
   const head: HeadReader = {
     get: (key) => store.get(parseKey(key)),
-    list: (group, resource, namespace) => [...store.list(group, resource, namespace)],
+    list: (group, resource, namespace) => [...store.list({ group, resource }, namespace)],
   };
   return (request, until) => {
     const subjects: AdmissionAttributes[] = [];

@@ -29,9 +29,9 @@ const WORKERS = 5;
 
 export function apiServiceAvailabilityController(deps: SharedDeps, servers: AggregatedServers): Controller {
   const { client, clock } = deps;
-  const apis = deps.informers.of<APIService>(APISERVICES);
-  const services = deps.informers.of<Service>(SERVICES);
-  const slices = deps.informers.of<EndpointSlice>(ENDPOINTSLICES);
+  const apis = deps.informers.of(APISERVICES);
+  const services = deps.informers.of(SERVICES);
+  const slices = deps.informers.of(ENDPOINTSLICES);
   const controller = new Controller(deps, {
     name: 'apiservice-availability',
     workers: WORKERS,
@@ -84,7 +84,7 @@ export function apiServiceAvailabilityController(deps: SharedDeps, servers: Aggr
     const found = judge(api, servers.isOwn(api.spec?.group ?? ''), backend) ?? (await ask(api));
     const conditions = withAvailability(api, found, rfc3339(clock.nowMs()));
     if (conditions) {
-      await client.updateStatus<APIService>(APISERVICES, { ...api, status: { ...api.status, conditions } });
+      await client.updateStatus(APISERVICES, { ...api, status: { ...api.status, conditions } });
       if (isAvailable(api) && found.status === 'False') outages.inc({ name, reason: found.reason });
     }
     if (!api.spec?.service) return undefined;

@@ -9,7 +9,6 @@ import { NEWEST_MINOR } from '../../../api/features/gates.js';
 import type { KubeObject } from '../../../api/object.js';
 import { APISERVICES } from '../../../api/resource.js';
 import type { CustomResourceDefinition } from '../../../api/types/apiextensions-v1.js';
-import type { APIService } from '../../../api/types/apiregistration-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { planApiServices, type GroupVersion } from './plan.js';
@@ -26,7 +25,7 @@ function servedBy(definition: CustomResourceDefinition): GroupVersion[] {
 /** `builtIn`: what is served without definitions. */
 export function apiServicesController(deps: SharedDeps, builtIn: () => readonly GroupVersion[]): Service {
   const { client } = deps;
-  const services = deps.informers.of<APIService>(APISERVICES);
+  const services = deps.informers.of(APISERVICES);
   const definitions = deps.informers.of<KubeObject>(DEFINITIONS);
   const controller = new Controller(deps, { name: 'apiservices', waitFor: [services, definitions], reconcile });
   // In a cluster without these objects, no event would trigger the first reconcile.
@@ -39,7 +38,7 @@ export function apiServicesController(deps: SharedDeps, builtIn: () => readonly 
     const custom = definitions.list().flatMap((object) => servedBy(asDefinition(object)));
     const { create, remove } = planApiServices(builtIn(), custom, services.list());
     for (const service of create) {
-      await unless(isAlreadyExists, client.create<APIService>(APISERVICES, service));
+      await unless(isAlreadyExists, client.create(APISERVICES, service));
     }
     for (const name of remove) await unless(isNotFound, client.delete(APISERVICES, '', name));
     // No event signals that the last peer was upgraded and more groups are served.

@@ -15,8 +15,8 @@ import {
 import { attachmentName, isAttachmentName, needsAttachment } from '../../../api/storage/attachments.js';
 import { claimNamesOf, writeLeaseName } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
-import type { CSIDriver, VolumeAttachment } from '../../../api/types/storage-v1.js';
+import type { Node, PersistentVolume, Pod } from '../../../api/types/core-v1.js';
+import type { VolumeAttachment } from '../../../api/types/storage-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { BY_NAMESPACE } from '../informer-set.js';
@@ -29,12 +29,12 @@ const LOOK_MS = 1_000;
 
 export function attachDetachController(deps: SharedDeps): Controller {
   const { client, clock } = deps;
-  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
-  const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-  const pods = deps.informers.of<Pod>(PODS);
-  const drivers = deps.informers.of<CSIDriver>(CSIDRIVERS);
-  const attachments = deps.informers.of<VolumeAttachment>(VOLUMEATTACHMENTS);
-  const machines = deps.informers.of<Node>(NODES);
+  const volumes = deps.informers.of(PERSISTENTVOLUMES);
+  const claims = deps.informers.of(PERSISTENTVOLUMECLAIMS);
+  const pods = deps.informers.of(PODS);
+  const drivers = deps.informers.of(CSIDRIVERS);
+  const attachments = deps.informers.of(VOLUMEATTACHMENTS);
+  const machines = deps.informers.of(NODES);
   const controller = new Controller(deps, {
     name: 'attachdetach',
     waitFor: [volumes, claims, pods, drivers, attachments, machines],
@@ -96,7 +96,7 @@ export function attachDetachController(deps: SharedDeps): Controller {
       isLeaseAbandoned(lease, volume, runningNode(deps, holder), idleMs)
     ) {
       // The change goes through the Lease, so it is rejected without a majority or if it races with a renewal.
-      await client.update<Lease>(LEASES, { ...lease, spec: { ...lease.spec, holderIdentity: '' } });
+      await client.update(LEASES, { ...lease, spec: { ...lease.spec, holderIdentity: '' } });
     }
     const isMounted = (node: string) => isUnmounting(volume, runningNode(deps, node), idleMs);
     const plan = planAttachments(volume, nodes, present, holder, isMounted);
@@ -129,8 +129,8 @@ export function attachDetachController(deps: SharedDeps): Controller {
 
 /** Pods that have the volume, or are about to. */
 function usersOf({ informers }: SharedDeps, volume: PersistentVolume | undefined): Pod[] {
-  const claims = informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-  const pods = informers.of<Pod>(PODS);
+  const claims = informers.of(PERSISTENTVOLUMECLAIMS);
+  const pods = informers.of(PODS);
   const { namespace = '', name = '', uid } = volume?.spec?.claimRef ?? {};
   if (!volume || claims.get(namespace, name)?.metadata.uid !== uid) return [];
   return pods
@@ -140,7 +140,7 @@ function usersOf({ informers }: SharedDeps, volume: PersistentVolume | undefined
 
 async function leaseOf({ client }: SharedDeps, volume: string): Promise<Lease | undefined> {
   try {
-    return await client.get<Lease>(LEASES, 'kube-system', writeLeaseName(volume));
+    return await client.get(LEASES, 'kube-system', writeLeaseName(volume));
   } catch (error) {
     if (isNotFound(error)) return undefined;
     throw error;
@@ -150,7 +150,7 @@ async function leaseOf({ client }: SharedDeps, volume: string): Promise<Lease | 
 async function attach({ client }: SharedDeps, { metadata, spec }: PersistentVolume, nodeName: string): Promise<void> {
   const { driver = '', volumeHandle = '' } = spec?.csi ?? {};
   try {
-    await client.create<VolumeAttachment>(VOLUMEATTACHMENTS, {
+    await client.create(VOLUMEATTACHMENTS, {
       apiVersion: 'storage.k8s.io/v1',
       kind: 'VolumeAttachment',
       metadata: { name: attachmentName(volumeHandle, driver, nodeName) },
@@ -171,7 +171,7 @@ async function detach({ client }: SharedDeps, name: string): Promise<void> {
 
 function tellAttached(deps: SharedDeps, { spec }: VolumeAttachment): void {
   const events = deps.events('attachdetach-controller');
-  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+  const volumes = deps.informers.of(PERSISTENTVOLUMES);
   const name = spec.source.persistentVolumeName ?? '';
   for (const pod of usersOf(deps, volumes.get('', name))) {
     if (pod.spec?.nodeName !== spec.nodeName) continue;
@@ -188,6 +188,6 @@ function tellBlocked(deps: SharedDeps, pod: Pod, name: string): void {
 
 /** A machine that is known to be off is not waited for, like one whose Node was deleted. */
 function runningNode({ informers }: SharedDeps, name: string): Node | undefined {
-  const node = informers.of<Node>(NODES).get('', name);
+  const node = informers.of(NODES).get('', name);
   return node && !isPoweredOff(node) ? node : undefined;
 }

@@ -12,9 +12,8 @@ import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import { ENDPOINTS, ENDPOINTSLICES, NAMESPACES, SERVICES, type ResourceRef } from '../../../api/resource.js';
 import { SYSTEM_NAMESPACES } from '../../../api/system-namespaces.js';
-import type { Endpoints, Namespace, Service } from '../../../api/types/core-v1.js';
+import type { Endpoints, Service } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
-import type { PriorityClass } from '../../../api/types/scheduling-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { familyOf } from '../endpoints/service-pods.js';
@@ -49,11 +48,11 @@ const KEY = 'cluster';
 
 export function bootstrapController(deps: SharedDeps, options: BootstrapOptions): Running {
   const { client } = deps;
-  const namespaces = deps.informers.of<Namespace>(NAMESPACES);
-  const services = deps.informers.of<Service>(SERVICES);
-  const endpoints = deps.informers.of<Endpoints>(ENDPOINTS);
-  const slices = deps.informers.of<EndpointSlice>(ENDPOINTSLICES);
-  const classes = deps.informers.of<PriorityClass>(PRIORITYCLASSES);
+  const namespaces = deps.informers.of(NAMESPACES);
+  const services = deps.informers.of(SERVICES);
+  const endpoints = deps.informers.of(ENDPOINTS);
+  const slices = deps.informers.of(ENDPOINTSLICES);
+  const classes = deps.informers.of(PRIORITYCLASSES);
   const controller = new Controller(deps, {
     name: 'bootstrap',
     waitFor: [namespaces, services, endpoints, slices, classes],
@@ -118,7 +117,7 @@ export function bootstrapController(deps: SharedDeps, options: BootstrapOptions)
     if (!services.get(namespace, name)) await ensure(SERVICES, service);
   }
 
-  async function ensure<T extends KubeObject>(resource: ResourceRef, object: T): Promise<void> {
+  async function ensure<T extends KubeObject>(resource: ResourceRef<T>, object: T): Promise<void> {
     try {
       await client.create<T>(resource, object);
     } catch (error) {
@@ -126,7 +125,7 @@ export function bootstrapController(deps: SharedDeps, options: BootstrapOptions)
     }
   }
 
-  async function put<T extends KubeObject>(resource: ResourceRef, wanted: T, present: T | undefined): Promise<void> {
+  async function put<T extends KubeObject>(resource: ResourceRef<T>, wanted: T, present: T | undefined): Promise<void> {
     if (!present) {
       await ensure(resource, wanted);
       return;

@@ -5,7 +5,7 @@
 import type { ResourceRef } from '../../../api/resource.js';
 import type { PriorityClass } from '../../../api/types/scheduling-v1.js';
 
-export const PRIORITYCLASSES: ResourceRef = Object.freeze({
+export const PRIORITYCLASSES: ResourceRef<PriorityClass> = Object.freeze({
   group: 'scheduling.k8s.io',
   version: 'v1',
   resource: 'priorityclasses',

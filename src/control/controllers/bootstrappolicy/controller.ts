@@ -6,7 +6,6 @@
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import { NAMESPACES, type ResourceRef } from '../../../api/resource.js';
-import type { Namespace } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { planBinding, planRole, type AnyBinding, type AnyRole, type Plan } from './plan.js';
@@ -33,7 +32,7 @@ interface Item {
 
 export function bootstrapPolicyController(deps: SharedDeps, policy: DefaultPolicy = DEFAULT_POLICY): Controller {
   const { client, informers } = deps;
-  const namespaces = informers.of<Namespace>(NAMESPACES);
+  const namespaces = informers.of(NAMESPACES);
   const all = [CLUSTERROLES, ROLES, CLUSTERROLEBINDINGS, ROLEBINDINGS].map((ref) => informers.of<KubeObject>(ref));
   const items = new Map<string, Item>();
   const controller = new Controller(deps, {

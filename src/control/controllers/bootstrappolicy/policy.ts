@@ -1,6 +1,7 @@
 /**
  * The whole default policy: roles before what binds them, and first of all what lets anybody ask for a peer's health.
  */
+import type { KubeObject } from '../../../api/object.js';
 import type { ResourceRef } from '../../../api/resource.js';
 import type {
   ClusterRole,
@@ -14,13 +15,13 @@ import { CLUSTER_ROLES } from './cluster-roles.js';
 import { CONTROLLER_RULES } from './controller-roles.js';
 import { account, EVENTS, group, RBAC_GROUP, READ, rule, user } from './rule.js';
 
-const ref = (resource: string, kind: string, namespaced: boolean): ResourceRef =>
+const ref = <T extends KubeObject>(resource: string, kind: string, namespaced: boolean): ResourceRef<T> =>
   Object.freeze({ group: RBAC_GROUP, version: 'v1', resource, kind, namespaced });
 
-export const CLUSTERROLES = ref('clusterroles', 'ClusterRole', false);
-export const ROLES = ref('roles', 'Role', true);
-export const CLUSTERROLEBINDINGS = ref('clusterrolebindings', 'ClusterRoleBinding', false);
-export const ROLEBINDINGS = ref('rolebindings', 'RoleBinding', true);
+export const CLUSTERROLES = ref<ClusterRole>('clusterroles', 'ClusterRole', false);
+export const ROLES = ref<Role>('roles', 'Role', true);
+export const CLUSTERROLEBINDINGS = ref<ClusterRoleBinding>('clusterrolebindings', 'ClusterRoleBinding', false);
+export const ROLEBINDINGS = ref<RoleBinding>('rolebindings', 'RoleBinding', true);
 
 /** Unless this annotation is "false", missing parts of the object are restored. */
 export const AUTOUPDATE = 'rbac.authorization.kubernetes.io/autoupdate';

@@ -6,7 +6,6 @@ import { CertificateRequestError, parseRequest, type ParsedRequest } from '../..
 import { KUBELET_CLIENT_SIGNER, KUBELET_SERVING_SIGNER, signerProblem } from '../../../api/certificates/signers.js';
 import { isPeerNode } from '../../../api/skein/node-kinds.js';
 import { NODES } from '../../../api/resource.js';
-import type { Node } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { servingProblem } from './node-claims.js';
@@ -35,8 +34,8 @@ const NODE_USER = 'system:node:';
 type Decision = { readonly approval: string } | { readonly approval?: undefined; readonly problem?: string };
 
 export function certificateApproverController(deps: SharedDeps, options: CertificateApproverOptions): Controller {
-  const requests = deps.informers.of<Request>(CERTIFICATE_REQUESTS);
-  const nodes = deps.informers.of<Node>(NODES);
+  const requests = deps.informers.of(CERTIFICATE_REQUESTS);
+  const nodes = deps.informers.of(NODES);
   const controller = new Controller(deps, { name: 'csrapproving', waitFor: [requests, nodes], reconcile });
   requests.addHandler({ onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? '') });
   // A kubelet asks for its serving certificate as soon as it knows its addresses, which may be before its Node shows
@@ -61,7 +60,7 @@ export function certificateApproverController(deps: SharedDeps, options: Certifi
       return { requeueAfterMs: AGAIN_MS };
     }
     const approved = withCondition(request, 'Approved', 'AutoApproved', decision.approval);
-    await deps.client.update<Request>(CERTIFICATE_REQUESTS, approved, { subresource: 'approval' });
+    await deps.client.update(CERTIFICATE_REQUESTS, approved, { subresource: 'approval' });
   }
 
   async function decideClient(user: CertificateRequester, { commonName }: ParsedRequest): Promise<Decision> {

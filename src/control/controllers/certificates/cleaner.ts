@@ -36,7 +36,7 @@ export function dueMs(request: Request, options: CertificateCleanerOptions = {})
 
 export function certificateCleanerController(deps: SharedDeps, options: CertificateCleanerOptions = {}): Controller {
   const { client, clock } = deps;
-  const requests = deps.informers.of<Request>(CERTIFICATE_REQUESTS);
+  const requests = deps.informers.of(CERTIFICATE_REQUESTS);
   const controller = new Controller(deps, { name: 'csrcleaner', waitFor: [requests], reconcile });
   requests.addHandler({ onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? '') });
 

@@ -8,7 +8,7 @@ import type {
 
 export type Request = CertificateSigningRequest & KubeObject;
 
-export const CERTIFICATE_REQUESTS: ResourceRef = Object.freeze({
+export const CERTIFICATE_REQUESTS: ResourceRef<CertificateSigningRequest> = Object.freeze({
   group: 'certificates.k8s.io',
   version: 'v1',
   resource: 'certificatesigningrequests',

@@ -24,7 +24,7 @@ const MIN_SECONDS = 600;
 
 export function certificateSignerController(deps: SharedDeps, options: CertificateSignerOptions): Controller {
   const { client } = deps;
-  const requests = deps.informers.of<Request>(CERTIFICATE_REQUESTS);
+  const requests = deps.informers.of(CERTIFICATE_REQUESTS);
   const controller = new Controller(deps, { name: 'csrsigning', waitFor: [requests], reconcile });
   requests.addHandler({ onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? '') });
 
@@ -37,7 +37,7 @@ export function certificateSignerController(deps: SharedDeps, options: Certifica
       'problem' in answer
         ? withCondition(request, 'Failed', 'SignerValidationFailure', answer.problem)
         : { ...request, status: { ...request.status, certificate: Buffer.from(answer.pem).toString('base64') } };
-    await client.updateStatus<Request>(CERTIFICATE_REQUESTS, next);
+    await client.updateStatus(CERTIFICATE_REQUESTS, next);
   }
 
   async function sign({ spec }: Request): Promise<{ readonly pem: string } | { readonly problem: string }> {

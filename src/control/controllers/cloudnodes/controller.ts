@@ -13,7 +13,7 @@ import {
 } from '../../../api/cloud-nodes.js';
 import { NODES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { soleHolderOf } from '../../../api/storage/sole-copies.js';
-import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
+import type { Node } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 
@@ -50,8 +50,8 @@ function patchFor(node: Node, holdsVolumes: boolean): object | undefined {
 }
 
 export function cloudNodesController(deps: SharedDeps): Controller {
-  const nodes = deps.informers.of<Node>(NODES);
-  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+  const nodes = deps.informers.of(NODES);
+  const volumes = deps.informers.of(PERSISTENTVOLUMES);
   const controller = new Controller(deps, { name: 'cloud-nodes', waitFor: [nodes, volumes], reconcile });
   let hasProvider = false;
   const wake = () => (hasProvider ? controller.queue.addAfter(KEY, GATHER_MS) : undefined);

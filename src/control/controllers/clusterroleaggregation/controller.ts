@@ -42,7 +42,7 @@ export function aggregatedRules(aggregate: ClusterRole, roles: readonly ClusterR
 }
 
 export function clusterRoleAggregationController(deps: SharedDeps): Controller {
-  const roles = deps.informers.of<ClusterRole>(CLUSTERROLES);
+  const roles = deps.informers.of(CLUSTERROLES);
   /** Aggregating roles as last seen: few, while there may be thousands of others. */
   const aggregates = new Map<string, ClusterRole>();
   const controller = new Controller(deps, { name: 'clusterrole-aggregation', waitFor: [roles], reconcile });
@@ -73,7 +73,7 @@ export function clusterRoleAggregationController(deps: SharedDeps): Controller {
     const rules = aggregatedRules(aggregate, roles.list());
     if (isDeepStrictEqual(rules, aggregate.rules ?? [])) return;
     try {
-      await deps.client.update<ClusterRole>(CLUSTERROLES, { ...aggregate, rules });
+      await deps.client.update(CLUSTERROLES, { ...aggregate, rules });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

@@ -78,7 +78,7 @@ export class RevisionHistory {
     private readonly deps: SharedDeps,
     private readonly kind: RevisionKind,
   ) {
-    this.revisions = deps.informers.of<ControllerRevision>(CONTROLLERREVISIONS);
+    this.revisions = deps.informers.of(CONTROLLERREVISIONS);
     this.written = new SeenWrites(deps.clock, this.revisions);
   }
 
@@ -111,7 +111,7 @@ export class RevisionHistory {
     if (present && present === newest) return { all, update: present, same, collisionCount: collisions };
     const number = jsonInteger(exactInteger(newest?.revision ?? 0) + 1n);
     if (present) {
-      const update = await this.deps.client.update<ControllerRevision>(CONTROLLERREVISIONS, {
+      const update = await this.deps.client.update(CONTROLLERREVISIONS, {
         ...present,
         revision: number,
       });
@@ -135,7 +135,7 @@ export class RevisionHistory {
       const hash = safeHash(JSON.stringify(normal(dataOf(template))) + (collisionCount === 0 ? '' : collisionCount));
       const name = `${ownerName}-${hash}`;
       try {
-        const update = await this.deps.client.create<ControllerRevision>(CONTROLLERREVISIONS, {
+        const update = await this.deps.client.create(CONTROLLERREVISIONS, {
           metadata: {
             namespace,
             name,
@@ -152,7 +152,7 @@ export class RevisionHistory {
         return { update, collisionCount };
       } catch (error) {
         if (!isAlreadyExists(error) || collisionCount - collisions >= MAX_COLLISIONS) throw error;
-        const present = await this.deps.client.get<ControllerRevision>(CONTROLLERREVISIONS, namespace, name);
+        const present = await this.deps.client.get(CONTROLLERREVISIONS, namespace, name);
         if (!isOf(present, template) || !selects.matches(present.metadata.labels)) continue;
         const holder = controllerOf(present);
         if (

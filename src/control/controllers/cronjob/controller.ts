@@ -104,7 +104,7 @@ class Run {
     if (this.status.active?.length === 0) delete this.status.active;
     if (isDeepStrictEqual(this.status, this.cronJob.status ?? {})) return undefined;
     try {
-      return await this.deps.client.updateStatus<CronJob>(CRONJOBS, { ...this.cronJob, status: this.status });
+      return await this.deps.client.updateStatus(CRONJOBS, { ...this.cronJob, status: this.status });
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;
@@ -209,7 +209,7 @@ class Run {
   private async startJob(scheduledMs: number): Promise<void> {
     let job: Job | undefined;
     try {
-      job = await this.deps.client.create<Job>(JOBS, jobOf(this.cronJob, scheduledMs));
+      job = await this.deps.client.create(JOBS, jobOf(this.cronJob, scheduledMs));
       this.event('Normal', 'SuccessfulCreate', `Created job ${job.metadata.name}`);
     } catch (error) {
       if (isNamespaceTerminating(error)) return;
@@ -229,7 +229,7 @@ class Run {
 
   private async liveJob(name: string): Promise<Job | undefined> {
     try {
-      return await this.deps.client.get<Job>(JOBS, this.cronJob.metadata.namespace ?? '', name);
+      return await this.deps.client.get(JOBS, this.cronJob.metadata.namespace ?? '', name);
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;

@@ -188,7 +188,7 @@ class DaemonSetReconciler {
   private async writeStatus(set: DaemonSet, status: NonNullable<DaemonSet['status']>): Promise<void> {
     if (isDeepStrictEqual(status, set.status)) return;
     try {
-      await this.deps.client.updateStatus<DaemonSet>(DAEMONSETS, { ...set, status });
+      await this.deps.client.updateStatus(DAEMONSETS, { ...set, status });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }
@@ -244,7 +244,7 @@ class DaemonSetReconciler {
 
   private async create(key: string, set: DaemonSet, node: string, hash: string): Promise<Error | undefined> {
     try {
-      const created = await this.deps.client.create<Pod>(PODS, podFor(set, node, hash));
+      const created = await this.deps.client.create(PODS, podFor(set, node, hash));
       this.deps
         .events(COMPONENT)
         .event(set, 'Normal', 'SuccessfulCreate', `Created pod: ${created.metadata.name ?? ''}`);

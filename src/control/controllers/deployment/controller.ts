@@ -128,7 +128,7 @@ class DeploymentReconciler {
     const { client } = this.deps;
     if (next.create && !(await this.createReplicaSet(deployment, next.create))) return;
     for (const { replicaSet, from, to } of next.update) {
-      await client.update<ReplicaSet>(REPLICASETS, replicaSet);
+      await client.update(REPLICASETS, replicaSet);
       if (from !== to) this.scaled(deployment, replicaSet, from, to);
     }
     await this.writeStatus(deployment, next.status, next.revision);
@@ -157,7 +157,7 @@ class DeploymentReconciler {
       revision === undefined
         ? deployment.metadata
         : { ...deployment.metadata, annotations: { ...annotations, [REVISION]: revision } };
-    await this.deps.client.updateStatus<Deployment>(DEPLOYMENTS, { ...deployment, metadata, status });
+    await this.deps.client.updateStatus(DEPLOYMENTS, { ...deployment, metadata, status });
   }
 
   /**
@@ -166,7 +166,7 @@ class DeploymentReconciler {
    */
   private async createReplicaSet(deployment: Deployment, replicaSet: ReplicaSet): Promise<boolean> {
     try {
-      const created = await this.deps.client.create<ReplicaSet>(REPLICASETS, replicaSet);
+      const created = await this.deps.client.create(REPLICASETS, replicaSet);
       if (size(created) > 0) this.scaled(deployment, created, 0, size(created));
       return true;
     } catch (error) {
@@ -186,7 +186,7 @@ class DeploymentReconciler {
 
   private async onNameTaken(deployment: Deployment, { metadata }: ReplicaSet): Promise<void> {
     const { client } = this.deps;
-    const present = await client.get<ReplicaSet>(REPLICASETS, metadata.namespace ?? '', metadata.name ?? '');
+    const present = await client.get(REPLICASETS, metadata.namespace ?? '', metadata.name ?? '');
     const isOurs = controllerOf(present)?.uid === deployment.metadata.uid;
     if (isOurs && sameTemplate(present.spec?.template, deployment.spec?.template, HASH_LABEL)) {
       // The watch brings it; should that event be the one already handled, this brings it about.

@@ -116,7 +116,7 @@ class BudgetReconciler {
 
   private async write(budget: PodDisruptionBudget, status: PodDisruptionBudgetStatus): Promise<void> {
     if (isDeepStrictEqual(status, budget.status)) return;
-    await this.deps.client.updateStatus<PodDisruptionBudget>(PODDISRUPTIONBUDGETS, { ...budget, status });
+    await this.deps.client.updateStatus(PODDISRUPTIONBUDGETS, { ...budget, status });
   }
 
   private event(budget: PodDisruptionBudget, type: 'Normal' | 'Warning', reason: string, message: string): void {
@@ -149,7 +149,7 @@ function selectorText(selector: LabelSelector | undefined): string {
  * abandoned, and consumers of the condition (a Job's failure policy) must not be misled.
  */
 export function staleDisruptionController(deps: SharedDeps): Controller {
-  const pods = deps.informers.of<Pod>(PODS);
+  const pods = deps.informers.of(PODS);
   const controller = new Controller(deps, { name: 'stale-disruption', waitFor: [pods], reconcile });
   pods.addHandler({
     onUpsert: (pod) => {
@@ -171,7 +171,7 @@ export function staleDisruptionController(deps: SharedDeps): Controller {
         : condition,
     );
     try {
-      await deps.client.updateStatus<Pod>(PODS, { ...pod, status: { ...pod.status, conditions } });
+      await deps.client.updateStatus(PODS, { ...pod, status: { ...pod.status, conditions } });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

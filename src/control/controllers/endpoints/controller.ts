@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { keyOf, splitKey } from '../../../api/object.js';
 import { ENDPOINTS, PODS, SERVICES } from '../../../api/resource.js';
-import type { Endpoints, Pod, Service } from '../../../api/types/core-v1.js';
+import type { Endpoints } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { withLabels } from '../informer-set.js';
@@ -17,9 +17,9 @@ export interface EndpointsOptions {
 }
 
 export function endpointsController(deps: SharedDeps, options: EndpointsOptions = {}): Controller {
-  const services = deps.informers.of<Service>(SERVICES);
-  const pods = deps.informers.of<Pod>(PODS);
-  const endpoints = deps.informers.of<Endpoints>(ENDPOINTS);
+  const services = deps.informers.of(SERVICES);
+  const pods = deps.informers.of(PODS);
+  const endpoints = deps.informers.of(ENDPOINTS);
   const controller = new Controller(deps, {
     name: 'endpoints',
     workers: options.workers ?? 5,
@@ -53,12 +53,12 @@ export function endpointsController(deps: SharedDeps, options: EndpointsOptions 
     const wanted = planEndpoints(service, behind, present);
     if (!present) {
       try {
-        await deps.client.create<Endpoints>(ENDPOINTS, wanted);
+        await deps.client.create(ENDPOINTS, wanted);
       } catch (error) {
         // Made by the step before; the cache is about to show it, which wakes us.
         if (!isAlreadyExists(error)) throw error;
       }
-    } else if (!isDeepStrictEqual(present, wanted)) await deps.client.update<Endpoints>(ENDPOINTS, wanted);
+    } else if (!isDeepStrictEqual(present, wanted)) await deps.client.update(ENDPOINTS, wanted);
   }
 
   async function remove({ metadata }: Endpoints): Promise<void> {

@@ -2,7 +2,7 @@
 import { keyOf, splitKey } from '../../../api/object.js';
 import { ENDPOINTSLICES, NODES, PODS, SERVICES } from '../../../api/resource.js';
 import { zoneOf } from '../../../api/topology.js';
-import type { Node, Pod, Service } from '../../../api/types/core-v1.js';
+import type { Node } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
 import { servesFeature } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -31,10 +31,10 @@ function serviceOf({ metadata }: EndpointSlice): string | undefined {
 }
 
 export function endpointSliceController(deps: SharedDeps, options: EndpointSliceOptions = {}): Controller {
-  const services = deps.informers.of<Service>(SERVICES);
-  const pods = deps.informers.of<Pod>(PODS);
-  const slices = deps.informers.of<EndpointSlice>(ENDPOINTSLICES);
-  const nodes = deps.informers.of<Node>(NODES);
+  const services = deps.informers.of(SERVICES);
+  const pods = deps.informers.of(PODS);
+  const slices = deps.informers.of(ENDPOINTSLICES);
+  const nodes = deps.informers.of(NODES);
   const seen = new SeenWrites<EndpointSlice>(deps.clock, slices);
   const triggers = new TriggerTimes();
   const controller = new Controller(deps, {

@@ -12,8 +12,8 @@ export async function executeSlices(
   plan: SlicePlan,
   seen: SeenWrites<EndpointSlice>,
 ): Promise<void> {
-  for (const slice of plan.create) seen.wrote(owner, await client.create<EndpointSlice>(ENDPOINTSLICES, slice));
-  for (const slice of plan.update) seen.wrote(owner, await client.update<EndpointSlice>(ENDPOINTSLICES, slice));
+  for (const slice of plan.create) seen.wrote(owner, await client.create(ENDPOINTSLICES, slice));
+  for (const slice of plan.update) seen.wrote(owner, await client.update(ENDPOINTSLICES, slice));
   for (const { metadata } of plan.remove) {
     const { namespace = '', name = '', uid = '' } = metadata;
     try {

@@ -28,9 +28,9 @@ function serviceOf({ metadata }: EndpointSlice): string | undefined {
 }
 
 export function endpointsMirroringController(deps: SharedDeps): Controller {
-  const services = deps.informers.of<Service>(SERVICES);
-  const endpoints = deps.informers.of<Endpoints>(ENDPOINTS);
-  const slices = deps.informers.of<EndpointSlice>(ENDPOINTSLICES);
+  const services = deps.informers.of(SERVICES);
+  const endpoints = deps.informers.of(ENDPOINTS);
+  const slices = deps.informers.of(ENDPOINTSLICES);
   const seen = new SeenWrites<EndpointSlice>(deps.clock, slices);
   const controller = new Controller(deps, {
     name: 'endpointslicemirroring',

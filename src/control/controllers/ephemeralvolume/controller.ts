@@ -7,15 +7,15 @@ import { isAlreadyExists } from '../../../api/errors.js';
 import { keyOf, splitKey } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PODS } from '../../../api/resource.js';
 import { claimNameOf, foreignClaimText } from '../../../api/storage/claims.js';
-import type { PersistentVolumeClaim, Pod, Volume } from '../../../api/types/core-v1.js';
+import type { Pod, Volume } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 
 const ephemeralOf = (pod: Pod): Volume[] => (pod.spec?.volumes ?? []).filter(({ ephemeral }) => ephemeral);
 
 export function ephemeralVolumeController(deps: SharedDeps): Controller {
-  const pods = deps.informers.of<Pod>(PODS);
-  const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
+  const pods = deps.informers.of(PODS);
+  const claims = deps.informers.of(PERSISTENTVOLUMECLAIMS);
   const events = deps.events('ephemeral_volume');
   const controller = new Controller(deps, { name: 'ephemeral-volume', waitFor: [pods, claims], reconcile });
   pods.addHandler({
@@ -56,7 +56,7 @@ export function ephemeralVolumeController(deps: SharedDeps): Controller {
     const { annotations, labels } = template.metadata ?? {};
     const reference = { apiVersion: 'v1', kind: 'Pod', name: owner, uid, controller: true, blockOwnerDeletion: true };
     try {
-      await deps.client.create<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+      await deps.client.create(PERSISTENTVOLUMECLAIMS, {
         apiVersion: 'v1',
         kind: 'PersistentVolumeClaim',
         metadata: {

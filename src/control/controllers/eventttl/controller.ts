@@ -59,7 +59,7 @@ class Minutes {
 
 export function eventTtlController(deps: SharedDeps, options: EventTtlOptions = {}): Controller {
   const { client, clock } = deps;
-  const events = deps.informers.of<Event>(EVENTS);
+  const events = deps.informers.of(EVENTS);
   const controller = new Controller(deps, { name: 'eventttl', waitFor: [events], reconcile: sweep });
   controller.queue.add(KEY);
   const minutes = new Minutes();

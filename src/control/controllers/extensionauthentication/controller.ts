@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { CONFIGMAPS, NAMESPACES } from '../../../api/resource.js';
-import type { ConfigMap, Namespace } from '../../../api/types/core-v1.js';
+import type { ConfigMap } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 
@@ -36,8 +36,8 @@ export function extensionAuthenticationController(
   frontProxy: FrontProxyAuthority,
 ): Controller {
   const { client } = deps;
-  const namespaces = deps.informers.of<Namespace>(NAMESPACES);
-  const configMaps = deps.informers.of<ConfigMap>(CONFIGMAPS);
+  const namespaces = deps.informers.of(NAMESPACES);
+  const configMaps = deps.informers.of(CONFIGMAPS);
   const controller = new Controller(deps, {
     name: 'extension-authentication',
     waitFor: [namespaces, configMaps],
@@ -60,9 +60,8 @@ export function extensionAuthenticationController(
     const authority = frontProxy.isCurrent(published) ? published : await frontProxy.authorityPem();
     const data = { 'client-ca-file': caPem, [FRONT_PROXY_CA]: authority, ...FIXED };
     try {
-      if (!present)
-        await client.create<ConfigMap>(CONFIGMAPS, { metadata: { namespace: NAMESPACE, name: NAME }, data });
-      else if (!isDeepStrictEqual(present.data, data)) await client.update<ConfigMap>(CONFIGMAPS, { ...present, data });
+      if (!present) await client.create(CONFIGMAPS, { metadata: { namespace: NAMESPACE, name: NAME }, data });
+      else if (!isDeepStrictEqual(present.data, data)) await client.update(CONFIGMAPS, { ...present, data });
     } catch (error) {
       if (!isAlreadyExists(error) && !isNotFound(error)) throw error;
     }

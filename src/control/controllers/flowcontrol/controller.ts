@@ -16,7 +16,7 @@ import {
 } from '../../../api/flowcontrol/defaults.js';
 import type { KubeObject } from '../../../api/object.js';
 import { FLOWSCHEMAS, PRIORITYLEVELCONFIGURATIONS, type ResourceRef } from '../../../api/resource.js';
-import type { FlowSchema, FlowSchemaCondition, PriorityLevelConfiguration } from '../../../api/types/flowcontrol-v1.js';
+import type { FlowSchema, FlowSchemaCondition } from '../../../api/types/flowcontrol-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 
@@ -60,8 +60,8 @@ export function danglingCondition(flow: FlowSchema, levels: { has(name: string):
 
 export function flowControlController(deps: SharedDeps): Service {
   const { client, clock } = deps;
-  const flows = deps.informers.of<FlowSchema>(FLOWSCHEMAS);
-  const levels = deps.informers.of<PriorityLevelConfiguration>(PRIORITYLEVELCONFIGURATIONS);
+  const flows = deps.informers.of(FLOWSCHEMAS);
+  const levels = deps.informers.of(PRIORITYLEVELCONFIGURATIONS);
   const controller = new Controller(deps, { name: 'flowcontrol', waitFor: [flows, levels], reconcile });
   // In a cluster without these objects, no event would trigger the first reconcile.
   controller.queue.add(KEY);
@@ -77,7 +77,7 @@ export function flowControlController(deps: SharedDeps): Service {
     for (const flow of flows.list()) await showDangling(flow);
   }
 
-  async function put<T extends Specified>(resource: ResourceRef, wanted: T, present: T | undefined): Promise<void> {
+  async function put<T extends Specified>(resource: ResourceRef<T>, wanted: T, present: T | undefined): Promise<void> {
     const write = correction(wanted, present);
     if (!write) return;
     try {
@@ -98,7 +98,7 @@ export function flowControlController(deps: SharedDeps): Service {
       return;
     const status = { conditions: withCondition(conditions, wanted, clock.nowMs()) };
     try {
-      await client.updateStatus<FlowSchema>(FLOWSCHEMAS, { ...flow, status });
+      await client.updateStatus(FLOWSCHEMAS, { ...flow, status });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

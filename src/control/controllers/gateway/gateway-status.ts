@@ -17,16 +17,8 @@ import {
 import { isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
 import type { KubeObject } from '../../../api/object.js';
 import { CONFIGMAPS, NAMESPACES, NODES, SECRETS, SERVICES, type ResourceRef } from '../../../api/resource.js';
-import type { ConfigMap, Namespace, Node, Secret, Service } from '../../../api/types/core-v1.js';
-import type {
-  AnyRoute,
-  Gateway,
-  GatewayClass,
-  GRPCRoute,
-  HTTPRoute,
-  ReferenceGrant,
-  TLSRoute,
-} from '../../../api/types/gateway-v1.js';
+import type { ConfigMap } from '../../../api/types/core-v1.js';
+import type { AnyRoute, Gateway, GatewayClass } from '../../../api/types/gateway-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { stateOf } from '../loadbalancer/nodes.js';
@@ -45,17 +37,17 @@ const CLASS_NAME = 'skein';
 
 export function gatewayStatusController(deps: SharedDeps, options: GatewayOptions): Controller {
   const { informers } = deps;
-  const classes = informers.of<GatewayClass>(GATEWAYCLASSES);
-  const gateways = informers.of<Gateway>(GATEWAYS);
-  const httpRoutes = informers.of<HTTPRoute>(HTTPROUTES);
-  const grpcRoutes = informers.of<GRPCRoute>(GRPCROUTES);
-  const tlsRoutes = informers.of<TLSRoute>(TLSROUTES);
-  const grants = informers.of<ReferenceGrant>(REFERENCEGRANTS);
-  const services = informers.of<Service>(SERVICES);
-  const secrets = informers.of<Secret>(SECRETS);
-  const namespaces = informers.of<Namespace>(NAMESPACES);
-  const nodes = informers.of<Node>(NODES);
-  const maps = informers.of<ConfigMap>(CONFIGMAPS);
+  const classes = informers.of(GATEWAYCLASSES);
+  const gateways = informers.of(GATEWAYS);
+  const httpRoutes = informers.of(HTTPROUTES);
+  const grpcRoutes = informers.of(GRPCROUTES);
+  const tlsRoutes = informers.of(TLSROUTES);
+  const grants = informers.of(REFERENCEGRANTS);
+  const services = informers.of(SERVICES);
+  const secrets = informers.of(SECRETS);
+  const namespaces = informers.of(NAMESPACES);
+  const nodes = informers.of(NODES);
+  const maps = informers.of(CONFIGMAPS);
   const own = [classes, gateways, httpRoutes, grpcRoutes, tlsRoutes, grants];
   const controller = new Controller(deps, {
     name: 'gateway-status',
@@ -110,7 +102,7 @@ export function gatewayStatusController(deps: SharedDeps, options: GatewayOption
 
 async function createClass({ client }: SharedDeps): Promise<void> {
   try {
-    await client.create<GatewayClass>(GATEWAYCLASSES, {
+    await client.create(GATEWAYCLASSES, {
       apiVersion: 'gateway.networking.k8s.io/v1',
       kind: 'GatewayClass',
       metadata: { name: CLASS_NAME },
@@ -123,8 +115,8 @@ async function createClass({ client }: SharedDeps): Promise<void> {
 
 /** Writes the statuses that have changed. `retry` is called when the cache turns out to be behind. */
 function statusWriter({ client, clock, informers }: SharedDeps, options: GatewayOptions, retry: () => void) {
-  const nodes = informers.of<Node>(NODES);
-  const maps = informers.of<ConfigMap>(CONFIGMAPS);
+  const nodes = informers.of(NODES);
+  const maps = informers.of(CONFIGMAPS);
 
   async function putClasses(classes: readonly GatewayClass[]): Promise<void> {
     for (const one of classes) {
@@ -160,7 +152,11 @@ function statusWriter({ client, clock, informers }: SharedDeps, options: Gateway
     return addressesOf(gateway, ready);
   }
 
-  async function putRoutes<T extends AnyRoute>(resource: ResourceRef, routes: readonly T[], { parents }: Attachments) {
+  async function putRoutes<T extends AnyRoute>(
+    resource: ResourceRef<T>,
+    routes: readonly T[],
+    { parents }: Attachments,
+  ) {
     for (const route of routes) {
       const status = routeStatus(route, parents.get(route) ?? [], clock.nowMs());
       if (status) await put(resource, route, status);
@@ -168,7 +164,7 @@ function statusWriter({ client, clock, informers }: SharedDeps, options: Gateway
   }
 
   async function put<T extends KubeObject & { status?: unknown }>(
-    resource: ResourceRef,
+    resource: ResourceRef<T>,
     object: T,
     status: T['status'],
   ) {

@@ -9,8 +9,7 @@ import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { CONTROLLER, isServed, missingClassAdvice } from '../../../api/skein/ingress-class.js';
 import { keyOf, splitKey } from '../../../api/object.js';
 import { INGRESSCLASSES, INGRESSES, NODES } from '../../../api/resource.js';
-import type { Node } from '../../../api/types/core-v1.js';
-import type { Ingress, IngressClass } from '../../../api/types/networking-v1.js';
+import type { Ingress } from '../../../api/types/networking-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { stateOf } from '../loadbalancer/nodes.js';
@@ -23,9 +22,9 @@ const DEFAULT = 'ingressclass.kubernetes.io/is-default-class';
 
 export function ingressStatusController(deps: SharedDeps): Controller {
   const { client } = deps;
-  const ingresses = deps.informers.of<Ingress>(INGRESSES);
-  const classes = deps.informers.of<IngressClass>(INGRESSCLASSES);
-  const nodes = deps.informers.of<Node>(NODES);
+  const ingresses = deps.informers.of(INGRESSES);
+  const classes = deps.informers.of(INGRESSCLASSES);
+  const nodes = deps.informers.of(NODES);
   const controller = new Controller(deps, {
     name: 'ingress-status',
     waitFor: [ingresses, classes, nodes],
@@ -50,7 +49,7 @@ export function ingressStatusController(deps: SharedDeps): Controller {
     if (classes.get('', CLASS_NAME)) return;
     const taken = classes.list().some(({ metadata }) => metadata.annotations?.[DEFAULT] === 'true');
     try {
-      await client.create<IngressClass>(INGRESSCLASSES, {
+      await client.create(INGRESSCLASSES, {
         apiVersion: 'networking.k8s.io/v1',
         kind: 'IngressClass',
         metadata: { name: CLASS_NAME, ...(taken ? {} : { annotations: { [DEFAULT]: 'true' } }) },
@@ -85,7 +84,7 @@ export function ingressStatusController(deps: SharedDeps): Controller {
     const present = (ingress.status?.loadBalancer?.ingress ?? []).map(({ ip }) => ({ ip }));
     if (isDeepStrictEqual(present, wanted)) return;
     try {
-      await client.updateStatus<Ingress>(INGRESSES, { ...ingress, status: { loadBalancer: { ingress: wanted } } });
+      await client.updateStatus(INGRESSES, { ...ingress, status: { loadBalancer: { ingress: wanted } } });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

@@ -351,7 +351,7 @@ class JobReconciler {
 
   private async writeStatus(key: string, job: Job, status: JobStatus): Promise<Job> {
     try {
-      const written = await this.deps.client.updateStatus<Job>(JOBS, { ...job, status });
+      const written = await this.deps.client.updateStatus(JOBS, { ...job, status });
       this.writes.wrote(key, written);
       return written;
     } catch (error) {

@@ -20,8 +20,8 @@ const LOOK_AGAIN_MS = 5_000;
 
 /** This controller's queue keys are pods. */
 export function orphanedJobPodsController(deps: SharedDeps): Controller {
-  const jobs = deps.informers.of<Job>(JOBS);
-  const pods = deps.informers.of<Pod>(PODS);
+  const jobs = deps.informers.of(JOBS);
+  const pods = deps.informers.of(PODS);
   const controller = new Controller(deps, {
     name: 'job-orphaned-pods',
     workers: 2,

@@ -17,7 +17,7 @@ export class PodControl {
 
   async create(job: Job, pod: Pod): Promise<Error | undefined> {
     try {
-      const created = await this.deps.client.create<Pod>(PODS, pod);
+      const created = await this.deps.client.create(PODS, pod);
       this.event(job, 'Normal', 'SuccessfulCreate', `Created pod: ${created.metadata.name}`);
       return undefined;
     } catch (error) {
@@ -56,7 +56,7 @@ export async function releasePod(client: Client, pod: Pod): Promise<Error | unde
     } catch (error) {
       if (!isConflict(error)) throw error;
       // The kubelet wrote the pod's status meanwhile, so read the live pod.
-      const live = await client.get<Pod>(PODS, namespace, name);
+      const live = await client.get(PODS, namespace, name);
       if (live.metadata.uid === uid && isTracked(live)) await takeFinalizer(client, live);
     }
     return undefined;
@@ -68,7 +68,7 @@ export async function releasePod(client: Client, pod: Pod): Promise<Error | unde
 async function takeFinalizer(client: Client, { metadata }: Pod): Promise<void> {
   const { namespace = '', name = '', uid, resourceVersion } = metadata;
   const finalizers = (metadata.finalizers ?? []).filter((finalizer) => finalizer !== TRACKING_FINALIZER);
-  await client.patch<Pod>(PODS, namespace, name, 'merge', {
+  await client.patch(PODS, namespace, name, 'merge', {
     metadata: { uid, resourceVersion, finalizers: finalizers.length > 0 ? finalizers : null },
   });
 }

@@ -14,7 +14,7 @@ import {
 } from '../../../api/bootstrap-token.js';
 import { isNotFound } from '../../../api/errors.js';
 import { CONFIGMAPS, SECRETS } from '../../../api/resource.js';
-import type { ConfigMap, Secret } from '../../../api/types/core-v1.js';
+import type { Secret } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 
@@ -35,8 +35,8 @@ function signature(content: string, { id, secret }: BootstrapToken): string {
 
 export function bootstrapTokensController(deps: SharedDeps): Controller {
   const { client, clock } = deps;
-  const secrets = deps.informers.of<Secret>(SECRETS);
-  const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
+  const secrets = deps.informers.of(SECRETS);
+  const maps = deps.informers.of(CONFIGMAPS);
   const controller = new Controller(deps, { name: 'bootstrap-tokens', waitFor: [secrets, maps], reconcile });
   const onSecret = ({ metadata: { namespace, name = '' } }: Secret) => {
     if (namespace === BOOTSTRAP_NAMESPACE && name.startsWith(bootstrapSecretName(''))) controller.queue.add(KEY);
@@ -77,7 +77,7 @@ export function bootstrapTokensController(deps: SharedDeps): Controller {
       ...Object.entries(info.data ?? {}).filter(([key]) => !key.startsWith(SIGNATURE_PREFIX)),
       ...tokens.map((token) => [SIGNATURE_PREFIX + token.id, signature(kubeconfig, token)] as const),
     ]);
-    if (!isDeepStrictEqual(data, info.data)) await client.update<ConfigMap>(CONFIGMAPS, { ...info, data });
+    if (!isDeepStrictEqual(data, info.data)) await client.update(CONFIGMAPS, { ...info, data });
   }
   return controller;
 }

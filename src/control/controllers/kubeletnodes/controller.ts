@@ -8,7 +8,7 @@ import { CLUSTER_INFO } from '../../../api/bootstrap-token.js';
 import { isAlreadyExists } from '../../../api/errors.js';
 import { KUBELET_NODES } from '../../../api/skein/node-kinds.js';
 import { CONFIGMAPS, ENDPOINTSLICES, NODES, SERVICES } from '../../../api/resource.js';
-import type { ConfigMap, Node, Service } from '../../../api/types/core-v1.js';
+import type { ConfigMap } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { ApiEndpoints } from '../bootstrap/controller.js';
@@ -29,10 +29,10 @@ const RESYNC_MS = 600_000;
 
 export function kubeletNodesController(deps: SharedDeps, { apiEndpoints, facts }: KubeletNodesOptions): Running {
   const { client } = deps;
-  const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
-  const nodes = deps.informers.of<Node>(NODES);
-  const services = deps.informers.of<Service>(SERVICES);
-  const slices = deps.informers.of<EndpointSlice>(ENDPOINTSLICES);
+  const maps = deps.informers.of(CONFIGMAPS);
+  const nodes = deps.informers.of(NODES);
+  const services = deps.informers.of(SERVICES);
+  const slices = deps.informers.of(ENDPOINTSLICES);
   const controller = new Controller(deps, {
     name: 'kubelet-nodes',
     waitFor: [maps, nodes, services, slices],
@@ -73,20 +73,20 @@ export function kubeletNodesController(deps: SharedDeps, { apiEndpoints, facts }
     // This is written last, because its signature tells `skein token create` that a kubelet can join.
     const kubeconfig = publicKubeconfig(all);
     const info = maps.get(CLUSTER_INFO.namespace, CLUSTER_INFO.name);
-    if (!info) await client.create<ConfigMap>(CONFIGMAPS, { metadata: { ...CLUSTER_INFO }, data: { kubeconfig } });
+    if (!info) await client.create(CONFIGMAPS, { metadata: { ...CLUSTER_INFO }, data: { kubeconfig } });
     else if (info.data?.['kubeconfig'] !== kubeconfig)
       await client.update(CONFIGMAPS, { ...info, data: { kubeconfig } });
   }
 
   async function publishNetwork(map: ConfigMap): Promise<void> {
     const data = networkData(nodes.list(), apiEndpoints.current(), facts().clusterCidr);
-    if (!isDeepStrictEqual(map.data, data)) await client.update<ConfigMap>(CONFIGMAPS, { ...map, data });
+    if (!isDeepStrictEqual(map.data, data)) await client.update(CONFIGMAPS, { ...map, data });
     const wanted = remoteDnsSlice(slices.list(REMOTE_DNS.namespace), nodes.list());
     const present = slices.get(REMOTE_DNS.namespace, REMOTE_DNS.name);
     const addressesOf = ({ endpoints }: EndpointSlice) => (endpoints ?? []).flatMap(({ addresses }) => addresses);
     if (!present) await client.create(ENDPOINTSLICES, wanted);
     else if (!isDeepStrictEqual(addressesOf(present), addressesOf(wanted)))
-      await client.update(ENDPOINTSLICES, { ...present, endpoints: wanted.endpoints });
+      await client.update(ENDPOINTSLICES, { ...present, endpoints: wanted.endpoints ?? [] });
   }
   return listening(controller, () => apiEndpoints.onChange(wake));
 }

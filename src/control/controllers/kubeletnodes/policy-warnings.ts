@@ -6,8 +6,7 @@ import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
 import { keyOf } from '../../../api/object.js';
 import { policySelecting } from '../../../api/policy-selection.js';
 import { NETWORKPOLICIES, NODES, PODS } from '../../../api/resource.js';
-import type { Node, Pod } from '../../../api/types/core-v1.js';
-import type { NetworkPolicy } from '../../../api/types/networking-v1.js';
+import type { Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { BY_NODE } from '../informer-set.js';
@@ -17,9 +16,9 @@ import { isPodTerminated } from '../pod-state.js';
 const REPEAT_MS = 1_800_000;
 
 export function policyWarningsController(deps: SharedDeps): Controller {
-  const nodes = deps.informers.of<Node>(NODES);
-  const pods = deps.informers.of<Pod>(PODS);
-  const policies = deps.informers.of<NetworkPolicy>(NETWORKPOLICIES);
+  const nodes = deps.informers.of(NODES);
+  const pods = deps.informers.of(PODS);
+  const policies = deps.informers.of(NETWORKPOLICIES);
   const controller = new Controller(deps, { name: 'policy-warnings', waitFor: [nodes, pods, policies], reconcile });
   const upstream = new Set<string>();
   const wakePodsOn = (node: string, namespace?: string) => {

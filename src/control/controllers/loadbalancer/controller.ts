@@ -16,10 +16,8 @@ import { GATEWAY_ADDRESSES } from '../../../api/gateway/addresses.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../api/gateway/resources.js';
 import { keyOf, type KubeObject } from '../../../api/object.js';
 import { CONFIGMAPS, ENDPOINTSLICES, INGRESSCLASSES, INGRESSES, NODES, SERVICES } from '../../../api/resource.js';
-import type { ConfigMap, Node, Service } from '../../../api/types/core-v1.js';
+import type { ConfigMap, Service } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
-import type { Gateway, GatewayClass } from '../../../api/types/gateway-v1.js';
-import type { Ingress, IngressClass } from '../../../api/types/networking-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
 import type { SharedDeps } from '../deps.js';
@@ -47,15 +45,15 @@ const KEY = 'addresses';
 const GATHER_MS = 20;
 
 export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOptions): Controller {
-  const services = deps.informers.of<Service>(SERVICES);
-  const nodes = deps.informers.of<Node>(NODES);
-  const slices = deps.informers.of<EndpointSlice>(ENDPOINTSLICES);
-  const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
+  const services = deps.informers.of(SERVICES);
+  const nodes = deps.informers.of(NODES);
+  const slices = deps.informers.of(ENDPOINTSLICES);
+  const maps = deps.informers.of(CONFIGMAPS);
   const http = {
-    ingresses: deps.informers.of<Ingress>(INGRESSES),
-    classes: deps.informers.of<IngressClass>(INGRESSCLASSES),
-    gateways: deps.informers.of<Gateway>(GATEWAYS),
-    gatewayClasses: deps.informers.of<GatewayClass>(GATEWAYCLASSES),
+    ingresses: deps.informers.of(INGRESSES),
+    classes: deps.informers.of(INGRESSCLASSES),
+    gateways: deps.informers.of(GATEWAYS),
+    gatewayClasses: deps.informers.of(GATEWAYCLASSES),
   };
   const controller = new Controller(deps, {
     name: 'load-balancer',
@@ -162,11 +160,11 @@ function assignmentWriter(deps: SharedDeps, retry: () => void) {
     if (isDeepStrictEqual(present?.data ?? {}, data)) return;
     const metadata = { namespace: POOLS_NAMESPACE, name };
     if (present) {
-      await client.update<ConfigMap>(CONFIGMAPS, { ...present, data });
+      await client.update(CONFIGMAPS, { ...present, data });
       return;
     }
     try {
-      await client.create<ConfigMap>(CONFIGMAPS, { apiVersion: 'v1', kind: 'ConfigMap', metadata, data });
+      await client.create(CONFIGMAPS, { apiVersion: 'v1', kind: 'ConfigMap', metadata, data });
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
       retry();
@@ -181,7 +179,7 @@ function assignmentWriter(deps: SharedDeps, retry: () => void) {
     const ingress = assignment.ips.map((ip) => ({ ip, ipMode: 'VIP' }));
     const loadBalancer = ingress.length > 0 ? { ingress } : {};
     try {
-      await client.updateStatus<Service>(SERVICES, { ...service, status: { ...service.status, loadBalancer } });
+      await client.updateStatus(SERVICES, { ...service, status: { ...service.status, loadBalancer } });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

@@ -45,7 +45,7 @@ interface Emptied extends RemoteContent {
 
 export function namespaceController(deps: SharedDeps, options: NamespaceOptions): Controller {
   const { client, clock } = deps;
-  const namespaces = deps.informers.of<Namespace>(NAMESPACES);
+  const namespaces = deps.informers.of(NAMESPACES);
   const controller = new Controller(deps, { name: 'namespace', workers: 4, waitFor: [namespaces], reconcile });
   namespaces.addHandler({
     onUpsert: ({ metadata }) => {
@@ -58,16 +58,16 @@ export function namespaceController(deps: SharedDeps, options: NamespaceOptions)
     if (!cached?.metadata.deletionTimestamp || !cached.spec?.finalizers?.includes(FINALIZER)) return;
     const emptied = await empty(name);
     try {
-      const live = await client.get<Namespace>(NAMESPACES, '', name);
+      const live = await client.get(NAMESPACES, '', name);
       if (live.metadata.uid !== cached.metadata.uid) return;
       const status = { phase: 'Terminating' as const, conditions: conditionsOf(emptied, live, clock.nowMs()) };
       const current = isDeepStrictEqual(status, live.status)
         ? live
-        : await client.updateStatus<Namespace>(NAMESPACES, { ...live, status });
+        : await client.updateStatus(NAMESPACES, { ...live, status });
       if (emptied.remaining.size > 0 || emptied.failures.length > 0 || emptied.undiscovered.length > 0)
         return { requeueAfterMs: options.retryMs ?? 1_000 };
       const finalizers = (current.spec?.finalizers ?? []).filter((finalizer) => finalizer !== FINALIZER);
-      await client.update<Namespace>(NAMESPACES, { ...current, spec: { finalizers } }, { subresource: 'finalize' });
+      await client.update(NAMESPACES, { ...current, spec: { finalizers } }, { subresource: 'finalize' });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

@@ -199,10 +199,10 @@ class PodCidrAllocator implements Service {
 
   private async addIpv6(name: string): Promise<void> {
     const { client } = this.deps;
-    const node = await client.get<Node>(NODES, '', name);
+    const node = await client.get(NODES, '', name);
     if (!node.spec?.podCIDR || !this.lacksIpv6(node)) return;
     const spec = { ...node.spec, ...this.networks(node.spec.podCIDR) };
-    await client.update<Node>(NODES, { ...node, spec }, { reallocate: true });
+    await client.update(NODES, { ...node, spec }, { reallocate: true });
   }
 
   /**
@@ -211,19 +211,19 @@ class PodCidrAllocator implements Service {
    */
   private async assign(name: string, podCIDR: string): Promise<string> {
     const { client } = this.deps;
-    const node = await client.get<Node>(NODES, '', name);
+    const node = await client.get(NODES, '', name);
     if (node.spec?.podCIDR) return node.spec.podCIDR;
-    await client.update<Node>(NODES, { ...node, spec: { ...node.spec, ...this.networks(podCIDR) } });
+    await client.update(NODES, { ...node, spec: { ...node.spec, ...this.networks(podCIDR) } });
     return podCIDR;
   }
 
   /** Reassigns only if the node still has the network that belongs to another node. */
   private async reassign(name: string, podCIDR: string, lost: string, keeper: string): Promise<void> {
     const { client, events, log } = this.deps;
-    const node = await client.get<Node>(NODES, '', name);
+    const node = await client.get(NODES, '', name);
     if (node.spec?.podCIDR !== lost) return;
     const spec = { ...node.spec, ...this.networks(podCIDR) };
-    const stored = await client.update<Node>(NODES, { ...node, spec }, { reallocate: true });
+    const stored = await client.update(NODES, { ...node, spec }, { reallocate: true });
     log.warn('took back a pod CIDR that two nodes held', { node: name, podCIDR: lost, keeper });
     events?.event(
       stored,

@@ -12,7 +12,7 @@
  */
 import type { Service } from '../../../base/lifecycle.js';
 import { NODES, PODS } from '../../../api/resource.js';
-import type { Node, Pod } from '../../../api/types/core-v1.js';
+import type { Node } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { BY_NODE } from '../informer-set.js';
@@ -47,8 +47,8 @@ export function nodeLifecycleController(
   options: NodeLifecycleOptions = {},
 ): Service {
   const { client, clock } = deps;
-  const nodes = deps.informers.of<Node>(NODES);
-  const pods = deps.informers.of<Pod>(PODS);
+  const nodes = deps.informers.of(NODES);
+  const pods = deps.informers.of(PODS);
   const judge = new LivenessJudge(liveness, clock, options.unknownGraceMs ?? 40_000);
   const readiness = new PodReadiness(deps, options.podAnswers);
   /** Since when nodes whose agents are alive have not been ready. */
@@ -79,7 +79,7 @@ export function nodeLifecycleController(
     const current = life.state === 'alive' ? node : await markUnknown(node, nowMs);
     const absence = absenceOf(current, life);
     const taints = plannedTaints(current, absence, nowMs);
-    if (taints) await client.update<Node>(NODES, { ...current, spec: { ...current.spec, taints } });
+    if (taints) await client.update(NODES, { ...current, spec: { ...current.spec, taints } });
     if (!absence) return life.state === 'alive' && life.waitMs ? { requeueAfterMs: life.waitMs } : undefined;
     const own = pods.byIndex(BY_NODE, name);
     // A live kubelet that can see its pods reports them itself, and would be at odds with us.
@@ -130,7 +130,7 @@ export function nodeLifecycleController(
   async function markUnknown(node: Node, nowMs: number): Promise<Node> {
     const status = unknownStatus(node, nowMs);
     if (!status) return node;
-    const updated = await client.updateStatus<Node>(NODES, { ...node, status });
+    const updated = await client.updateStatus(NODES, { ...node, status });
     const message = `Node ${node.metadata.name} status is now: NodeNotReady`;
     deps.events('node-controller').event(updated, 'Normal', 'NodeNotReady', message);
     return updated;

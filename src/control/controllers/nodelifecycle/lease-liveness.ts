@@ -8,7 +8,6 @@ import type { Service } from '../../../base/lifecycle.js';
 import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { readyCondition } from '../../../api/readiness.js';
 import { LEASES, NODES } from '../../../api/resource.js';
-import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import type { SharedDeps } from '../deps.js';
 import type { NodeLiveness, NodeTrace } from './liveness.js';
@@ -34,11 +33,11 @@ export class LeaseLiveness implements NodeLiveness, Service {
     private readonly deps: SharedDeps,
     private readonly peers: NodeLiveness,
   ) {
-    deps.informers.of<Node>(NODES).addHandler({
+    deps.informers.of(NODES).addHandler({
       onUpsert: (node) => this.track(node),
       onDelete: ({ metadata }) => this.set(metadata.name ?? '', undefined),
     });
-    deps.informers.of<Lease>(LEASES).addHandler({
+    deps.informers.of(LEASES).addHandler({
       onUpsert: ({ metadata: { namespace, name = '' }, spec }, previous) => {
         const isRenewal = previous !== undefined && previous.spec?.renewTime !== spec?.renewTime;
         if (namespace === NAMESPACE && isRenewal && this.heartbeats.has(name)) this.renew(name);

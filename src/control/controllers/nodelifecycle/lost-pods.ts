@@ -18,7 +18,6 @@ import {
 import { hasWriteLease } from '../../../api/storage/attachments.js';
 import { isSharedOverNfs } from '../../../api/storage/claims.js';
 import type { ReplicaSet } from '../../../api/types/apps-v1.js';
-import type { Job } from '../../../api/types/batch-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import { remainingMs } from '../../../base/clock.js';
 import type { SharedDeps } from '../deps.js';
@@ -55,14 +54,14 @@ export class LostPods {
   reasonToStay(pod: Pod, node: Node, isGuess: boolean): string | undefined {
     const { informers } = this.deps;
     if (!controllerOf(pod)) return 'no controller would replace this pod';
-    if (isGuess && !wouldBeReplaced(pod, informers.of<Job>(JOBS))) {
+    if (isGuess && !wouldBeReplaced(pod, informers.of(JOBS))) {
       return 'its Job would not retry it, and there is no majority';
     }
     if (this.couldRunTwice(pod, node)) {
       return 'this pod must not run twice, and the node is neither removed nor tainted node.kubernetes.io/out-of-service';
     }
     const fits = mayRunOn(pod);
-    const nodes = informers.of<Node>(NODES).list();
+    const nodes = informers.of(NODES).list();
     return nodes.some((other) => other !== node && isReady(other) && fits(other))
       ? undefined
       : 'no other node may run this pod';
@@ -92,7 +91,9 @@ export class LostPods {
 
   /** Whether the pod's eviction waits for its ReplicaSet to have a ready replacement. */
   awaitsReplacement(pod: Pod): boolean {
-    const set = this.ownerOf<ReplicaSet>(pod, REPLICASETS) ?? this.ownerOf<ReplicaSet>(pod, REPLICATION_CONTROLLERS);
+    const set =
+      this.ownerOf(pod, REPLICASETS) ??
+      this.ownerOf(pod, REPLICATION_CONTROLLERS as ResourceRef as ResourceRef<ReplicaSet>);
     if (!set || set.metadata.deletionTimestamp || this.blocksReplacement(pod)) return false;
     if (!isBeingReplaced(pod)) return true;
     const isWithin = (ms: number) => remainingMs(markedMs(pod), ms, this.deps.clock.nowMs()) > 0;
@@ -106,7 +107,7 @@ export class LostPods {
   private isComplete({ metadata, spec, status }: ReplicaSet): boolean {
     const replicas = spec?.replicas ?? 1;
     if ((status?.readyReplicas ?? 0) < replicas) return false;
-    const pods = this.deps.informers.of<Pod>(PODS).byIndex(BY_CONTROLLER, metadata.uid ?? '');
+    const pods = this.deps.informers.of(PODS).byIndex(BY_CONTROLLER, metadata.uid ?? '');
     return pods.filter((pod) => isPodActive(pod) && isReady(pod) && !isBeingReplaced(pod)).length >= replicas;
   }
 
@@ -125,7 +126,7 @@ export class LostPods {
     );
   }
 
-  private ownerOf<T extends KubeObject>(pod: Pod, resource: ResourceRef): T | undefined {
+  private ownerOf<T extends KubeObject>(pod: Pod, resource: ResourceRef<T>): T | undefined {
     const reference = controllerOf(pod);
     if (reference?.kind !== resource.kind) return undefined;
     const owner = this.deps.informers.of<T>(resource).get(pod.metadata.namespace ?? '', reference.name);
@@ -134,14 +135,14 @@ export class LostPods {
 
   /** The claims that the pod's successor would use too, which those of ephemeral volumes are not. */
   private claimsOf({ metadata, spec }: Pod): PersistentVolumeClaim[] {
-    const claims = this.deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
+    const claims = this.deps.informers.of(PERSISTENTVOLUMECLAIMS);
     return (spec?.volumes ?? []).flatMap(
       ({ persistentVolumeClaim }) => claims.get(metadata.namespace ?? '', persistentVolumeClaim?.claimName ?? '') ?? [],
     );
   }
 
   private volumesOf(pod: Pod): PersistentVolume[] {
-    const volumes = this.deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+    const volumes = this.deps.informers.of(PERSISTENTVOLUMES);
     return this.claimsOf(pod).flatMap(({ spec }) => volumes.get('', spec?.volumeName ?? '') ?? []);
   }
 }

@@ -62,7 +62,7 @@ export class PodReadiness {
     const status = readinessStatus(pod, answers, this.deps.clock.nowMs());
     if (!status) return;
     try {
-      await this.deps.client.updateStatus<Pod>(PODS, { ...pod, status });
+      await this.deps.client.updateStatus(PODS, { ...pod, status });
     } catch (error) {
       // The pod is gone, or its kubelet is back and has updated it. It is checked again when the change arrives.
       if (!isNotFound(error) && !isConflict(error)) throw error;

@@ -13,7 +13,7 @@
 import { isTakenBack, remainingMs, rfc3339 } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, splitKey } from '../../../api/object.js';
+import { controllerOf, keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { isPoweredOff } from '../../../api/cloud-nodes.js';
 import { readyCondition } from '../../../api/readiness.js';
 import { JOBS, NODES, PODS } from '../../../api/resource.js';
@@ -91,7 +91,7 @@ class TaintEvictor {
     this.controller = new Controller(deps, {
       name: 'taint-eviction',
       workers: 4,
-      waitFor: LOST_POD_INPUTS.map((resource) => deps.informers.of(resource)),
+      waitFor: LOST_POD_INPUTS.map((resource) => deps.informers.of<KubeObject>(resource)),
       reconcile: (key) => this.reconcile(key),
     });
     this.pods.addHandler({
@@ -242,7 +242,7 @@ const isGivenUp = (node: Node | undefined): boolean =>
 
 /** Only a Job treats a minority's eviction differently, so other pods do not wait for the round trip. */
 async function isGuessAbout(deps: SharedDeps, pod: Pod): Promise<boolean> {
-  const nodes = deps.informers.of<Node>(NODES);
+  const nodes = deps.informers.of(NODES);
   const { majority } = deps;
   return controllerOf(pod)?.kind === JOBS.kind && isOutOfReach(pod, nodes, majority) && !(await majority.confirm());
 }
@@ -277,7 +277,7 @@ async function mark({ client, clock }: SharedDeps, pod: Pod, wanted: Mark | unde
   if (wanted) conditions.push({ type: 'DisruptionTarget', status: 'True', ...wanted, lastTransitionTime });
   const status = { ...pod.status, conditions };
   try {
-    await client.updateStatus<Pod>(PODS, { ...pod, status });
+    await client.updateStatus(PODS, { ...pod, status });
   } catch (error) {
     if (!isNotFound(error)) throw error;
   }
@@ -304,7 +304,7 @@ async function evict(deps: SharedDeps, pod: Pod, isGuess: boolean): Promise<void
   try {
     // Another reason would make the ReplicaSet count the pod again, and delete a second one as surplus.
     if (!isMarked && !isBeingReplaced(pod)) {
-      await client.updateStatus<Pod>(PODS, { ...pod, status: { ...pod.status, conditions: [...others, disrupted] } });
+      await client.updateStatus(PODS, { ...pod, status: { ...pod.status, conditions: [...others, disrupted] } });
       event(deps, pod, `Marking for deletion Pod ${keyOf(pod)}`);
     }
     await client.delete(PODS, namespace, name, { preconditions: { uid } });

@@ -20,14 +20,14 @@ export async function bindVolume(
       ...(chosen ? { [ANNOTATION.boundByController]: 'yes' } : {}),
     };
     const claimRef = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name, uid, resourceVersion };
-    bound = await client.update<PersistentVolume>(PERSISTENTVOLUMES, {
+    bound = await client.update(PERSISTENTVOLUMES, {
       ...volume,
       metadata: { ...volume.metadata, annotations },
       spec: { ...volume.spec, claimRef },
     });
   }
   if (bound.status?.phase === 'Bound') return bound;
-  return client.updateStatus<PersistentVolume>(PERSISTENTVOLUMES, { ...bound, status: { phase: 'Bound' } });
+  return client.updateStatus(PERSISTENTVOLUMES, { ...bound, status: { phase: 'Bound' } });
 }
 
 /** Binds the claim's side: the claim names the volume and reports its properties. */
@@ -44,7 +44,7 @@ export async function bindClaim(
       [ANNOTATION.bindCompleted]: 'yes',
       ...(claim.spec?.volumeName ? {} : { [ANNOTATION.boundByController]: 'yes' }),
     };
-    bound = await client.update<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+    bound = await client.update(PERSISTENTVOLUMECLAIMS, {
       ...claim,
       metadata: { ...claim.metadata, annotations },
       spec: { ...claim.spec, volumeName: name },
@@ -60,13 +60,13 @@ export async function bindClaim(
   const current = attributes === undefined ? {} : { currentVolumeAttributesClassName: attributes };
   const status = { ...bound.status, phase: 'Bound' as const, accessModes, capacity, ...current };
   if (isDeepStrictEqual(status, bound.status)) return bound;
-  return client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...bound, status });
+  return client.updateStatus(PERSISTENTVOLUMECLAIMS, { ...bound, status });
 }
 
 export async function setPhase(client: Client, claim: PersistentVolumeClaim, phase: 'Pending' | 'Lost'): Promise<void> {
   if (claim.status?.phase === phase) return;
   const status = phase === 'Lost' ? { phase } : { ...claim.status, phase };
-  await client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, status });
+  await client.updateStatus(PERSISTENTVOLUMECLAIMS, { ...claim, status });
 }
 
 /** The claim of the volume has another: this one is free again, or as free as its maker left it. */
@@ -75,10 +75,10 @@ export async function unbind(client: Client, volume: PersistentVolume): Promise<
   if (!claimRef) return;
   const { [ANNOTATION.boundByController]: byController, ...annotations } = volume.metadata.annotations ?? {};
   const { uid: _, resourceVersion: __, ...meant } = claimRef;
-  const freed = await client.update<PersistentVolume>(PERSISTENTVOLUMES, {
+  const freed = await client.update(PERSISTENTVOLUMES, {
     ...volume,
     metadata: { ...volume.metadata, annotations },
     spec: byController === undefined ? { ...rest, claimRef: meant } : rest,
   });
-  await client.updateStatus<PersistentVolume>(PERSISTENTVOLUMES, { ...freed, status: { phase: 'Available' } });
+  await client.updateStatus(PERSISTENTVOLUMES, { ...freed, status: { phase: 'Available' } });
 }

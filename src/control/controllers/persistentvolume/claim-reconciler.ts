@@ -4,8 +4,7 @@ import { keyOf, splitKey } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { PERSISTENTVOLUMECLAIMS, PODS, NODES, PERSISTENTVOLUMES, STORAGECLASSES } from '../../../api/resource.js';
 import { isFullyBound, annotationOf, claimNamesOf, allowsNode, ANNOTATION } from '../../../api/storage/claims.js';
-import type { Node, PersistentVolumeClaim, PersistentVolume, Pod } from '../../../api/types/core-v1.js';
-import type { StorageClass } from '../../../api/types/storage-v1.js';
+import type { Node, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
@@ -23,7 +22,7 @@ const REPEAT_MS = 5 * 60_000;
 export function claimReconciler(deps: SharedDeps) {
   const { client, clock } = deps;
   const events = deps.events('persistentvolume-controller');
-  const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
+  const claims = deps.informers.of(PERSISTENTVOLUMECLAIMS);
   /** The last Event of each waiting claim, by key. */
   const said = new Map<string, { readonly message: string; readonly atMs: number }>();
 
@@ -64,7 +63,7 @@ async function execute(client: Client, claim: PersistentVolumeClaim, step: Claim
     case 'wait':
       return setPhase(client, claim, 'Pending');
     case 'classify':
-      await client.update<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+      await client.update(PERSISTENTVOLUMECLAIMS, {
         ...claim,
         spec: { ...claim.spec, storageClassName: step.className },
       });
@@ -86,7 +85,7 @@ async function annotate(
 ): Promise<void> {
   const missing = Object.entries(annotations).some(([key, value]) => annotationOf(claim, key) !== value);
   if (!missing) return;
-  await client.update<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+  await client.update(PERSISTENTVOLUMECLAIMS, {
     ...claim,
     metadata: { ...claim.metadata, annotations: { ...claim.metadata.annotations, ...annotations } },
   });
@@ -94,10 +93,10 @@ async function annotate(
 
 function viewOf(deps: SharedDeps, claim: PersistentVolumeClaim): ClaimView {
   const { random } = deps;
-  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
-  const classes = deps.informers.of<StorageClass>(STORAGECLASSES);
-  const pods = deps.informers.of<Pod>(PODS);
-  const nodes = deps.informers.of<Node>(NODES);
+  const volumes = deps.informers.of(PERSISTENTVOLUMES);
+  const classes = deps.informers.of(STORAGECLASSES);
+  const pods = deps.informers.of(PODS);
+  const nodes = deps.informers.of(NODES);
   const { namespace = '', name = '' } = claim.metadata;
   return {
     volumes: () => volumes.list(),

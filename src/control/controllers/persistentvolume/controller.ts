@@ -12,7 +12,7 @@ import { isAlreadyExists } from '../../../api/errors.js';
 import { keyOf, type KubeObject } from '../../../api/object.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STORAGECLASSES } from '../../../api/resource.js';
 import { claimNamesOf, isFullyBound } from '../../../api/storage/claims.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -29,11 +29,11 @@ const VOLUME = 'volume ';
 const MAX_DELETED_CLAIMS = 4_096;
 
 export function persistentVolumeController(deps: SharedDeps): Controller {
-  const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
-  const classes = deps.informers.of<StorageClass>(STORAGECLASSES);
-  const pods = deps.informers.of<Pod>(PODS);
-  const nodes = deps.informers.of<Node>(NODES);
+  const claims = deps.informers.of(PERSISTENTVOLUMECLAIMS);
+  const volumes = deps.informers.of(PERSISTENTVOLUMES);
+  const classes = deps.informers.of(STORAGECLASSES);
+  const pods = deps.informers.of(PODS);
+  const nodes = deps.informers.of(NODES);
   const controller = new Controller(deps, {
     name: 'persistentvolume-binder',
     waitFor: [claims, volumes, classes, pods, nodes],
@@ -127,7 +127,7 @@ async function ensureClasses(client: Client, classes: Lister<StorageClass>): Pro
   for (const wanted of wantedClasses(classes.list())) {
     if (classes.get('', wanted.metadata.name ?? '')) continue;
     try {
-      await client.create<StorageClass>(STORAGECLASSES, wanted);
+      await client.create(STORAGECLASSES, wanted);
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
     }

@@ -59,7 +59,7 @@ export async function waitForMajority(
     if (volume.status?.phase !== 'Bound') events.event(object, 'Warning', WAITING_FOR_MAJORITY, WAITING_TEXT);
     else if (volume.status.reason !== WAITING_FOR_MAJORITY) {
       const status = { ...volume.status, reason: WAITING_FOR_MAJORITY, message: WAITING_TEXT };
-      await client.updateStatus<PersistentVolume>(PERSISTENTVOLUMES, { ...volume, status });
+      await client.updateStatus(PERSISTENTVOLUMES, { ...volume, status });
       events.event(object, 'Warning', WAITING_FOR_MAJORITY, WAITING_TEXT);
     }
   }

@@ -4,7 +4,7 @@ import { keyOf } from '../../../api/object.js';
 import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { nodesOfVolume, DATA_FINALIZER } from '../../../api/storage/claims.js';
 import { VOLUME_RETAINED } from '../../../api/storage/reclaim.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
+import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
@@ -20,9 +20,9 @@ export function volumeReconciler(
 ) {
   const { client } = deps;
   const events = deps.events('persistentvolume-controller');
-  const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
-  const nodes = deps.informers.of<Node>(NODES);
+  const claims = deps.informers.of(PERSISTENTVOLUMECLAIMS);
+  const volumes = deps.informers.of(PERSISTENTVOLUMES);
+  const nodes = deps.informers.of(NODES);
   const namespaces = deps.informers.of(NAMESPACES);
 
   async function reconcileVolume(name: string): Promise<ReconcileResult | void> {
@@ -53,7 +53,7 @@ export function volumeReconciler(
         if (claimRef && (await isThere(claimRef))) return;
         if (!(await deps.majority.confirm())) return waitForMajority(deps, events, volume);
         // The write carries the version that the majority has, so it fails if the volume has changed since.
-        await client.updateStatus<PersistentVolume>(PERSISTENTVOLUMES, { ...volume, status: { phase: 'Released' } });
+        await client.updateStatus(PERSISTENTVOLUMES, { ...volume, status: { phase: 'Released' } });
         return;
       case 'phase': {
         const { phase, reason, message } = step;
@@ -63,14 +63,14 @@ export function volumeReconciler(
         if (reason && message)
           events.event({ apiVersion: 'v1', kind: 'PersistentVolume', ...volume }, 'Warning', reason, message);
         const status = { phase, ...(reason ? { reason } : {}), ...(message ? { message } : {}) };
-        await client.updateStatus<PersistentVolume>(PERSISTENTVOLUMES, { ...volume, status });
+        await client.updateStatus(PERSISTENTVOLUMES, { ...volume, status });
       }
     }
   }
 
   async function isThere({ namespace = '', name = '', uid }: { namespace?: string; name?: string; uid?: string }) {
     try {
-      const claim = await client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name);
+      const claim = await client.get(PERSISTENTVOLUMECLAIMS, namespace, name);
       const known = claims.get(namespace, name);
       return claim.metadata.uid === uid && known?.metadata.uid !== uid;
     } catch (error) {
@@ -97,7 +97,7 @@ async function forget(client: Client, volume: PersistentVolume): Promise<void> {
       return;
     }
     const others = finalizers.filter((finalizer) => finalizer !== DATA_FINALIZER);
-    await client.update<PersistentVolume>(PERSISTENTVOLUMES, {
+    await client.update(PERSISTENTVOLUMES, {
       ...volume,
       metadata: { ...volume.metadata, finalizers: others },
     });

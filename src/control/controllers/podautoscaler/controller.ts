@@ -12,7 +12,6 @@ import { keyOf, splitKey } from '../../../api/object.js';
 import { groupResourceOf, HORIZONTALPODAUTOSCALERS, NODES, PODS } from '../../../api/resource.js';
 import type { LabelMatcher } from '../../../api/selectors/label.js';
 import type { HorizontalPodAutoscaler } from '../../../api/types/autoscaling-v2.js';
-import type { Node, Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { BY_NAMESPACE } from '../informer-set.js';
@@ -39,9 +38,9 @@ const SEEN_AGAIN_MS = 60_000;
 const COUNTING: CountingOptions = { tolerance: 0.1, cpuInitializationMs: 300_000, initialReadinessMs: 30_000 };
 
 export function podAutoscalerController(deps: SharedDeps, options: PodAutoscalerOptions): Controller {
-  const autoscalers = deps.informers.of<HorizontalPodAutoscaler>(HORIZONTALPODAUTOSCALERS);
-  const pods = deps.informers.of<Pod>(PODS);
-  const nodes = deps.informers.of<Node>(NODES);
+  const autoscalers = deps.informers.of(HORIZONTALPODAUTOSCALERS);
+  const pods = deps.informers.of(PODS);
+  const nodes = deps.informers.of(NODES);
   const targets = new ScaleTargets(deps.client, options.versions);
   const proposals = new Proposals({
     reader: new MetricsReader(options.metrics),

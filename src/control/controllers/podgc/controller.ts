@@ -6,8 +6,7 @@ import { compareText } from '../../../base/text-order.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import { JOBS, NODES, PODS } from '../../../api/resource.js';
-import type { Job } from '../../../api/types/batch-v1.js';
-import type { Node, Pod } from '../../../api/types/core-v1.js';
+import type { Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { isPodTerminated } from '../pod-state.js';
@@ -26,9 +25,9 @@ const KEY = 'pods';
 
 export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): Controller {
   const { client, clock } = deps;
-  const pods = deps.informers.of<Pod>(PODS);
-  const nodes = deps.informers.of<Node>(NODES);
-  const jobs = deps.informers.of<Job>(JOBS);
+  const pods = deps.informers.of(PODS);
+  const nodes = deps.informers.of(NODES);
+  const jobs = deps.informers.of(JOBS);
   const missingSince = new Map<string, number>();
   const controller = new Controller(deps, { name: 'podgc', waitFor: [pods, nodes, jobs], reconcile });
   controller.queue.add(KEY);
@@ -94,7 +93,7 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
       };
       const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== condition.type);
       const status = { ...pod.status, phase: 'Failed' as const, conditions: [...others, condition] };
-      await client.updateStatus<Pod>(PODS, { ...pod, status });
+      await client.updateStatus(PODS, { ...pod, status });
     }
     await remove(pod);
   }
@@ -104,7 +103,7 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
     if (isPodTerminated(pod) || isPresumedLost(pod) || !wouldBeReplaced(pod, jobs)) return;
     const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== PRESUMED_LOST);
     const conditions = [...others, presumedLostCondition(clock.nowMs())];
-    await client.updateStatus<Pod>(PODS, { ...pod, status: { ...pod.status, conditions } });
+    await client.updateStatus(PODS, { ...pod, status: { ...pod.status, conditions } });
     await remove(pod);
   }
 

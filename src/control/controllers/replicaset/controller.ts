@@ -47,7 +47,7 @@ export interface ReplicaSetOptions {
 
 /** What differs between the two forms. */
 interface ReplicaKind {
-  readonly resource: ResourceRef;
+  readonly resource: ResourceRef<ReplicaSet>;
   /** The controller's name. */
   readonly name: string;
   /** The source component of its Events. */
@@ -64,7 +64,8 @@ const REPLICA_SET: ReplicaKind = {
 
 /** A ReplicationController's selector is a plain map of labels; the rest is as in a ReplicaSet. */
 const REPLICATION_CONTROLLER: ReplicaKind = {
-  resource: REPLICATION_CONTROLLERS,
+  // It differs from a ReplicaSet in its selector, which only `selectorOf` reads.
+  resource: REPLICATION_CONTROLLERS as ResourceRef as ResourceRef<ReplicaSet>,
   name: 'replicationcontroller',
   component: 'replication-controller',
   selectorOf: ({ spec }) => {
@@ -288,7 +289,7 @@ class ReplicaSetReconciler {
 
   private async createPod(key: string, replicaSet: ReplicaSet, pod: Pod): Promise<Error | undefined> {
     try {
-      const created = await this.deps.client.create<Pod>(PODS, pod);
+      const created = await this.deps.client.create(PODS, pod);
       this.event(replicaSet, 'Normal', 'SuccessfulCreate', `Created pod: ${created.metadata.name}`);
       return undefined;
     } catch (error) {

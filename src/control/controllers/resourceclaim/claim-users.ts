@@ -4,7 +4,7 @@
 import { claimNamesOf, deviceIdOf, resultsOf, selectsNode } from '../../../api/devices/claims.js';
 import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
 import { NODES, PODS, RESOURCECLAIMS } from '../../../api/resource.js';
-import type { Node, Pod } from '../../../api/types/core-v1.js';
+import type { Pod } from '../../../api/types/core-v1.js';
 import type { ResourceClaim } from '../../../api/types/resource-v1.js';
 import type { Informer } from '../../../client/informer.js';
 import type { InformerSet } from '../informer-set.js';
@@ -49,12 +49,12 @@ const templateKeysOf = ({ metadata, spec }: Pod) =>
   );
 
 export function claimUsers(informers: InformerSet) {
-  const pods = informers.of<Pod>(PODS);
-  const nodes = informers.of<Node>(NODES);
+  const pods = informers.of(PODS);
+  const nodes = informers.of(NODES);
   return {
     of: indexOf(pods, claimKeysOf),
     ofTemplate: indexOf(pods, templateKeysOf),
-    claimsOfDevice: indexOf(informers.of<ResourceClaim>(RESOURCECLAIMS), (claim) => resultsOf(claim).map(deviceIdOf)),
+    claimsOfDevice: indexOf(informers.of(RESOURCECLAIMS), (claim) => resultsOf(claim).map(deviceIdOf)),
     /** Whether the claim's devices can be used from the node of the pod. */
     reaches({ spec }: Pod, { status }: ResourceClaim): boolean {
       const name = spec?.nodeName ?? '';

@@ -9,7 +9,7 @@ import { deviceIdOf, isExclusive, isReservedFor, resultsOf, tolerates } from '..
 import { isNotFound } from '../../../api/errors.js';
 import { keyOf, splitKey } from '../../../api/object.js';
 import { NODES, PODS, RESOURCECLAIMS, RESOURCESLICES } from '../../../api/resource.js';
-import type { Node, Pod } from '../../../api/types/core-v1.js';
+import type { Pod } from '../../../api/types/core-v1.js';
 import type { DeviceTaint, DeviceToleration, ResourceClaim, ResourceSlice } from '../../../api/types/resource-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
@@ -37,12 +37,12 @@ const isRunning = ({ status }: Pod) => status?.phase === 'Running';
 
 export function deviceEvictionController(deps: SharedDeps, users: ClaimUsers): Controller {
   const { client, clock } = deps;
-  const pods = deps.informers.of<Pod>(PODS);
-  const claims = deps.informers.of<ResourceClaim>(RESOURCECLAIMS);
-  const slices = deps.informers.of<ResourceSlice>(RESOURCESLICES);
+  const pods = deps.informers.of(PODS);
+  const claims = deps.informers.of(RESOURCECLAIMS);
+  const slices = deps.informers.of(RESOURCESLICES);
   const slicesTainting = indexOf(slices, (slice) => taintedIn(slice).map(({ id }) => id));
   const slicesOfPool = indexOf(slices, ({ spec }) => [`${spec.driver}/${spec.pool.name}`]);
-  const waitFor = [claims, pods, slices, deps.informers.of<Node>(NODES)];
+  const waitFor = [claims, pods, slices, deps.informers.of(NODES)];
   const controller = new Controller(deps, { name: 'device-eviction', waitFor, reconcile });
   const wakeHolders = (id: string) => users.claimsOfDevice(id).forEach((claim) => controller.queue.add(keyOf(claim)));
   slices.addHandler({ onUpsert: (slice) => taintedIn(slice).forEach(({ id }) => wakeHolders(id)) });
@@ -126,7 +126,7 @@ async function evict(deps: SharedDeps, pod: Pod, reason: string, message: string
   const { namespace = '', name = '', uid = '' } = pod.metadata;
   try {
     // A pod's claim is deallocated as soon as the pod has ended, which the cache may not show yet.
-    const current = await client.get<Pod>(PODS, namespace, name);
+    const current = await client.get(PODS, namespace, name);
     if (current.metadata.uid !== uid || current.metadata.deletionTimestamp || isDone(current)) return;
     const condition = {
       type: 'DisruptionTarget',

@@ -17,7 +17,7 @@ import { isAlreadyExists } from '../../../api/errors.js';
 import { keyOf, splitKey } from '../../../api/object.js';
 import { PODS, RESOURCECLAIMS, RESOURCECLAIMTEMPLATES } from '../../../api/resource.js';
 import type { Pod, PodResourceClaim } from '../../../api/types/core-v1.js';
-import type { ResourceClaim, ResourceClaimTemplate } from '../../../api/types/resource-v1.js';
+import type { ResourceClaim } from '../../../api/types/resource-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { isDone, type ClaimUsers } from './claim-users.js';
@@ -33,9 +33,9 @@ function claimNameFor({ metadata }: Pod, reference: string): string {
 
 export function podClaimsController(deps: SharedDeps, users: ClaimUsers): Controller {
   const { client } = deps;
-  const pods = deps.informers.of<Pod>(PODS);
-  const claims = deps.informers.of<ResourceClaim>(RESOURCECLAIMS);
-  const templates = deps.informers.of<ResourceClaimTemplate>(RESOURCECLAIMTEMPLATES);
+  const pods = deps.informers.of(PODS);
+  const claims = deps.informers.of(RESOURCECLAIMS);
+  const templates = deps.informers.of(RESOURCECLAIMTEMPLATES);
   const events = deps.events('resource_claim');
   const controller = new Controller(deps, {
     name: 'pod-resource-claims',
@@ -107,9 +107,7 @@ async function createClaim(
   { name: reference, resourceClaimTemplateName = '' }: PodResourceClaim,
 ): Promise<string> {
   const { namespace = '', name: owner = '', uid = '' } = pod.metadata;
-  const template = informers
-    .of<ResourceClaimTemplate>(RESOURCECLAIMTEMPLATES)
-    .get(namespace, resourceClaimTemplateName);
+  const template = informers.of(RESOURCECLAIMTEMPLATES).get(namespace, resourceClaimTemplateName);
   if (!template)
     throw new Error(`PodResourceClaim ${reference}: resource claim template "${resourceClaimTemplateName}" not found`);
   const name = claimNameFor(pod, reference);
@@ -123,7 +121,7 @@ async function createClaim(
   };
   try {
     const spec = template.spec?.spec ?? {};
-    await client.create<ResourceClaim>(RESOURCECLAIMS, {
+    await client.create(RESOURCECLAIMS, {
       apiVersion: 'resource.k8s.io/v1',
       kind: 'ResourceClaim',
       metadata,
@@ -131,7 +129,7 @@ async function createClaim(
     });
   } catch (error) {
     if (!isAlreadyExists(error)) throw error;
-    const foreign = foreignClaimText(pod, await client.get<ResourceClaim>(RESOURCECLAIMS, namespace, name));
+    const foreign = foreignClaimText(pod, await client.get(RESOURCECLAIMS, namespace, name));
     if (foreign) throw new Error(foreign, { cause: error });
   }
   return name;

@@ -7,7 +7,7 @@ import { isNotFound } from '../../../api/errors.js';
 import { controllerOf, keyOf, splitKey } from '../../../api/object.js';
 import { PODS, RESOURCECLAIMS } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
-import type { ResourceClaim, ResourceClaimConsumerReference } from '../../../api/types/resource-v1.js';
+import type { ResourceClaimConsumerReference } from '../../../api/types/resource-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { requireMajority } from '../guarded-client.js';
@@ -15,8 +15,8 @@ import { claimKeysOf, indexOf, isDone } from './claim-users.js';
 
 export function claimReleaseController(deps: SharedDeps): Controller {
   const { client } = deps;
-  const pods = deps.informers.of<Pod>(PODS);
-  const claims = deps.informers.of<ResourceClaim>(RESOURCECLAIMS);
+  const pods = deps.informers.of(PODS);
+  const claims = deps.informers.of(RESOURCECLAIMS);
   const reservedBy = indexOf(claims, ({ status }) => (status?.reservedFor ?? []).map(({ uid }) => uid));
   const controller = new Controller(deps, {
     name: 'resource-claim-release',
@@ -46,7 +46,7 @@ export function claimReleaseController(deps: SharedDeps): Controller {
     const known = pods.get(namespace, name);
     if (known?.metadata.uid === uid) return isDone(known);
     try {
-      const pod = await client.get<Pod>(PODS, namespace, name);
+      const pod = await client.get(PODS, namespace, name);
       return pod.metadata.uid !== uid || isDone(pod);
     } catch (error) {
       if (isNotFound(error)) return true;
@@ -74,11 +74,11 @@ export function claimReleaseController(deps: SharedDeps): Controller {
       kept.length === 0 && finalizers.includes(CLAIM_FINALIZER) && (isLeft || deletionTimestamp !== undefined);
     if (isLeft || (isFreed && allocation)) {
       const status = isFreed || !allocation ? {} : { ...claim.status, reservedFor: kept };
-      claim = await client.updateStatus<ResourceClaim>(RESOURCECLAIMS, { ...claim, status });
+      claim = await client.updateStatus(RESOURCECLAIMS, { ...claim, status });
     }
     if (isFreed) {
       const metadata = { ...claim.metadata, finalizers: finalizers.filter((one) => one !== CLAIM_FINALIZER) };
-      await client.update<ResourceClaim>(RESOURCECLAIMS, { ...claim, metadata });
+      await client.update(RESOURCECLAIMS, { ...claim, metadata });
     }
     if (kept.length > 0 || deletionTimestamp || !pod || pod.metadata.uid !== owner?.uid || !isDone(pod)) return;
     await client.delete(RESOURCECLAIMS, namespace, name, { preconditions: { uid } }).catch((error: unknown) => {

@@ -17,7 +17,7 @@ import type { SharedDeps } from '../deps.js';
 import { BY_NAMESPACE } from '../informer-set.js';
 import { concerned, countables, nextDeadlineMs, plannedStatus, type Countable, type Counted } from './plan.js';
 
-export const RESOURCEQUOTAS: ResourceRef = Object.freeze({
+export const RESOURCEQUOTAS: ResourceRef<ResourceQuota> = Object.freeze({
   group: '',
   version: 'v1',
   resource: 'resourcequotas',
@@ -45,7 +45,7 @@ export function resourceQuotaController(deps: SharedDeps, options: ResourceQuota
   const { client, clock } = deps;
   const releaseMs = options.releaseMs ?? 50;
   const auditMs = options.auditMs ?? 5_000;
-  const quotas = deps.informers.of<ResourceQuota>(RESOURCEQUOTAS);
+  const quotas = deps.informers.of(RESOURCEQUOTAS);
   const watched = new Set<string>();
   const controller = new Controller(deps, {
     name: 'resourcequota',
@@ -87,7 +87,7 @@ export function resourceQuotaController(deps: SharedDeps, options: ResourceQuota
   async function reconcile(namespace: string): Promise<ReconcileResult | void> {
     if (quotas.byIndex(BY_NAMESPACE, namespace).length === 0) return;
     // The quotas first: what was charged before them is in the lists, what is charged after them makes a conflict.
-    const { items } = await client.list<ResourceQuota>(RESOURCEQUOTAS, { namespace });
+    const { items } = await client.list(RESOURCEQUOTAS, { namespace });
     const relevant = concerned(countables(options.resources()), items);
     const counted = await Promise.all(relevant.map((countable) => listed(countable, namespace)));
     const nowMs = clock.nowMs();
@@ -95,7 +95,7 @@ export function resourceQuotaController(deps: SharedDeps, options: ResourceQuota
       const status = plannedStatus(quota, counted, nowMs);
       if (!status) continue;
       try {
-        await client.updateStatus<ResourceQuota>(RESOURCEQUOTAS, { ...quota, status });
+        await client.updateStatus(RESOURCEQUOTAS, { ...quota, status });
       } catch (error) {
         if (!isNotFound(error)) throw error;
       }

@@ -1,7 +1,7 @@
 /** Each namespace has a `default` ServiceAccount and the cluster's CA in the ConfigMap `kube-root-ca.crt`. */
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
 import { CONFIGMAPS, NAMESPACES, SERVICEACCOUNTS } from '../../../api/resource.js';
-import type { ConfigMap, Namespace, ServiceAccount } from '../../../api/types/core-v1.js';
+import type { ConfigMap } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 
@@ -20,9 +20,9 @@ const DESCRIPTION = {
 
 export function serviceAccountController(deps: SharedDeps, { caPem }: ServiceAccountOptions): Controller {
   const { client } = deps;
-  const namespaces = deps.informers.of<Namespace>(NAMESPACES);
-  const accounts = deps.informers.of<ServiceAccount>(SERVICEACCOUNTS);
-  const configMaps = deps.informers.of<ConfigMap>(CONFIGMAPS);
+  const namespaces = deps.informers.of(NAMESPACES);
+  const accounts = deps.informers.of(SERVICEACCOUNTS);
+  const configMaps = deps.informers.of(CONFIGMAPS);
   const controller = new Controller(deps, {
     name: 'serviceaccount',
     workers: 2,
@@ -46,15 +46,15 @@ export function serviceAccountController(deps: SharedDeps, { caPem }: ServiceAcc
     if (!namespace || namespace.metadata.deletionTimestamp || namespace.status?.phase === 'Terminating') return;
     const metadata = { namespace: name };
     if (!accounts.get(name, DEFAULT)) {
-      await unlessGoing(client.create<ServiceAccount>(SERVICEACCOUNTS, { metadata: { ...metadata, name: DEFAULT } }));
+      await unlessGoing(client.create(SERVICEACCOUNTS, { metadata: { ...metadata, name: DEFAULT } }));
     }
     const data = { 'ca.crt': caPem };
     const present = configMaps.get(name, ROOT_CA);
     if (!present) {
       const made: ConfigMap = { metadata: { ...metadata, name: ROOT_CA, annotations: DESCRIPTION }, data };
-      await unlessGoing(client.create<ConfigMap>(CONFIGMAPS, made));
+      await unlessGoing(client.create(CONFIGMAPS, made));
     } else if (present.data?.['ca.crt'] !== caPem || Object.keys(present.data).length !== 1) {
-      await unlessGoing(client.update<ConfigMap>(CONFIGMAPS, { ...present, data }));
+      await unlessGoing(client.update(CONFIGMAPS, { ...present, data }));
     }
   }
   return controller;

@@ -13,7 +13,7 @@ import type { SharedDeps } from '../deps.js';
 import { claimsOf, isElder, withoutClaims, type Claim } from './claims.js';
 
 export function serviceAllocationController(deps: SharedDeps): Controller {
-  const services = deps.informers.of<Service>(SERVICES);
+  const services = deps.informers.of(SERVICES);
   const events = deps.events('service-allocation-controller');
   const repaired = deps.metrics.counter(
     'skein_reallocations_total',
@@ -74,7 +74,7 @@ export function serviceAllocationController(deps: SharedDeps): Controller {
     if (lost.size === 0) return;
     // The update uses the cached version: a concurrent change causes a conflict, and another reconcile.
     const stripped = withoutClaims(service, new Set(lost.keys()));
-    const stored = await deps.client.update<Service>(SERVICES, stripped, { reallocate: true });
+    const stored = await deps.client.update(SERVICES, stripped, { reallocate: true });
     const given = claimsOf(stored).filter((claim) => !claimsOf(service).includes(claim));
     for (const [claim, holder] of lost) {
       repaired.inc({ kind: claim.startsWith('port ') ? 'nodePort' : 'clusterIP' });

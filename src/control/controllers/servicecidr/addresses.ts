@@ -26,8 +26,8 @@ export const clusterIpsOf = ({ spec }: Service): IpAddress[] =>
 
 export function ipAddressController(deps: SharedDeps): Controller {
   const { client } = deps;
-  const services = deps.informers.of<Service>(SERVICES);
-  const addresses = deps.informers.of<IPAddress>(IPADDRESSES);
+  const services = deps.informers.of(SERVICES);
+  const addresses = deps.informers.of(IPADDRESSES);
   /** Keys of Services by address: more than one only after a merge. */
   const holders = new Map<string, Set<string>>();
   const controller = new Controller(deps, { name: 'ipaddress', waitFor: [addresses, services], reconcile });
@@ -68,7 +68,7 @@ export function ipAddressController(deps: SharedDeps): Controller {
     const [holder, present] = [holderOf(ip), addresses.get('', ip)];
     try {
       if (present === undefined) {
-        if (holder) await client.create<IPAddress>(IPADDRESSES, mirrorOf(ip as IpAddress, holder));
+        if (holder) await client.create(IPADDRESSES, mirrorOf(ip as IpAddress, holder));
       } else if (isMirror(present) && !(holder && mirrors(present, holder))) {
         // An IPAddress's parent cannot be changed. The deletion requeues this key.
         await client.delete(IPADDRESSES, '', ip, { preconditions: { uid: present.metadata.uid ?? '' } });

@@ -9,7 +9,7 @@ import { withCondition } from '../../../api/conditions.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { CONFIGMAPS, SERVICECIDRS, SERVICES } from '../../../api/resource.js';
 import { isAllocatable, networksOf } from '../../../api/service-cidrs.js';
-import type { ConfigMap, Service } from '../../../api/types/core-v1.js';
+import type { Service } from '../../../api/types/core-v1.js';
 import type { ServiceCIDR } from '../../../api/types/networking-v1.js';
 import { servesFeature } from '../../../client/client.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -43,9 +43,9 @@ const TERMINATING = {
 
 export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOptions): Controller {
   const { client } = deps;
-  const ranges = deps.informers.of<ServiceCIDR>(SERVICECIDRS);
-  const services = deps.informers.of<Service>(SERVICES);
-  const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
+  const ranges = deps.informers.of(SERVICECIDRS);
+  const services = deps.informers.of(SERVICES);
+  const maps = deps.informers.of(CONFIGMAPS);
   const controller = new Controller(deps, { name: 'servicecidr', waitFor: [ranges, services, maps], reconcile });
   const ipv6 = () => clusterIpv6(maps.get(IPV6_NAMESPACE, IPV6_NAME));
   const ownNetworks = () => [options.serviceCidr, ipv6()?.services].flatMap((cidr) => parseNetwork(cidr) ?? []);
@@ -89,7 +89,7 @@ export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOpti
       if (range?.metadata.deletionTimestamp) await release(range);
       else if (range) await keep(range);
       else if (name === DEFAULT_NAME) {
-        await client.create<ServiceCIDR>(SERVICECIDRS, {
+        await client.create(SERVICECIDRS, {
           metadata: { name, finalizers: [FINALIZER] },
           spec: { cidrs: ownNetworks() },
         });
@@ -107,7 +107,7 @@ export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOpti
     let stored = range;
     if (!finalizers.includes(FINALIZER) || cidrs.length > present.length) {
       const metadata = { ...range.metadata, finalizers: [...new Set([...finalizers, FINALIZER])] };
-      stored = await client.update<ServiceCIDR>(SERVICECIDRS, { ...range, metadata, spec: { cidrs } });
+      stored = await client.update(SERVICECIDRS, { ...range, metadata, spec: { cidrs } });
     }
     const taken = overlapOf(stored, ownNetworks(), [options.clusterCidr, ipv6()?.prefix]);
     const message = `It overlaps ${taken}, which belongs to pods or cannot be routed`;
@@ -126,11 +126,11 @@ export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOpti
       clusterIpsOf(service).some(
         (ip) => own.some((one) => inNetwork(ip, one)) && !others.some((one) => inNetwork(ip, one)),
       );
-    if (services.list().some(dependsOnIt) || (await client.list<Service>(SERVICES)).items.some(dependsOnIt)) {
+    if (services.list().some(dependsOnIt) || (await client.list(SERVICES)).items.some(dependsOnIt)) {
       return setReady(deps, range, TERMINATING);
     }
     const metadata = { ...range.metadata, finalizers: finalizers.filter((finalizer) => finalizer !== FINALIZER) };
-    await client.update<ServiceCIDR>(SERVICECIDRS, { ...range, metadata });
+    await client.update(SERVICECIDRS, { ...range, metadata });
   }
 
   return controller;
@@ -139,7 +139,7 @@ export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOpti
 async function setReady({ client, clock }: SharedDeps, range: ServiceCIDR, condition: typeof READY): Promise<void> {
   const conditions = withCondition(range.status?.conditions, condition, clock.nowMs());
   if (isDeepStrictEqual(conditions, range.status?.conditions)) return;
-  await client.updateStatus<ServiceCIDR>(SERVICECIDRS, { ...range, status: { conditions } });
+  await client.updateStatus(SERVICECIDRS, { ...range, status: { conditions } });
 }
 
 /** One side of a network partition can delete a range that the other allocates from. Such a Service keeps working. */

@@ -15,7 +15,7 @@ export class MemberClaims {
   readonly claims: Informer<PersistentVolumeClaim>;
 
   constructor(private readonly deps: SharedDeps) {
-    this.claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
+    this.claims = deps.informers.of(PERSISTENTVOLUMECLAIMS);
   }
 
   /** Whether the claims of an earlier pod with this ordinal are about to be collected. */
@@ -34,7 +34,7 @@ export class MemberClaims {
       if (present?.metadata.deletionTimestamp) throw new Error(`pvc ${name} is being deleted`);
       if (present) continue;
       try {
-        await this.deps.client.create<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim);
+        await this.deps.client.create(PERSISTENTVOLUMECLAIMS, claim);
         report(claim);
       } catch (error) {
         if (isAlreadyExists(error)) continue;

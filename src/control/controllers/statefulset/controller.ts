@@ -147,7 +147,7 @@ class StatefulSetReconciler {
     // The status is written first: it was observed before any action, and stays correct if an action fails.
     if (!isDeepStrictEqual(status, set.status)) {
       try {
-        await this.deps.client.updateStatus<StatefulSet>(STATEFULSETS, { ...set, status });
+        await this.deps.client.updateStatus(STATEFULSETS, { ...set, status });
       } catch (error) {
         if (isNotFound(error)) return;
         throw error;
@@ -227,7 +227,7 @@ class StatefulSetReconciler {
     await this.ensureClaims(set, name, ordinal);
     this.rejected.creating(set, name);
     try {
-      this.written.wrote(key, await this.deps.client.create<Pod>(PODS, pod));
+      this.written.wrote(key, await this.deps.client.create(PODS, pod));
       this.event(
         set,
         'Normal',
@@ -258,7 +258,7 @@ class StatefulSetReconciler {
     await this.claims.settle(set, ordinal, pod);
     if (!changed) return;
     try {
-      this.written.wrote(key, await this.deps.client.update<Pod>(PODS, pod));
+      this.written.wrote(key, await this.deps.client.update(PODS, pod));
       this.event(
         set,
         'Normal',

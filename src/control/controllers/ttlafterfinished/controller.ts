@@ -12,7 +12,7 @@ import { endOf } from '../job/conditions.js';
 const MAX_WAIT_MS = 3_600_000;
 
 export function ttlAfterFinishedController(deps: SharedDeps): Controller {
-  const jobs = deps.informers.of<Job>(JOBS);
+  const jobs = deps.informers.of(JOBS);
   const controller = new Controller(deps, {
     name: 'ttl-after-finished',
     waitFor: [jobs],
@@ -38,7 +38,7 @@ async function expire(
   if (wait > 0) return { requeueAfterMs: Math.min(wait, MAX_WAIT_MS) };
   try {
     // The time to live may just have been prolonged.
-    const live = await client.get<Job>(JOBS, namespace, name);
+    const live = await client.get(JOBS, namespace, name);
     const left = waitMs(live, clock.nowMs());
     if (left === undefined) return;
     if (left > 0) return { requeueAfterMs: Math.min(left, MAX_WAIT_MS) };

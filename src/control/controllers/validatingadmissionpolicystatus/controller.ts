@@ -2,13 +2,12 @@
 import type { Service } from '../../../base/lifecycle.js';
 import { typeCheckPolicy, type KindLookup } from '../../../api/cel/policy-type-check.js';
 import { isNotFound } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
 import type { ResourceRef } from '../../../api/resource.js';
 import type { ValidatingAdmissionPolicy } from '../../../api/types/admissionregistration-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 
-const POLICIES: ResourceRef = Object.freeze({
+const POLICIES: ResourceRef<ValidatingAdmissionPolicy> = Object.freeze({
   group: 'admissionregistration.k8s.io',
   version: 'v1',
   resource: 'validatingadmissionpolicies',
@@ -16,10 +15,8 @@ const POLICIES: ResourceRef = Object.freeze({
   namespaced: false,
 });
 
-type Policy = ValidatingAdmissionPolicy & KubeObject;
-
 export function validatingAdmissionPolicyStatusController(deps: SharedDeps, kinds: KindLookup): Service {
-  const policies = deps.informers.of<Policy>(POLICIES);
+  const policies = deps.informers.of(POLICIES);
   const controller = new Controller(deps, {
     name: 'validatingadmissionpolicy-status',
     waitFor: [policies],
@@ -31,7 +28,7 @@ export function validatingAdmissionPolicyStatusController(deps: SharedDeps, kind
       const typeChecking = expressionWarnings.length > 0 ? { expressionWarnings } : {};
       const status = { ...policy.status, observedGeneration: generation, typeChecking };
       try {
-        await deps.client.updateStatus<Policy>(POLICIES, { ...policy, status });
+        await deps.client.updateStatus(POLICIES, { ...policy, status });
       } catch (error) {
         if (!isNotFound(error)) throw error;
       }

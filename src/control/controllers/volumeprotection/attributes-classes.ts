@@ -5,16 +5,15 @@
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, VOLUMEATTRIBUTESCLASSES } from '../../../api/resource.js';
 import { ATTRIBUTES_CLASS_FINALIZER, attributesClassesOf } from '../../../api/storage/attributes-classes.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
-import type { VolumeAttributesClass } from '../../../api/types/storage-v1.js';
 import { Controller } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { isDue, isLeaving, setProtected } from './controller.js';
 
 export function attributesClassProtectionController(deps: SharedDeps): Controller {
   const { client, informers } = deps;
-  const classes = informers.of<VolumeAttributesClass>(VOLUMEATTRIBUTESCLASSES);
-  const claims = informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-  const volumes = informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+  const classes = informers.of(VOLUMEATTRIBUTESCLASSES);
+  const claims = informers.of(PERSISTENTVOLUMECLAIMS);
+  const volumes = informers.of(PERSISTENTVOLUMES);
   const controller = new Controller(deps, { name: 'vacprotection', waitFor: [classes, claims, volumes], reconcile });
   const wake = (name = '') => {
     const found = classes.get('', name);
@@ -34,8 +33,8 @@ export function attributesClassProtectionController(deps: SharedDeps): Controlle
     return (
       claims.list().some(byClaim) ||
       volumes.list().some(byVolume) ||
-      (await client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS)).items.some(byClaim) ||
-      (await client.list<PersistentVolume>(PERSISTENTVOLUMES)).items.some(byVolume)
+      (await client.list(PERSISTENTVOLUMECLAIMS)).items.some(byClaim) ||
+      (await client.list(PERSISTENTVOLUMES)).items.some(byVolume)
     );
   }
 

@@ -24,7 +24,7 @@ import {
   VOLUMESNAPSHOTS,
   type VolumeSnapshot,
 } from '../../../api/storage/snapshots.js';
-import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { detailsIn, setClaimDeleted, volumesOfClaim, waitForMajority } from '../persistentvolume/reclaim.js';
@@ -70,9 +70,9 @@ function usesClaim(pod: Pod, claim: PersistentVolumeClaim): boolean {
 }
 
 export function claimProtectionController(deps: SharedDeps): Controller {
-  const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-  const pods = deps.informers.of<Pod>(PODS);
-  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+  const claims = deps.informers.of(PERSISTENTVOLUMECLAIMS);
+  const pods = deps.informers.of(PODS);
+  const volumes = deps.informers.of(PERSISTENTVOLUMES);
   const namespaces = deps.informers.of(NAMESPACES);
   const controller = new Controller(deps, {
     name: 'pvcprotection',
@@ -99,7 +99,7 @@ export function claimProtectionController(deps: SharedDeps): Controller {
   });
 
   async function isUsed(claim: PersistentVolumeClaim): Promise<boolean> {
-    const { items } = await deps.client.list<Pod>(PODS, { namespace: claim.metadata.namespace ?? '' });
+    const { items } = await deps.client.list(PODS, { namespace: claim.metadata.namespace ?? '' });
     return items.some((pod) => usesClaim(pod, claim));
   }
 
@@ -122,8 +122,8 @@ export function claimProtectionController(deps: SharedDeps): Controller {
  * there.
  */
 export function snapshotSourceProtectionController(deps: SharedDeps): Controller {
-  const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-  const snapshots = deps.informers.of<VolumeSnapshot>(VOLUMESNAPSHOTS);
+  const claims = deps.informers.of(PERSISTENTVOLUMECLAIMS);
+  const snapshots = deps.informers.of(VOLUMESNAPSHOTS);
   const contents = deps.informers.of(VOLUMESNAPSHOTCONTENTS);
   const events = deps.events('snapshot-controller');
   const controller = new Controller(deps, {
@@ -168,7 +168,7 @@ export function snapshotSourceProtectionController(deps: SharedDeps): Controller
 }
 
 export function volumeProtectionController(deps: SharedDeps): Controller {
-  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
+  const volumes = deps.informers.of(PERSISTENTVOLUMES);
   const events = deps.events('pv-protection-controller');
   const controller = new Controller(deps, { name: 'pvprotection', waitFor: [volumes], reconcile });
   volumes.addHandler({

@@ -13,11 +13,9 @@ import {
   VOLUMESNAPSHOTCONTENTS,
   VOLUMESNAPSHOTS,
   type VolumeSnapshot,
-  type VolumeSnapshotClass,
   type VolumeSnapshotContent,
 } from '../../../api/storage/snapshots.js';
 import { DELETION_RECORDED, isDeletionRecorded, WAITING_FOR_MAJORITY } from '../../../api/storage/reclaim.js';
-import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
@@ -60,11 +58,11 @@ export function snapshotDefinitionsController(deps: SharedDeps): Controller {
 
 export function volumeSnapshotController(deps: SharedDeps): Controller {
   const events = deps.events('snapshot-controller');
-  const claims = deps.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
-  const volumes = deps.informers.of<PersistentVolume>(PERSISTENTVOLUMES);
-  const snapshots = deps.informers.of<VolumeSnapshot>(VOLUMESNAPSHOTS);
-  const contents = deps.informers.of<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS);
-  const classes = deps.informers.of<VolumeSnapshotClass>(VOLUMESNAPSHOTCLASSES);
+  const claims = deps.informers.of(PERSISTENTVOLUMECLAIMS);
+  const volumes = deps.informers.of(PERSISTENTVOLUMES);
+  const snapshots = deps.informers.of(VOLUMESNAPSHOTS);
+  const contents = deps.informers.of(VOLUMESNAPSHOTCONTENTS);
+  const classes = deps.informers.of(VOLUMESNAPSHOTCLASSES);
   const controller = new Controller(deps, {
     name: 'volumesnapshot',
     waitFor: [snapshots, claims, volumes, contents, classes],
@@ -137,7 +135,7 @@ async function execute(deps: SharedDeps, snapshot: VolumeSnapshot, step: Snapsho
     case 'delete-content':
       return deleteContent(deps, step.content);
     case 'classify':
-      await client.update<VolumeSnapshot>(VOLUMESNAPSHOTS, {
+      await client.update(VOLUMESNAPSHOTS, {
         ...snapshot,
         spec: { ...snapshot.spec, volumeSnapshotClassName: step.className },
       });

@@ -73,7 +73,7 @@ export class DeviceBinder {
     const { client } = this.deps;
     const { namespace = '', name = '', uid } = known.metadata;
     for (let tries = 1; ; tries++) {
-      let claim = await client.get<ResourceClaim>(RESOURCECLAIMS, namespace, name);
+      let claim = await client.get(RESOURCECLAIMS, namespace, name);
       const { status = {}, metadata } = claim;
       if (metadata.uid !== uid || metadata.deletionTimestamp)
         throw new Error(`claim ${name} got deleted in the meantime`);

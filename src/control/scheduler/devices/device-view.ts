@@ -26,9 +26,9 @@ export class DeviceView {
     const extendedOf = (claim: ResourceClaim) =>
       claim.metadata.annotations?.[EXTENDED_CLAIM_ANNOTATION] ? [controllerOf(claim)?.uid ?? ''] : [];
     const resource = ({ spec }: DeviceClass) => (spec?.extendedResourceName ? [spec.extendedResourceName] : []);
-    this.claims = new Informer<ResourceClaim>(deps, RESOURCECLAIMS, { indexes: { extendedOf } });
-    this.classes = new Informer<DeviceClass>(deps, DEVICECLASSES, { indexes: { resource } });
-    this.slices = new Informer<ResourceSlice>(deps, RESOURCESLICES);
+    this.claims = new Informer(deps, RESOURCECLAIMS, { indexes: { extendedOf } });
+    this.classes = new Informer(deps, DEVICECLASSES, { indexes: { resource } });
+    this.slices = new Informer(deps, RESOURCESLICES);
     const claimChanged = (claim: ResourceClaim) => {
       this.count(keyOf(claim));
       this.changed();

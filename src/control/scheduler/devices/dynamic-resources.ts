@@ -7,7 +7,6 @@ import { errorText } from '../../../base/log.js';
 import { uuid, type Random } from '../../../base/random.js';
 import { keyOf } from '../../../api/object.js';
 import { PODS } from '../../../api/resource.js';
-import type { Pod } from '../../../api/types/core-v1.js';
 import type { InformerDeps } from '../../../client/informer.js';
 import { OK, refuse, type Filter } from '../filters/filter.js';
 import type { NodeInfo } from '../node-info.js';
@@ -120,7 +119,7 @@ export class DynamicResources {
     if (demand.obstacles.size + leftovers.length === 0) return undefined;
     const giveBack = async () => {
       // Another scheduler may have bound it, or a binding that seemed to fail.
-      if ((await this.deps.client.get<Pod>(PODS, namespace, pod.metadata.name ?? '')).spec?.nodeName) return;
+      if ((await this.deps.client.get(PODS, namespace, pod.metadata.name ?? '')).spec?.nodeName) return;
       for (const claim of demand.obstacles) await binder.giveBack(pod, claim);
       for (const claim of leftovers) await binder.discard(claim);
     };

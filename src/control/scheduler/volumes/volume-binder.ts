@@ -15,7 +15,7 @@ import { isConflict } from '../../../api/errors.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import type { SelectableNode } from '../../../api/selectors/node.js';
 import { ANNOTATION, annotationOf, fitsNode, isFullyBound, isReservedFor } from '../../../api/storage/claims.js';
-import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import { untilAll } from '../binding-wait.js';
 import { offerOf, readPodClaims, type VolumeOffer } from './pod-claims.js';
@@ -78,7 +78,7 @@ export class VolumeBinder {
       if (isReservedFor(volume, claim) && volume.spec?.claimRef?.uid) continue;
       const { namespace = '', name = '', uid = '', resourceVersion = '' } = claim.metadata;
       const chosen = volume.spec?.claimRef === undefined ? { [ANNOTATION.boundByController]: 'yes' } : {};
-      await client.update<PersistentVolume>(PERSISTENTVOLUMES, {
+      await client.update(PERSISTENTVOLUMES, {
         ...volume,
         metadata: { ...volume.metadata, annotations: { ...volume.metadata.annotations, ...chosen } },
         spec: {
@@ -103,10 +103,10 @@ export class VolumeBinder {
       const annotations = { ...current.metadata.annotations, [ANNOTATION.selectedNode]: node };
       const next = { ...current, metadata: { ...current.metadata, annotations } };
       try {
-        return await client.update<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, next);
+        return await client.update(PERSISTENTVOLUMECLAIMS, next);
       } catch (error) {
         if (!isConflict(error) || tries === SELECT_TRIES) throw error;
-        current = await client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name);
+        current = await client.get(PERSISTENTVOLUMECLAIMS, namespace, name);
         if (current.metadata.uid !== uid || isFullyBound(current)) return current;
       }
     }

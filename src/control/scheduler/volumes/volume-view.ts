@@ -38,12 +38,12 @@ export class VolumeView implements VolumeLister {
   private readonly listeners = new Set<() => void>();
 
   constructor(deps: ConstructorParameters<typeof Informer>[0]) {
-    this.claims = new Informer<PersistentVolumeClaim>(deps, PERSISTENTVOLUMECLAIMS);
-    this.volumes = new Informer<PersistentVolume>(deps, PERSISTENTVOLUMES);
-    this.classes = new Informer<StorageClass>(deps, STORAGECLASSES);
-    this.csiNodes = new Informer<CSINode>(deps, CSINODES);
-    this.csiDrivers = new Informer<CSIDriver>(deps, CSIDRIVERS);
-    this.capacities = new Informer<CSIStorageCapacity>(deps, CSISTORAGECAPACITIES);
+    this.claims = new Informer(deps, PERSISTENTVOLUMECLAIMS);
+    this.volumes = new Informer(deps, PERSISTENTVOLUMES);
+    this.classes = new Informer(deps, STORAGECLASSES);
+    this.csiNodes = new Informer(deps, CSINODES);
+    this.csiDrivers = new Informer(deps, CSIDRIVERS);
+    this.capacities = new Informer(deps, CSISTORAGECAPACITIES);
     const tell = () => {
       for (const listener of this.listeners) listener();
     };

@@ -28,7 +28,7 @@ import {
   writeLeaseName,
 } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import type { ConfigMap, Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { ConfigMap, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { groupBy } from '../../../base/group-by.js';
@@ -106,7 +106,7 @@ export class BackupRun {
       if (data === 'saved') due.push(claim);
     }
     for (const [namespace, claims] of groupBy(due, ({ metadata }) => metadata.namespace ?? '')) {
-      const pods = await this.deps.client.list<Pod>(PODS, { namespace });
+      const pods = await this.deps.client.list(PODS, { namespace });
       for (const group of claimGroups(claims, pods.items)) await this.saveGroup(group);
     }
   }
@@ -134,10 +134,10 @@ export class BackupRun {
     for (const claim of claims) await this.runHooksFor(claim);
     const volumes: string[] = [];
     for (const { spec } of claims) {
-      const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', spec?.volumeName ?? '');
+      const volume = await client.get(PERSISTENTVOLUMES, '', spec?.volumeName ?? '');
       volumes.push(volume.spec?.csi?.volumeHandle ?? '');
     }
-    const pods = await client.list<Pod>(PODS, { namespace: claims[0]?.metadata.namespace ?? '' });
+    const pods = await client.list(PODS, { namespace: claims[0]?.metadata.namespace ?? '' });
     for (const node of new Set(claimGroups(claims, pods.items).flatMap(({ nodes }) => nodes))) {
       for (const { volume, alias } of await actions.holdInstant(node, volumes, signal))
         this.aliases.set(`${node}/${volume}`, alias);
@@ -151,7 +151,7 @@ export class BackupRun {
       const { metadata } = await client.get(PERSISTENTVOLUMECLAIMS, namespace, name);
       if (metadata.uid !== uid) return true;
       if (metadata.deletionTimestamp === undefined) return false;
-      const { items } = await client.list<Pod>(PODS, { namespace });
+      const { items } = await client.list(PODS, { namespace });
       return !items.some((pod) => !isPodTerminated(pod) && claimNamesOf(pod).includes(name));
     } catch (error) {
       return isNotFound(error);
@@ -163,7 +163,7 @@ export class BackupRun {
     const { client } = this.deps;
     const { namespace = '', name: claim = '' } = saved.metadata;
     const failures: string[] = [];
-    for (const pod of (await client.list<Pod>(PODS, { namespace })).items) {
+    for (const pod of (await client.list(PODS, { namespace })).items) {
       const failure = claimNamesOf(pod).includes(claim) ? await this.runHookOf(pod) : undefined;
       if (failure !== undefined) failures.push(`the command in pod ${pod.metadata.name} failed: ${failure}`);
     }
@@ -176,9 +176,9 @@ export class BackupRun {
     const failures = await this.runHooksFor(saved);
     // The files are still worth having. One problem for each claim keeps the manifest small.
     if (failures[0] !== undefined) this.warn(saved, failures[0]);
-    const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', saved.spec?.volumeName ?? '');
+    const volume = await client.get(PERSISTENTVOLUMES, '', saved.spec?.volumeName ?? '');
     if (!isReservedFor(volume, saved)) throw new BackupError('its volume belongs to another claim now');
-    const sources = sourcesOf(volume, await this.leaseOf(volume), (await client.list<Node>(NODES)).items);
+    const sources = sourcesOf(volume, await this.leaseOf(volume), (await client.list(NODES)).items);
     const job = {
       namespace,
       claim,
@@ -220,12 +220,10 @@ export class BackupRun {
   }
 
   private leaseOf({ metadata }: PersistentVolume): Promise<Lease | undefined> {
-    return this.deps.client
-      .get<Lease>(LEASES, 'kube-system', writeLeaseName(metadata.name ?? ''))
-      .catch((error: unknown) => {
-        if (!isNotFound(error)) throw error;
-        return undefined;
-      });
+    return this.deps.client.get(LEASES, 'kube-system', writeLeaseName(metadata.name ?? '')).catch((error: unknown) => {
+      if (!isNotFound(error)) throw error;
+      return undefined;
+    });
   }
 
   private async runHookOf(pod: Pod): Promise<string | undefined> {

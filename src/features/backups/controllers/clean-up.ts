@@ -8,7 +8,6 @@ import {
   BACKUPSCHEDULES,
   DEFAULT_RETENTION,
   isFinished,
-  type BackupRestore,
   type BackupSchedule,
   type BackupScheduleStatus,
   type Run,
@@ -75,8 +74,8 @@ async function judge(
 ): Promise<Verdict[]> {
   const name = schedule.metadata.name ?? '';
   // The backup may have taken hours, in which the policy was changed.
-  const { spec } = await client.get<BackupSchedule>(BACKUPSCHEDULES, '', name);
-  const restores = (await client.list<BackupRestore>(BACKUPRESTORES)).items.filter((one) => !isFinished(one));
+  const { spec } = await client.get(BACKUPSCHEDULES, '', name);
+  const restores = (await client.list(BACKUPRESTORES)).items.filter((one) => !isFinished(one));
   const inUse = restores.flatMap((restore) => restore.status?.backup ?? restore.spec.backup ?? []);
   const own = backups.filter((backup) => backup.cluster === actions.clusterId && backup.schedule === name);
   const verdicts = planRetention(own, {

@@ -1,10 +1,5 @@
 /** The controllers of backups as one service, for one term of the `controllers` role. */
-import {
-  BACKUPRESTORES,
-  BACKUPSCHEDULES,
-  type BackupRestore,
-  type BackupSchedule,
-} from '../../../api/backups/resources.js';
+import { BACKUPRESTORES, BACKUPSCHEDULES } from '../../../api/backups/resources.js';
 import { ServiceGroup, type Service } from '../../../base/lifecycle.js';
 import { createEventRecorder } from '../../../client/event-recorder.js';
 import { Informer } from '../../../client/informer.js';
@@ -14,8 +9,8 @@ import { restoreController } from './restore-controller.js';
 import { scheduleController } from './schedule-controller.js';
 
 export function backupControllers(environment: ControllerEnvironment, actions: BackupActions): Service {
-  const schedules = new Informer<BackupSchedule>(environment, BACKUPSCHEDULES);
-  const restores = new Informer<BackupRestore>(environment, BACKUPRESTORES);
+  const schedules = new Informer(environment, BACKUPSCHEDULES);
+  const restores = new Informer(environment, BACKUPRESTORES);
   const events = createEventRecorder(environment, { component: 'backup-controller' });
   const deps = { ...environment, actions, events };
   return new ServiceGroup(

@@ -19,7 +19,7 @@ export interface BackupControllerDeps extends ControllerEnvironment {
 
 export interface ObjectControllerOptions<T extends KubeObject> {
   readonly name: string;
-  readonly resource: ResourceRef;
+  readonly resource: ResourceRef<T>;
   readonly informer: Informer<T>;
   /** Whether a change of an object starts a step at once. Its creation always does. */
   readonly followsChanges: boolean;

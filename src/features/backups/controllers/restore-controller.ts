@@ -21,8 +21,7 @@ import { storageClassOf } from '../../../api/quota/usage.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS, STORAGECLASSES } from '../../../api/resource.js';
 import { ANNOTATION, isFullyBound } from '../../../api/storage/claims.js';
 import type { StatefulSet } from '../../../api/types/apps-v1.js';
-import type { Node, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
-import type { StorageClass } from '../../../api/types/storage-v1.js';
+import type { Pod } from '../../../api/types/core-v1.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Controller, ReconcileResult } from '../../../client/controller.js';
@@ -151,7 +150,7 @@ async function fail(
 async function awaitNodes(deps: BackupControllerDeps, restore: BackupRestore): Promise<void> {
   const { client } = deps;
   const { minNodes = 1 } = restore.spec;
-  const ready = (await client.list<Node>(NODES)).items.filter(holdsVolumes).length;
+  const ready = (await client.list(NODES)).items.filter(holdsVolumes).length;
   if (ready < minNodes) return update(deps, restore, { message: `${ready} of ${minNodes} nodes are ready` });
   // The scheduler chose among fewer nodes.
   for (const wanted of restore.status?.claims ?? []) await select(deps, wanted, undefined);
@@ -222,11 +221,11 @@ async function finish(
 
 async function surroundings({ client }: BackupControllerDeps, wanted: readonly RestoredClaim[]) {
   const [claims, nodes, classes, pods, sets] = await Promise.all([
-    client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS),
-    client.list<Node>(NODES),
-    client.list<StorageClass>(STORAGECLASSES),
-    client.list<Pod>(PODS, { fieldSelector: 'status.phase=Pending' }),
-    client.list<StatefulSet>(STATEFULSETS),
+    client.list(PERSISTENTVOLUMECLAIMS),
+    client.list(NODES),
+    client.list(STORAGECLASSES),
+    client.list(PODS, { fieldSelector: 'status.phase=Pending' }),
+    client.list(STATEFULSETS),
   ]);
   const byUid = new Map(claims.items.map((claim) => [claim.metadata.uid, claim]));
   return wanted.map((one) => {

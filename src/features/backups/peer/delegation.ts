@@ -9,7 +9,6 @@ import {
   BackupError,
   BACKUPSCHEDULES,
   hasBackupCode,
-  type BackupSchedule,
   type BackupTarget,
   type Part,
 } from '../../../api/backups/resources.js';
@@ -73,7 +72,7 @@ async function workIn(
   const errors = [...dns1123Subdomain(schedule), ...dns1123Label(namespace), ...dns1123Subdomain(claim)];
   if (errors.length > 0 || !isVolumeName(volume) || Number.isNaN(timeOfBackup(id)))
     throw new BackupError('the request is malformed');
-  const { spec, status } = await client.get<BackupSchedule>(BACKUPSCHEDULES, '', schedule);
+  const { spec, status } = await client.get(BACKUPSCHEDULES, '', schedule);
   if (status?.lastRun?.result !== 'Running' || status.lastRun.backup !== id)
     throw new BackupError(`backup ${id} is not running`);
   return {

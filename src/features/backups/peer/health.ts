@@ -1,23 +1,17 @@
 /**
  * Reports backups in `skein status` and `/metrics`. The data comes from the objects, so that all peers report the same.
  */
-import {
-  BACKUPRESTORES,
-  BACKUPSCHEDULES,
-  type BackupRestore,
-  type BackupSchedule,
-} from '../../../api/backups/resources.js';
+import { BACKUPRESTORES, BACKUPSCHEDULES, type BackupSchedule } from '../../../api/backups/resources.js';
 import { backupWarnings, healthOf, type BackupHealth } from '../../../api/backups/summary.js';
 import { metricText } from '../../../node/kubelet/server/prometheus-text.js';
 import type { ObjectReader } from '../../../store/object-store.js';
 
-const schedulesIn = (store: ObjectReader) =>
-  store.list(BACKUPSCHEDULES.group, BACKUPSCHEDULES.resource) as readonly BackupSchedule[];
+const schedulesIn = (store: ObjectReader) => store.list(BACKUPSCHEDULES);
 
 export const backupHealth = (store: ObjectReader): BackupHealth[] => schedulesIn(store).map(healthOf);
 
 export function backupWarningsIn(store: ObjectReader, nowMs: number): string[] {
-  const restores = store.list(BACKUPRESTORES.group, BACKUPRESTORES.resource) as readonly BackupRestore[];
+  const restores = store.list(BACKUPRESTORES);
   return backupWarnings(schedulesIn(store), restores, nowMs);
 }
 

@@ -8,7 +8,6 @@ import { BACKUP_NAMESPACE, type BackupTarget, type Part } from '../../../api/bac
 import { credentialsIn } from '../../../api/backups/target.js';
 import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { NODES, SECRETS } from '../../../api/resource.js';
-import type { Secret } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
 import { fallBackOn } from '../../../base/expected-errors.js';
 import type { Client } from '../../../client/client.js';
@@ -184,7 +183,7 @@ export class PeerBackups implements BackupActions {
       this.cleaned = undefined;
       throw error;
     }));
-    const secret = await this.deps.client.get<Secret>(SECRETS, BACKUP_NAMESPACE, target.secretName);
+    const secret = await this.deps.client.get(SECRETS, BACKUP_NAMESPACE, target.secretName);
     const deps = { ...this.piped, cache, machine: `node ${this.nodeName}` };
     await checkRestic(deps);
     return new Repository(new Restic(deps, target, credentialsIn(secret), signal));

@@ -6,7 +6,6 @@ import { ServiceGroup, type Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import { FENCED, FENCING_NAMESPACE } from '../../../api/federation/fencing.js';
 import { LEASES } from '../../../api/resource.js';
-import type { Lease } from '../../../api/types/coordination-v1.js';
 import { Informer } from '../../../client/informer.js';
 import type { KubeletInputs } from '../../node-feature.js';
 import type { NamespaceFence } from './namespace-fence.js';
@@ -29,7 +28,7 @@ export function createFence(
   { nodeName, dataDir }: { readonly nodeName: string; readonly dataDir: string },
 ): Fence {
   const { runtime, claims, log } = deps;
-  const marks = new Informer<Lease>(deps, LEASES, { namespace: FENCING_NAMESPACE, labelSelector: FENCED });
+  const marks = new Informer(deps, LEASES, { namespace: FENCING_NAMESPACE, labelSelector: FENCED });
   let loaded: Promise<NamespaceFence> | undefined;
   function load(): Promise<NamespaceFence> {
     return (loaded ??= import('./node-fence.js').then(async ({ nodeFence }) => {

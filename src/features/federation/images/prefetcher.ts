@@ -7,10 +7,9 @@ import { waitAtMost } from '../../../base/at-most.js';
 import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { ApiError } from '../../../api/errors.js';
-import { PROTECTIONS, type Protection } from '../../../api/federation/protection.js';
+import { PROTECTIONS } from '../../../api/federation/protection.js';
 import { parseClusterImage } from '../../../api/registry/names.js';
 import { NODES } from '../../../api/resource.js';
-import type { Node } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { OwnRegistry } from '../../registry/blobs/reader.js';
 import type { Links } from '../links/link.js';
@@ -108,7 +107,7 @@ export class Prefetcher {
     const image = parseClusterImage(reference);
     // A link may not write to the registry's shared namespace.
     if (image?.repository.namespace !== namespace) return;
-    const link = links.get((await client.get<Protection>(PROTECTIONS, '', namespace)).spec.peer);
+    const link = links.get((await client.get(PROTECTIONS, '', namespace)).spec.peer);
     if (!link?.isConnected()) return;
     try {
       await copyImage({ link, registry: await registry(), signal }, image.repository, image.reference);
@@ -120,7 +119,7 @@ export class Prefetcher {
 
   private async nodesFor(namespace: string): Promise<string[]> {
     const { client } = this.deps;
-    const { items } = await client.list<Node>(NODES, { resourceVersion: '0' });
+    const { items } = await client.list(NODES, { resourceVersion: '0' });
     const usable = items.filter(isStandbyNode).map(({ metadata }) => metadata.name ?? '');
     const { copies = {} } = await new VolumeRecords(client).read(namespace);
     const withCopies = usable.filter((name) => Object.values(copies).some(({ node }) => node === name));

@@ -10,7 +10,7 @@ import { isRecord } from '../../../base/is-record.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import { ApiError, badRequest } from '../../../api/errors.js';
-import { PROTECTIONS, type Protection } from '../../../api/federation/protection.js';
+import { PROTECTIONS } from '../../../api/federation/protection.js';
 import { RegistryError } from '../../../api/registry/errors.js';
 import { MAX_MANIFEST_BYTES, parseManifest } from '../../../api/registry/manifest.js';
 import { isDigest, isTag, parseRepository, type Repository } from '../../../api/registry/names.js';
@@ -39,7 +39,7 @@ export function imageServer(
       throw badRequest('an image must be named');
     const { namespace } = repository;
     const protection = link.offered.includes(namespace)
-      ? await client.get<Protection>(PROTECTIONS, '', namespace).catch(unlessAbsent)
+      ? await client.get(PROTECTIONS, '', namespace).catch(unlessAbsent)
       : undefined;
     if (protection?.spec.peer !== link.name)
       throw new ApiError(403, 'Forbidden', `the namespace ${namespace} is not protected by this cluster`);

@@ -65,8 +65,8 @@ export class NodePermits implements Service {
     private readonly node: string,
   ) {
     const namespace = FENCING_NAMESPACE;
-    this.states = new Informer<Lease>(deps, LEASES, { namespace, labelSelector: FENCED });
-    this.own = new Informer<Lease>(deps, LEASES, {
+    this.states = new Informer(deps, LEASES, { namespace, labelSelector: FENCED });
+    this.own = new Informer(deps, LEASES, {
       namespace,
       fieldSelector: `metadata.name=${permitLeaseName(node)}`,
     });
@@ -160,7 +160,7 @@ export class NodePermits implements Service {
     } catch (error) {
       if (!isNotFound(error)) throw error;
       const spec = { holderIdentity: this.node };
-      await client.create<Lease>(LEASES, { metadata: { ...metadata, namespace: FENCING_NAMESPACE, name }, spec });
+      await client.create(LEASES, { metadata: { ...metadata, namespace: FENCING_NAMESPACE, name }, spec });
     }
   }
 

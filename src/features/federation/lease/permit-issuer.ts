@@ -26,7 +26,7 @@ export class PermitIssuer implements Service {
     private readonly deps: InformerDeps,
     private readonly grant: Grant,
   ) {
-    this.leases = new Informer<Lease>(deps, LEASES, SELECTION);
+    this.leases = new Informer(deps, LEASES, SELECTION);
   }
 
   start(): Promise<void> {
@@ -48,7 +48,7 @@ export class PermitIssuer implements Service {
 
   /** Nodes that may have a permit for the namespace. Ask only after the last one was granted. */
   async holders(namespace: string): Promise<string[]> {
-    const { items } = await this.deps.client.list<Lease>(LEASES, SELECTION);
+    const { items } = await this.deps.client.list(LEASES, SELECTION);
     const wanting = items.filter((lease) => requestOf(lease)?.wants.includes(namespace));
     return wanting.map(({ spec }) => spec?.holderIdentity ?? '');
   }

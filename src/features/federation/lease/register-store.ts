@@ -31,7 +31,7 @@ export const tooManyRegisters = (): ApiError =>
 
 export async function findLease(client: Client, name: string): Promise<Lease | undefined> {
   try {
-    return await client.get<Lease>(LEASES, FENCING_NAMESPACE, name);
+    return await client.get(LEASES, FENCING_NAMESPACE, name);
   } catch (error) {
     if (isNotFound(error)) return undefined;
     throw error;
@@ -52,7 +52,7 @@ export function leaseRegisters(client: Client): RegisterStore {
     const annotations = { [REGISTER]: JSON.stringify(outcome.register) };
     const spec = { holderIdentity: caller };
     if (lease) {
-      await client.update<Lease>(LEASES, { metadata: { ...lease.metadata, annotations }, spec });
+      await client.update(LEASES, { metadata: { ...lease.metadata, annotations }, spec });
       return outcome;
     }
     const creator = shortHash(caller);
@@ -60,7 +60,7 @@ export function leaseRegisters(client: Client): RegisterStore {
     const { items } = await client.list(LEASES, { namespace, labelSelector: `${CREATOR}=${creator}` });
     if (items.length >= MAX_REGISTERS) throw tooManyRegisters();
     const labels = { [CREATOR]: creator };
-    await client.create<Lease>(LEASES, { metadata: { namespace, name, labels, annotations }, spec });
+    await client.create(LEASES, { metadata: { namespace, name, labels, annotations }, spec });
     return outcome;
   }
 

@@ -16,7 +16,7 @@ import type { LinkManager } from './link-manager.js';
 import type { LinkedCluster } from './linked-cluster.js';
 import { whileFollowing } from './record-keeper.js';
 
-export const CLUSTERPROFILES: ResourceRef = {
+export const CLUSTERPROFILES: ResourceRef<ClusterProfile> = {
   group: 'multicluster.x-k8s.io',
   version: 'v1alpha1',
   resource: 'clusterprofiles',
@@ -90,7 +90,7 @@ export function keepInventory(deps: ControllerDeps & { readonly client: Client }
   let hasProperty = false;
   const createProfile = (name: string) => {
     const labels = { [LINK_LABEL]: 'true', 'x-k8s.io/cluster-manager': 'skein' };
-    return client.create<ClusterProfile>(CLUSTERPROFILES, {
+    return client.create(CLUSTERPROFILES, {
       metadata: { name, namespace: LINK_NAMESPACE, labels },
       spec: { displayName: name, clusterManager: { name: 'skein' } },
     });
@@ -108,7 +108,7 @@ export function keepInventory(deps: ControllerDeps & { readonly client: Client }
         hasProperty = true;
       }
       const selection = { namespace: LINK_NAMESPACE, labelSelector: LINK_LABEL };
-      const { items } = await client.list<ClusterProfile>(CLUSTERPROFILES, selection);
+      const { items } = await client.list(CLUSTERPROFILES, selection);
       const clusters = links.list().filter(({ kind }) => kind === 'cluster');
       for (const { name = '' } of items.map(({ metadata }) => metadata)) {
         if (!clusters.some((link) => link.name === name)) await client.delete(CLUSTERPROFILES, LINK_NAMESPACE, name);

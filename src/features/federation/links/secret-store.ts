@@ -25,7 +25,7 @@ export class SecretStore implements RecordStore {
   private readonly secrets: Informer<Secret>;
 
   constructor(private readonly deps: InformerDeps) {
-    this.secrets = new Informer<Secret>(deps, SECRETS, SELECTION);
+    this.secrets = new Informer(deps, SECRETS, SELECTION);
   }
 
   async start(): Promise<void> {
@@ -46,7 +46,7 @@ export class SecretStore implements RecordStore {
   }
 
   async read(): Promise<ReadonlyMap<string, unknown>> {
-    return recordsOf((await this.deps.client.list<Secret>(SECRETS, SELECTION)).items);
+    return recordsOf((await this.deps.client.list(SECRETS, SELECTION)).items);
   }
 
   create(key: string, value: object): Promise<boolean> {
@@ -58,8 +58,8 @@ export class SecretStore implements RecordStore {
   async update(key: string, change: (value: unknown) => object): Promise<boolean> {
     const { client } = this.deps;
     const write = async () => {
-      const secret = await client.get<Secret>(SECRETS, LINK_NAMESPACE, PREFIX + key);
-      await client.update<Secret>(SECRETS, { ...secret, data: dataOf(change(valueOf(secret))) });
+      const secret = await client.get(SECRETS, LINK_NAMESPACE, PREFIX + key);
+      await client.update(SECRETS, { ...secret, data: dataOf(change(valueOf(secret))) });
     };
     for (let conflicts = 0; ; conflicts++) {
       try {

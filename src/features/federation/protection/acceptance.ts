@@ -1,6 +1,6 @@
 /** When a cluster becomes the standby of a namespace that a linked cluster protects. */
 import { dns1123Label } from '../../../api/names.js';
-import { PROTECTION_FINALIZER, PROTECTIONS, STANDBY_FOR, type Protection } from '../../../api/federation/protection.js';
+import { PROTECTION_FINALIZER, PROTECTIONS, STANDBY_FOR } from '../../../api/federation/protection.js';
 import { NAMESPACES } from '../../../api/resource.js';
 import type { Client } from '../../../client/client.js';
 import type { Link } from '../links/link.js';
@@ -35,7 +35,7 @@ export async function accept(client: Client, link: Link, { namespace, id, mode, 
       metadata: { name: namespace, labels, annotations: { [STANDBY_FOR]: link.name } },
     });
   }
-  await client.create<Protection>(PROTECTIONS, {
+  await client.create(PROTECTIONS, {
     apiVersion: `${PROTECTIONS.group}/${PROTECTIONS.version}`,
     kind: PROTECTIONS.kind,
     metadata: { name: namespace, finalizers: [PROTECTION_FINALIZER] },

@@ -56,8 +56,8 @@ function firstState({ metadata, spec }: Protection, links: Links, nowMs: number)
 
 export function protectionController(environment: FederationEnvironment, data: ProtectedData): Service {
   const { client, links, log } = environment;
-  const protections = new Informer<Protection>(environment, PROTECTIONS);
-  const states = new Informer<Lease>(environment, LEASES, { namespace: FENCING_NAMESPACE, labelSelector: STATE_OF });
+  const protections = new Informer(environment, PROTECTIONS);
+  const states = new Informer(environment, LEASES, { namespace: FENCING_NAMESPACE, labelSelector: STATE_OF });
   const protectors = new Map<string, Protector>();
   const issuer = new PermitIssuer(environment, (namespace, isHeld) =>
     protectors.get(namespace)?.contacts.permit(isHeld),
@@ -105,7 +105,7 @@ export function protectionController(environment: FederationEnvironment, data: P
     protectors.delete(namespace);
     metrics.hide(namespace);
     const lease = await findLease(client, stateLeaseName(namespace));
-    const protection = await find<Protection>(client, PROTECTIONS, namespace);
+    const protection = await find(client, PROTECTIONS, namespace);
     if (lease && stateIn(lease).uid !== protection?.metadata.uid) return cleanUp(environment, data, namespace, lease);
     if (!protection) return;
     if (!lease) return begin(environment, protection);

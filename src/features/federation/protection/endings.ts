@@ -44,7 +44,7 @@ export async function recordEnding(client: Client, ending: Ending): Promise<void
     labels: { [ENDING]: ending.namespace },
     annotations: { [ENDING]: JSON.stringify(ending) },
   };
-  await client.create<Lease>(LEASES, { metadata, spec: {} }).catch((error: unknown) => {
+  await client.create(LEASES, { metadata, spec: {} }).catch((error: unknown) => {
     if (!isAlreadyExists(error)) throw error;
   });
 }
@@ -82,7 +82,7 @@ async function deliver(third: Link, ending: Ending): Promise<'delivered' | 'too 
 
 export function endingsController(environment: FederationEnvironment): Service {
   const { client, clock, links, log } = environment;
-  const leases = new Informer<Lease>(environment, LEASES, { namespace: FENCING_NAMESPACE, labelSelector: ENDING });
+  const leases = new Informer(environment, LEASES, { namespace: FENCING_NAMESPACE, labelSelector: ENDING });
   const events = createEventRecorder(environment, { component: 'protection' });
   const controller = new Controller(environment, {
     name: 'protection-endings',

@@ -20,7 +20,7 @@ export const overridesHere = ({ spec }: Protection): Overrides | undefined =>
 /** A cluster-scoped object, or undefined. */
 export async function find<T extends KubeObject>(
   client: Client,
-  kind: ResourceRef,
+  kind: ResourceRef<T>,
   name: string,
 ): Promise<T | undefined> {
   try {

@@ -10,7 +10,6 @@ import { FENCING_NAMESPACE, stateLeaseName } from '../../../api/federation/fenci
 import { PROTECTIONS, roleOf, type Protection } from '../../../api/federation/protection.js';
 import { dns1123Label } from '../../../api/names.js';
 import { LEASES } from '../../../api/resource.js';
-import type { Lease } from '../../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { isName, LEASE_METHOD, parseLeaseRequest } from '../lease/lease-calls.js';
 import { findLease, leaseRegisters, registerKey } from '../lease/register-store.js';
@@ -80,11 +79,11 @@ export class ProtectionHandlers {
     const { client } = this.environment;
     const selection = { namespace: FENCING_NAMESPACE, labelSelector: STATE_OF, resourceVersion: '0' };
     const offers: Offer[] = [];
-    for (const lease of (await client.list<Lease>(LEASES, selection)).items) {
+    for (const lease of (await client.list(LEASES, selection)).items) {
       const namespace = lease.metadata.labels?.[STATE_OF] ?? '';
       const { id, mode, witnessId, peerId, phase } = stateIn(lease);
       if (peerId !== link.clusterId || phase !== 'Active' || !link.offered.includes(namespace)) continue;
-      const protection = await find<Protection>(client, PROTECTIONS, namespace);
+      const protection = await find(client, PROTECTIONS, namespace);
       const isOriginal = protection?.metadata.uid === id && !protection.metadata.deletionTimestamp;
       if (isOriginal) offers.push({ namespace, id, mode, witnessId });
     }
@@ -99,7 +98,7 @@ export class ProtectionHandlers {
     const lease = await findLease(client, stateLeaseName(namespace));
     const state = lease && stateIn(lease);
     if (state?.id !== id || state.peerId !== link.clusterId) return undefined;
-    const protection = await find<Protection>(client, PROTECTIONS, namespace);
+    const protection = await find(client, PROTECTIONS, namespace);
     return protection?.metadata.uid === state.uid ? { namespace, protection, state } : undefined;
   }
 
@@ -121,7 +120,7 @@ export class ProtectionHandlers {
     const { client } = this.environment;
     await confirmMajority(client);
     if (await this.subject(link, asked)) throw serviceUnavailable('the protection has just been created');
-    const own = await find<Protection>(client, PROTECTIONS, asked.namespace);
+    const own = await find(client, PROTECTIONS, asked.namespace);
     const why = own?.spec.copyOf?.uid === asked.id ? undefined : await acceptanceRefusal(client, link, asked.namespace);
     return { absent: why ?? 'the other cluster has no copy of this protection yet' };
   }

@@ -44,7 +44,7 @@ export async function createStored(context: Context): Promise<Refusal[]> {
 /** Resolves with the claims whose last snapshot is not taken yet. */
 export async function offerVolumes(context: Context, final: boolean): Promise<string[]> {
   const { environment, namespace, protection, data } = context;
-  const { items } = await environment.client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { namespace });
+  const { items } = await environment.client.list(PERSISTENTVOLUMECLAIMS, { namespace });
   const empty = protection.spec.emptyClaims ?? [];
   const travels = (object: PersistentVolumeClaim) =>
     !object.metadata.deletionTimestamp &&

@@ -31,7 +31,7 @@ export function protectionPart(options: {
   return {
     onEveryPeer(environment) {
       const handlers = new ProtectionHandlers(environment);
-      const informer = new Informer<Protection>(environment, PROTECTIONS);
+      const informer = new Informer(environment, PROTECTIONS);
       let unregister: () => void = () => undefined;
       protections = informer;
       return {

@@ -122,8 +122,7 @@ export class Protector implements Context {
 
   private async tick(): Promise<void> {
     const { client } = this.environment;
-    if (this.isStateUnsure)
-      this.adopt(await client.get<Lease>(LEASES, FENCING_NAMESPACE, stateLeaseName(this.namespace)));
+    if (this.isStateUnsure) this.adopt(await client.get(LEASES, FENCING_NAMESPACE, stateLeaseName(this.namespace)));
     // Before the first attempt to contact the other cluster, its status would be a guess.
     if (this.contacts.attempts === 0) return;
     if (await this.endIfAgreed()) return;

@@ -93,7 +93,7 @@ export function writeState(client: Client, namespace: string, state: State, pres
     metadata: { ...present?.metadata, namespace: FENCING_NAMESPACE, name, labels, annotations },
     spec: {},
   };
-  return present ? client.update<Lease>(LEASES, lease) : client.create<Lease>(LEASES, lease);
+  return present ? client.update(LEASES, lease) : client.create(LEASES, lease);
 }
 
 /** Rejects in a partition without a majority, so that what is read next is not stale. */
@@ -101,7 +101,7 @@ export async function confirmMajority(client: Client): Promise<void> {
   const name = 'protections';
   await client.patch(LEASES, FENCING_NAMESPACE, name, 'merge', {}).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
-    return client.create<Lease>(LEASES, { metadata: { namespace: FENCING_NAMESPACE, name }, spec: {} });
+    return client.create(LEASES, { metadata: { namespace: FENCING_NAMESPACE, name }, spec: {} });
   });
 }
 
@@ -111,4 +111,4 @@ export async function confirmedState(client: Client, namespace: string): Promise
 }
 
 export const confirmedLease = (client: Client, namespace: string): Promise<Lease> =>
-  client.patch<Lease>(LEASES, FENCING_NAMESPACE, stateLeaseName(namespace), 'merge', {});
+  client.patch(LEASES, FENCING_NAMESPACE, stateLeaseName(namespace), 'merge', {});

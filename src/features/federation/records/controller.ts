@@ -4,13 +4,12 @@
  */
 import { ServiceGroup, type Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
-import { isServing, PROTECTIONS, type Protection } from '../../../api/federation/protection.js';
+import { isServing, PROTECTIONS } from '../../../api/federation/protection.js';
 import { GATEWAYS, GRPCROUTES, HTTPROUTES, TLSROUTES } from '../../../api/gateway/resources.js';
 import type { KubeObject } from '../../../api/object.js';
 import { INGRESSES, NODES, SECRETS, SERVICES } from '../../../api/resource.js';
-import type { Node, Secret, Service as KubeService } from '../../../api/types/core-v1.js';
-import type { AnyRoute, Gateway } from '../../../api/types/gateway-v1.js';
-import type { Ingress } from '../../../api/types/networking-v1.js';
+import type { Secret } from '../../../api/types/core-v1.js';
+import type { AnyRoute } from '../../../api/types/gateway-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import { createEventRecorder } from '../../../client/event-recorder.js';
 import { Informer } from '../../../client/informer.js';
@@ -41,7 +40,7 @@ interface Attempt {
 
 /** Watches nothing but the providers' Secrets until one of them is for records. */
 export function dnsRecords(environment: Environment, network: DnsNetwork): Service {
-  const secrets = new Informer<Secret>(environment, SECRETS, { namespace: 'kube-system' });
+  const secrets = new Informer(environment, SECRETS, { namespace: 'kube-system' });
   const providers = () => readProviders(secrets.list()).valid;
   let records: ReturnType<typeof recordsController> | undefined;
   let starting: Promise<void> | undefined;
@@ -65,12 +64,12 @@ export function dnsRecords(environment: Environment, network: DnsNetwork): Servi
 
 function recordsController(environment: Environment, network: DnsNetwork, providers: () => readonly DnsProvider[]) {
   const { clock, log } = environment;
-  const protections = new Informer<Protection>(environment, PROTECTIONS);
-  const ingresses = new Informer<Ingress>(environment, INGRESSES);
-  const services = new Informer<KubeService>(environment, SERVICES);
-  const nodes = new Informer<Node>(environment, NODES);
+  const protections = new Informer(environment, PROTECTIONS);
+  const ingresses = new Informer(environment, INGRESSES);
+  const services = new Informer(environment, SERVICES);
+  const nodes = new Informer(environment, NODES);
   // These informers are not awaited, because a cluster may lack their definitions.
-  const gateways = new Informer<Gateway>(environment, GATEWAYS);
+  const gateways = new Informer(environment, GATEWAYS);
   const routes = [HTTPROUTES, GRPCROUTES, TLSROUTES].map((resource) => new Informer<AnyRoute>(environment, resource));
   const events = createEventRecorder(environment, { component: 'dns-records' });
   /** Attempts by namespace and host. */

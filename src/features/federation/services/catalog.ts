@@ -45,11 +45,11 @@ export class Catalog implements Service {
     const service = ({ metadata: { namespace, labels } }: EndpointSlice) => [
       `${namespace}/${labels?.[SERVICE_NAME_LABEL]}`,
     ];
-    this.namespaces = new Informer<Namespace>(deps, NAMESPACES);
-    this.services = new Informer<KubeService>(deps, SERVICES, { indexes: { imported } });
-    this.slices = new Informer<EndpointSlice>(deps, ENDPOINTSLICES, { indexes: { imported, service } });
-    this.exports = new Informer<ServiceExport>(deps, SERVICEEXPORTS, { indexes: { inNamespace } });
-    this.imports = new Informer<ServiceImport>(deps, SERVICEIMPORTS, { indexes: { imported } });
+    this.namespaces = new Informer(deps, NAMESPACES);
+    this.services = new Informer(deps, SERVICES, { indexes: { imported } });
+    this.slices = new Informer(deps, ENDPOINTSLICES, { indexes: { imported, service } });
+    this.exports = new Informer(deps, SERVICEEXPORTS, { indexes: { inNamespace } });
+    this.imports = new Informer(deps, SERVICEIMPORTS, { indexes: { imported } });
     this.group = new ServiceGroup(this.name, this.informers, deps.log);
   }
 

@@ -139,8 +139,7 @@ export class Importer implements Service {
         [present.spec, present.metadata.labels, present.metadata.annotations ?? {}],
         [spec, labels, annotations],
       );
-    const write = () =>
-      present ? client.update<ServiceImport>(SERVICEIMPORTS, next) : client.create<ServiceImport>(SERVICEIMPORTS, next);
+    const write = () => (present ? client.update(SERVICEIMPORTS, next) : client.create(SERVICEIMPORTS, next));
     const owner = isCurrent ? present : await unlessStale(write());
     if (!owner) return;
     let ready = ip
@@ -176,13 +175,13 @@ export class Importer implements Service {
       targetPort: port.port,
     }));
     const spec = { type: 'ClusterIP' as const, ports, ...affinityFields(merged) };
-    if (!present) return void (await unlessStale(client.create<KubeService>(SERVICES, { metadata, spec })));
+    if (!present) return void (await unlessStale(client.create(SERVICES, { metadata, spec })));
     if (!isImported(present)) throw new Error(`another Service is named ${metadata.name}`);
     const { type, ports: presentPorts, selector, clusterIP = '' } = present.spec ?? {};
     const isCurrent =
       sameJson([metadata, type, presentPorts, selector ?? {}], [present.metadata, spec.type, ports, {}]) &&
       affinityOf(present.spec ?? {}) === merged.affinitySeconds;
-    if (!isCurrent) await unlessStale(client.update<KubeService>(SERVICES, { metadata, spec: { ...spec, clusterIP } }));
+    if (!isCurrent) await unlessStale(client.update(SERVICES, { metadata, spec: { ...spec, clusterIP } }));
   }
 
   /** Copies of the slices of this cluster's own export. Pods here reach those endpoints directly. */

@@ -1,18 +1,18 @@
 /** The kinds of the Multi-Cluster Services API (KEP-1645). */
 import { createHash } from 'node:crypto';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, NamespacedMeta } from '../../../api/object.js';
 import type { ResourceRef } from '../../../api/resource.js';
 import { CONDITIONS, listOf, objectOf, TEXT, type Definition } from '../definitions.js';
 
-const ref = (resource: string, kind: string): ResourceRef => ({
+const ref = <T extends KubeObject>(resource: string, kind: string): ResourceRef<T> => ({
   group: 'multicluster.x-k8s.io',
   version: 'v1beta1',
   resource,
   kind,
   namespaced: true,
 });
-export const SERVICEEXPORTS = ref('serviceexports', 'ServiceExport');
-export const SERVICEIMPORTS = ref('serviceimports', 'ServiceImport');
+export const SERVICEEXPORTS = ref<ServiceExport>('serviceexports', 'ServiceExport');
+export const SERVICEIMPORTS = ref<ServiceImport>('serviceimports', 'ServiceImport');
 
 export const SERVICE_NAME_LABEL = 'kubernetes.io/service-name';
 
@@ -34,11 +34,13 @@ export interface Port {
 }
 
 export interface ServiceExport extends KubeObject {
+  readonly metadata: NamespacedMeta;
   readonly spec?: { readonly exportedLabels?: unknown; readonly exportedAnnotations?: unknown };
   readonly status?: { readonly conditions?: readonly Condition[] };
 }
 
 export interface ServiceImport extends KubeObject {
+  readonly metadata: NamespacedMeta;
   readonly spec?: {
     readonly type: 'ClusterSetIP' | 'Headless';
     readonly ports: readonly Partial<Port>[];

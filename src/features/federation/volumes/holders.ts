@@ -2,7 +2,6 @@
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { boundVolumeOf, isReservedFor, nodesOfVolume } from '../../../api/storage/claims.js';
 import { groupOf } from '../../../api/storage/lease-notes.js';
-import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
 import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf } from '../../../node/volumes/replicated/lease-plan.js';
@@ -13,7 +12,7 @@ export async function volumeOfClaim(
   claim: PersistentVolumeClaim | undefined,
 ): Promise<PersistentVolume | undefined> {
   if (!claim?.spec?.volumeName) return undefined;
-  const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', claim.spec.volumeName).catch(unlessAbsent);
+  const volume = await client.get(PERSISTENTVOLUMES, '', claim.spec.volumeName).catch(unlessAbsent);
   return boundVolumeOf(claim, () => volume);
 }
 
@@ -22,7 +21,7 @@ export async function reservedVolumeOf(
   client: Client,
   claim: PersistentVolumeClaim,
 ): Promise<PersistentVolume | undefined> {
-  const { items } = await client.list<PersistentVolume>(PERSISTENTVOLUMES);
+  const { items } = await client.list(PERSISTENTVOLUMES);
   return items.find((volume) => isReservedFor(volume, claim) && !volume.metadata.deletionTimestamp);
 }
 
@@ -32,7 +31,7 @@ export async function holderOf(
   volume: PersistentVolume,
 ): Promise<{ readonly node: string; readonly term: number; readonly group?: string }> {
   const name = leaseNameOf(volume.metadata.name ?? '');
-  const lease = await client.get<Lease>(LEASES, LEASE_NAMESPACE, name).catch(unlessAbsent);
+  const lease = await client.get(LEASES, LEASE_NAMESPACE, name).catch(unlessAbsent);
   const [group] = groupOf(lease).length > 0 ? [volume.metadata.name ?? '', ...groupOf(lease)].sort() : [];
   return {
     node: lastHolderOf(lease) ?? nodesOfVolume(volume)[0] ?? '',

@@ -8,9 +8,8 @@ import { storageClassOf } from '../../../api/quota/usage.js';
 import { isReady } from '../../../api/readiness.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, STORAGECLASSES } from '../../../api/resource.js';
 import { requestOf } from '../../../api/storage/claims.js';
-import { VOLUMESNAPSHOTS, type VolumeSnapshot } from '../../../api/storage/snapshots.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
-import type { StorageClass } from '../../../api/types/storage-v1.js';
+import { VOLUMESNAPSHOTS } from '../../../api/storage/snapshots.js';
+import type { PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import { withTimeout, type Clock } from '../../../base/clock.js';
 import type { Client } from '../../../client/client.js';
 import { readParameters, volumeFor } from '../../../node/volumes/local/provisioner.js';
@@ -52,11 +51,11 @@ export async function promoteCopy(
   { scope: { namespace }, claim, placement: { node }, replaceable }: Promotion,
 ): Promise<Pending> {
   const { name = '' } = claim.metadata;
-  const holder = await client.get<Node>(NODES, '', node).catch(unlessAbsent);
+  const holder = await client.get(NODES, '', node).catch(unlessAbsent);
   // The administrator has given up that machine's data.
   if (!holder) return undefined;
   if (!isReady(holder)) return `its copy is on node ${node}, which is not ready; delete that Node to go on without it`;
-  const storageClass = await client.get<StorageClass>(STORAGECLASSES, '', storageClassOf(claim)).catch(unlessAbsent);
+  const storageClass = await client.get(STORAGECLASSES, '', storageClassOf(claim)).catch(unlessAbsent);
   const problem = classProblem(claim, storageClass);
   if (problem !== undefined || !storageClass) return problem;
 
@@ -65,7 +64,7 @@ export async function promoteCopy(
   );
   if (!copy) return `node ${node} has lost its copy; delete that Node to go on without it`;
   const volume = `pvc-${hashOf(namespace, name, copy.id).slice(0, 32)}`;
-  const present = await client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name).catch(unlessAbsent);
+  const present = await client.get(PERSISTENTVOLUMECLAIMS, namespace, name).catch(unlessAbsent);
   if (present && present.spec?.volumeName !== volume) {
     await removeClaim(client, present, replaceable);
     return 'its earlier claim is being deleted';
@@ -73,9 +72,7 @@ export async function promoteCopy(
   const made = volumeFor(claim, volume, storageClass, readParameters(storageClass), node);
   const claimRef = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name };
   // The object first: a node sweeps up empty volumes that have none.
-  await client
-    .create<PersistentVolume>(PERSISTENTVOLUMES, { ...made, spec: { ...made.spec, claimRef } })
-    .catch(unlessPresent);
+  await client.create(PERSISTENTVOLUMES, { ...made, spec: { ...made.spec, claimRef } }).catch(unlessPresent);
   const target = { namespace, claim: name, volume, bytes: requestOf(claim).value };
   await withTimeout(clock, CALL_TIMEOUT_MS, (late) => nodes(node, late).restore(target));
   return undefined;
@@ -103,8 +100,8 @@ export async function keepUnsent(
   const suffix = `-unsent-${epoch}-${hashOf(uid, protectionId).slice(0, 5)}`;
   const name = claimName.slice(0, MAX_NAME_LENGTH - suffix.length).replace(/\.$/, '') + suffix;
   const snapshot =
-    (await client.get<VolumeSnapshot>(VOLUMESNAPSHOTS, namespace, name).catch(unlessAbsent)) ??
-    (await client.create<VolumeSnapshot>(VOLUMESNAPSHOTS, {
+    (await client.get(VOLUMESNAPSHOTS, namespace, name).catch(unlessAbsent)) ??
+    (await client.create(VOLUMESNAPSHOTS, {
       apiVersion: `${VOLUMESNAPSHOTS.group}/${VOLUMESNAPSHOTS.version}`,
       kind: VOLUMESNAPSHOTS.kind,
       metadata: { namespace, name, labels: { [UNSENT]: String(epoch) } },

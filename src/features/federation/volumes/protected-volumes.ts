@@ -92,7 +92,7 @@ export class ProtectedVolumes implements Omit<ProtectedData, 'prefetch'> {
   async demote({ namespace, epoch }: DataScope, protectionId: string): Promise<Pending> {
     const { client, records } = this.deps;
     await records.change(namespace, ({ replaceable = [] }) => ({ replaceable }));
-    const { items } = await client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { namespace });
+    const { items } = await client.list(PERSISTENTVOLUMECLAIMS, { namespace });
     const results = items.map(async (claim) => {
       const volume = claim.metadata.deletionTimestamp ? undefined : await volumeOfClaim(client, claim);
       // Others are never replaced.
@@ -134,7 +134,7 @@ export class ProtectedVolumes implements Omit<ProtectedData, 'prefetch'> {
       await withTimeout(this.deps.clock, SWEEP_TIMEOUT_MS, (late) => nodes(name, late).retain({ namespace, claims }));
     };
     const warn = (error: unknown) => log.warn('failed to delete unused copies', { namespace, error: errorText(error) });
-    const { items } = await client.list<Node>(NODES, { resourceVersion: '0' }).catch((error: unknown) => {
+    const { items } = await client.list(NODES, { resourceVersion: '0' }).catch((error: unknown) => {
       warn(error);
       return { items: [] };
     });

@@ -57,8 +57,8 @@ export class VolumeRecords {
       if (isDeepStrictEqual(record, recordIn(stored))) return record;
       const data = { [KEY]: JSON.stringify(record) };
       const metadata = { namespace: NAMESPACE, name: nameOf(namespace) };
-      if (stored) await this.client.update<ConfigMap>(CONFIGMAPS, { ...stored, data });
-      else await this.client.create<ConfigMap>(CONFIGMAPS, { metadata, data });
+      if (stored) await this.client.update(CONFIGMAPS, { ...stored, data });
+      else await this.client.create(CONFIGMAPS, { metadata, data });
       return record;
     });
   }
@@ -70,7 +70,7 @@ export class VolumeRecords {
   }
 
   private stored(namespace: string): Promise<ConfigMap | undefined> {
-    return this.client.get<ConfigMap>(CONFIGMAPS, NAMESPACE, nameOf(namespace)).catch(unlessAbsent);
+    return this.client.get(CONFIGMAPS, NAMESPACE, nameOf(namespace)).catch(unlessAbsent);
   }
 }
 

@@ -7,7 +7,7 @@ import { storageClassOf } from '../../../api/quota/usage.js';
 import { isReady } from '../../../api/readiness.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, RESOURCEQUOTAS, STORAGECLASSES } from '../../../api/resource.js';
 import { requestOf } from '../../../api/storage/claims.js';
-import type { Node, PersistentVolumeClaim, ResourceQuota } from '../../../api/types/core-v1.js';
+import type { Node, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { ClaimCopy, DataScope, FollowedClaim } from '../protection/data.js';
@@ -73,10 +73,10 @@ export class Standby {
       copies: Object.fromEntries(Object.entries(before).filter(([name]) => names.has(name))),
     }));
     const [nodes, classes, live, quotas] = await Promise.all([
-      client.list<Node>(NODES, { resourceVersion: '0' }),
-      client.list<StorageClass>(STORAGECLASSES, { resourceVersion: '0' }),
-      client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { namespace, resourceVersion: '0' }),
-      client.list<ResourceQuota>(RESOURCEQUOTAS, { namespace, resourceVersion: '0' }),
+      client.list(NODES, { resourceVersion: '0' }),
+      client.list(STORAGECLASSES, { resourceVersion: '0' }),
+      client.list(PERSISTENTVOLUMECLAIMS, { namespace, resourceVersion: '0' }),
+      client.list(RESOURCEQUOTAS, { namespace, resourceVersion: '0' }),
     ]);
     const surroundings = { nodes: nodes.items, live: live.items };
     const classOf = (claim: PersistentVolumeClaim) =>

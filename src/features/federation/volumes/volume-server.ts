@@ -10,7 +10,6 @@ import { ownValue } from '../../../base/own-value.js';
 import { ApiError, badRequest, serviceUnavailable } from '../../../api/errors.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { MAX_GROUP } from '../../../api/storage/lease-notes.js';
-import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Caller, StreamTaker } from '../links/link.js';
 import type { FederationEnvironment } from '../part.js';
 import { holderOf } from './holders.js';
@@ -43,7 +42,7 @@ export function volumeServer(
     const { offer } = await records.read(namespace);
     const name = offer?.clusterId === link.clusterId && offer.epoch === epoch && ownValue(offer.volumes, claim);
     if (!name) throw refusal('the home does not offer this volume now');
-    const holder = await holderOf(client, await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', name));
+    const holder = await holderOf(client, await client.get(PERSISTENTVOLUMES, '', name));
     return { parameters, name: { namespace, claim }, volume: name, holder, final: offer.final };
   }
 

@@ -40,7 +40,7 @@ export class Catalog {
 
   async records(namespace: string): Promise<ImageRecord[]> {
     const labelSelector = `${RECORD_LABEL}=${namespace}`;
-    const { items } = await this.client.list<ConfigMap>(CONFIGMAPS, { namespace: RECORD_NAMESPACE, labelSelector });
+    const { items } = await this.client.list(CONFIGMAPS, { namespace: RECORD_NAMESPACE, labelSelector });
     const owner = await this.namespace(namespace);
     return items
       .filter((map) => isOwnedBy(map, owner))
@@ -91,12 +91,12 @@ export class Catalog {
 
   private async get(repository: Repository, reference: string): Promise<ImageRecord | undefined> {
     const map = await this.client
-      .get<ConfigMap>(CONFIGMAPS, RECORD_NAMESPACE, recordName(repository, reference))
+      .get(CONFIGMAPS, RECORD_NAMESPACE, recordName(repository, reference))
       .catch(unlessAbsent);
     return map && isOwnedBy(map, await this.namespace(repository.namespace)) ? recordOf(map) : undefined;
   }
 
   private namespace(name: string): Promise<Namespace | undefined> {
-    return this.client.get<Namespace>(NAMESPACES, '', name).catch(unlessAbsent);
+    return this.client.get(NAMESPACES, '', name).catch(unlessAbsent);
   }
 }

@@ -14,10 +14,10 @@ import {
   PODS,
   REPLICASETS,
   STATEFULSETS,
+  type ResourceRef,
 } from '../../../api/resource.js';
 import type { ReplicaSet } from '../../../api/types/apps-v1.js';
-import type { CronJob } from '../../../api/types/batch-v1.js';
-import type { ConfigMap, Pod, PodSpec } from '../../../api/types/core-v1.js';
+import type { ConfigMap, PodSpec } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import { sealedInformer, TenantWork, type Sealed } from '../../../client/tenant-work.js';
 import type { SharedDeps } from '../../../control/controllers/deps.js';
@@ -32,12 +32,12 @@ const isRecord = ({ metadata }: ConfigMap) =>
 /** `retentionDays` is for images with a tag; 0 keeps them for ever. */
 export function registryImagesController(deps: SharedDeps, retentionDays: number): Controller {
   const { client, clock, informers } = deps;
-  const maps = sealedInformer(informers.of<ConfigMap>(CONFIGMAPS));
-  const pods = sealedInformer(informers.of<Pod>(PODS));
-  const cronJobs = sealedInformer(informers.of<CronJob>(CRONJOBS));
+  const maps = sealedInformer(informers.of(CONFIGMAPS));
+  const pods = sealedInformer(informers.of(PODS));
+  const cronJobs = sealedInformer(informers.of(CRONJOBS));
   // Old ReplicaSets count too, so that a Deployment can be rolled back.
   const sets = [DEPLOYMENTS, REPLICASETS, STATEFULSETS, DAEMONSETS, JOBS].map((kind) =>
-    sealedInformer(informers.of<ReplicaSet>(kind)),
+    sealedInformer(informers.of(kind as ResourceRef<ReplicaSet>)),
   );
   const controller = new Controller(deps, {
     name: 'registry-images',

@@ -22,7 +22,6 @@ import {
   isContentOf,
   VOLUMESNAPSHOTCONTENTS,
   VOLUMESNAPSHOTS,
-  type VolumeSnapshot,
   type VolumeSnapshotContent,
 } from '../../../api/storage/snapshots.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
@@ -87,7 +86,7 @@ export class WorkerScope {
     return this.objects.has(feedKey(groupResourceOf(resource), namespace, name));
   }
 
-  private add<T extends KubeObject>(of: ResourceRef, namespace = '', name = ''): T | undefined {
+  private add<T extends KubeObject>(of: ResourceRef<T>, namespace = '', name = ''): T | undefined {
     const object = this.from.lookup.get({ group: of.group, resource: of.resource, namespace, name });
     this.objects.set(feedKey(groupResourceOf(of), namespace, name), object);
     return object as T | undefined;
@@ -97,7 +96,7 @@ export class WorkerScope {
     const { namespace } = pod.metadata;
     const { secrets, configMaps, claims } = podReferences(pod);
     let absent = 0;
-    const follow = <T extends KubeObject>(of: ResourceRef, name: string) => {
+    const follow = <T extends KubeObject>(of: ResourceRef<T>, name: string) => {
       const object = absent < MAX_ABSENT_REFERENCES ? this.add<T>(of, namespace, name) : undefined;
       if (!object) absent++;
       return object;
@@ -105,7 +104,7 @@ export class WorkerScope {
     for (const name of secrets) follow(SECRETS, name);
     for (const name of configMaps) follow(CONFIGMAPS, name);
     for (const name of claims) {
-      const volume = this.volumeOf(follow<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, name));
+      const volume = this.volumeOf(follow(PERSISTENTVOLUMECLAIMS, name));
       if (!volume) continue;
       this.mounted.add(volume.metadata.name ?? '');
       this.addVolume(volume.metadata.name ?? '');
@@ -127,7 +126,7 @@ export class WorkerScope {
 
   private addVolume(name: string): void {
     this.volumes.add(name);
-    const holder = this.add<PersistentVolume>(PERSISTENTVOLUMES, '', name)?.spec?.claimRef;
+    const holder = this.add(PERSISTENTVOLUMES, '', name)?.spec?.claimRef;
     if (holder) this.add(PERSISTENTVOLUMECLAIMS, holder.namespace, holder.name);
     this.add(LEASES, VOLUME_LEASE_NAMESPACE, writeLeaseName(name));
   }
@@ -145,7 +144,7 @@ export class WorkerScope {
       const csi = this.volumeOf(this.add(PERSISTENTVOLUMECLAIMS, namespace, source.name))?.spec?.csi;
       if (csi?.driver === SKEIN_DRIVER) this.sources.add(csi.volumeHandle);
     } else if (source?.kind === VOLUMESNAPSHOTS.kind) {
-      const snapshot = this.add<VolumeSnapshot>(VOLUMESNAPSHOTS, namespace, source.name);
+      const snapshot = this.add(VOLUMESNAPSHOTS, namespace, source.name);
       const named = snapshot?.status?.boundVolumeSnapshotContentName;
       if (!snapshot || !named) return;
       const key = { group: VOLUMESNAPSHOTS.group, resource: VOLUMESNAPSHOTCONTENTS.resource, namespace: '' };

@@ -4,7 +4,7 @@
  * fails at once without one.
  */
 import { expired, isForbidden, notFound } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import { ENDPOINTSLICES, groupResourceOf, PERSISTENTVOLUMES, PODS, type ResourceRef } from '../../../api/resource.js';
 import { parseFieldSelector } from '../../../api/selectors/field.js';
 import { parseLabelSelector } from '../../../api/selectors/label.js';
@@ -48,11 +48,11 @@ function selectionOf(resource: ResourceRef, { namespace, labelSelector = '', fie
 export class WorkerClient implements Client {
   constructor(private readonly deps: WorkerClientDeps) {}
 
-  async get<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string): Promise<T> {
+  async get<T extends KubeObject>(resource: ResourceRef<T>, namespace: string, name: string): Promise<Stored<T>> {
     if (CLASSES.has(resource.resource)) {
       const object = this.deps.mirror.get(groupResourceOf(resource), namespace, name);
       if (!object) throw notFound(resource, name);
-      return object as T;
+      return object as Stored<T>;
     }
     try {
       return await this.deps.remote(resource).get<T>(resource, namespace, name);
@@ -64,20 +64,29 @@ export class WorkerClient implements Client {
     }
   }
 
-  async list<T extends KubeObject>(resource: ResourceRef, options: ListOptions = {}): Promise<ObjectList<T>> {
+  async list<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    options: ListOptions = {},
+  ): Promise<ObjectList<Stored<T>>> {
     if (options.resourceVersion !== '0') return this.deps.remote(resource).list<T>(resource, options);
     const { objects, version } = this.deps.mirror.list(groupResourceOf(resource));
-    return { items: [...objects].filter(selectionOf(resource, options)) as T[], resourceVersion: `mirror-${version}` };
+    return {
+      items: [...objects].filter(selectionOf(resource, options)) as Stored<T>[],
+      resourceVersion: `mirror-${version}`,
+    };
   }
 
   /** A watch can start only from the revision of a list that has not changed since. */
-  async *watch<T extends KubeObject>(resource: ResourceRef, options: WatchOptions): AsyncIterable<WatchEvent<T>> {
+  async *watch<T extends KubeObject>(
+    resource: ResourceRef<T>,
+    options: WatchOptions,
+  ): AsyncIterable<WatchEvent<Stored<T>>> {
     const { mirror } = this.deps;
     const { signal } = options;
     const name = groupResourceOf(resource);
     if (options.resourceVersion !== `mirror-${mirror.list(name).version}`) throw expired('the mirror has no history');
     const selects = selectionOf(resource, options);
-    const queue = new WatchQueue<T>(MAX_WAITING_EVENTS);
+    const queue = new WatchQueue<Stored<T>>(MAX_WAITING_EVENTS);
     const ignore = mirror.listen(name, (object, previous) => {
       const wasSelected = selects(previous);
       if (selects(object)) queue.event(wasSelected ? 'MODIFIED' : 'ADDED', object);
@@ -90,30 +99,31 @@ export class WorkerClient implements Client {
     }
   }
 
-  async create<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T> {
-    if (resource !== ENDPOINTSLICES)
+  async create<T extends KubeObject>(resource: ResourceRef<T>, object: T, options?: WriteOptions): Promise<Stored<T>> {
+    if ((resource as ResourceRef) !== ENDPOINTSLICES)
       return this.deps.remote(resource).create(resource, withTypeMeta(resource, object), options);
     // The slice of this node's DNS server. Other nodes fall back on such slices, and must not ask a worker.
     this.deps.mirror.putLocal(groupResourceOf(resource), object);
-    return object;
+    // It has no uid, because the cluster never sees it.
+    return object as Stored<T>;
   }
 
-  async update<T extends KubeObject>(resource: ResourceRef, object: T, options?: WriteOptions): Promise<T> {
+  async update<T extends KubeObject>(resource: ResourceRef<T>, object: T, options?: WriteOptions): Promise<Stored<T>> {
     return this.deps.remote(resource).update(resource, withTypeMeta(resource, object), options);
   }
 
-  updateStatus<T extends KubeObject>(resource: ResourceRef, object: T): Promise<T> {
+  updateStatus<T extends KubeObject>(resource: ResourceRef<T>, object: T): Promise<Stored<T>> {
     return this.update(resource, object, { subresource: 'status' });
   }
 
   async patch<T extends KubeObject>(
-    resource: ResourceRef,
+    resource: ResourceRef<T>,
     namespace: string,
     name: string,
     type: PatchType,
     patch: unknown,
     options?: WriteOptions,
-  ): Promise<T> {
+  ): Promise<Stored<T>> {
     return this.deps.remote(resource).patch<T>(resource, namespace, name, type, patch, options);
   }
 

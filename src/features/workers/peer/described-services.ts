@@ -14,7 +14,7 @@ export function describedServices(
   const namespaceOf = (name: string) => reader.get({ group: '', resource: NAMESPACES.resource, namespace: '', name });
   const isSeen = (service: KubeObject) =>
     viewers.some((pod) => isSameProject(pod, service) || sharedNetworks(pod, service, namespaceOf).length > 0);
-  const lists = { own: sealed(reader.list(SERVICES.group, SERVICES.resource)) };
+  const lists = { own: sealed(reader.list(SERVICES)) };
   const { results } = tenants.scan(lists, ({ own }) =>
     own.filter((service) => service.metadata.annotations?.[DESCRIPTION] !== undefined && isSeen(service)),
   );

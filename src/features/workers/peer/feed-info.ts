@@ -3,7 +3,7 @@ import type { Node } from '../../../api/types/core-v1.js';
 import type { FeedInfo } from '../../../api/workers/protocol.js';
 import type { Lister } from '../../../client/informer.js';
 import type { MeshPeer } from '../../../p2p/peer-mesh.js';
-import { REVOKED_PEERS, type RevokedPeer } from '../../../store/replication/revoked-peer.js';
+import { REVOKED_PEERS } from '../../../store/replication/revoked-peer.js';
 import type { WorkersParts } from './parts.js';
 
 const PEER_ATTRIBUTES = ['address', 'kubeletPort', 'version', 'podNetwork', 'tunnel', 'paths', 'displaced'];
@@ -24,9 +24,9 @@ export const feedInfo = (
           .map((host) => `${host}:${apiPort}`)
       : [],
   ),
-  removed: (replica.list(REVOKED_PEERS.group, REVOKED_PEERS.resource) as readonly RevokedPeer[]).flatMap(
-    ({ metadata, node }) => (nodes.get('', node) ? [metadata.name ?? ''] : []),
-  ),
+  removed: replica
+    .list(REVOKED_PEERS)
+    .flatMap(({ metadata, node }) => (nodes.get('', node) ? [metadata.name ?? ''] : [])),
   peers: peers.map(({ id, name, liveness, attributes, observedHosts }) => ({
     id,
     name,

@@ -17,7 +17,6 @@ import {
   SECRETS,
   type ResourceRef,
 } from '../../../api/resource.js';
-import type { Gateway, ReferenceGrant } from '../../../api/types/gateway-v1.js';
 import type { Ingress } from '../../../api/types/networking-v1.js';
 import { feedKey } from '../../../api/workers/protocol.js';
 import { sealed, type TenantWork } from '../../../client/tenant-work.js';
@@ -39,18 +38,21 @@ const CHALLENGES = { namespace: 'kube-system', name: 'skein-acme-challenges' };
 /** Returns objects by `feedKey`, with undefined for those that are referenced but absent. */
 export function ingressObjects(reader: Pick<ObjectReader, 'get' | 'list'>, tenants: TenantWork) {
   type Entry = readonly [key: string, object: KubeObject | undefined];
-  const all = <T extends KubeObject>({ group, resource }: ResourceRef) => sealed<T>(reader.list(group, resource));
+  const all = <T extends KubeObject>({ group, resource }: ResourceRef<T>) =>
+    sealed<T>(reader.list({ group, resource }));
   const find = (of: ResourceRef, namespace: string, name: string): Entry => [
     feedKey(groupResourceOf(of), namespace, name),
     reader.get({ group: of.group, resource: of.resource, namespace, name }),
   ];
   const isGranted = (from: string, namespace: string, name: string) =>
-    (reader.list(REFERENCEGRANTS.group, REFERENCEGRANTS.resource, namespace) as readonly ReferenceGrant[]).some(
-      ({ spec }) =>
-        spec.from.some((one) => one.kind === GATEWAYS.kind && one.namespace === from) &&
-        spec.to.some((one) => one.kind === SECRETS.kind && (!one.name || one.name === name)),
-    );
-  const lists = { ingresses: all<Ingress>(INGRESSES), gateways: all<Gateway>(GATEWAYS) };
+    reader
+      .list(REFERENCEGRANTS, namespace)
+      .some(
+        ({ spec }) =>
+          spec.from.some((one) => one.kind === GATEWAYS.kind && one.namespace === from) &&
+          spec.to.some((one) => one.kind === SECRETS.kind && (!one.name || one.name === name)),
+      );
+  const lists = { ingresses: all(INGRESSES), gateways: all(GATEWAYS) };
   const secrets = tenants.scan(lists, ({ ingresses, gateways }, own) => [
     ...ingresses.flatMap(secretsOf).map((name) => find(SECRETS, own, name)),
     ...gateways
@@ -59,9 +61,7 @@ export function ingressObjects(reader: Pick<ObjectReader, 'get' | 'list'>, tenan
       .map(({ namespace = own, name }) => find(SECRETS, namespace, name)),
   ]);
   // The routes of a suspended namespace are sent too, or another namespace could take over their hosts.
-  const routes = ROUTING_RESOURCES.flatMap((of) =>
-    reader.list(of.group, of.resource).map((object): Entry => [keyIn(of, object), object]),
-  );
+  const routes = ROUTING_RESOURCES.flatMap((of) => reader.list(of).map((object): Entry => [keyIn(of, object), object]));
   const maps = [CHALLENGES, GATEWAY_ADDRESSES].map(({ namespace, name }) => find(CONFIGMAPS, namespace, name));
   return new Map([...maps, ...secrets.results, ...routes]);
 }

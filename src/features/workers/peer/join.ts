@@ -106,13 +106,13 @@ async function register(
     'name-in-use',
     `the node name "${name}" is in use: choose another with --name, or run \`skein peer remove ${name}\``,
   );
-  const present = await client.get<Node>(NODES, '', name).catch((error: unknown) => {
+  const present = await client.get(NODES, '', name).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
   });
   if (!present) {
     const user = workerUser(worker);
     const joining = clientOf({ ...user, groups: [...user.groups, JOINING_GROUP] });
-    await joining.create<Node>(NODES, { apiVersion: 'v1', kind: NODES.kind, ...wanted }).catch((error: unknown) => {
+    await joining.create(NODES, { apiVersion: 'v1', kind: NODES.kind, ...wanted }).catch((error: unknown) => {
       throw isAlreadyExists(error) ? taken : error;
     });
   } else if (workerIdOf(present) !== id) {

@@ -27,7 +27,6 @@ import {
 import { labelMatcher } from '../../../api/selectors/label.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
-import type { NetworkPolicy } from '../../../api/types/networking-v1.js';
 import { endpointChanges } from '../../../api/workers/endpoint-changes.js';
 import {
   BUCKETS,
@@ -152,8 +151,8 @@ const isFence = ({ metadata: { namespace, labels } }: KubeObject) =>
  * isolate its pods.
  */
 function policyNamespaces(reader: Pick<ObjectReader, 'list'>, tenants: TenantWork): Set<string> {
-  const lists = { policies: sealed<NetworkPolicy>(reader.list(NETWORKPOLICIES.group, NETWORKPOLICIES.resource)) };
-  const namespaces = reader.list(NAMESPACES.group, NAMESPACES.resource);
+  const lists = { policies: sealed(reader.list(NETWORKPOLICIES)) };
+  const namespaces = reader.list(NAMESPACES);
   const evaluated = new Set<string>();
   const { results, skipped } = tenants.scan(lists, ({ policies }, own) => {
     const selectors = policies
@@ -256,7 +255,7 @@ export class SharedObjects {
     this.namespaces = now;
     for (const namespace of new Set([...before, ...now])) {
       if (before.has(namespace) === now.has(namespace)) continue;
-      for (const pod of this.reader.list(PODS.group, PODS.resource, namespace)) {
+      for (const pod of this.reader.list(PODS, namespace)) {
         this.set(keyIn(PODS, pod), this.reducePod(pod));
       }
     }

@@ -12,7 +12,6 @@ import {
   SKEIN_DRIVER,
 } from '../../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
-import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { Lister } from '../../../client/informer.js';
 
@@ -34,7 +33,7 @@ export async function expectedVolume(
   }
   const claim = claims.list().find(({ metadata }) => `pvc-${metadata.uid}` === name);
   if (!claim || !isRestoredClaim(claim) || annotationOf(claim, ANNOTATION.selectedNode) !== node) return undefined;
-  const { provisioner, parameters } = await client.get<StorageClass>(STORAGECLASSES, '', storageClassOf(claim));
+  const { provisioner, parameters } = await client.get(STORAGECLASSES, '', storageClassOf(claim));
   if (provisioner !== SKEIN_DRIVER) return undefined;
   return { bytes: requestOf(claim).value, isDirectory: parameters?.[DIRECTORY] === 'true' };
 }

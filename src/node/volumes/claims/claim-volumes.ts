@@ -150,7 +150,7 @@ export class ClaimVolumes implements ClaimMounter {
     const names = (pod.spec?.volumes ?? []).map((volume) => claimNameOf(pod, volume));
     const times = names.map(async (name) => {
       if (name === undefined) return 0;
-      const claim = await this.find<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name);
+      const claim = await this.find(PERSISTENTVOLUMECLAIMS, namespace, name);
       return claim?.spec?.volumeName ? this.deps.endedAtMs(claim.spec.volumeName) : 0;
     });
     return Math.max(0, ...(await Promise.all(times)));
@@ -169,7 +169,7 @@ export class ClaimVolumes implements ClaimMounter {
   ): Promise<{ readonly claim: PersistentVolumeClaim; readonly bound: PersistentVolume }> {
     const { namespace = '' } = pod.metadata;
     const name = claimNameOf(pod, volume) ?? '';
-    const claim = await this.find<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name);
+    const claim = await this.find(PERSISTENTVOLUMECLAIMS, namespace, name);
     const refuse = (why: string) => new VolumeError(`error processing PVC ${namespace}/${name}: ${why}`);
     if (!claim) throw refuse(`failed to fetch PVC from API server: persistentvolumeclaims "${name}" not found`);
     const foreign = foreignClaimText(pod, volume, claim);
@@ -178,7 +178,7 @@ export class ClaimVolumes implements ClaimMounter {
     if (importMarkOf(claim) !== undefined && !neverStarts(pod))
       throw refuse('the import of its files has not finished');
     if (!isFullyBound(claim)) throw refuse('PVC is not bound');
-    const bound = await this.find<PersistentVolume>(PERSISTENTVOLUMES, '', claim.spec?.volumeName ?? '');
+    const bound = await this.find(PERSISTENTVOLUMES, '', claim.spec?.volumeName ?? '');
     if (!bound) throw refuse(`failed to fetch PV ${claim.spec?.volumeName} from API server: not found`);
     if (!isReservedFor(bound, claim)) throw refuse(`PV ${claim.spec?.volumeName} is bound to another claim`);
     return { claim, bound };
@@ -206,7 +206,7 @@ export class ClaimVolumes implements ClaimMounter {
    * Reads from this peer's memory, which is sufficient for a pod assigned to it and also works when the peer is
    * isolated.
    */
-  private async find<T extends KubeObject>(resource: ResourceRef, namespace: string, name: string) {
+  private async find<T extends KubeObject>(resource: ResourceRef<T>, namespace: string, name: string) {
     const { items } = await this.deps.client.list<T>(resource, {
       ...(namespace ? { namespace } : {}),
       fieldSelector: `metadata.name=${name}`,

@@ -20,8 +20,8 @@ import { fallBackOn } from '../../../base/expected-errors.js';
 import { CSIDRIVERS, PERSISTENTVOLUMECLAIMS, VOLUMEATTACHMENTS } from '../../../api/resource.js';
 import { attachmentName, inUseName, needsAttachment } from '../../../api/storage/attachments.js';
 import { capacityOf } from '../../../api/storage/claims.js';
-import type { PersistentVolume, PersistentVolumeClaim, Pod, Volume } from '../../../api/types/core-v1.js';
-import type { CSIDriver, VolumeAttachment } from '../../../api/types/storage-v1.js';
+import type { PersistentVolume, Pod, Volume } from '../../../api/types/core-v1.js';
+import type { CSIDriver } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { applyFsGroup } from '../claims/ownership.js';
@@ -135,7 +135,7 @@ export class CsiVolumes {
     if (!driver && !(await mountPoints()).includes(target)) {
       throw new VolumeError(`driver name ${volume.driver} not found in the list of registered CSI drivers`);
     }
-    const { items } = await client.list<CSIDriver>(CSIDRIVERS, { resourceVersion: '0' });
+    const { items } = await client.list(CSIDRIVERS, { resourceVersion: '0' });
     const declared = items.find(({ metadata }) => metadata.name === volume.driver);
     checkLifecycle(volume, declared);
     // First of all, and removed last: whatever is done from here on is undone by it.
@@ -269,7 +269,7 @@ export class CsiVolumes {
     const wanted = attachmentName(handle, driver, this.node);
     const untilMs = clock.monotonicMs() + ATTACH_WAIT_MS;
     for (;;) {
-      const { items } = await client.list<VolumeAttachment>(VOLUMEATTACHMENTS, {
+      const { items } = await client.list(VOLUMEATTACHMENTS, {
         fieldSelector: `metadata.name=${wanted}`,
         resourceVersion: '0',
       });
@@ -291,7 +291,7 @@ export class CsiVolumes {
     const { client, clock } = this.deps;
     const present = volume.persistent as PersistentVolume;
     const { namespace = '', name = '', uid } = present.spec?.claimRef ?? {};
-    const { items } = await client.list<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+    const { items } = await client.list(PERSISTENTVOLUMECLAIMS, {
       namespace,
       fieldSelector: `metadata.name=${name}`,
       resourceVersion: '0',
@@ -309,7 +309,7 @@ export class CsiVolumes {
         secrets: await this.secret(volume.secrets.expand),
       });
     }
-    await client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, status });
+    await client.updateStatus(PERSISTENTVOLUMECLAIMS, { ...claim, status });
   }
 
   private async secret(ref: SecretRef | undefined): Promise<Readonly<Record<string, string>>> {

@@ -6,14 +6,14 @@ import { sameJson } from '../../../base/same-json.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { CSIDRIVERS, CSINODES, NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
-import type { CSIDriver, CSINode, CSINodeDriver } from '../../../api/types/storage-v1.js';
+import type { CSINode, CSINodeDriver } from '../../../api/types/storage-v1.js';
 import { servesFeature, type Client } from '../../../client/client.js';
 import type { CsiDriver } from './driver-registry.js';
 
 const NODE_IDS = 'csi.volume.kubernetes.io/nodeid';
 
 export async function publishDrivers(client: Client, nodeName: string, drivers: readonly CsiDriver[]): Promise<void> {
-  const node = await client.get<Node>(NODES, '', nodeName);
+  const node = await client.get(NODES, '', nodeName);
   const wanted = drivers
     .map(({ name, nodeId, topology, maxVolumes }): CSINodeDriver => {
       const keys = Object.keys(topology).toSorted();
@@ -38,16 +38,14 @@ export async function publishDrivers(client: Client, nodeName: string, drivers: 
       wanted.every((other) => other.name !== one.name || sameJson(fixed(other), fixed(one))),
     );
     const cleared =
-      kept.length < listed.length
-        ? await client.update<CSINode>(CSINODES, { ...present, spec: { drivers: kept } })
-        : present;
-    await client.update<CSINode>(CSINODES, { ...cleared, spec: { drivers: wanted } });
+      kept.length < listed.length ? await client.update(CSINODES, { ...present, spec: { drivers: kept } }) : present;
+    await client.update(CSINODES, { ...cleared, spec: { drivers: wanted } });
     return;
   }
   if (wanted.length === 0) return;
   const owner = { apiVersion: 'v1', kind: 'Node', name: nodeName, uid: node.metadata.uid ?? '' };
   try {
-    await client.create<CSINode>(CSINODES, {
+    await client.create(CSINODES, {
       apiVersion: 'storage.k8s.io/v1',
       kind: 'CSINode',
       metadata: { name: nodeName, ownerReferences: [owner] },
@@ -61,14 +59,14 @@ export async function publishDrivers(client: Client, nodeName: string, drivers: 
 
 /** A driver's `nodeAllocatableUpdatePeriodSeconds`, in milliseconds. */
 export async function updatePeriodMsOf(client: Client, driver: string): Promise<number | undefined> {
-  const { items } = await client.list<CSIDriver>(CSIDRIVERS, { resourceVersion: '0' });
+  const { items } = await client.list(CSIDRIVERS, { resourceVersion: '0' });
   const seconds = items.find(({ metadata }) => metadata.name === driver)?.spec.nodeAllocatableUpdatePeriodSeconds;
   return seconds === undefined ? undefined : Number(seconds) * 1000;
 }
 
 /** An attached volume is not detached from a node that reports it in use. Calls must not overlap. */
 export async function reportInUse(client: Client, nodeName: string, volume: string, isInUse: boolean): Promise<void> {
-  const before = (await client.get<Node>(NODES, '', nodeName)).status?.volumesInUse ?? [];
+  const before = (await client.get(NODES, '', nodeName)).status?.volumesInUse ?? [];
   if (before.includes(volume) === isInUse) return;
   const volumesInUse = isInUse ? [...before, volume].toSorted() : before.filter((one) => one !== volume);
   await client.patch(NODES, '', nodeName, 'merge', { status: { volumesInUse } }, { subresource: 'status' });
@@ -91,7 +89,7 @@ async function labelNode(client: Client, { metadata }: Node, drivers: readonly C
 
 async function find(client: Client, name: string): Promise<CSINode | undefined> {
   try {
-    return await client.get<CSINode>(CSINODES, '', name);
+    return await client.get(CSINODES, '', name);
   } catch (error) {
     if (isNotFound(error)) return undefined;
     throw error;

@@ -16,7 +16,7 @@ import {
   type ImportRequest,
   type ImportResults,
 } from '../../../api/storage/imports.js';
-import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
+import type { Pod } from '../../../api/types/core-v1.js';
 import type { Clock } from '../../../base/clock.js';
 import { isRecord } from '../../../base/is-record.js';
 import type { Client } from '../../../client/client.js';
@@ -135,12 +135,12 @@ export class Importer {
       ({ persistentVolumeClaim: source }) => source?.claimName === claimName && !source.readOnly,
     );
     if (!isWritable) throw new Refusal(`the pod cannot write to the claim ${claimName}`);
-    const claim = await client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, metadata.namespace ?? '', claimName);
+    const claim = await client.get(PERSISTENTVOLUMECLAIMS, metadata.namespace ?? '', claimName);
     if (importMarkOf(claim) === undefined)
       throw new Refusal(`the claim ${claimName} lacks the annotation ${IMPORT_MARK}`);
     if (!claim.spec?.volumeName || claim.spec.accessModes?.every((mode) => mode === 'ReadOnlyMany'))
       throw new Refusal(`the claim ${claimName} has no writable volume`);
-    const volume = await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', claim.spec.volumeName);
+    const volume = await client.get(PERSISTENTVOLUMES, '', claim.spec.volumeName);
     if (!isReservedFor(volume, claim) || volume.spec?.csi?.driver !== SKEIN_DRIVER)
       throw new Refusal(`the claim ${claimName} has no volume of one of skein's own storage classes`);
     const name = volume.spec.csi.volumeHandle;

@@ -299,7 +299,7 @@ async function sweep(context: Context): Promise<ReconcileResult> {
 /** What is known of claims may be newer than what is known of volumes. */
 async function isHereByNow({ client, nodeName }: Context, name: string): Promise<boolean> {
   try {
-    return isOn(nodeName, await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', name));
+    return isOn(nodeName, await client.get(PERSISTENTVOLUMES, '', name));
   } catch (error) {
     if (isNotFound(error)) return false;
     throw error;
@@ -328,7 +328,7 @@ async function provision(context: Context, claim: PersistentVolumeClaim): Promis
     if (!settings.isDirectory && pool.checkReserve && !(await pool.find(name))) await pool.checkReserve();
     if (source) await context.fill(name, requestOf(claim).value, source);
     else await pool.create(name, requestOf(claim).value, settings.isDirectory);
-    await client.create<PersistentVolume>(PERSISTENTVOLUMES, volumeFor(claim, name, storageClass, settings, nodeName));
+    await client.create(PERSISTENTVOLUMES, volumeFor(claim, name, storageClass, settings, nodeName));
   } catch (error) {
     if (isAlreadyExists(error)) return;
     const text = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${errorText(error)}`;
@@ -352,7 +352,7 @@ async function checkTopology({ client, nodeName }: Context, storageClass: Storag
 
 async function classOf(client: Client, claim: PersistentVolumeClaim): Promise<StorageClass | undefined> {
   try {
-    return await client.get<StorageClass>(STORAGECLASSES, '', storageClassOf(claim));
+    return await client.get(STORAGECLASSES, '', storageClassOf(claim));
   } catch (error) {
     if (isNotFound(error)) return undefined;
     throw error;
@@ -364,7 +364,7 @@ async function reschedule(client: Client, claim: PersistentVolumeClaim, error: P
   const { [ANNOTATION.selectedNode]: _, ...annotations } = claim.metadata.annotations ?? {};
   if (error instanceof PoolTooSmallError) annotations[POOL_BYTES] = String(error.poolBytes);
   const metadata = { ...claim.metadata, annotations };
-  await client.update<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, metadata });
+  await client.update(PERSISTENTVOLUMECLAIMS, { ...claim, metadata });
 }
 
 async function expand(
@@ -383,14 +383,14 @@ async function expand(
     say(claim, 'Normal', 'Resizing', `External resizer is resizing volume ${name}`);
     await pool.resize(handle, wanted.value);
     if (capacityOf(volume).compare(wanted) < 0) {
-      await client.patch<PersistentVolume>(PERSISTENTVOLUMES, '', name, 'merge', { spec: { capacity: { storage } } });
+      await client.patch(PERSISTENTVOLUMES, '', name, 'merge', { spec: { capacity: { storage } } });
     }
     const status = {
       ...claim.status,
       capacity: { ...claim.status?.capacity, storage },
       allocatedResources: { ...claim.status?.allocatedResources, storage },
     };
-    await client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, { ...claim, status });
+    await client.updateStatus(PERSISTENTVOLUMECLAIMS, { ...claim, status });
   } catch (error) {
     if (error instanceof PoolError) {
       say(claim, 'Warning', 'VolumeResizeFailed', `resize volume "${name}" failed: ${errorText(error)}`);
@@ -430,7 +430,7 @@ async function reclaim(context: Context, volume: PersistentVolume | undefined): 
       });
       return;
     }
-    await client.update<PersistentVolume>(PERSISTENTVOLUMES, {
+    await client.update(PERSISTENTVOLUMES, {
       ...volume,
       metadata: { ...volume.metadata, finalizers: [] },
     });

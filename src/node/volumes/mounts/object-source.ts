@@ -12,7 +12,7 @@ export interface ObjectSource {
 
 export function objectSource(client: Client): ObjectSource {
   // A list at revision 0 is answered from this peer's memory, a get may have to ask another.
-  const one = async <T extends KubeObject>(resource: ResourceRef, namespace: string, name: string) => {
+  const one = async <T extends KubeObject>(resource: ResourceRef<T>, namespace: string, name: string) => {
     const { items } = await client.list<T>(resource, {
       namespace,
       fieldSelector: `metadata.name=${name}`,
@@ -21,10 +21,10 @@ export function objectSource(client: Client): ObjectSource {
     return items.find((item) => item.metadata.name === name && item.metadata.namespace === namespace);
   };
   return {
-    configMap: (namespace, name) => one<ConfigMap>(CONFIGMAPS, namespace, name),
-    secret: (namespace, name) => one<Secret>(SECRETS, namespace, name),
+    configMap: (namespace, name) => one(CONFIGMAPS, namespace, name),
+    secret: (namespace, name) => one(SECRETS, namespace, name),
     services: async (namespace) =>
-      (await client.list<Service>(SERVICES, { namespace, resourceVersion: '0' })).items.filter(
+      (await client.list(SERVICES, { namespace, resourceVersion: '0' })).items.filter(
         (service) => service.metadata.namespace === namespace,
       ),
   };

@@ -96,7 +96,7 @@ export class ClaimConditions {
     const isSame = type === COPIED && before?.status === status;
     const lastTransitionTime = (isSame && before.lastTransitionTime) || rfc3339(clock.nowMs());
     const others = conditions.filter((one) => one !== before);
-    await client.updateStatus<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+    await client.updateStatus(PERSISTENTVOLUMECLAIMS, {
       ...claim,
       status: { ...claim.status, conditions: [...others, { type, status, reason, message, lastTransitionTime }] },
     });

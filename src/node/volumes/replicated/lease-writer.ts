@@ -52,7 +52,7 @@ export class LeaseWriter {
 
   async read(volume: string): Promise<Lease | undefined> {
     try {
-      return await this.deps.client.get<Lease>(LEASES, LEASE_NAMESPACE, leaseNameOf(volume));
+      return await this.deps.client.get(LEASES, LEASE_NAMESPACE, leaseNameOf(volume));
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw new VolumeError(`cannot read the write lease of volume ${volume}: ${errorText(error)}`, { cause: error });
@@ -94,7 +94,7 @@ export class LeaseWriter {
     await this.receipts.asking(volume, atMs, terms.isUnfenced);
     let written: Lease;
     try {
-      written = await (lease ? client.update<Lease>(LEASES, next) : client.create<Lease>(LEASES, next));
+      written = await (lease ? client.update(LEASES, next) : client.create(LEASES, next));
     } catch (error) {
       if (isRefusal(error) && !isOutrun(error)) this.receipts.refused(volume, atMs);
       if (isOutrun(error)) return undefined;
@@ -110,7 +110,7 @@ export class LeaseWriter {
   async release(volume: string, released: Lease): Promise<boolean> {
     await this.receipts.asking(volume, undefined, false);
     try {
-      await this.deps.client.update<Lease>(LEASES, released);
+      await this.deps.client.update(LEASES, released);
     } catch (error) {
       if (isOutrun(error)) return false;
       throw error;

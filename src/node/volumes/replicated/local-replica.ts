@@ -232,7 +232,7 @@ export class LocalReplica {
   private async leaseWith(volume: string, number: SnapshotNumber): Promise<Lease | undefined> {
     const known = this.deps.informer.get(LEASE_NAMESPACE, leaseNameOf(volume));
     if (known && termOf(known) >= number.term) return known;
-    return this.deps.client.get<Lease>(LEASES, LEASE_NAMESPACE, leaseNameOf(volume)).catch((error: unknown) => {
+    return this.deps.client.get(LEASES, LEASE_NAMESPACE, leaseNameOf(volume)).catch((error: unknown) => {
       if (isNotFound(error)) return undefined;
       throw error;
     });

@@ -154,7 +154,7 @@ async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: Per
 
 /** This write also removes the user's annotation. */
 async function giveUp({ client, log }: LostVolumesDeps, volume: string, lease: Lease): Promise<void> {
-  await client.update<Lease>(LEASES, releasedLease(lease, undefined));
+  await client.update(LEASES, releasedLease(lease, undefined));
   log.warn('gave up a volume whose data is missing', { volume });
 }
 

@@ -13,7 +13,6 @@ import { STORAGECLASSES } from '../../../api/resource.js';
 import { allowsNode, classOfVolume, nodesOfVolume } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
-import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { Informer, type Lister } from '../../../client/informer.js';
@@ -96,7 +95,7 @@ export class ReplicatedVolumes implements Receiver {
     this.freezes = new Freezes(clock);
     this.disk = new PoolReplicaDisk({ ...deps, snapshots: () => this.snapshots() });
     this.transport = new CopyTransport(deps.calls);
-    const classes = new Informer<StorageClass>(deps, STORAGECLASSES);
+    const classes = new Informer(deps, STORAGECLASSES);
     const { services, informer, leases, replica, replicator } = createReplication(
       {
         ...deps,

@@ -7,7 +7,7 @@ import type { MachineInstance } from '../../../platform/host/machine-instance.js
 import { LEASES, PODS } from '../../../api/resource.js';
 import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import type { Node, PersistentVolume, Pod } from '../../../api/types/core-v1.js';
+import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Random } from '../../../base/random.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import { Informer } from '../../../client/informer.js';
@@ -63,8 +63,8 @@ export const isDriversVolume = (volume: PersistentVolume | undefined): boolean =
 
 export function createReplication(deps: ReplicationDeps, node: string): Replication {
   const { disk, guard, nodes, volumes, registeredPeers } = deps;
-  const informer = new Informer<Lease>(deps, LEASES, { namespace: LEASE_NAMESPACE });
-  const pods = new Informer<Pod>(deps, PODS, { fieldSelector: `spec.nodeName=${node}` });
+  const informer = new Informer(deps, LEASES, { namespace: LEASE_NAMESPACE });
+  const pods = new Informer(deps, PODS, { fieldSelector: `spec.nodeName=${node}` });
   const users = new VolumePods({ ...deps, pods });
   const conditions = new ClaimConditions({ ...deps, users }, node);
   const health = new PoolHealth(disk, deps.log);

@@ -23,7 +23,7 @@ export async function sizeOfCopy({ client, volumes, contents }: CopySizeDeps, na
   const source = contents.get('', name)?.spec.source.volumeHandle ?? name;
   try {
     // A worker's feed has a volume only once the first copy has arrived.
-    const volume = volumes.get('', source) ?? (await client.get<PersistentVolume>(PERSISTENTVOLUMES, '', source));
+    const volume = volumes.get('', source) ?? (await client.get(PERSISTENTVOLUMES, '', source));
     return capacityOf(volume).value;
   } catch (error) {
     throw isNotFound(error) ? new Refused(`this node takes no copies of ${source}`) : error;

@@ -118,7 +118,7 @@ async function adopt(
   const placed = homes.includes(node) ? content : await place(client, content, [...homes, node]);
   if (placed.status?.readyToUse) return;
   const status = { snapshotHandle, creationTime: clock.nowMs() * 1e6, readyToUse: true };
-  await client.updateStatus<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, { ...placed, status });
+  await client.updateStatus(VOLUMESNAPSHOTCONTENTS, { ...placed, status });
   log.info('adopted a retained snapshot', { snapshot: snapshotHandle, content: content.metadata.name ?? '' });
 }
 
@@ -161,11 +161,11 @@ async function take(
   }
   // The location is recorded first, so that a deletion in between finds the data.
   const annotations = { ...content.metadata.annotations, [COPIES]: node };
-  const placed = await client.update<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, {
+  const placed = await client.update(VOLUMESNAPSHOTCONTENTS, {
     ...content,
     metadata: { ...content.metadata, annotations },
   });
-  await client.updateStatus<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, {
+  await client.updateStatus(VOLUMESNAPSHOTCONTENTS, {
     ...placed,
     status: {
       snapshotHandle: name,
@@ -237,7 +237,7 @@ async function remove(
 }
 
 const place = (client: Client, content: VolumeSnapshotContent, homes: readonly string[]) =>
-  client.update<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, {
+  client.update(VOLUMESNAPSHOTCONTENTS, {
     ...content,
     metadata: { ...content.metadata, annotations: { ...content.metadata.annotations, [COPIES]: homes.join(',') } },
   });

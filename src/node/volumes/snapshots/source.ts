@@ -7,7 +7,6 @@ import {
   VOLUMESNAPSHOTCONTENTS,
   VOLUMESNAPSHOTS,
   type VolumeSnapshot,
-  type VolumeSnapshotContent,
 } from '../../../api/storage/snapshots.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -32,14 +31,10 @@ export async function findSource(
     throw refuse('a data source in another namespace is not supported');
   try {
     if (apiGroup === VOLUMESNAPSHOTS.group && kind === 'VolumeSnapshot') {
-      return await fromSnapshot(client, claim, await client.get<VolumeSnapshot>(VOLUMESNAPSHOTS, namespace, name));
+      return await fromSnapshot(client, claim, await client.get(VOLUMESNAPSHOTS, namespace, name));
     }
     if (apiGroup === '' && kind === 'PersistentVolumeClaim') {
-      return fromClaim(
-        claim,
-        await client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name),
-        volumes,
-      );
+      return fromClaim(claim, await client.get(PERSISTENTVOLUMECLAIMS, namespace, name), volumes);
     }
   } catch (error) {
     if (isNotFound(error)) throw refuse(`the source ${kind} ${namespace}/${name} was not found`);
@@ -51,7 +46,7 @@ export async function findSource(
 async function fromSnapshot(client: Client, claim: PersistentVolumeClaim, snapshot: VolumeSnapshot) {
   const named = snapshot.status?.boundVolumeSnapshotContentName;
   if (!named || !snapshot.status?.readyToUse) throw refuse(`snapshot ${snapshot.metadata.name} is not ready`);
-  const content = await client.get<VolumeSnapshotContent>(VOLUMESNAPSHOTCONTENTS, '', named);
+  const content = await client.get(VOLUMESNAPSHOTCONTENTS, '', named);
   if (!isContentOf(content, snapshot)) {
     throw refuse(`snapshot ${snapshot.metadata.name} is not bound to the VolumeSnapshotContent ${named}`);
   }

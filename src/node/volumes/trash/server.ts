@@ -4,8 +4,6 @@ import { storageClassOf } from '../../../api/quota/usage.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, STORAGECLASSES } from '../../../api/resource.js';
 import { allowsNode, ANNOTATION, annotationOf, requestOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import { isTrashId, trashIdOf } from '../../../api/storage/trash.js';
-import type { PersistentVolumeClaim } from '../../../api/types/core-v1.js';
-import type { StorageClass } from '../../../api/types/storage-v1.js';
 import type { Client } from '../../../client/client.js';
 import { nameFor, readParameters } from '../local/provisioner.js';
 import type { NodeHandlers, ParametersOf } from '../../../client/node-calls/calls.js';
@@ -44,11 +42,11 @@ async function restore(
   { namespace, claim: name }: ParametersOf<'trash.restore'>,
 ): Promise<boolean> {
   if (!namespace || !name) throw badRequest('namespace and claim are required');
-  const claim = await client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace, name);
+  const claim = await client.get(PERSISTENTVOLUMECLAIMS, namespace, name);
   const isWaiting = !claim.spec?.volumeName && !claim.metadata.deletionTimestamp;
   if (!isWaiting || trashIdOf(claim) !== entry.id || annotationOf(claim, ANNOTATION.selectedNode) !== node)
     throw badRequest(`the claim ${namespace}/${name} does not wait for ${entry.id} on node ${node}`);
-  const storageClass = await client.get<StorageClass>(STORAGECLASSES, '', storageClassOf(claim));
+  const storageClass = await client.get(STORAGECLASSES, '', storageClassOf(claim));
   const refuse = (why: string) => badRequest(`the storage class ${storageClass.metadata.name} ${why}`);
   if (storageClass.provisioner !== SKEIN_DRIVER) throw refuse(`is not provisioned by ${SKEIN_DRIVER}`);
   if (readParameters(storageClass).copies > 0 && entry.area === 'plain')

@@ -79,7 +79,7 @@ describe('the address at which a node is reached', () => {
       [IN_POD_NETWORK, '10.244.2.7', INTERNAL],
     );
     const deps = {
-      objects: lister,
+      objects: { get: lister.get, list: () => [slice] as never },
       random: { ...systemRandom, int: () => 0 },
       endpointHost: (node: string, address: string) => addresses.endpointHost(node, address),
     };

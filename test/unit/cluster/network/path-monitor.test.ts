@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { NODES } from '../../../../src/api/resource.js';
-import type { Node } from '../../../../src/api/types/core-v1.js';
 import { BROKEN_MS, PathMonitor, SETTLE_MS } from '../../../../src/cluster/network/path-monitor.js';
 import { unavailableNodes } from '../../../../src/cluster/network/unavailable-nodes.js';
 import type { PathStatus } from '../../../../src/node/network/paths/status.js';
@@ -45,7 +44,7 @@ describe('the condition NetworkUnavailable', () => {
   const HELD_MS = BROKEN_MS + SETTLE_MS + 2_000;
   const conditions = () =>
     h.client
-      .all<Node>(NODES)
+      .all(NODES)
       .map(({ status }) => status?.conditions?.find(({ type }) => type === 'NetworkUnavailable')?.status);
   const pass = async (ms: number) => {
     changed();
@@ -67,7 +66,7 @@ describe('the condition NetworkUnavailable', () => {
         attributes: { paths: published.get(name) },
       }));
     const monitors = NAMES.map((name) => {
-      h.client.seed<Node>(NODES, { metadata: { name }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
+      h.client.seed(NODES, { metadata: { name }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
       const paths = (): PathStatus[] =>
         NAMES.filter((node) => node !== name).map((node) => {
           const reachable = broken !== name && broken !== node;
@@ -76,7 +75,7 @@ describe('the condition NetworkUnavailable', () => {
       return new PathMonitor(
         {
           ...h,
-          nodes: h.informers.of<Node>(NODES),
+          nodes: h.informers.of(NODES),
           view: { paths, onPathChange: onChange },
           membership: { members: () => members() as unknown as Member[], onChange },
           publish: (summary) => (published.set(name, summary), changed()),
@@ -96,7 +95,7 @@ describe('the condition NetworkUnavailable', () => {
     assert.deepEqual(events, [
       'a Warning NetworkUnavailable: no pod traffic passes between this node and b, c: open a port',
     ]);
-    assert.equal(h.client.all<Node>(NODES)[0]?.status?.conditions?.length, 2);
+    assert.equal(h.client.all(NODES)[0]?.status?.conditions?.length, 2);
     broken = undefined;
     await pass(1_000);
     assert.deepEqual(conditions(), ['False', undefined, undefined]);

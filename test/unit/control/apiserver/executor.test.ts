@@ -137,8 +137,8 @@ describe('the write executor', () => {
     const spec = { selector: { matchLabels: { a: 'b' } }, template };
     await client.create(DEPLOYMENTS, { metadata: { name: 'd', namespace: 'default' }, spec });
     await client.patch(DEPLOYMENTS, 'default', 'd', 'merge', { spec: { replicas: 4 } }, { subresource: 'scale' });
-    const after = await client.get<KubeObject & { spec: { replicas: number } }>(DEPLOYMENTS, 'default', 'd');
-    assert.equal(after.spec.replicas, 4);
+    const after = await client.get(DEPLOYMENTS, 'default', 'd');
+    assert.equal(after.spec?.replicas, 4);
     assert.equal(after.metadata.generation, 2);
   });
 
@@ -158,7 +158,7 @@ describe('the write executor', () => {
   it('spends no disruption budget for an eviction that is refused', async () => {
     const labels = { app: 'a' };
     const made = pod('p');
-    await client.create(PODS, { ...made, metadata: { ...made.metadata, labels } });
+    await client.create<KubeObject>(PODS, { ...made, metadata: { ...made.metadata, labels } });
     await client.patch(PODS, 'default', 'p', 'merge', { status: { phase: 'Running' } }, { subresource: 'status' });
     const spec = { selector: { matchLabels: labels }, minAvailable: 0 };
     await client.create(BUDGETS, { metadata: { name: 'b', namespace: 'default' }, spec } as KubeObject);
@@ -179,7 +179,10 @@ describe('the write executor', () => {
     const labels = { app: 'a' };
     const running = async (name: string) => {
       const made = pod(name);
-      await client.create(PODS, { ...made, metadata: { ...made.metadata, labels, finalizers: ['example.com/held'] } });
+      await client.create<KubeObject>(PODS, {
+        ...made,
+        metadata: { ...made.metadata, labels, finalizers: ['example.com/held'] },
+      });
       const status = { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] };
       await client.patch(PODS, 'default', name, 'merge', { status }, { subresource: 'status' });
     };
@@ -213,7 +216,7 @@ describe('the write executor', () => {
     assert.ok(gone.metadata.deletionTimestamp);
     const target = gone.status?.conditions?.find(({ type }) => type === 'DisruptionTarget');
     assert.deepEqual([target?.status, target?.reason], ['True', 'EvictionByEvictionAPI']);
-    const spent = (await client.get<PodDisruptionBudget & KubeObject>(BUDGETS, 'default', 'b')).status;
+    const spent = (await client.get(BUDGETS as ResourceRef<PodDisruptionBudget>, 'default', 'b')).status;
     assert.equal(spent?.disruptionsAllowed, 0);
     assert.deepEqual(Object.keys(spent?.disruptedPods ?? {}), ['p1']);
     assert.equal(spent?.conditions?.[0]?.reason, 'InsufficientPods');

@@ -93,7 +93,7 @@ describe('the HTTP surface', () => {
       registry.serve(32);
       assert.deepEqual(await seen(), ['32', [false], warning]);
       assert.deepEqual((await parts.client.list(DEVICECLASSES)).items, []);
-      await assert.rejects(parts.client.create(DEVICECLASSES, { metadata: { name: 'a' } }), { code: 404 });
+      await assert.rejects(parts.client.create<KubeObject>(DEVICECLASSES, { metadata: { name: 'a' } }), { code: 404 });
     } finally {
       registry.serve(36);
     }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { NAMESPACES, NODES, PODS, type ResourceRef } from '../../../../src/api/resource.js';
-import type { Node, Pod, ResourceQuota } from '../../../../src/api/types/core-v1.js';
+import type { ResourceQuota } from '../../../../src/api/types/core-v1.js';
 import type { InProcessClient } from '../../../../src/control/apiserver/client.js';
 import { setUp } from './setup.js';
 
@@ -24,12 +24,11 @@ describe('pods of Kubernetes 1.36 in the API', () => {
   });
 
   const create = (spec: object, more: object = {}) =>
-    client.create<Pod>(PODS, { metadata: { ...metadata, ...more }, spec: { containers: [web()], ...spec } });
+    client.create(PODS, { metadata: { ...metadata, ...more }, spec: { containers: [web()], ...spec } });
   const patch = (body: object, subresource = '') =>
-    client.patch<Pod>(PODS, 'default', 'p', 'strategic', body, subresource ? { subresource } : {});
+    client.patch(PODS, 'default', 'p', 'strategic', body, subresource ? { subresource } : {});
   const resize = (resources: object) => patch({ spec: { containers: [{ name: 'web', resources }] } }, 'resize');
-  const createNode = (status: object, labels = {}) =>
-    client.create<Node>(NODES, { metadata: { name: 'a', labels }, status });
+  const createNode = (status: object, labels = {}) => client.create(NODES, { metadata: { name: 'a', labels }, status });
   const nodeInfo = (kubeletVersion: string) => ({ nodeInfo: { kubeletVersion } });
 
   it('count changes of the spec in their generation', async () => {
@@ -95,7 +94,10 @@ describe('pods of Kubernetes 1.36 in the API', () => {
       await client.patch(QUOTAS, 'default', 'p', 'merge', { status }, { subresource: 'status' });
       await create({ containers: [web({ resources: sized('100m') })] });
       await resize(sized('300m'));
-      assert.equal((await client.get<ResourceQuota>(QUOTAS, 'default', 'p')).status?.used?.['limits.cpu'], '300m');
+      assert.equal(
+        (await client.get(QUOTAS as ResourceRef<ResourceQuota>, 'default', 'p')).status?.used?.['limits.cpu'],
+        '300m',
+      );
       await assert.rejects(resize(sized('1100m')), /exceeded quota: p, requested: limits.cpu=800m/);
       const limits = [{ type: 'Container', max: { cpu: '500m' } }];
       await client.create(core('limitranges', 'LimitRange'), { metadata, spec: { limits } });

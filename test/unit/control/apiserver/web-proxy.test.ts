@@ -8,7 +8,7 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom, systemRandom } from '../../../../src/base/random.js';
 import type { KubeObject } from '../../../../src/api/object.js';
-import { PODS, SERVICES } from '../../../../src/api/resource.js';
+import { PODS, SERVICES, type GroupResource } from '../../../../src/api/resource.js';
 import { ApiServer } from '../../../../src/control/apiserver/http/server.js';
 import { HtmlLinks, movedLink } from '../../../../src/control/apiserver/proxy/html-links.js';
 import { NodeProxy } from '../../../../src/control/apiserver/proxy/node-proxy.js';
@@ -101,8 +101,8 @@ describe('the proxy to pods and services', () => {
     parts = await setUp();
     const { store, reads, client } = parts;
     // Nobody may write endpoints on loopback.
-    const list = (group: string, resource: string, namespace?: string) =>
-      resource === 'endpointslices' ? slices : store.list(group, resource, namespace);
+    const list = (of: GroupResource, namespace?: string) =>
+      of.resource === 'endpointslices' ? slices : store.list(of, namespace);
     const withSlices = Object.create(store, { list: { value: list } }) as typeof store;
     const nodes = new NodeProxy({ store: withSlices, reads, random: seededRandom(3), dialer: { request } });
     server = new ApiServer(

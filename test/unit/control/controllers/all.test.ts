@@ -12,11 +12,8 @@ import {
   SERVICEACCOUNTS,
   SERVICES,
 } from '../../../../src/api/resource.js';
-import type { Deployment } from '../../../../src/api/types/apps-v1.js';
-import type { ConfigMap, Endpoints, Namespace, Node, Pod, Service } from '../../../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
+import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { PRIORITYCLASSES } from '../../../../src/control/controllers/bootstrap/priority-classes.js';
-import type { PriorityClass } from '../../../../src/api/types/scheduling-v1.js';
 import { createControllers } from '../../../../src/control/controllers/index.js';
 import { deployment, endTerminating, harness, runPod } from './harness.js';
 
@@ -68,28 +65,22 @@ describe('all controllers together', () => {
     const { h, service } = setup();
     await service.start();
     await h.clock.advance(1_000);
-    const names = h.client.all<Namespace>(NAMESPACES).map(({ metadata }) => metadata.name);
+    const names = h.client.all(NAMESPACES).map(({ metadata }) => metadata.name);
     assert.deepEqual(names, ['default', 'kube-system', 'kube-public', 'kube-node-lease']);
-    const slice = await h.client.get<EndpointSlice>(ENDPOINTSLICES, 'default', 'kubernetes');
+    const slice = await h.client.get(ENDPOINTSLICES, 'default', 'kubernetes');
     assert.deepEqual(
       slice.endpoints?.map(({ addresses }) => addresses[0]),
       ['10.0.0.1', '10.0.0.2'],
     );
-    assert.equal(
-      (await h.client.get<Endpoints>(ENDPOINTS, 'default', 'kubernetes')).subsets?.[0]?.ports?.[0]?.port,
-      6443,
-    );
-    const dns = await h.client.get<Service>(SERVICES, 'kube-system', 'kube-dns');
+    assert.equal((await h.client.get(ENDPOINTS, 'default', 'kubernetes')).subsets?.[0]?.ports?.[0]?.port, 6443);
+    const dns = await h.client.get(SERVICES, 'kube-system', 'kube-dns');
     assert.equal(dns.spec?.internalTrafficPolicy, 'Local');
-    assert.equal(
-      (await h.client.get<ConfigMap>(CONFIGMAPS, 'kube-public', 'kube-root-ca.crt')).data?.['ca.crt'],
-      'PEM',
-    );
+    assert.equal((await h.client.get(CONFIGMAPS, 'kube-public', 'kube-root-ca.crt')).data?.['ca.crt'], 'PEM');
     await h.client.delete(SERVICEACCOUNTS, 'default', 'default');
     await h.client.delete(SERVICES, 'default', 'kubernetes');
     await h.client.delete(PRIORITYCLASSES, '', 'system-node-critical');
     await h.clock.advance(1_000);
-    const classes = h.client.all<PriorityClass>(PRIORITYCLASSES).map(({ metadata, value }) => [metadata.name, value]);
+    const classes = h.client.all(PRIORITYCLASSES).map(({ metadata, value }) => [metadata.name, value]);
     assert.deepEqual(Object.fromEntries(classes), {
       'system-node-critical': 2_000_001_000,
       'system-cluster-critical': 2_000_000_000,
@@ -127,7 +118,7 @@ describe('all controllers together', () => {
   it('delete a Deployment with all that it made', async () => {
     const { h, service } = setup();
     await service.start();
-    await h.client.create<Deployment>(DEPLOYMENTS, {
+    await h.client.create(DEPLOYMENTS, {
       ...deployment(2),
       metadata: { namespace: 'default', name: 'web' },
     });
@@ -144,11 +135,11 @@ describe('all controllers together', () => {
     await h.client.create(NAMESPACES, { metadata: { name: 'ns' } });
     await h.client.create(DEPLOYMENTS, deployment(2));
     await h.clock.advance(1_000);
-    const [pod] = h.client.all<Pod>(PODS);
+    const [pod] = h.client.all(PODS);
     await h.client.createSubresource(PODS, 'ns', pod?.metadata.name ?? '', 'binding', { target: { name: 'node' } });
     await h.client.delete(NAMESPACES, '', 'ns');
     await h.clock.advance(3_000);
-    const going = await h.client.get<Namespace>(NAMESPACES, '', 'ns');
+    const going = await h.client.get(NAMESPACES, '', 'ns');
     const remaining = going.status?.conditions?.find(({ type }) => type === 'NamespaceContentRemaining');
     assert.equal(remaining?.status, 'True');
     assert.equal(remaining.message, 'Some resources are remaining: pods. has 1 resource instances');
@@ -157,7 +148,7 @@ describe('all controllers together', () => {
     await endTerminating(h);
     await h.clock.advance(3_000);
     assert.equal(
-      h.client.all<Namespace>(NAMESPACES).some(({ metadata }) => metadata.name === 'ns'),
+      h.client.all(NAMESPACES).some(({ metadata }) => metadata.name === 'ns'),
       false,
     );
     assert.deepEqual(h.client.all(CONFIGMAPS, 'ns'), []);
@@ -169,24 +160,24 @@ describe('all controllers together', () => {
     const { h, service, liveness } = setup((node) => !dead.has(node));
     await service.start();
     for (const name of ['n1', 'n2']) {
-      h.client.seed<Node>(NODES, { metadata: { name }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
+      h.client.seed(NODES, { metadata: { name }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
     }
-    await h.client.create<Service>(SERVICES, {
+    await h.client.create(SERVICES, {
       metadata: { namespace: 'default', name: 'web' },
       spec: { clusterIP: '10.96.0.7', selector: { app: 'web' }, ports: [{ port: 80 }] },
     });
     const wanted = deployment(2);
     const pods = wanted.spec?.template.spec;
     if (pods) pods.tolerations = [{ key: 'node.kubernetes.io/unreachable', operator: 'Exists', tolerationSeconds: 10 }];
-    await h.client.create<Deployment>(DEPLOYMENTS, { ...wanted, metadata: { namespace: 'default', name: 'web' } });
+    await h.client.create(DEPLOYMENTS, { ...wanted, metadata: { namespace: 'default', name: 'web' } });
     await h.clock.advance(1_000);
-    const [a, b] = h.client.all<Pod>(PODS) as [Pod, Pod];
+    const [a, b] = h.client.all(PODS) as [Pod, Pod];
     await runPod(h, a, true, 'n1', '10.1.0.1');
     await runPod(h, b, true, 'n2', '10.1.0.2');
     await h.clock.advance(1_000);
     const ready = () =>
       h.client
-        .all<EndpointSlice>(ENDPOINTSLICES)
+        .all(ENDPOINTSLICES)
         .filter(({ metadata }) => metadata.labels?.['kubernetes.io/service-name'] === 'web')
         .flatMap(({ endpoints = [] }) => endpoints)
         .flatMap(({ addresses, conditions }) => (conditions?.ready ? addresses : []));
@@ -197,7 +188,7 @@ describe('all controllers together', () => {
     assert.deepEqual(ready(), ['10.1.0.2']);
     assert.equal(h.client.all(PODS).length, 2);
     await h.clock.advance(10_500);
-    const alive = () => h.client.all<Pod>(PODS).filter(({ metadata }) => !metadata.deletionTimestamp);
+    const alive = () => h.client.all(PODS).filter(({ metadata }) => !metadata.deletionTimestamp);
     const nodes = () => alive().map(({ spec }) => spec?.nodeName);
     assert.deepEqual(nodes(), ['n1', 'n2', undefined]);
     await runPod(h, alive()[2] as Pod, true, 'n2', '10.1.0.3');

@@ -76,7 +76,7 @@ describe('the default policy', () => {
     await h.client.create(NAMESPACES, { metadata: { name: 'kube-public' } });
     await h.clock.advance(1500);
     assert.equal(inPublic(), 1);
-    const admin = await h.client.get<ClusterRole>(CLUSTERROLES, '', 'admin');
+    const admin = await h.client.get(CLUSTERROLES, '', 'admin');
     const verbs = (resource: string) =>
       new Set(admin.rules?.filter(({ resources }) => resources?.includes(resource)).flatMap((rule) => rule.verbs));
     assert.ok(verbs('rolebindings').has('create'));
@@ -94,7 +94,7 @@ describe('the default policy', () => {
     await h.client.create(CLUSTERROLES, structuredClone({ ...wanted, rules }));
     await h.run(bootstrapPolicyController(h));
     await h.clock.advance(100);
-    const stored = await h.client.get<ClusterRole>(CLUSTERROLES, '', 'system:kube-scheduler');
+    const stored = await h.client.get(CLUSTERROLES, '', 'system:kube-scheduler');
     assert.ok(stored.rules?.some(({ resources }) => resources?.includes('resourceslices')));
     assert.equal(planRole(wanted, stored).action, 'none');
     await h.stop();
@@ -107,7 +107,7 @@ describe('the default policy', () => {
     await h.run(bootstrapPolicyController(h), clusterRoleAggregationController(h));
     await h.clock.advance(100);
     const may = async (name: string, verb: string, group: string, resource: string) =>
-      (await h.client.get<ClusterRole>(CLUSTERROLES, '', name)).rules?.some(
+      (await h.client.get(CLUSTERROLES, '', name)).rules?.some(
         (rule) => rule.verbs.includes(verb) && rule.apiGroups?.includes(group) && rule.resources?.includes(resource),
       );
     const [gateway, snapshot] = ['gateway.networking.k8s.io', 'snapshot.storage.k8s.io'];

@@ -23,17 +23,16 @@ describe('what aggregated API servers authenticate by', () => {
       const h = harness(1, client, shared.clock);
       await h.run(extensionAuthenticationController(h, 'CLIENT CA', proxy));
       // Signing takes real time.
-      const whole = () =>
-        client.all<ConfigMap>(CONFIGMAPS).find(({ data }) => data?.['client-ca-file'] === 'CLIENT CA');
+      const whole = () => client.all(CONFIGMAPS).find(({ data }) => data?.['client-ca-file'] === 'CLIENT CA');
       for (let tries = 0; !whole(); tries++) {
         assert.ok(tries < 2_000, 'nothing was published');
         await systemClock.sleep(5);
         await h.clock.advance(10);
       }
       await h.stop();
-      const live = await client.get<ConfigMap>(CONFIGMAPS, 'kube-system', NAME);
+      const live = await client.get(CONFIGMAPS, 'kube-system', NAME);
       found.push(live);
-      await client.update<ConfigMap>(CONFIGMAPS, { ...live, data: { ...live.data, 'client-ca-file': 'MINE' } });
+      await client.update(CONFIGMAPS, { ...live, data: { ...live.data, 'client-ca-file': 'MINE' } });
     }
     return found;
   }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { KubeObject } from '../../../../src/api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, REPLICASETS } from '../../../../src/api/resource.js';
 import { VOLUMESNAPSHOTCONTENTS, VOLUMESNAPSHOTS } from '../../../../src/api/storage/snapshots.js';
 import { NoMajorityError } from '../../../../src/client/no-majority.js';
@@ -17,15 +18,15 @@ describe("the controllers' clients", () => {
       const client = guard(h.client, h.majority);
       for (const kind of [PODS, REPLICASETS, ...DATA]) {
         const namespace = kind.namespaced ? 'ns' : '';
-        h.client.seed(kind, { metadata: { namespace, name: 'x' } });
+        h.client.seed<KubeObject>(kind, { metadata: { namespace, name: 'x' } });
         h.majority.loseUnnoticed();
-        if (waiting.includes(kind)) {
+        if (waiting.some((one) => one === kind)) {
           await assert.rejects(client.delete(kind, namespace, 'x'), NoMajorityError);
-          assert.equal(h.client.all(kind).length, 1);
+          assert.equal(h.client.all<KubeObject>(kind).length, 1);
           h.majority.set(true);
         }
         await client.delete(kind, namespace, 'x');
-        assert.deepEqual(h.client.all(kind), []);
+        assert.deepEqual(h.client.all<KubeObject>(kind), []);
       }
     });
   }

@@ -58,8 +58,8 @@ export async function runPod(
   if (!pod.spec?.nodeName) {
     await h.client.createSubresource(PODS, namespace, name, 'binding', { target: { name: node } });
   }
-  const live = await h.client.get<Pod>(PODS, namespace, name);
-  return h.client.updateStatus<Pod>(PODS, {
+  const live = await h.client.get(PODS, namespace, name);
+  return h.client.updateStatus(PODS, {
     ...live,
     status: {
       ...live.status,
@@ -73,7 +73,7 @@ export async function runPod(
 
 /** Ends pods that are being deleted, as a kubelet does at last. */
 export async function endTerminating(h: Pick<Harness, 'client'>): Promise<void> {
-  for (const { metadata } of h.client.all<Pod>(PODS)) {
+  for (const { metadata } of h.client.all(PODS)) {
     if (!metadata.deletionTimestamp) continue;
     await h.client.delete(PODS, metadata.namespace ?? '', metadata.name ?? '', { gracePeriodSeconds: 0 });
   }

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { NAMESPACES } from '../../../../src/api/resource.js';
-import type { Namespace } from '../../../../src/api/types/core-v1.js';
 import { namespaceController, type RemoteContent } from '../../../../src/control/controllers/namespace/controller.js';
 import { harness, type Harness } from './harness.js';
 
@@ -16,12 +15,12 @@ describe('a namespace that is deleted, with objects that other API servers keep'
       return Promise.resolve(content);
     };
     await h.run(namespaceController(h, { resources: () => [], emptyRemote }));
-    await h.client.create<Namespace>(NAMESPACES, { metadata: { name: 'ns' }, spec: { finalizers: ['kubernetes'] } });
+    await h.client.create(NAMESPACES, { metadata: { name: 'ns' }, spec: { finalizers: ['kubernetes'] } });
   });
   afterEach(() => h.stop());
 
   const conditions = async () => {
-    const { status } = await h.client.get<Namespace>(NAMESPACES, '', 'ns');
+    const { status } = await h.client.get(NAMESPACES, '', 'ns');
     return (status?.conditions ?? []).filter((each) => each.status === 'True').map(({ reason }) => reason);
   };
   const isGone = () => h.client.all(NAMESPACES).length === 0;

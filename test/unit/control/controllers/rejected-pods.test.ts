@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
+import type { KubeObject } from '../../../../src/api/object.js';
 import { PODS, REPLICASETS, STATEFULSETS } from '../../../../src/api/resource.js';
-import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { replicaSetController } from '../../../../src/control/controllers/replicaset/controller.js';
 import { statefulSetController } from '../../../../src/control/controllers/statefulset/controller.js';
 import { endTerminating, harness, replicaSet, type Harness } from './harness.js';
@@ -18,9 +18,9 @@ describe('pods that kubelets reject', () => {
     for (let step = 0; step < seconds * 10; step++) {
       await h.clock.advance(100);
       await endTerminating(h);
-      for (const pod of h.client.all<Pod>(PODS).filter(({ status }) => status?.phase !== 'Failed')) {
+      for (const pod of h.client.all(PODS).filter(({ status }) => status?.phase !== 'Failed')) {
         if (only !== undefined && pod.metadata.name !== only) continue;
-        await h.client.updateStatus<Pod>(PODS, { ...pod, status: { phase: 'Failed', reason: 'SysctlForbidden' } });
+        await h.client.updateStatus(PODS, { ...pod, status: { phase: 'Failed', reason: 'SysctlForbidden' } });
         count++;
       }
     }
@@ -34,7 +34,7 @@ describe('pods that kubelets reject', () => {
     it(`are replaced ever more slowly by a ${resource.kind}, and at once when it changes`, async () => {
       await h.run(controller(h));
       const { metadata, spec } = replicaSet(1);
-      await h.client.create(resource, { metadata, spec });
+      await h.client.create<KubeObject>(resource, { metadata, spec });
       // At about 0, 0, 1, 3, 7, 15 and 31 s.
       assert.equal(await rejectFor(40), 7);
       await h.client.patch(resource, 'ns', 'web', 'merge', { spec: { minReadySeconds: 1 } });
@@ -45,11 +45,11 @@ describe('pods that kubelets reject', () => {
   it('do not delay the other members of a StatefulSet', async () => {
     await h.run(statefulSetController(h));
     const { metadata, spec } = replicaSet(2);
-    await h.client.create(STATEFULSETS, { metadata, spec: { ...spec, podManagementPolicy: 'Parallel' } });
+    await h.client.create<KubeObject>(STATEFULSETS, { metadata, spec: { ...spec, podManagementPolicy: 'Parallel' } });
     assert.equal(await rejectFor(40, 'web-0'), 7);
     await h.client.delete(PODS, 'ns', 'web-1');
     assert.equal(await rejectFor(1, 'web-0'), 0);
-    const members = h.client.all<Pod>(PODS).map((pod) => [pod.metadata.name, pod.metadata.deletionTimestamp]);
+    const members = h.client.all(PODS).map((pod) => [pod.metadata.name, pod.metadata.deletionTimestamp]);
     assert.deepEqual(members, [['web-1', undefined]]);
   });
 });

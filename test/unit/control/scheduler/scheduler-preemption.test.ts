@@ -5,7 +5,7 @@ import { noMetrics } from '../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { ApiError } from '../../../../src/api/errors.js';
 import { EVENTS, NODES, PODS } from '../../../../src/api/resource.js';
-import type { Event, Node, Pod, PodSpec } from '../../../../src/api/types/core-v1.js';
+import type { PodSpec } from '../../../../src/api/types/core-v1.js';
 import { createScheduler } from '../../../../src/control/scheduler/scheduler.js';
 import { MemoryClient } from '../../../simulator/memory-client.js';
 import { node, pod } from './objects.js';
@@ -29,21 +29,21 @@ describe('the scheduler, for a pod of higher priority', () => {
     return scheduler;
   }
   const until = waiter(10_000, { pollMs: 2, failOnError: true });
-  const podNamed = (name: string) => client.all<Pod>(PODS).find(({ metadata }) => metadata.name === name);
+  const podNamed = (name: string) => client.all(PODS).find(({ metadata }) => metadata.name === name);
   const nodeOf = (name: string) => podNamed(name)?.spec?.nodeName;
   const nominated = (name: string) => podNamed(name)?.status?.nominatedNodeName;
   const condition = (name: string, wanted: string) =>
     podNamed(name)?.status?.conditions?.find(({ type }) => type === wanted);
-  const events = (reason: string) => client.all<Event>(EVENTS).filter((event) => event.reason === reason);
+  const events = (reason: string) => client.all(EVENTS).filter((event) => event.reason === reason);
   const isGoing = (name: string) => podNamed(name)?.metadata.deletionTimestamp !== undefined;
   const finish = (name: string) => client.delete(PODS, 'default', name, { gracePeriodSeconds: 0 });
   const deletions = () => client.calls.filter(({ verb }) => verb === 'delete').map(({ name }) => name);
 
   const seed = (priority: number, name: string, cpu: string, spec: Partial<PodSpec> = {}) =>
-    client.seed<Pod>(PODS, pod(name, { cpu }, { priority, ...spec }));
+    client.seed(PODS, pod(name, { cpu }, { priority, ...spec }));
 
   it('ends one of lower priority, says so, keeps its room and takes it when the other is gone', async () => {
-    client.seed<Node>(NODES, node('a'));
+    client.seed(NODES, node('a'));
     seed(0, 'low', '4', { nodeName: 'a' });
     await start();
     seed(9, 'high', '2');
@@ -68,12 +68,12 @@ describe('the scheduler, for a pod of higher priority', () => {
   });
 
   it('says why it waits: first what is short, then that victims terminate', async () => {
-    client.seed<Node>(NODES, node('a'));
+    client.seed(NODES, node('a'));
     seed(0, 'low', '4', { nodeName: 'a' });
     await start();
     seed(9, 'high', '2');
     await until('going', () => isGoing('low'));
-    client.seed<Node>(NODES, node('b', { cpu: '1' }));
+    client.seed(NODES, node('b', { cpu: '1' }));
     const waits =
       '0/2 nodes are available: 2 Insufficient cpu. ' +
       'preemption: not eligible due to a terminating pod on the nominated node.';
@@ -84,7 +84,7 @@ describe('the scheduler, for a pod of higher priority', () => {
   });
 
   it('ends nobody twice, and nobody else, while its cache says nothing of the deletion', async () => {
-    for (const name of ['a', 'b']) client.seed<Node>(NODES, node(name));
+    for (const name of ['a', 'b']) client.seed(NODES, node(name));
     seed(0, 'low-a', '4', { nodeName: 'a' });
     seed(0, 'low-b', '4', { nodeName: 'b' });
     seed(9, 'high', '2');
@@ -95,7 +95,7 @@ describe('the scheduler, for a pod of higher priority', () => {
     const [victim = ''] = deletions();
     await until('nominated', () => nominated('high') !== undefined);
     // Wakes whatever waits.
-    client.seed<Node>(NODES, node('c', { cpu: '1' }));
+    client.seed(NODES, node('c', { cpu: '1' }));
     await until('looked again', () => /terminating/.test(condition('high', 'PodScheduled')?.message ?? ''));
     assert.deepEqual(deletions(), [victim]);
     await finish(victim);
@@ -103,14 +103,14 @@ describe('the scheduler, for a pod of higher priority', () => {
   });
 
   it('goes on after another holder of the role began it', async () => {
-    client.seed<Node>(NODES, node('a'));
+    client.seed(NODES, node('a'));
     seed(0, 'low', '4', { nodeName: 'a' });
     seed(9, 'high', '4');
     const first = await start();
     await until('nominated', () => nominated('high') === 'a' && isGoing('low'));
     await first.stop();
     // A better choice, were it still to be made.
-    client.seed<Node>(NODES, node('b'));
+    client.seed(NODES, node('b'));
     seed(-5, 'lowest', '4', { nodeName: 'b' });
     await start();
     seed(9, 'waker', '4', { preemptionPolicy: 'Never' });
@@ -123,7 +123,7 @@ describe('the scheduler, for a pod of higher priority', () => {
 
   it('tries again when the API does not take a deletion', async () => {
     client.failNext({ verb: 'delete', times: 2, error: new ApiError(503, 'ServiceUnavailable', 'not now') });
-    client.seed<Node>(NODES, node('a'));
+    client.seed(NODES, node('a'));
     seed(0, 'low', '4', { nodeName: 'a' });
     seed(9, 'high', '2');
     await start();
@@ -136,7 +136,7 @@ describe('the scheduler, for a pod of higher priority', () => {
 
   it('ends nobody before the API has taken the nomination', async () => {
     client.failNext({ verb: 'patch', error: new ApiError(503, 'ServiceUnavailable', 'not now') });
-    client.seed<Node>(NODES, node('a'));
+    client.seed(NODES, node('a'));
     seed(0, 'low', '4', { nodeName: 'a' });
     seed(9, 'high', '2');
     await start();
@@ -147,7 +147,7 @@ describe('the scheduler, for a pod of higher priority', () => {
   it('ends another where the API does not let the first go', async () => {
     client.failNext({ verb: 'delete', error: new ApiError(503, 'ServiceUnavailable', 'no majority') });
     for (const name of ['a', 'b']) {
-      client.seed<Node>(NODES, node(name));
+      client.seed(NODES, node(name));
       seed(name === 'a' ? 0 : 1, `low-${name}`, '4', { nodeName: name });
     }
     seed(9, 'high', '4');
@@ -158,7 +158,7 @@ describe('the scheduler, for a pod of higher priority', () => {
   });
 
   it('sends away one of lower priority that waited for the same room', async () => {
-    client.seed<Node>(NODES, node('a'));
+    client.seed(NODES, node('a'));
     seed(0, 'low', '4', { nodeName: 'a' });
     await start();
     seed(5, 'middle', '4');
@@ -172,7 +172,7 @@ describe('the scheduler, for a pod of higher priority', () => {
   });
 
   it('keeps no room for one that was deleted', async () => {
-    client.seed<Node>(NODES, node('a'));
+    client.seed(NODES, node('a'));
     seed(0, 'low', '4', { nodeName: 'a' });
     await start();
     seed(9, 'high', '4');
@@ -184,7 +184,7 @@ describe('the scheduler, for a pod of higher priority', () => {
   });
 
   it('makes room on as many nodes as are needed', async () => {
-    for (const name of ['a', 'b', 'c']) client.seed<Node>(NODES, node(name));
+    for (const name of ['a', 'b', 'c']) client.seed(NODES, node(name));
     for (const name of ['a', 'b', 'c']) seed(0, `low-${name}`, '3', { nodeName: name });
     await start();
     for (let i = 0; i < 3; i++) seed(9, `high-${i}`, '3');
@@ -195,7 +195,7 @@ describe('the scheduler, for a pod of higher priority', () => {
   });
 
   it('takes a nomination back when nothing helps any more', async () => {
-    client.seed<Node>(NODES, node('a'));
+    client.seed(NODES, node('a'));
     seed(0, 'low', '4', { nodeName: 'a' });
     await start();
     seed(9, 'high', '4');

@@ -14,8 +14,7 @@ import {
   PODS,
   STORAGECLASSES,
 } from '../../../../src/api/resource.js';
-import type { Node, PersistentVolume, PersistentVolumeClaim, Pod } from '../../../../src/api/types/core-v1.js';
-import type { CSIDriver, CSINode, CSIStorageCapacity, StorageClass } from '../../../../src/api/types/storage-v1.js';
+import type { PersistentVolumeClaim, Pod } from '../../../../src/api/types/core-v1.js';
 import { createScheduler } from '../../../../src/control/scheduler/scheduler.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
 import { MemoryClient } from '../../../simulator/memory-client.js';
@@ -36,30 +35,30 @@ describe('the scheduler and volumes', () => {
     client = new MemoryClient(deps);
     for (const name of ['a', 'b']) {
       const made = node(name);
-      client.seed<Node>(NODES, {
+      client.seed(NODES, {
         ...made,
         metadata: { ...made.metadata, labels: { ...made.metadata.labels, 'kubernetes.io/hostname': name } },
       });
     }
-    client.seed<StorageClass>(STORAGECLASSES, storageClass('local'));
+    client.seed(STORAGECLASSES, storageClass('local'));
     scheduler = createScheduler({ ...deps, client }, { initialBackoffMs: 5, maxBackoffMs: 20 });
     await scheduler.start();
   });
   afterEach(() => scheduler.stop());
 
   const until = waiter(4_000, { pollMs: 2, failOnError: true });
-  const podNamed = (name: string) => client.all<Pod>(PODS).find(({ metadata }) => metadata.name === name);
+  const podNamed = (name: string) => client.all(PODS).find(({ metadata }) => metadata.name === name);
   const nodeOf = (name: string) => podNamed(name)?.spec?.nodeName;
   const refusal = (name: string) =>
     podNamed(name)?.status?.conditions?.find(({ type }) => type === 'PodScheduled')?.message;
   const claimNamed = (name: string) =>
-    client.all<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS).find(({ metadata }) => metadata.name === name);
+    client.all(PERSISTENTVOLUMECLAIMS).find(({ metadata }) => metadata.name === name);
   /** As the controller does once both sides are there. */
   const bind = async (name: string, volumeName: string) => {
     const present = claimNamed(name);
     assert.ok(present);
     const { metadata, spec } = present;
-    await client.update<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+    await client.update(PERSISTENTVOLUMECLAIMS, {
       ...present,
       metadata: { ...metadata, annotations: { ...metadata.annotations, ...DONE } },
       spec: { ...spec, volumeName },
@@ -67,27 +66,24 @@ describe('the scheduler and volumes', () => {
   };
 
   it('says what a pod without its claim waits for, and places it when the claim is bound', async () => {
-    client.seed<Pod>(PODS, podWith('web', 'data'));
+    client.seed(PODS, podWith('web', 'data'));
     await until('refused', () => refusal('web') !== undefined);
     assert.equal(refusal('web'), `0/2 nodes are available: persistentvolumeclaim "data" not found. ${NOT_HELPFUL}`);
-    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data'));
+    client.seed(PERSISTENTVOLUMECLAIMS, claim('data'));
     const unbound = `0/2 nodes are available: pod has unbound immediate PersistentVolumeClaims. ${NOT_HELPFUL}`;
     await until('refused for another reason', () => refusal('web') === unbound);
-    client.seed<PersistentVolume>(PERSISTENTVOLUMES, volume('v', '1Gi', { ...refersTo('data'), ...onNode('b') }));
+    client.seed(PERSISTENTVOLUMES, volume('v', '1Gi', { ...refersTo('data'), ...onNode('b') }));
     await bind('data', 'v');
     await until('placed', () => nodeOf('web') === 'b');
   });
 
   it('selects a node for a claim that waits for one, and binds the pod when the volume is there', async () => {
-    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
-    client.seed<Pod>(PODS, podWith('web', 'data'));
+    client.seed(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
+    client.seed(PODS, podWith('web', 'data'));
     await until('a node is selected', () => claimNamed('data')?.metadata.annotations?.[SELECTED] !== undefined);
     const selected = claimNamed('data')?.metadata.annotations?.[SELECTED] ?? '';
     assert.equal(nodeOf('web'), undefined);
-    client.seed<PersistentVolume>(
-      PERSISTENTVOLUMES,
-      volume('made', '1Gi', { ...refersTo('data'), ...onNode(selected) }),
-    );
+    client.seed(PERSISTENTVOLUMES, volume('made', '1Gi', { ...refersTo('data'), ...onNode(selected) }));
     await bind('data', 'made');
     await until('placed', () => nodeOf('web') === selected);
   });
@@ -100,8 +96,8 @@ describe('the scheduler and volumes', () => {
       resource === PERSISTENTVOLUMECLAIMS && isDeposed && ++refused < 1_000
         ? Promise.reject(conflict(resource, 'data', 'the role scheduler has another holder'))
         : update(resource, ...rest);
-    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
-    client.seed<Pod>(PODS, podWith('web', 'data'));
+    client.seed(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
+    client.seed(PODS, podWith('web', 'data'));
     await until('a write is refused', () => refused > 0);
     assert.ok(refused < 1_000, 'no timer ran between the tries');
     isDeposed = false;
@@ -113,13 +109,10 @@ describe('the scheduler and volumes', () => {
     const on = (name: string, host: string) => {
       const pod = podWith(name, 'data');
       const nodeSelector = { 'kubernetes.io/hostname': host };
-      client.seed<Pod>(PODS, { ...pod, spec: { ...pod.spec, containers: pod.spec?.containers ?? [], nodeSelector } });
+      client.seed(PODS, { ...pod, spec: { ...pod.spec, containers: pod.spec?.containers ?? [], nodeSelector } });
     };
-    client.seed<StorageClass>(STORAGECLASSES, storageClass('shared', { parameters: { nfs: 'true' } }));
-    client.seed<PersistentVolumeClaim>(
-      PERSISTENTVOLUMECLAIMS,
-      claim('data', '1Gi', { storageClassName: 'shared', accessModes }),
-    );
+    client.seed(STORAGECLASSES, storageClass('shared', { parameters: { nfs: 'true' } }));
+    client.seed(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'shared', accessModes }));
     on('first', 'a');
     await until('selected', () => claimNamed('data')?.metadata.annotations?.[SELECTED] === 'a');
     on('second', 'b');
@@ -127,10 +120,7 @@ describe('the scheduler and volumes', () => {
       /waiting for the volume of persistentvolumeclaim "data"/.test(refusal('second') ?? ''),
     );
     const csi = { driver: 'volumes.skein.dev', volumeHandle: 'v', volumeAttributes: { nfs: 'true' } };
-    client.seed<PersistentVolume>(
-      PERSISTENTVOLUMES,
-      volume('v', '1Gi', { ...onNode('a'), ...refersTo('data'), accessModes, csi }),
-    );
+    client.seed(PERSISTENTVOLUMES, volume('v', '1Gi', { ...onNode('a'), ...refersTo('data'), accessModes, csi }));
     await bind('data', 'v');
     await until('placed', () => nodeOf('first') === 'a' && nodeOf('second') === 'b');
   });
@@ -140,13 +130,10 @@ describe('the scheduler and volumes', () => {
     for (const name of ['a', 'b']) await label(name, { 'skein.dev/kubelet': 'worker' });
     const accessModes = ['ReadWriteMany' as const];
     const csi = { driver: 'volumes.skein.dev', volumeHandle: 'v', volumeAttributes: { nfs: 'true' } };
-    client.seed<PersistentVolume>(
-      PERSISTENTVOLUMES,
-      volume('v', '1Gi', { ...onNode('a'), ...refersTo('data'), accessModes, csi }),
-    );
-    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { accessModes }));
+    client.seed(PERSISTENTVOLUMES, volume('v', '1Gi', { ...onNode('a'), ...refersTo('data'), accessModes, csi }));
+    client.seed(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { accessModes }));
     await bind('data', 'v');
-    client.seed<Pod>(PODS, podWith('web', 'data'));
+    client.seed(PODS, podWith('web', 'data'));
     await until('refused', () =>
       /2 node\(s\) are workers without the label worker.skein.dev\/nfs=true/.test(refusal('web') ?? ''),
     );
@@ -158,23 +145,23 @@ describe('the scheduler and volumes', () => {
     const on = (nodeName: string, metadata: Partial<Pod['metadata']> = {}) => {
       const pod = podWith('old', 'data');
       const spec = { ...pod.spec, containers: pod.spec?.containers ?? [], nodeName };
-      client.seed<Pod>(PODS, { metadata: { ...pod.metadata, ...metadata }, spec });
+      client.seed(PODS, { metadata: { ...pod.metadata, ...metadata }, spec });
     };
     const wants = (host: string) => {
       const pod = podWith('new', 'data');
       const nodeSelector = { 'kubernetes.io/hostname': host };
-      client.seed<Pod>(PODS, { ...pod, spec: { ...pod.spec, containers: pod.spec?.containers ?? [], nodeSelector } });
+      client.seed(PODS, { ...pod, spec: { ...pod.spec, containers: pod.spec?.containers ?? [], nodeSelector } });
     };
     beforeEach(() => {
       const annotations = { 'volumes.skein.dev/copies': 'a,b' };
-      client.seed<PersistentVolume>(PERSISTENTVOLUMES, volume('v', '1Gi', refersTo('data'), { annotations }));
-      client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { volumeName: 'v' }, DONE));
+      client.seed(PERSISTENTVOLUMES, volume('v', '1Gi', refersTo('data'), { annotations }));
+      client.seed(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { volumeName: 'v' }, DONE));
     });
 
     it('places pods beside the one that uses it', async () => {
       on('b');
       const names = ['one', 'two', 'three', 'four'];
-      for (const name of names) client.seed<Pod>(PODS, podWith(name, 'data'));
+      for (const name of names) client.seed(PODS, podWith(name, 'data'));
       await until('placed', () => names.every(nodeOf));
       assert.deepEqual(names.map(nodeOf), ['b', 'b', 'b', 'b']);
     });
@@ -202,20 +189,20 @@ describe('the scheduler and volumes', () => {
   });
 
   it('selects one node for pods that share a claim without a volume', async () => {
-    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
+    client.seed(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
     const names = ['one', 'two', 'three', 'four'];
-    for (const name of names) client.seed<Pod>(PODS, podWith(name, 'data'));
+    for (const name of names) client.seed(PODS, podWith(name, 'data'));
     await until('a node is selected', () => claimNamed('data')?.metadata.annotations?.[SELECTED] !== undefined);
     const annotations = { 'volumes.skein.dev/copies': 'a,b' };
-    client.seed<PersistentVolume>(PERSISTENTVOLUMES, volume('v', '1Gi', refersTo('data'), { annotations }));
+    client.seed(PERSISTENTVOLUMES, volume('v', '1Gi', refersTo('data'), { annotations }));
     await bind('data', 'v');
     await until('placed', () => names.every(nodeOf));
     assert.deepEqual([...new Set(names.map(nodeOf))], [claimNamed('data')?.metadata.annotations?.[SELECTED]]);
   });
 
   it('chooses again when the machine that was selected has no room', async () => {
-    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
-    client.seed<Pod>(PODS, podWith('web', 'data'));
+    client.seed(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local' }));
+    client.seed(PODS, podWith('web', 'data'));
     await until('a node is selected', () => claimNamed('data')?.metadata.annotations?.[SELECTED] !== undefined);
     const present = claimNamed('data');
     assert.ok(present);
@@ -231,7 +218,7 @@ describe('the scheduler and volumes', () => {
         spec: { taints: effects.map((effect) => ({ key: 'node.kubernetes.io/unreachable', effect })) },
       });
     const provisionOn = (name: string) => {
-      client.seed<PersistentVolume>(PERSISTENTVOLUMES, volume('v', '1Gi', { ...refersTo('data'), ...onNode(name) }));
+      client.seed(PERSISTENTVOLUMES, volume('v', '1Gi', { ...refersTo('data'), ...onNode(name) }));
       return bind('data', 'v');
     };
     let clock: ManualClock;
@@ -243,11 +230,8 @@ describe('the scheduler and volumes', () => {
       await scheduler.start();
     });
     async function begin(spec: PersistentVolumeClaim['spec'] = {}): Promise<string> {
-      client.seed<PersistentVolumeClaim>(
-        PERSISTENTVOLUMECLAIMS,
-        claim('data', '1Gi', { storageClassName: 'local', ...spec }),
-      );
-      client.seed<Pod>(PODS, podWith('web', 'data'));
+      client.seed(PERSISTENTVOLUMECLAIMS, claim('data', '1Gi', { storageClassName: 'local', ...spec }));
+      client.seed(PODS, podWith('web', 'data'));
       await clock.advance(1_000);
       return selected() ?? assert.fail('no node is selected');
     }
@@ -292,18 +276,18 @@ describe('the scheduler and volumes', () => {
   });
 
   it('gives two pods at once two volumes, each where its volume is', async () => {
-    client.seed<StorageClass>(STORAGECLASSES, storageClass('disks', { provisioner: 'kubernetes.io/no-provisioner' }));
+    client.seed(STORAGECLASSES, storageClass('disks', { provisioner: 'kubernetes.io/no-provisioner' }));
     const disks = { storageClassName: 'disks' };
     for (const name of ['a', 'b']) {
-      client.seed<PersistentVolume>(PERSISTENTVOLUMES, volume(`disk-${name}`, '1Gi', { ...disks, ...onNode(name) }));
+      client.seed(PERSISTENTVOLUMES, volume(`disk-${name}`, '1Gi', { ...disks, ...onNode(name) }));
     }
     for (const name of ['one', 'two', 'three']) {
-      client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim(name, '1Gi', disks));
-      client.seed<Pod>(PODS, podWith(`pod-${name}`, name));
+      client.seed(PERSISTENTVOLUMECLAIMS, claim(name, '1Gi', disks));
+      client.seed(PODS, podWith(`pod-${name}`, name));
     }
     const kept = () =>
       client
-        .all<PersistentVolume>(PERSISTENTVOLUMES)
+        .all(PERSISTENTVOLUMES)
         .flatMap(({ metadata, spec }) =>
           spec?.claimRef ? [[spec.claimRef.name ?? '', metadata.name ?? ''] as const] : [],
         );
@@ -319,11 +303,11 @@ describe('the scheduler and volumes', () => {
 
   it('lets one pod at a time use a claim with ReadWriteOncePod', async () => {
     const once = claim('data', '1Gi', { accessModes: ['ReadWriteOncePod'], volumeName: 'v' }, DONE);
-    client.seed<PersistentVolume>(PERSISTENTVOLUMES, volume('v', '1Gi', refersTo('data')));
-    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, once);
-    client.seed<Pod>(PODS, podWith('first', 'data'));
+    client.seed(PERSISTENTVOLUMES, volume('v', '1Gi', refersTo('data')));
+    client.seed(PERSISTENTVOLUMECLAIMS, once);
+    client.seed(PODS, podWith('first', 'data'));
     await until('placed', () => nodeOf('first') !== undefined);
-    client.seed<Pod>(PODS, podWith('second', 'data'));
+    client.seed(PODS, podWith('second', 'data'));
     await until('refused', () => refusal('second') !== undefined);
     assert.match(
       refusal('second') ?? '',
@@ -335,13 +319,13 @@ describe('the scheduler and volumes', () => {
 
   it('puts no more volumes of a driver on a node than that can have', async () => {
     const limited = { name: 'disks.example.org', nodeID: 'x', allocatable: { count: 1 } };
-    for (const name of ['a', 'b']) client.seed<CSINode>(CSINODES, { metadata: { name }, spec: { drivers: [limited] } });
+    for (const name of ['a', 'b']) client.seed(CSINODES, { metadata: { name }, spec: { drivers: [limited] } });
     for (const name of ['one', 'two', 'three']) {
       const csi = { driver: limited.name, volumeHandle: name };
       const { hostPath: _, ...spec } = volume(name, '1Gi', { ...refersTo(name), csi }).spec ?? {};
-      client.seed<PersistentVolume>(PERSISTENTVOLUMES, { ...volume(name), spec });
-      client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim(name, '1Gi', { volumeName: name }, DONE));
-      client.seed<Pod>(PODS, podWith(`pod-${name}`, name));
+      client.seed(PERSISTENTVOLUMES, { ...volume(name), spec });
+      client.seed(PERSISTENTVOLUMECLAIMS, claim(name, '1Gi', { volumeName: name }, DONE));
+      client.seed(PODS, podWith(`pod-${name}`, name));
     }
     const placed = () => ['one', 'two', 'three'].flatMap((name) => nodeOf(`pod-${name}`) ?? []);
     await until('one on each node', () => placed().length === 2);
@@ -353,24 +337,24 @@ describe('the scheduler and volumes', () => {
 
   it('has volumes made where their driver has room', async () => {
     const provisioner = 'disks.example.org';
-    client.seed<StorageClass>(STORAGECLASSES, storageClass('disks', { provisioner }));
-    client.seed<CSIDriver>(CSIDRIVERS, { metadata: { name: provisioner }, spec: { storageCapacity: true } });
+    client.seed(STORAGECLASSES, storageClass('disks', { provisioner }));
+    client.seed(CSIDRIVERS, { metadata: { name: provisioner }, spec: { storageCapacity: true } });
     for (const [name, capacity] of [
       ['a', '1Gi'],
       ['b', '5Gi'],
     ] as const) {
-      client.seed<CSIStorageCapacity>(CSISTORAGECAPACITIES, {
+      client.seed(CSISTORAGECAPACITIES, {
         metadata: { namespace: 'drivers', name },
         storageClassName: 'disks',
         capacity,
         nodeTopology: { matchLabels: { 'kubernetes.io/hostname': name } },
       });
     }
-    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('data', '3Gi', { storageClassName: 'disks' }));
-    client.seed<Pod>(PODS, podWith('web', 'data'));
+    client.seed(PERSISTENTVOLUMECLAIMS, claim('data', '3Gi', { storageClassName: 'disks' }));
+    client.seed(PODS, podWith('web', 'data'));
     await until('a node is selected', () => claimNamed('data')?.metadata.annotations?.[SELECTED] === 'b');
-    client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim('huge', '3Ti', { storageClassName: 'disks' }));
-    client.seed<Pod>(PODS, podWith('greedy', 'huge'));
+    client.seed(PERSISTENTVOLUMECLAIMS, claim('huge', '3Ti', { storageClassName: 'disks' }));
+    client.seed(PODS, podWith('greedy', 'huge'));
     await until('the other says why', () => refusal('greedy') !== undefined);
     assert.match(refusal('greedy') ?? '', /2 node\(s\) did not have enough free storage\./);
   });

@@ -140,7 +140,7 @@ describe('the delivery of alerts', function () {
     assert.deepEqual(await stage.start().pass(MINUTE_MS), [['firing NodeDown c']]);
     assert.match(alertWarnings(stage.store).join(), /^alert receiver bad fails: its Secret is invalid: the type/);
     assert.deepEqual(
-      stage.store.list('', 'configmaps').map(({ metadata }) => metadata.name),
+      stage.store.list(CONFIGMAPS).map(({ metadata }) => metadata.name),
       ['skein-alerts-sent-a'],
     );
     assert.deepEqual(

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { CONFIGMAPS, EVENTS, NODES, PERSISTENTVOLUMES, PODS, SERVICES } from '../../../../src/api/resource.js';
 import { formatMaintenance, MAINTENANCE } from '../../../../src/api/skein/maintenance.js';
 import { COPIES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
-import type { ConfigMap } from '../../../../src/api/types/core-v1.js';
 import { CRASHING, HOUR_MS, MINUTE_MS, RUNNING, Stage, UNREADY, UNSCHEDULED } from './stage.js';
 
 describe('the grouping of alerts', function () {
@@ -95,7 +94,7 @@ describe('the grouping of alerts', function () {
     for (let i = 0; i < 10; i++) {
       stage.event('default', { kind: 'Node', name: `n${i}` }, 'VolumeSetAside');
       await stage.pass(30_000);
-      for (const { metadata } of stage.store.list('', 'events')) stage.delete(EVENTS, 'default', metadata.name ?? '');
+      for (const { metadata } of stage.store.list(EVENTS)) stage.delete(EVENTS, 'default', metadata.name ?? '');
       await stage.pass(90_000);
     }
     assert.ok(stage.received.length >= 3 && stage.received.length <= 4, `${stage.received.length} messages`);
@@ -104,7 +103,7 @@ describe('the grouping of alerts', function () {
   it("is not stopped by an Event about nothing, nor misled by one about another namespace's pod", async () => {
     stage.add(EVENTS, 'default', 'empty', { type: 'Warning', reason: 'Empty' });
     stage.pod('blog', 'own-0', 'a', CRASHING);
-    const { uid } = stage.store.list('', 'pods', 'blog')[0]?.metadata ?? {};
+    const { uid } = stage.store.list(PODS, 'blog')[0]?.metadata ?? {};
     stage.event('evil', { kind: 'Pod', namespace: 'evil', name: 'own-0', uid }, 'Quarantined');
     assert.deepEqual(await stage.pass(2 * MINUTE_MS), [['firing WorkloadProblem own']]);
     assert.match(stage.received[0]?.body.alerts[0]?.annotations['summary'] ?? '', /blog\/own is in a crash loop/);
@@ -185,7 +184,7 @@ describe('the grouping of alerts', function () {
 
   it("lets no node's Events crowd out or reword those about others", async () => {
     stage.pod('blog', 'own-0', 'a', UNREADY);
-    const { uid } = stage.store.list('', 'pods', 'blog')[0]?.metadata ?? {};
+    const { uid } = stage.store.list(PODS, 'blog')[0]?.metadata ?? {};
     stage.event('blog', { kind: 'Pod', namespace: 'blog', name: 'gone', uid }, 'Unhealthy', 'forged');
     for (let i = 0; i < 150; i++) stage.event('default', { kind: 'Node', name: 'b' }, 'VolumePoolErrors');
     stage.event('default', { kind: 'Node', name: 'c' }, 'VolumePoolErrors');
@@ -285,7 +284,7 @@ describe('the grouping of alerts', function () {
     const large = cpuOfCheck();
     assert.ok(large < 30 * small, `${small} µs, then ${large} µs`);
     await stage.pass(1);
-    const [record] = stage.store.list('', CONFIGMAPS.resource) as ConfigMap[];
+    const [record] = stage.store.list(CONFIGMAPS);
     assert.ok(JSON.stringify(record).length < 100_000);
   });
 });

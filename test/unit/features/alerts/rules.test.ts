@@ -133,7 +133,7 @@ describe('the rules of alerts', function () {
     stage.event('default', { kind: 'Node', name: 'b' }, 'VolumeSetAside');
     assert.deepEqual(await stage.pass(20_000), [['firing DataSetAside b', 'firing NamespaceFailedOver shop']]);
     assert.deepEqual(await stage.start('b').pass(10 * MINUTE_MS), []);
-    for (const { metadata } of stage.store.list('', 'events')) stage.delete(EVENTS, 'default', metadata.name ?? '');
+    for (const { metadata } of stage.store.list(EVENTS)) stage.delete(EVENTS, 'default', metadata.name ?? '');
     assert.deepEqual(await stage.pass(10 * MINUTE_MS), []);
   });
 

@@ -7,7 +7,15 @@ import type { AlertStore } from '../../../../src/features/alerts/stored.js';
 import { receiverSecret } from '../../../../src/api/alerts/receiver.js';
 import { formatMaintenance, MAINTENANCE } from '../../../../src/api/skein/maintenance.js';
 import type { KubeObject } from '../../../../src/api/object.js';
-import { CONFIGMAPS, EVENTS, NODES, PODS, SECRETS, type ResourceRef } from '../../../../src/api/resource.js';
+import {
+  CONFIGMAPS,
+  EVENTS,
+  NODES,
+  PODS,
+  SECRETS,
+  type GroupResource,
+  type ResourceRef,
+} from '../../../../src/api/resource.js';
 import { rfc3339 } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import type { Client } from '../../../../src/client/client.js';
@@ -40,7 +48,7 @@ export class Stage {
 
   readonly store: AlertStore = Object.defineProperties(
     {
-      list: (_: string, resource: string, namespace?: string) =>
+      list: ({ resource }: GroupResource, namespace?: string) =>
         [...this.of(resource).values()].filter(({ metadata }) => !namespace || metadata.namespace === namespace),
       get: ({ resource, namespace, name }: Record<string, string>) =>
         this.of(resource ?? '').get(`${namespace}/${name}`),

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
+import type { Stored } from '../../../../src/api/object.js';
 import { NAMESPACES, SERVICES } from '../../../../src/api/resource.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { Informer } from '../../../../src/client/informer.js';
@@ -67,7 +68,7 @@ describe('the shared networks of Compose projects', () => {
       containerAddresses(name, '', 'local', {
         services: informer,
         slices: none,
-        namespaces: { ...none, get: (_, one) => namespaceOf(one) },
+        namespaces: { ...none, get: (_, one) => namespaceOf(one) as Stored },
         podAt: () => pod,
         isInZone: (one) => one === 'db.edge.svc.local',
       })

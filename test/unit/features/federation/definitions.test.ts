@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
+import type { KubeObject } from '../../../../src/api/object.js';
 import { CUSTOMRESOURCEDEFINITIONS } from '../../../../src/api/resource.js';
-import type { CustomResourceDefinition } from '../../../../src/api/types/apiextensions-v1.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { install, manifestOf, objectOf, REVISION, TEXT } from '../../../../src/features/federation/definitions.js';
 import { DEFINITIONS as INVENTORY } from '../../../../src/features/federation/links/inventory.js';
@@ -14,7 +14,7 @@ describe('the CustomResourceDefinitions of federation', () => {
   let client: MemoryClient;
   beforeEach(() => (client = new MemoryClient({ clock: new ManualClock(), random: seededRandom(1) })));
   const withField = (name: string) => manifestOf({ ...SERVICES[0]!, spec: objectOf({ [name]: TEXT }) });
-  const stored = () => client.all<CustomResourceDefinition>(CUSTOMRESOURCEDEFINITIONS)[0]!;
+  const stored = () => client.all(CUSTOMRESOURCEDEFINITIONS)[0]!;
 
   it('are updated by a newer build, and not by an older one', async () => {
     await install(client, [withField('old')], 1);
@@ -32,7 +32,7 @@ describe('the CustomResourceDefinitions of federation', () => {
 
   it('are left alone once somebody has applied others over them', async () => {
     await install(client, [withField('old')], 1);
-    await client.update(CUSTOMRESOURCEDEFINITIONS, { ...stored(), spec: withField('theirs').spec });
+    await client.update<KubeObject>(CUSTOMRESOURCEDEFINITIONS, { ...stored(), spec: withField('theirs').spec });
     await install(client, [withField('new')], 2);
     assert.deepEqual(stored().spec, withField('theirs').spec);
   });

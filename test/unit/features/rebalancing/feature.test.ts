@@ -4,11 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadConfig } from '../../../../src/agent/config.js';
 import { ApiError } from '../../../../src/api/errors.js';
-import { controllerOf, type KubeObject } from '../../../../src/api/object.js';
+import { controllerOf, type KubeObject, type Stored } from '../../../../src/api/object.js';
 import { formatMove, isSwitchedOn, MOVE, switchConfigMap } from '../../../../src/api/skein/rebalancing.js';
-import { CONFIGMAPS, NODES, PODS, REPLICASETS } from '../../../../src/api/resource.js';
-import type { ReplicaSet } from '../../../../src/api/types/apps-v1.js';
-import type { ConfigMap, Pod } from '../../../../src/api/types/core-v1.js';
+import { CONFIGMAPS, NODES, PODS, REPLICASETS, type GroupResource } from '../../../../src/api/resource.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemRandom } from '../../../../src/base/random.js';
 import { describeRebalancing } from '../../../../src/cli/commands/rebalance.js';
@@ -57,12 +55,12 @@ describe('rebalancing among the controllers', () => {
     await h.run(replicaSetController(h));
     const owner = await h.client.create(REPLICASETS, replicaSet(2));
     await h.clock.advance(100);
-    const replaces = h.client.all<Pod>(PODS)[0]?.metadata.uid ?? '';
+    const replaces = h.client.all(PODS)[0]?.metadata.uid ?? '';
     const mark = formatMove({ phase: 'starting', replaces, until: h.clock.nowMs() + 60_000 });
     await h.client.create(PODS, annotated(podOf(REPLICASETS, owner), { [MOVE]: mark }));
-    const active = () => h.client.all<Pod>(PODS).filter(({ metadata }) => !metadata.deletionTimestamp).length;
+    const active = () => h.client.all(PODS).filter(({ metadata }) => !metadata.deletionTimestamp).length;
     await h.clock.advance(59_000);
-    assert.deepEqual([active(), h.client.all<ReplicaSet>(REPLICASETS)[0]?.status?.replicas], [3, 2]);
+    assert.deepEqual([active(), h.client.all(REPLICASETS)[0]?.status?.replicas], [3, 2]);
     await h.clock.advance(1_000);
     assert.equal(active(), 2);
   });
@@ -114,7 +112,7 @@ describe('rebalancing among the controllers', () => {
     let isDone = false;
     await h.client.create(CONFIGMAPS, switchConfigMap(false));
     await h.run(firstSetting(h, () => Promise.resolve(void (isDone = true))));
-    assert.deepEqual([isDone, isSwitchedOn(h.client.all<ConfigMap>(CONFIGMAPS)[0])], [true, false]);
+    assert.deepEqual([isDone, isSwitchedOn(h.client.all(CONFIGMAPS)[0])], [true, false]);
   });
 });
 
@@ -158,7 +156,10 @@ describe('the status of rebalancing', () => {
       replicasets: all.map((one) => one.replicaSet),
       pods: all.flatMap(({ pods }) => pods),
     };
-    const store = { get: () => switchConfigMap(true), list: (_: string, resource: string) => objects[resource] ?? [] };
+    const store = {
+      get: () => switchConfigMap(true),
+      list: <T extends KubeObject>({ resource }: GroupResource<T>) => (objects[resource] ?? []) as readonly Stored<T>[],
+    };
     assert.deepEqual(describeRebalancing(rebalancingStatus({ log: silentLogger }, store, ['d'], NOW)).split('\n'), [
       'rebalancing is on, and paused because the peer d is down or cut off',
       '',

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { isWindowOpen, parseRebootWindow, type RebootWindow } from '../../../../src/api/skein/reboot-window.js';
 import { DEFAULT_REBOOT_COMMAND, REBOOT_BOOT, requiresReboot } from '../../../../src/api/skein/reboots.js';
 import { NODES } from '../../../../src/api/resource.js';
-import type { Node } from '../../../../src/api/types/core-v1.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
@@ -140,7 +139,7 @@ describe('a reboot window', () => {
       {} as never,
     );
     await service?.start();
-    await eventually('the condition is gone', 5_000, () => !client.all<Node>(NODES).some(requiresReboot));
+    await eventually('the condition is gone', 5_000, () => !client.all(NODES).some(requiresReboot));
     await service?.stop();
   });
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { GroupResource } from '../../../../src/api/resource.js';
 import { KUBELET_LABEL } from '../../../../src/api/skein/node-kinds.js';
 import type { KubeObject } from '../../../../src/api/object.js';
 import { systemClock } from '../../../../src/base/clock.js';
@@ -23,7 +24,7 @@ function world(answers: Record<string, Error | object> = {}) {
     ...store,
     registry: { peers: ['a', 'b', 'w'].map((name) => ({ id: name, name, witness: name === 'w' || undefined })) },
     view: { voters: ['a', 'b', 'w'], epoch: { leader: 'a' } },
-    list: (_: string, resource: string) => (resource === 'nodes' ? nodes : []),
+    list: ({ resource }: GroupResource) => (resource === 'nodes' ? nodes : []),
     barrier: () => Promise.resolve(),
     write: (_: string, request: object) => Promise.resolve(execute(store as never, request)),
   };

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
-import type { KubeObject } from '../../../../src/api/object.js';
 import { ENDPOINTSLICES, LEASES, NAMESPACES, NODES, SERVICES } from '../../../../src/api/resource.js';
-import type { Lease } from '../../../../src/api/types/coordination-v1.js';
 import type { Node } from '../../../../src/api/types/core-v1.js';
 import type { WorkerName } from '../../../../src/api/workers/nodes.js';
 import type { FeedMessage } from '../../../../src/api/workers/protocol.js';
@@ -173,12 +171,12 @@ describe("a worker's heartbeat", () => {
     const cluster = await clusterWithWorkers();
     const { client, clock } = cluster;
     await cluster.create(NAMESPACES, 'kube-node-lease');
-    const node = (await client.get<KubeObject>(NODES, '', 'w1')) as Node;
+    const node = (await client.get(NODES, '', 'w1')) as Node;
     let isConnected = true;
     const deps = { ...cluster, isConnected: () => isConnected, node: () => node, annotations: () => ({}) };
     const heartbeat = new Heartbeat(deps, 'w1');
     const ageMs = async () =>
-      clock.nowMs() - Date.parse((await client.get<Lease>(LEASES, 'kube-node-lease', 'w1')).spec?.renewTime ?? '');
+      clock.nowMs() - Date.parse((await client.get(LEASES, 'kube-node-lease', 'w1')).spec?.renewTime ?? '');
     await heartbeat.start();
     try {
       heartbeat.connected();

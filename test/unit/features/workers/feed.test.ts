@@ -106,7 +106,7 @@ describe("a worker's feed", () => {
       [NAMESPACES, '', 'other', { labels }, true],
       [NAMESPACES, '', 'default', { labels: null }, false],
     ] as const) {
-      await cluster.client.patch(resource, namespace, name, 'merge', { metadata });
+      await cluster.client.patch<KubeObject>(resource, namespace, name, 'merge', { metadata });
       await flush();
       assert.equal(JSON.stringify(mirror.get('services', 'default', 'web')).includes('password'), isSent);
     }
@@ -144,7 +144,7 @@ describe("a worker's feed", () => {
     await cluster.client.delete(SERVICES, 'default', 's3');
     await service('new');
     connect();
-    const stored = cluster.store.list('', 'services').map(({ metadata }: KubeObject) => metadata.name ?? '');
+    const stored = cluster.store.list(SERVICES).map(({ metadata }: KubeObject) => metadata.name ?? '');
     assert.deepEqual(names('services'), stored.toSorted());
     assert.ok(sentKeys().length < 8, sentKeys().join());
     connect();

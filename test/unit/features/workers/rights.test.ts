@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { sign } from 'node:crypto';
 import { isForbidden } from '../../../../src/api/errors.js';
 import { FENCED, PERMIT_ANSWER, PERMIT_REQUEST, PERMITS } from '../../../../src/api/federation/fencing.js';
+import type { KubeObject } from '../../../../src/api/object.js';
 import {
   CONFIGMAPS,
   CSINODES,
@@ -14,8 +15,7 @@ import {
   STORAGECLASSES,
 } from '../../../../src/api/resource.js';
 import { ANNOTATION, COPIES, DATA_FINALIZER, POOL_BYTES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
-import type { Lease } from '../../../../src/api/types/coordination-v1.js';
-import type { Event, Node, PersistentVolume } from '../../../../src/api/types/core-v1.js';
+import type { PersistentVolume } from '../../../../src/api/types/core-v1.js';
 import {
   COPIES_LABEL,
   INGRESS_LABEL,
@@ -59,7 +59,7 @@ describe('a worker', () => {
 
   describe('joins', () => {
     it('with a worker token, as a Node that holds its id', async () => {
-      const node = await cluster.client.get<Node>(NODES, '', 'w1');
+      const node = await cluster.client.get(NODES, '', 'w1');
       assert.deepEqual([cluster.w1.status, isWorkerNode(node), workerIdOf(node)], [200, true, cluster.w1.id]);
       assert.equal((await cluster.join('w1', { keyPem: cluster.w1.keyPem })).status, 200);
     });
@@ -198,7 +198,7 @@ describe('a worker', () => {
     const own = cluster.as(cluster.w1);
     const request = { labels: { [PERMITS]: '' }, annotations: { [PERMIT_REQUEST]: '{}' } };
     const create = (name: string, metadata: object) =>
-      own.create<Lease>(LEASES, {
+      own.create(LEASES, {
         metadata: { namespace: 'kube-system', name, ...metadata },
         spec: { holderIdentity: 'w1' },
       });
@@ -267,7 +267,7 @@ describe('a worker', () => {
       const own = cluster.as(cluster.w1);
       await cluster.runPod('a', 'w1');
       await own.create(PERSISTENTVOLUMES, volume);
-      await ensureNodeLease(own, cluster.clock, await cluster.client.get<Node>(NODES, '', 'w1'));
+      await ensureNodeLease(own, cluster.clock, await cluster.client.get(NODES, '', 'w1'));
       await publishDrivers(own, 'w1', [{ name: 'a.b', nodeId: '1', topology: {}, maxVolumes: 0 } as CsiDriver]);
       for (const lease of [`volume-${name}`, 'fence-w1'])
         await own.create(LEASES, { metadata: { namespace: 'kube-system', name: lease } });
@@ -289,12 +289,12 @@ describe('a worker', () => {
         { ownerReferences: [{ apiVersion: 'apps/v1', kind: 'Deployment', name: 'd', uid: 'd', controller: true }] },
       ];
       for (const [kind, namespace, key, subresource] of objects) {
-        const read = async () => (await cluster.client.get(kind, namespace, key)).metadata;
+        const read = async () => (await cluster.client.get<KubeObject>(kind, namespace, key)).metadata;
         const before = await read();
         // The API ignores some changes of metadata through `status`.
         for (const metadata of changes)
           await own
-            .patch(kind, namespace, key, 'merge', { metadata }, { subresource })
+            .patch<KubeObject>(kind, namespace, key, 'merge', { metadata }, { subresource })
             .catch((error: unknown) => assert.ok(isForbidden(error), String(error)));
         assert.deepEqual(await read(), before);
       }
@@ -314,7 +314,7 @@ describe('a worker', () => {
       });
       for (const event of [about('Node', 'w1'), about('Pod', 'a'), about('PersistentVolumeClaim', 'data')]) {
         await assert.rejects(other.create(EVENTS, event), /its own Node, pods and volumes/);
-        await assert.rejects(own.create<Event>(EVENTS, { ...event, source: { host: 'peer' } }), /whose source it is/);
+        await assert.rejects(own.create(EVENTS, { ...event, source: { host: 'peer' } }), /whose source it is/);
         await own.create(EVENTS, event);
         const patch = (client: typeof own, change: object) =>
           client.patch(EVENTS, 'default', event.metadata.name, 'merge', change);
@@ -331,7 +331,7 @@ describe('a worker', () => {
         recorder.event(nodeReference('w2'), 'Warning', 'Recorded', 'twice');
         await recorder.flush();
       }
-      const { items } = await cluster.client.list<Event>(EVENTS);
+      const { items } = await cluster.client.list(EVENTS);
       assert.equal(items.find(({ reason }) => reason === 'Recorded')?.count, 2);
     });
 
@@ -387,7 +387,7 @@ describe('a worker', () => {
       const { w1, w2 } = cluster;
       await cluster.as(w1).create(PERSISTENTVOLUMES, volume);
       const take = (worker: WorkerName, lease = `volume-${name}`) =>
-        cluster.as(worker).create<Lease>(LEASES, {
+        cluster.as(worker).create(LEASES, {
           metadata: { namespace: 'kube-system', name: lease },
           spec: { holderIdentity: worker.name },
         });

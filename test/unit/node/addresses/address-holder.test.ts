@@ -4,7 +4,6 @@ import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { writeHolders } from '../../../../src/api/skein/address-holders.js';
 import { CONFIGMAPS } from '../../../../src/api/resource.js';
-import type { ConfigMap } from '../../../../src/api/types/core-v1.js';
 import { AddressHolder } from '../../../../src/node/addresses/address-holder.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
 import { MemoryClient } from '../../../simulator/memory-client.js';
@@ -108,10 +107,9 @@ for (const IP of ['10.1.0.1', 'fd01::1']) {
 
     const metadata = { namespace: 'kube-system', name: 'skein-address-holders' };
     async function give(node: string): Promise<void> {
-      const present = client.all<ConfigMap>(CONFIGMAPS)[0];
-      if (present)
-        await client.update<ConfigMap>(CONFIGMAPS, { ...present, data: writeHolders(new Map([[IP, node]])) });
-      else await client.create<ConfigMap>(CONFIGMAPS, { metadata, data: writeHolders(new Map([[IP, node]])) });
+      const present = client.all(CONFIGMAPS)[0];
+      if (present) await client.update(CONFIGMAPS, { ...present, data: writeHolders(new Map([[IP, node]])) });
+      else await client.create(CONFIGMAPS, { metadata, data: writeHolders(new Map([[IP, node]])) });
     }
 
     it('takes an address that nobody has, announces it and keeps it', async () => {

@@ -7,7 +7,6 @@ import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { RESOURCECLAIMS, RESOURCESLICES } from '../../../../src/api/resource.js';
 import type { Container, Pod } from '../../../../src/api/types/core-v1.js';
-import type { ResourceClaim, ResourceSlice } from '../../../../src/api/types/resource-v1.js';
 import { NodeDevices } from '../../../../src/node/devices/node-devices.js';
 import { METHODS } from '../../../../src/node/devices/protocol.js';
 import type { DevicesSettings } from '../../../../src/node/devices/settings.js';
@@ -326,7 +325,7 @@ describe('the devices of a node', function () {
         containers: [{ name: 'c', resources: { claims: [{ name: 'gpu', ...(request ? { request } : {}) }] } }],
       });
     const seedClaim = (name: string, ...users: string[]) =>
-      client.seed<ResourceClaim>(RESOURCECLAIMS, {
+      client.seed(RESOURCECLAIMS, {
         metadata: { namespace: 'ns', name, uid: `uid-${name}` },
         spec: {},
         status: {
@@ -417,9 +416,9 @@ describe('the devices of a node', function () {
         ['foreign', 'other.example.com', 'a'],
       ] as const) {
         const spec = { driver: owner, nodeName, pool: { name, generation: 1, resourceSliceCount: 1 } };
-        client.seed<ResourceSlice>(RESOURCESLICES, { metadata: { name }, spec });
+        client.seed(RESOURCESLICES, { metadata: { name }, spec });
       }
-      const names = () => client.all<ResourceSlice>(RESOURCESLICES).map(({ metadata }) => metadata.name);
+      const names = () => client.all(RESOURCESLICES).map(({ metadata }) => metadata.name);
       await driver.stop();
       await until(() => !names().includes('own'), 2_000);
       assert.ok(clock.monotonicMs() >= 30_000);

@@ -7,9 +7,6 @@ import { join } from 'node:path';
 import { GATEWAY_CONTROLLER } from '../../../../src/api/gateway/attachment.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../../src/api/gateway/resources.js';
 import { ENDPOINTSLICES, SERVICES } from '../../../../src/api/resource.js';
-import type { Service } from '../../../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
-import type { Gateway, GatewayClass } from '../../../../src/api/types/gateway-v1.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
@@ -31,12 +28,12 @@ const isFree = (port: number) =>
 
 function publish(client: MemoryClient, name: string, port: number): void {
   const annotations = { 'skein.dev/published-ports': 'true', 'skein.dev/localhost-ports': 'true' };
-  client.seed<Service>(SERVICES, {
+  client.seed(SERVICES, {
     metadata: { namespace: 'shop', name, annotations },
     spec: { type: 'LoadBalancer', clusterIP: `10.96.${port >> 8}.${port & 255}`, ports: [{ port }] },
     status: { loadBalancer: { ingress: [{ ip: '192.0.2.1' }] } },
   });
-  client.seed<EndpointSlice>(ENDPOINTSLICES, {
+  client.seed(ENDPOINTSLICES, {
     metadata: { namespace: 'shop', name, labels: { 'kubernetes.io/service-name': name } },
     addressType: 'IPv4',
     ports: [{ port: 80 }],
@@ -78,11 +75,11 @@ describe('the ports of Ingresses and Gateways', function () {
       await ingress.start();
       await until(() => reserved.size === 2);
       assert.deepEqual(await Promise.all([httpPort, httpsPort, gatewayPort].map(isFree)), [true, true, false]);
-      await client.create<GatewayClass>(GATEWAYCLASSES, {
+      await client.create(GATEWAYCLASSES, {
         metadata: { name: 'skein' },
         spec: { controllerName: GATEWAY_CONTROLLER },
       });
-      await client.create<Gateway>(GATEWAYS, {
+      await client.create(GATEWAYS, {
         metadata: { namespace: 'edge', name: 'edge' },
         spec: { gatewayClassName: 'skein', listeners: [{ name: 'http', protocol: 'HTTP', port: gatewayPort }] },
       });

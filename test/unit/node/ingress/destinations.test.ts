@@ -1,8 +1,6 @@
 /** Where HAProxy may be told to connect. Only decisions and generated text are checked; nothing is sent. */
 import assert from 'node:assert/strict';
 import { ENDPOINTSLICES, SERVICES } from '../../../../src/api/resource.js';
-import type { Service } from '../../../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
@@ -51,8 +49,8 @@ describe('an ExternalName Service as a backend', () => {
     const specs = { plain: {}, external: { type: 'ExternalName', externalName: 'example.com' } } as const;
     for (const [name, spec] of Object.entries(specs)) {
       const metadata = { namespace: 'ns', name, labels: { 'kubernetes.io/service-name': name } };
-      await client.create<Service>(SERVICES, { metadata, spec: { ...spec, ports: [{ name: 'http', port: 80 }] } });
-      await client.create<EndpointSlice>(ENDPOINTSLICES, {
+      await client.create(SERVICES, { metadata, spec: { ...spec, ports: [{ name: 'http', port: 80 }] } });
+      await client.create(ENDPOINTSLICES, {
         metadata,
         addressType: 'IPv4',
         ports: [{ name: 'http', port: 8080 }],

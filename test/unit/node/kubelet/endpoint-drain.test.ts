@@ -21,7 +21,7 @@ describe('pods that Services send requests to', () => {
   beforeEach(async () => {
     clock = new ManualClock();
     client = new MemoryClient({ clock, random: seededRandom(1) });
-    slices = new Informer<EndpointSlice>({ client, clock, log: silentLogger }, ENDPOINTSLICES);
+    slices = new Informer({ client, clock, log: silentLogger }, ENDPOINTSLICES);
     endpointDrain = new EndpointDrain(clock, slices);
     await slices.start();
     await slices.synced;
@@ -30,7 +30,7 @@ describe('pods that Services send requests to', () => {
   afterEach(() => slices.stop());
 
   const told = (conditions: EndpointConditions, labels: Record<string, string> = {}) =>
-    client.create<EndpointSlice>(ENDPOINTSLICES, {
+    client.create(ENDPOINTSLICES, {
       metadata: { namespace: 'default', name: 'web-1', labels },
       addressType: 'IPv4',
       endpoints: [{ addresses: ['10.0.0.1'], conditions, targetRef: { uid: 'u1' } }],

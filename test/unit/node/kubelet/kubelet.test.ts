@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { EVENTS, PODS } from '../../../../src/api/resource.js';
-import type { Event, Node, Pod } from '../../../../src/api/types/core-v1.js';
+import type { Node, Pod } from '../../../../src/api/types/core-v1.js';
 import { ImageManager } from '../../../../src/node/images/image-manager.js';
 import { Kubelet, type NodeView } from '../../../../src/node/kubelet/kubelet.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
@@ -76,8 +76,8 @@ describe('kubelet', () => {
   });
 
   const create = (spec: Partial<Pod['spec']> & object, name = 'p') =>
-    client.create<Pod>(PODS, { metadata: { namespace: 'default', name }, spec: { ...SPEC, ...spec } });
-  const pod = (name = 'p') => client.all<Pod>(PODS).find(({ metadata }) => metadata.name === name);
+    client.create(PODS, { metadata: { namespace: 'default', name }, spec: { ...SPEC, ...spec } });
+  const pod = (name = 'p') => client.all(PODS).find(({ metadata }) => metadata.name === name);
   const web = () => pod()?.status?.containerStatuses?.[0];
   /** Files are real, so their operations need turns of the loop that the clock does not know of. */
   async function until(what: () => boolean, stepMs = 0): Promise<void> {
@@ -87,7 +87,7 @@ describe('kubelet', () => {
     }
     assert.ok(what(), `${what.toString()}: ${JSON.stringify(pod()?.status, undefined, 1)}`);
   }
-  const reasons = () => client.all<Event>(EVENTS).map(({ reason }) => reason);
+  const reasons = () => client.all(EVENTS).map(({ reason }) => reason);
 
   it('runs a pod and reports it ready', async () => {
     await create({});
@@ -102,7 +102,7 @@ describe('kubelet', () => {
 
   it("keeps the names of a pod's claims, in the API and for its devices", async () => {
     const resourceClaimStatuses = [{ name: 'gpu', resourceClaimName: 'p-gpu' }];
-    client.seed<Pod>(PODS, {
+    client.seed(PODS, {
       metadata: { namespace: 'default', name: 'p', uid: 'p' },
       spec: SPEC,
       status: { resourceClaimStatuses },
@@ -117,7 +117,7 @@ describe('kubelet', () => {
     runtime.pullImage = (image) => (image.startsWith('slow') ? new Promise(() => undefined) : pull(image));
     runtime.exec = () => new Promise(() => undefined);
     const createSlow = (name: string, container: object) =>
-      client.create<Pod>(PODS, {
+      client.create(PODS, {
         metadata: { namespace: 'slow', name },
         spec: { ...SPEC, containers: [{ name: 'web', image: 'web:1', ...container }] },
       });
@@ -256,7 +256,7 @@ describe('kubelet', () => {
     await until(() => web()?.state?.waiting?.reason === 'CrashLoopBackOff', 1);
     const uid = pod()?.metadata.uid;
     const text = `Back-off restarting failed container web in pod p_default(${uid})`;
-    await until(() => client.all<Event>(EVENTS).some(({ message }) => message === text));
+    await until(() => client.all(EVENTS).some(({ message }) => message === text));
     await client.patch(PODS, 'default', 'p', 'json', [
       { op: 'replace', path: '/spec/containers/0/image', value: 'web:2' },
     ]);
@@ -280,7 +280,7 @@ describe('kubelet', () => {
     healthy = false;
     await until(() => ready() === 'False', 100);
     await until(() => pod() === undefined, 500);
-    assert.ok(!client.all<Event>(EVENTS).some(({ message }) => message?.includes('failed liveness probe')));
+    assert.ok(!client.all(EVENTS).some(({ message }) => message?.includes('failed liveness probe')));
   });
 
   it('ends sidecars one by one after the others, within one grace', async () => {
@@ -396,10 +396,10 @@ describe('kubelet', () => {
     await create({ restartPolicy: 'Never' });
     await until(() => pod()?.status?.phase === 'Running');
     client.holdWatches();
-    const live = await client.get<Pod>(PODS, 'default', 'p');
+    const live = await client.get(PODS, 'default', 'p');
     const target = { type: 'DisruptionTarget', status: 'True', reason: 'EvictionByEvictionAPI' };
     const conditions = [...(live.status?.conditions ?? []), target];
-    await client.updateStatus<Pod>(PODS, { ...live, status: { ...live.status, conditions } });
+    await client.updateStatus(PODS, { ...live, status: { ...live.status, conditions } });
     await until(() => pod()?.status?.phase === 'Failed', 1_000);
     assert.ok(pod()?.status?.conditions?.some(({ type }) => type === 'DisruptionTarget'));
     client.releaseWatches();

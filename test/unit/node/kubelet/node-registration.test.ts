@@ -6,8 +6,6 @@ import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { canonicalQuantity } from '../../../../src/api/quantity.js';
 import { LEASES, NODES } from '../../../../src/api/resource.js';
-import type { Lease } from '../../../../src/api/types/coordination-v1.js';
-import type { Node } from '../../../../src/api/types/core-v1.js';
 import { NodeRegistration } from '../../../../src/node/kubelet/node-registration.js';
 import { FakeRuntime } from '../../../../src/node/runtime/fake/fake-runtime.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
@@ -39,20 +37,20 @@ describe('the registration of a node', () => {
   const turn = async (ms: number) => {
     for (let left = ms; left > 0; left -= 1000) await clock.advance(1000);
   };
-  const leases = () => client.all<Lease>(LEASES);
+  const leases = () => client.all(LEASES);
 
   after(() => registration.stop());
 
   it('says nothing of the node before its kubelet runs, also when something about it changes', async () => {
     registration.refresh();
     await turn(5_000);
-    assert.deepEqual(client.all<Node>(NODES), []);
+    assert.deepEqual(client.all(NODES), []);
     await registration.start();
   });
 
   it('writes amounts as the API keeps them, which would else seem to change at every look', async () => {
     await turn(20_000);
-    const { capacity = {}, allocatable = {} } = client.all<Node>(NODES)[0]?.status ?? {};
+    const { capacity = {}, allocatable = {} } = client.all(NODES)[0]?.status ?? {};
     assert.equal(capacity['memory'], '1Gi');
     for (const amount of Object.values({ ...capacity, ...allocatable }))
       assert.equal(canonicalQuantity(amount), amount);
@@ -69,7 +67,7 @@ describe('the registration of a node', () => {
       failures = count;
       controller.queue.add('dns');
       await turn(5_000);
-      const found = client.all<Node>(NODES)[0]?.status?.conditions?.find(({ type }) => type.endsWith('DNSUnavailable'));
+      const found = client.all(NODES)[0]?.status?.conditions?.find(({ type }) => type.endsWith('DNSUnavailable'));
       return found && `${found.status}: ${found.message}`;
     };
     await controller.start();
@@ -83,7 +81,7 @@ describe('the registration of a node', () => {
     for (const capacity of [2 ** 33, 0]) {
       machine.swapBytes = capacity;
       await turn(20_000);
-      assert.deepEqual(client.all<Node>(NODES)[0]?.status?.nodeInfo?.swap, capacity ? { capacity } : undefined);
+      assert.deepEqual(client.all(NODES)[0]?.status?.nodeInfo?.swap, capacity ? { capacity } : undefined);
     }
   });
 
@@ -92,7 +90,7 @@ describe('the registration of a node', () => {
     const get = own.get.bind(own);
     let reads = 0;
     own.get = (resource, ...rest) => ((reads += resource === NODES ? 1 : 0), get(resource, ...rest));
-    const watchedNode = () => own.all<Node>(NODES)[0];
+    const watchedNode = () => own.all(NODES)[0];
     const worker = new NodeRegistration(
       { client: own, clock, machine, runtime, log: silentLogger, watchedNode },
       { nodeName: 'b', addresses: ['192.0.2.2'], kubeletVersion: 'v1', kubeletPort: 10_250 },
@@ -136,7 +134,7 @@ describe('the registration of a node', () => {
   it('makes a Lease that goes with the Node, and writes it no more', async () => {
     await turn(20_000);
     const [lease, ...more] = leases();
-    const node = client.all<Node>(NODES).find(({ metadata }) => metadata.name === 'a');
+    const node = client.all(NODES).find(({ metadata }) => metadata.name === 'a');
     assert.equal(more.length, 0);
     assert.deepEqual([lease?.metadata.namespace, lease?.metadata.name], ['kube-node-lease', 'a']);
     assert.deepEqual([lease?.spec?.holderIdentity, lease?.spec?.leaseDurationSeconds], ['a', 40]);
@@ -164,7 +162,7 @@ describe('the registration of a node', () => {
     registration.refresh();
     await turn(1_000);
     machine.pressure = pressure;
-    const holding = client.all<Node>(NODES)[0]?.status?.conditions?.filter(({ status }) => status === 'True');
+    const holding = client.all(NODES)[0]?.status?.conditions?.filter(({ status }) => status === 'True');
     assert.deepEqual(
       holding?.map(({ type }) => type),
       ['KernelDeadlock', 'MemoryPressure', 'Ready'],
@@ -174,15 +172,15 @@ describe('the registration of a node', () => {
   it('offers to pods the extended resources that others announce, for as long as they do', async () => {
     const announced = (amount: string | null) => ({ status: { capacity: { 'example.com/fakecpu': amount } } });
     const amounts = () => {
-      const { capacity, allocatable } = client.all<Node>(NODES)[0]?.status ?? {};
+      const { capacity, allocatable } = client.all(NODES)[0]?.status ?? {};
       return [capacity?.['example.com/fakecpu'], allocatable?.['example.com/fakecpu'], allocatable?.['cpu']];
     };
     await client.patch(NODES, '', 'a', 'merge', announced('1000'), { subresource: 'status' });
     await turn(80_000);
     assert.deepEqual(amounts(), ['1000', '1000', '2']);
-    const { resourceVersion } = client.all<Node>(NODES)[0]?.metadata ?? {};
+    const { resourceVersion } = client.all(NODES)[0]?.metadata ?? {};
     await turn(30_000);
-    assert.equal(client.all<Node>(NODES)[0]?.metadata.resourceVersion, resourceVersion, 'nothing changed');
+    assert.equal(client.all(NODES)[0]?.metadata.resourceVersion, resourceVersion, 'nothing changed');
     await client.patch(NODES, '', 'a', 'merge', announced(null), { subresource: 'status' });
     await turn(80_000);
     assert.deepEqual(amounts(), [undefined, undefined, '2']);

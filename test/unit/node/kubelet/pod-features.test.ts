@@ -4,8 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
+import type { KubeObject } from '../../../../src/api/object.js';
 import { PODS } from '../../../../src/api/resource.js';
-import type { Container, Pod, PodSpec } from '../../../../src/api/types/core-v1.js';
+import type { Container, PodSpec } from '../../../../src/api/types/core-v1.js';
 import { ImageManager } from '../../../../src/node/images/image-manager.js';
 import { specHash } from '../../../../src/node/kubelet/container-notes.js';
 import { readEnvFile, valueInEnvFile } from '../../../../src/node/kubelet/env-files.js';
@@ -74,7 +75,7 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
 
   afterEach(stop);
 
-  const pod = (name = 'p') => client.all<Pod>(PODS).find(({ metadata }) => metadata.name === name)!;
+  const pod = (name = 'p') => client.all(PODS).find(({ metadata }) => metadata.name === name)!;
   const statusOf = (index = 0) => pod().status!.containerStatuses![index]!;
   const idOf = (index = 0) => statusOf(index).containerID!.replace('fake://', '');
   const conditionOf = (type: string) => pod().status?.conditions?.find((one) => one.type === type);
@@ -85,7 +86,7 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
   }
 
   async function create(spec: PodSpec, name = 'p'): Promise<void> {
-    await client.create<Pod>(PODS, { metadata: { namespace: 'default', name }, spec: { nodeName: 'a', ...spec } });
+    await client.create(PODS, { metadata: { namespace: 'default', name }, spec: { nodeName: 'a', ...spec } });
     await pass();
   }
 
@@ -100,7 +101,7 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
   describe("Docker's behaviour by annotation", () => {
     async function annotated(annotations: Record<string, string>, spec: Partial<PodSpec> = {}): Promise<void> {
       const metadata = { namespace: 'default', name: 'p', annotations };
-      await client.create<Pod>(PODS, { metadata, spec: { nodeName: 'a', containers: [container('web')], ...spec } });
+      await client.create(PODS, { metadata, spec: { nodeName: 'a', containers: [container('web')], ...spec } });
       await pass();
     }
 
@@ -200,7 +201,7 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
       programs = ({ name }) => (name === 'done' ? { exitAfterMs: 500 } : { stopExitCode: 0 });
       const metadata = { namespace: 'default', name: 'p', annotations: { 'skein.dev/restart': 'on-failure' } };
       const containers = [container('done'), container('web')];
-      await client.create<Pod>(PODS, { metadata, spec: { nodeName: 'a', containers } });
+      await client.create(PODS, { metadata, spec: { nodeName: 'a', containers } });
       await pass();
       await interrupt();
       assert.deepEqual(
@@ -216,7 +217,7 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
       await pass();
       await stop();
       // The API was out of reach, and still has the earlier status.
-      await client.updateStatus(PODS, { ...pod(), status });
+      await client.updateStatus<KubeObject>(PODS, { ...pod(), status });
       assert.equal(pod().status?.phase, 'Running');
       await start('next boot');
       await pass();

@@ -5,8 +5,7 @@ import { silentLogger } from '../../../../src/base/log.js';
 import { noMetrics } from '../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../src/base/random.js';
 import { NAMESPACES, NETWORKPOLICIES, NODES, PODS } from '../../../../src/api/resource.js';
-import type { Namespace, Node, Pod } from '../../../../src/api/types/core-v1.js';
-import type { NetworkPolicy } from '../../../../src/api/types/networking-v1.js';
+import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { Informer } from '../../../../src/client/informer.js';
 import { PolicyEnforcer } from '../../../../src/node/policy/enforcer.js';
 import { MemoryClient } from '../../../simulator/memory-client.js';
@@ -15,16 +14,16 @@ describe('an enforcer that takes over from an earlier one', () => {
   it('leaves the rules alone until it knows the pods of its node, and forgets no address that the runtime does not show', async () => {
     const client = new MemoryClient({ clock: systemClock, random: seededRandom(1) });
     const deps = { client, clock: systemClock, log: silentLogger, metrics: noMetrics };
-    client.seed<Node>(NODES, { metadata: { name: 'here' } });
-    client.seed<Namespace>(NAMESPACES, { metadata: { name: 'x' } });
+    client.seed(NODES, { metadata: { name: 'here' } });
+    client.seed(NAMESPACES, { metadata: { name: 'x' } });
     const pod = (name: string, ips: readonly string[]): Pod => ({
       metadata: { name, namespace: 'x', uid: name },
       spec: { nodeName: 'here', containers: [] },
       status: { phase: 'Running', podIPs: ips.map((ip) => ({ ip })) },
     });
-    client.seed<Pod>(PODS, pod('shown', ['10.244.0.2']));
-    client.seed<Pod>(PODS, pod('started-last', []));
-    client.seed<NetworkPolicy>(NETWORKPOLICIES, {
+    client.seed(PODS, pod('shown', ['10.244.0.2']));
+    client.seed(PODS, pod('started-last', []));
+    client.seed(NETWORKPOLICIES, {
       metadata: { name: 'deny', namespace: 'x' },
       spec: { podSelector: {}, policyTypes: ['Ingress'] },
     });
@@ -50,7 +49,7 @@ describe('an enforcer that takes over from an earlier one', () => {
         { uid: 'started-last', ips: ['10.244.0.3'] },
       ]);
     };
-    const nodes = new Informer<Node>(deps, NODES);
+    const nodes = new Informer(deps, NODES);
     await nodes.start();
     const nothing = () => Promise.resolve();
     const enforcer = new PolicyEnforcer(

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
+import type { KubeObject } from '../../../../src/api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../../src/api/resource.js';
 import { ANNOTATION, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
-import { VOLUMESNAPSHOTCONTENTS, VOLUMESNAPSHOTS, type VolumeSnapshot } from '../../../../src/api/storage/snapshots.js';
+import { VOLUMESNAPSHOTCONTENTS, VOLUMESNAPSHOTS } from '../../../../src/api/storage/snapshots.js';
 import type { PersistentVolume } from '../../../../src/api/types/core-v1.js';
 import type { Lister } from '../../../../src/client/informer.js';
 import { findSource } from '../../../../src/node/volumes/snapshots/source.js';
@@ -30,12 +31,12 @@ function clone(owner: Owner) {
 
 function restore(owner: Owner) {
   const { client } = harness();
-  const { uid = '' } = client.seed<VolumeSnapshot>(VOLUMESNAPSHOTS, {
+  const { uid = '' } = client.seed(VOLUMESNAPSHOTS, {
     metadata: { namespace: 'ns', name: 'source' },
     spec: { source: {} },
     status: { readyToUse: true, boundVolumeSnapshotContentName: 'content' },
   }).metadata;
-  client.seed(VOLUMESNAPSHOTCONTENTS, {
+  client.seed<KubeObject>(VOLUMESNAPSHOTCONTENTS, {
     metadata: { name: 'content' },
     spec: { driver: SKEIN_DRIVER, volumeSnapshotRef: owner(uid) },
     status: { snapshotHandle: 'data' },

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, STORAGECLASSES } from '../../../../src/api/resource.js';
-import type { PersistentVolume, PersistentVolumeClaim } from '../../../../src/api/types/core-v1.js';
 import { persistentVolumeController } from '../../../../src/control/controllers/persistentvolume/controller.js';
 import {
   claimProtectionController,
@@ -30,8 +29,8 @@ describe('volumes of a machine', () => {
       {
         ...h,
         pool,
-        claims: h.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS),
-        volumes: h.informers.of<PersistentVolume>(PERSISTENTVOLUMES),
+        claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
+        volumes: h.informers.of(PERSISTENTVOLUMES),
         has: async (name) => !isTaken && pool.volumes.has(name),
         forget: (name) => pool.remove(name),
         needCopies: () => Promise.resolve(),
@@ -59,7 +58,7 @@ describe('volumes of a machine', () => {
     await h.clock.advance(200);
     return read(name);
   };
-  const read = (name: string) => h.client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, 'ns', name);
+  const read = (name: string) => h.client.get(PERSISTENTVOLUMECLAIMS, 'ns', name);
   const said = async (reason: string) => {
     await h.clock.advance(1_000);
     return h.client
@@ -75,7 +74,7 @@ describe('volumes of a machine', () => {
     assert.equal(made.status?.phase, 'Bound');
     assert.deepEqual(made.status?.capacity, { storage: '2Gi' });
     assert.deepEqual([...pool.volumes.values()], [2 * GIB]);
-    const [volume] = h.client.all<PersistentVolume>(PERSISTENTVOLUMES);
+    const [volume] = h.client.all(PERSISTENTVOLUMES);
     assert.equal(volume?.status?.phase, 'Bound');
     assert.equal(volume?.metadata.name, made.spec?.volumeName);
   });
@@ -115,7 +114,7 @@ describe('volumes of a machine', () => {
       ['retained', 'Retain'],
     ] as const) {
       pool.volumes.set(name, GIB);
-      h.client.seed<PersistentVolume>(PERSISTENTVOLUMES, {
+      h.client.seed(PERSISTENTVOLUMES, {
         metadata: { name, annotations: { 'volumes.skein.dev/copies': 'h2' } },
         spec: {
           persistentVolumeReclaimPolicy,
@@ -133,7 +132,7 @@ describe('volumes of a machine', () => {
   it('go with the claim, data first, and stay when the policy says so', async () => {
     await make('data', '1Gi');
     const kept = await make('kept', '1Gi');
-    const volume = await h.client.get<PersistentVolume>(PERSISTENTVOLUMES, '', kept.spec?.volumeName ?? '');
+    const volume = await h.client.get(PERSISTENTVOLUMES, '', kept.spec?.volumeName ?? '');
     await h.client.update(PERSISTENTVOLUMES, {
       ...volume,
       spec: { ...volume.spec, persistentVolumeReclaimPolicy: 'Retain' },
@@ -141,7 +140,7 @@ describe('volumes of a machine', () => {
     for (const name of ['data', 'kept']) await h.client.delete(PERSISTENTVOLUMECLAIMS, 'ns', name);
     await h.clock.advance(1_000);
     assert.deepEqual([...pool.volumes.keys()], [volume.metadata.name]);
-    const left = h.client.all<PersistentVolume>(PERSISTENTVOLUMES);
+    const left = h.client.all(PERSISTENTVOLUMES);
     assert.deepEqual(
       left.map(({ metadata, status }) => [metadata.name, status?.phase]),
       [[volume.metadata.name, 'Released']],
@@ -184,7 +183,7 @@ describe('volumes of a machine', () => {
     const made = await make('log', '1Gi', { storageClassName: 'busy' });
     const name = made.spec?.volumeName ?? '';
     assert.deepEqual([...pool.directories], [name]);
-    const volume = await h.client.get<PersistentVolume>(PERSISTENTVOLUMES, '', name);
+    const volume = await h.client.get(PERSISTENTVOLUMES, '', name);
     assert.deepEqual(volume.spec?.csi?.volumeAttributes, { directory: 'true' });
   });
 
@@ -199,7 +198,7 @@ describe('volumes of a machine', () => {
         storageClassName,
         accessModes: [mode],
       });
-      const { spec } = await h.client.get<PersistentVolume>(PERSISTENTVOLUMES, '', made.spec?.volumeName ?? '');
+      const { spec } = await h.client.get(PERSISTENTVOLUMES, '', made.spec?.volumeName ?? '');
       assert.deepEqual([spec?.accessModes, spec?.csi?.volumeAttributes], [[mode], attributes]);
     }
   });

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../../src/api/resource.js';
 import { STORAGECLASSES } from '../../../../src/api/resource.js';
-import type { Event, PersistentVolume, PersistentVolumeClaim } from '../../../../src/api/types/core-v1.js';
 import { persistentVolumeController } from '../../../../src/control/controllers/persistentvolume/controller.js';
 import {
   claimProtectionController,
@@ -23,11 +22,11 @@ describe('reclaiming a volume', () => {
   let trash: Trash;
   let name: string;
 
-  const volume = () => h.client.all<PersistentVolume>(PERSISTENTVOLUMES).find((one) => one.metadata.name === name);
+  const volume = () => h.client.all(PERSISTENTVOLUMES).find((one) => one.metadata.name === name);
   const state = () => `${volume()?.status?.phase} ${volume()?.status?.reason ?? ''}`.trim();
-  const read = (wanted = 'data') => h.client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, 'ns', wanted);
+  const read = (wanted = 'data') => h.client.get(PERSISTENTVOLUMECLAIMS, 'ns', wanted);
   const trashed = async () => (await trash.list()).map(({ cause, reason, claim }) => [cause, reason, claim?.name]);
-  const reasons = () => h.client.all<Event>(EVENTS).map(({ reason }) => reason);
+  const reasons = () => h.client.all(EVENTS).map(({ reason }) => reason);
   const after = async (write: Promise<unknown> | undefined, ms = 1_000) => {
     await write;
     await h.clock.advance(ms);
@@ -40,7 +39,7 @@ describe('reclaiming a volume', () => {
     h.client.holdWatches();
     await h.client.patch(PERSISTENTVOLUMECLAIMS, 'ns', 'data', 'merge', { metadata: { finalizers: null } });
     await deleteClaim();
-    h.client.seed<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+    h.client.seed(PERSISTENTVOLUMECLAIMS, {
       ...rest,
       metadata: { ...metadata, ...(uid ? { uid } : {}) },
       spec: { ...spec, volumeName: 'of-the-other-side' },
@@ -58,8 +57,8 @@ describe('reclaiming a volume', () => {
       {
         ...h,
         pool,
-        claims: h.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS),
-        volumes: h.informers.of<PersistentVolume>(PERSISTENTVOLUMES),
+        claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
+        volumes: h.informers.of(PERSISTENTVOLUMES),
         forget: async (handle, disposal) => void (await trash.put(handle, disposal)),
         needCopies: () => Promise.resolve(),
         fill: () => Promise.resolve(),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { EVENTS, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../../src/api/resource.js';
 import { ANNOTATION } from '../../../../src/api/storage/claims.js';
-import type { Event, PersistentVolume, PersistentVolumeClaim } from '../../../../src/api/types/core-v1.js';
+import type { PersistentVolumeClaim } from '../../../../src/api/types/core-v1.js';
 import { createEventRecorder } from '../../../../src/client/event-recorder.js';
 import { nameFor, readParameters, volumeFor } from '../../../../src/node/volumes/local/provisioner.js';
 import { TrashKeeper } from '../../../../src/node/volumes/trash/keeper.js';
@@ -19,7 +19,7 @@ describe('volume data that no object refers to', () => {
   let name: string;
 
   const listed = async () => (await keeper.list()).map(({ id, reason, claim }) => [id, reason, claim?.name]);
-  const reasons = () => h.client.all<Event>(EVENTS).map(({ reason }) => reason);
+  const reasons = () => h.client.all(EVENTS).map(({ reason }) => reason);
   async function provisionOn(node: string): Promise<void> {
     const local = storageClass('local');
     await h.client.create(PERSISTENTVOLUMES, volumeFor(wanted, name, local, readParameters(local), node));
@@ -33,8 +33,8 @@ describe('volume data that no object refers to', () => {
       ...h,
       events: createEventRecorder(h, { component: 'kubelet', host: 'h1' }),
       disk: new SimTrashDisk(pool),
-      claims: h.informers.of<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS),
-      volumes: h.informers.of<PersistentVolume>(PERSISTENTVOLUMES),
+      claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
+      volumes: h.informers.of(PERSISTENTVOLUMES),
     };
     keeper = new TrashKeeper(deps, 'h1', DAY_MS);
     const onH1 = { [ANNOTATION.selectedNode]: 'h1' };

@@ -7,7 +7,8 @@ import { connect, createServer } from 'node:tls';
 import type { AddressInfo } from 'node:net';
 import { dependentsOf, renewedKubelets } from '../../../../src/features/rotation/dependents.js';
 import { parseOrder } from '../../../../src/features/rotation/order.js';
-import type { KubeObject } from '../../../../src/api/object.js';
+import type { KubeObject, Stored } from '../../../../src/api/object.js';
+import type { GroupResource } from '../../../../src/api/resource.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { systemRandom } from '../../../../src/base/random.js';
@@ -186,7 +187,10 @@ describe("a peer's keys in a rotation", function () {
         { metadata: { name: 'alpha' } },
       ],
     };
-    const store = { get: () => undefined, list: (_group: string, resource: string) => objects[resource] ?? [] };
+    const store = {
+      get: () => undefined,
+      list: <T extends KubeObject>({ resource }: GroupResource<T>) => (objects[resource] ?? []) as Stored<T>[],
+    };
     const caPem = keyring.ca.certPem;
     assert.deepEqual(renewedKubelets(store, caPem), ['new']);
     const rotation = { phase: 'switch', to: keyring.ca.hash } as Rotation;

@@ -9,9 +9,8 @@ import { GATEWAYCLASSES, GATEWAYS, GRPCROUTES, HTTPROUTES, TLSROUTES } from '../
 import { isServed } from '../../../../api/skein/ingress-class.js';
 import { keyOf, type KubeObject } from '../../../../api/object.js';
 import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, NODES, SECRETS } from '../../../../api/resource.js';
-import type { ConfigMap, Node, Secret } from '../../../../api/types/core-v1.js';
-import type { AnyRoute, Gateway, GatewayClass } from '../../../../api/types/gateway-v1.js';
-import type { Ingress, IngressClass } from '../../../../api/types/networking-v1.js';
+import type { ConfigMap, Secret } from '../../../../api/types/core-v1.js';
+import type { AnyRoute } from '../../../../api/types/gateway-v1.js';
 import { Controller, type ReconcileResult } from '../../../../client/controller.js';
 import type { Lister } from '../../../../client/informer.js';
 import type { SharedDeps } from '../../deps.js';
@@ -37,14 +36,14 @@ const found = <T>(request: Promise<T>): Promise<T | undefined> =>
 
 export function acmeController(deps: SharedDeps, options: AcmeOptions): Controller {
   const { client, clock } = deps;
-  const ingresses = deps.informers.of<Ingress>(INGRESSES);
-  const classes = deps.informers.of<IngressClass>(INGRESSCLASSES);
-  const gateways = deps.informers.of<Gateway>(GATEWAYS);
-  const gatewayClasses = deps.informers.of<GatewayClass>(GATEWAYCLASSES);
+  const ingresses = deps.informers.of(INGRESSES);
+  const classes = deps.informers.of(INGRESSCLASSES);
+  const gateways = deps.informers.of(GATEWAYS);
+  const gatewayClasses = deps.informers.of(GATEWAYCLASSES);
   const routes = ROUTES.map((resource) => deps.informers.of<AnyRoute>(resource));
-  const secrets = deps.informers.of<Secret>(SECRETS);
-  const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
-  const nodes = deps.informers.of<Node>(NODES);
+  const secrets = deps.informers.of(SECRETS);
+  const maps = deps.informers.of(CONFIGMAPS);
+  const nodes = deps.informers.of(NODES);
   const events = deps.events('certificate-controller');
   const warned = new Set<string>();
   let known: ReadonlySet<string> = new Set();
@@ -106,8 +105,8 @@ export function acmeController(deps: SharedDeps, options: AcmeOptions): Controll
     if (decision.act === 'ask') {
       // The cache may not show yet what was done a moment ago, and issuers count.
       const [secret, attempts] = await Promise.all([
-        found(client.get<Secret>(SECRETS, namespace, secretName)),
-        found(client.get<ConfigMap>(CONFIGMAPS, ACME_NAMESPACE, ATTEMPTS_NAME)),
+        found(client.get(SECRETS, namespace, secretName)),
+        found(client.get(CONFIGMAPS, ACME_NAMESPACE, ATTEMPTS_NAME)),
       ]);
       decision = decide(secret, attempts);
       if (decision.act === 'ask') {
@@ -163,11 +162,11 @@ function ownCertificate(
 }
 
 function wantedNow({ informers }: SharedDeps): Wanted {
-  const served = informers.of<IngressClass>(INGRESSCLASSES).list();
-  const gateways = informers.of<Gateway>(GATEWAYS).list();
-  const gatewayClasses = informers.of<GatewayClass>(GATEWAYCLASSES).list();
+  const served = informers.of(INGRESSCLASSES).list();
+  const gateways = informers.of(GATEWAYS).list();
+  const gatewayClasses = informers.of(GATEWAYCLASSES).list();
   const servedIngresses = informers
-    .of<Ingress>(INGRESSES)
+    .of(INGRESSES)
     .list()
     .filter((ingress) => isServed(ingress, served));
   return wantedCertificates(
@@ -177,6 +176,6 @@ function wantedNow({ informers }: SharedDeps): Wanted {
       gateways,
       ROUTES.flatMap((resource) => informers.of<AnyRoute>(resource).list()),
     ),
-    readProviders(informers.of<Secret>(SECRETS).list(ACME_NAMESPACE)).valid,
+    readProviders(informers.of(SECRETS).list(ACME_NAMESPACE)).valid,
   );
 }

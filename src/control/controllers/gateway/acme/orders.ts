@@ -1,7 +1,6 @@
 /** Orders a certificate from an ACME server, answers its challenges, and stores the certificate or the failure. */
 import { isAlreadyExists } from '../../../../api/errors.js';
 import { SECRETS, NODES, CONFIGMAPS } from '../../../../api/resource.js';
-import type { ConfigMap, Node, Secret } from '../../../../api/types/core-v1.js';
 import { rfc3339 } from '../../../../base/clock.js';
 import { errorText } from '../../../../base/log.js';
 import type { ReconcileResult } from '../../../../client/controller.js';
@@ -97,7 +96,7 @@ async function publish(deps: SharedDeps, options: AcmeOptions, answers: Readonly
   const { clock } = deps;
   await putData(deps, CHALLENGES_NAME, Object.fromEntries(answers));
   const addresses = deps.informers
-    .of<Node>(NODES)
+    .of(NODES)
     .list()
     .map(stateOf)
     .filter(({ usable }) => usable)
@@ -118,9 +117,9 @@ async function makeAccount({ client, informers }: SharedDeps, options: AcmeOptio
   const key = await options.issuer.newAccountKey();
   const metadata = { namespace: ACME_NAMESPACE, name: ACME_NAME };
   const data = { key: Buffer.from(key).toString('base64') };
-  const present = informers.of<Secret>(SECRETS).get(ACME_NAMESPACE, ACME_NAME);
-  if (present) await client.patch<Secret>(SECRETS, ACME_NAMESPACE, ACME_NAME, 'merge', { data });
-  else await client.create<Secret>(SECRETS, { apiVersion: 'v1', kind: 'Secret', metadata, type: 'Opaque', data });
+  const present = informers.of(SECRETS).get(ACME_NAMESPACE, ACME_NAME);
+  if (present) await client.patch(SECRETS, ACME_NAMESPACE, ACME_NAME, 'merge', { data });
+  else await client.create(SECRETS, { apiVersion: 'v1', kind: 'Secret', metadata, type: 'Opaque', data });
   return key;
 }
 
@@ -133,11 +132,11 @@ async function putSecret(
   const encoded = (text: string) => Buffer.from(text).toString('base64');
   const data = { 'tls.crt': encoded(issued.certificate), 'tls.key': encoded(issued.key) };
   const annotations = { [ISSUER]: server, [ISSUED]: rfc3339(clock.nowMs()) };
-  if (informers.of<Secret>(SECRETS).get(namespace, secretName)) {
-    await client.patch<Secret>(SECRETS, namespace, secretName, 'merge', { metadata: { annotations }, data });
+  if (informers.of(SECRETS).get(namespace, secretName)) {
+    await client.patch(SECRETS, namespace, secretName, 'merge', { metadata: { annotations }, data });
     return;
   }
-  await client.create<Secret>(SECRETS, {
+  await client.create(SECRETS, {
     apiVersion: 'v1',
     kind: 'Secret',
     metadata: { namespace, name: secretName, annotations },
@@ -152,13 +151,13 @@ async function putData(
   name: string,
   data: Record<string, string | null>,
 ): Promise<void> {
-  if (!informers.of<ConfigMap>(CONFIGMAPS).get(ACME_NAMESPACE, name)) {
+  if (!informers.of(CONFIGMAPS).get(ACME_NAMESPACE, name)) {
     try {
       const metadata = { namespace: ACME_NAMESPACE, name };
-      await client.create<ConfigMap>(CONFIGMAPS, { apiVersion: 'v1', kind: 'ConfigMap', metadata });
+      await client.create(CONFIGMAPS, { apiVersion: 'v1', kind: 'ConfigMap', metadata });
     } catch (error) {
       if (!isAlreadyExists(error)) throw error;
     }
   }
-  await client.patch<ConfigMap>(CONFIGMAPS, ACME_NAMESPACE, name, 'merge', { data });
+  await client.patch(CONFIGMAPS, ACME_NAMESPACE, name, 'merge', { data });
 }

@@ -26,8 +26,8 @@ function isUnchanged({ metadata, spec }: CustomResourceDefinition): boolean {
 
 export function gatewayDefinitionsController(deps: SharedDeps): Controller {
   const { client } = deps;
-  const present = deps.informers.of<CustomResourceDefinition>(CUSTOMRESOURCEDEFINITIONS);
-  const maps = deps.informers.of<ConfigMap>(CONFIGMAPS);
+  const present = deps.informers.of(CUSTOMRESOURCEDEFINITIONS);
+  const maps = deps.informers.of(CONFIGMAPS);
   const wanted = new Map(gatewayDefinitions().map((one) => [one.metadata.name ?? '', one]));
   const controller = new Controller(deps, { name: 'gateway-definitions', waitFor: [present, maps], reconcile });
   const queueAll = () => {

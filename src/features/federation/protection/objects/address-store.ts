@@ -2,7 +2,6 @@
 import { isNotFound } from '../../../../api/errors.js';
 import { FENCING_NAMESPACE } from '../../../../api/federation/fencing.js';
 import { SECRETS } from '../../../../api/resource.js';
-import type { Secret } from '../../../../api/types/core-v1.js';
 import type { Client } from '../../../../client/client.js';
 import type { AddressBook, Addresses } from './addresses.js';
 import { saveSecret } from './bundle.js';
@@ -14,7 +13,7 @@ const secretName = (namespace: string) => `protection-${namespace}.addresses`;
 
 export async function loadAddresses(client: Client, namespace: string): Promise<AddressBook> {
   try {
-    const { data } = await client.get<Secret>(SECRETS, FENCING_NAMESPACE, secretName(namespace));
+    const { data } = await client.get(SECRETS, FENCING_NAMESPACE, secretName(namespace));
     return new Map(JSON.parse(Buffer.from(data?.[KEY] ?? '', 'base64').toString()) as [string, Addresses][]);
   } catch (error) {
     if (isNotFound(error)) return new Map();

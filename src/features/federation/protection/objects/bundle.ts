@@ -139,7 +139,7 @@ export async function loadBundle(
   { slot, digest, parts }: StoredBundle,
 ): Promise<Bundle> {
   const read = (_: unknown, index: number) =>
-    client.get<Secret>(SECRETS, FENCING_NAMESPACE, secretName(namespace, slot, index));
+    client.get(SECRETS, FENCING_NAMESPACE, secretName(namespace, slot, index));
   const secrets = await Promise.all(Array.from({ length: parts }, read));
   return decode(
     secrets.map(({ data }) => data?.['objects.gz'] ?? ''),

@@ -45,7 +45,7 @@ export interface Inventory extends RoleLookup {
 /** Lists from this peer's memory. To get the newest state, make a consistent read first. */
 export async function listAll<T extends KubeObject>(
   client: Client,
-  kind: ResourceRef,
+  kind: ResourceRef<T>,
   namespace?: string,
 ): Promise<readonly T[]> {
   try {
@@ -58,7 +58,7 @@ export async function listAll<T extends KubeObject>(
 }
 
 export async function takeInventory(client: Client, namespace: string): Promise<Inventory> {
-  const { items: definitions } = await client.list<CustomResourceDefinition>(kinds.CUSTOMRESOURCEDEFINITIONS);
+  const { items: definitions } = await client.list(kinds.CUSTOMRESOURCEDEFINITIONS);
   const all = [...definitions.flatMap((one) => kindOfDefinition(one) ?? []), ...BUILT_IN];
   const items: Item[] = [];
   for (const kind of all) for (const object of await listAll(client, kind, namespace)) items.push({ kind, object });

@@ -3,8 +3,15 @@ import * as core from '../../../../api/resource.js';
 import type { KubeObject } from '../../../../api/object.js';
 import { apiVersionOf, groupResourceOf, type ResourceRef } from '../../../../api/resource.js';
 import type { CustomResourceDefinition } from '../../../../api/types/apiextensions-v1.js';
+import type { ResourceQuota } from '../../../../api/types/core-v1.js';
+import type { ClusterRole, Role, RoleBinding } from '../../../../api/types/rbac-v1.js';
 
-const ref = (group: string, resource: string, kind: string, namespaced = true): ResourceRef => ({
+const ref = <T extends KubeObject>(
+  group: string,
+  resource: string,
+  kind: string,
+  namespaced = true,
+): ResourceRef<T> => ({
   group,
   version: 'v1',
   resource,
@@ -13,10 +20,10 @@ const ref = (group: string, resource: string, kind: string, namespaced = true): 
 });
 
 const RBAC = 'rbac.authorization.k8s.io';
-export const ROLES = ref(RBAC, 'roles', 'Role');
-export const ROLEBINDINGS = ref(RBAC, 'rolebindings', 'RoleBinding');
-export const CLUSTERROLES = ref(RBAC, 'clusterroles', 'ClusterRole', false);
-export const RESOURCEQUOTAS = ref('', 'resourcequotas', 'ResourceQuota');
+export const ROLES = ref<Role>(RBAC, 'roles', 'Role');
+export const ROLEBINDINGS = ref<RoleBinding>(RBAC, 'rolebindings', 'RoleBinding');
+export const CLUSTERROLES = ref<ClusterRole>(RBAC, 'clusterroles', 'ClusterRole', false);
+export const RESOURCEQUOTAS = ref<ResourceQuota>('', 'resourcequotas', 'ResourceQuota');
 
 /** What pods depend on. Quotas and LimitRanges are each cluster's own, and Endpoints hold addresses of one cluster. */
 const SUPPORTING = [
@@ -34,7 +41,7 @@ const SUPPORTING = [
 ];
 
 /** Kinds that run pods, each before what it creates. */
-const WORKLOADS = [
+const WORKLOADS: readonly ResourceRef[] = [
   core.STATEFULSETS,
   core.DEPLOYMENTS,
   core.DAEMONSETS,

@@ -8,14 +8,7 @@ import * as kinds from '../../../../api/resource.js';
 import type { ResourceRef } from '../../../../api/resource.js';
 import { isServed as isServedHere } from '../../../../api/skein/ingress-class.js';
 import type { StatefulSet } from '../../../../api/types/apps-v1.js';
-import type {
-  Node,
-  PersistentVolumeClaim,
-  Pod,
-  ResourceQuota,
-  Secret,
-  ServiceAccount,
-} from '../../../../api/types/core-v1.js';
+import type { PersistentVolumeClaim, Pod, Secret, ServiceAccount } from '../../../../api/types/core-v1.js';
 import type { Ingress, IngressClass } from '../../../../api/types/networking-v1.js';
 import type { Client } from '../../../../client/client.js';
 import { storedArrivals, type Context } from '../context.js';
@@ -126,8 +119,8 @@ export async function rehearse(context: Context): Promise<string[]> {
       );
     groups.push(typeof pod === 'object' ? { ...group, pod: pod.object as Pod } : group);
   }
-  const nodes = await listAll<Node>(client, kinds.NODES);
-  const quotas = await listAll<ResourceQuota>(client, RESOURCEQUOTAS, namespace);
+  const nodes = await listAll(client, kinds.NODES);
+  const quotas = await listAll(client, RESOURCEQUOTAS, namespace);
   const containers = groups.flatMap(({ pod: { spec } }) => [
     ...(spec?.initContainers ?? []),
     ...(spec?.containers ?? []),
@@ -137,7 +130,7 @@ export async function rehearse(context: Context): Promise<string[]> {
     ...problems,
     ...(await missingClasses(client, items)),
     ...exceededQuotas(quotas, items, groups, nodes.length),
-    ...missingCapacity(groups, nodes, await listAll<Pod>(client, kinds.PODS)),
+    ...missingCapacity(groups, nodes, await listAll(client, kinds.PODS)),
     ...(await data.prefetch(namespace, images, pullSecretsOf(groups, accepted))),
   ];
 }

@@ -32,7 +32,7 @@ describe('a list on a small machine', () => {
     const { client, store, clock } = await setUp();
     for (const object of objects(10)) await client.create(CONFIGMAPS, object);
     const snapshots = new ListSnapshots({ store, clock }, { snapshots: 1, snapshotTtlMs: 1_000 });
-    snapshots.remember('key', store.list('', 'configmaps'), CONFIGMAPS, undefined);
+    snapshots.remember('key', store.list(CONFIGMAPS), CONFIGMAPS, undefined);
     for (let i = 0; i < 10; i++) {
       await client.delete(CONFIGMAPS, 'default', `c${i}`);
       assert.equal(snapshots.get('key') !== undefined, i < 8);

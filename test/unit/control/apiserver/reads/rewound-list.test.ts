@@ -19,7 +19,7 @@ describe('a list at an earlier revision', () => {
     const store: ObjectReader = {
       revision: 7,
       get: () => undefined,
-      list: () => [object('b', '6'), object('c', '3'), object('d', '5')],
+      list: () => [object('b', '6'), object('c', '3'), object('d', '5')] as never,
       watch: (_group, _resource, _namespace, from, watcher) => {
         watcher.onEvents(events.filter(({ revision }) => revision > from));
         return () => undefined;

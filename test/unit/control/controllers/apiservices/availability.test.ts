@@ -111,8 +111,7 @@ describe('the availability of an APIService', () => {
       await h.clock.advance(10);
     });
     afterEach(() => h.stop());
-    const condition = async () =>
-      (await h.client.get<APIService>(APISERVICES, '', 'v1.example.com')).status?.conditions?.[0];
+    const condition = async () => (await h.client.get(APISERVICES, '', 'v1.example.com')).status?.conditions?.[0];
 
     it('follows the service and its endpoints', async () => {
       assert.equal((await condition())?.reason, 'ServiceNotFound');

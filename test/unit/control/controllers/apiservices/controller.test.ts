@@ -24,7 +24,7 @@ describe('APIServices of what is served here', () => {
   });
   afterEach(() => h.stop());
 
-  const names = () => h.client.all<APIService>(APISERVICES).map(({ metadata }) => metadata.name);
+  const names = () => h.client.all(APISERVICES).map(({ metadata }) => metadata.name);
 
   it('are there for built-in groups, and come back when deleted', async () => {
     assert.deepEqual(names(), ['v1.', 'v1.apps']);

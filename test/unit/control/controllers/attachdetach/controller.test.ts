@@ -3,7 +3,6 @@ import { LEASES, NODES, PERSISTENTVOLUMES, VOLUMEATTACHMENTS } from '../../../..
 import { attachmentName } from '../../../../../src/api/storage/attachments.js';
 import type { Lease } from '../../../../../src/api/types/coordination-v1.js';
 import type { Node } from '../../../../../src/api/types/core-v1.js';
-import type { VolumeAttachment } from '../../../../../src/api/types/storage-v1.js';
 import { attachDetachController } from '../../../../../src/control/controllers/attachdetach/controller.js';
 import { volume } from '../../../api/storage/objects.js';
 import { harness, type Harness } from '../harness.js';
@@ -26,7 +25,7 @@ describe('a volume that no pod has any more', () => {
     h.client.seed(PERSISTENTVOLUMES, volume('v', '1Gi', { csi: { driver: 'd', volumeHandle: 'h' }, ...spec }));
     h.client.seed(NODES, node(ready));
     if (!('accessModes' in spec)) h.client.seed(LEASES, lease());
-    h.client.seed<VolumeAttachment>(VOLUMEATTACHMENTS, {
+    h.client.seed(VOLUMEATTACHMENTS, {
       metadata: { name: attachmentName('h', 'd', 'a') },
       spec: { attacher: 'd', nodeName: 'a', source: { persistentVolumeName: 'v' } },
     });
@@ -51,7 +50,7 @@ describe('a volume that no pod has any more', () => {
     await begin({}, 'Unknown');
     assert.ok(await isAttachedAfter(359));
     assert.ok(!(await isAttachedAfter(3)));
-    assert.equal(h.client.all<Lease>(LEASES)[0]?.spec?.holderIdentity, '');
+    assert.equal(h.client.all(LEASES)[0]?.spec?.holderIdentity, '');
   });
 
   it('is taken from a lost holder of a device only when its Node is deleted', async () => {

@@ -38,12 +38,12 @@ describe('the cleaner of certificate requests', () => {
   it('deletes a request when its time has come', async () => {
     const h = harness();
     await h.run(certificateCleanerController(h));
-    await h.client.create<Request>(CERTIFICATE_REQUESTS, request());
-    const created = await h.client.get<Request>(CERTIFICATE_REQUESTS, '', 'r');
+    await h.client.create(CERTIFICATE_REQUESTS, request());
+    const created = await h.client.get(CERTIFICATE_REQUESTS, '', 'r');
     await h.clock.advance(dueMs(created) - h.clock.nowMs() - 1000);
-    await h.client.get<Request>(CERTIFICATE_REQUESTS, '', 'r');
+    await h.client.get(CERTIFICATE_REQUESTS, '', 'r');
     await h.clock.advance(2000);
-    await assert.rejects(h.client.get<Request>(CERTIFICATE_REQUESTS, '', 'r'), isNotFound);
+    await assert.rejects(h.client.get(CERTIFICATE_REQUESTS, '', 'r'), isNotFound);
     await h.stop();
   });
 });

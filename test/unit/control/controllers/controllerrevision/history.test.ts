@@ -3,7 +3,7 @@ import { applyDefaults } from '../../../../../src/api/defaults/defaults.js';
 import type { KubeObject } from '../../../../../src/api/object.js';
 import { CONTROLLERREVISIONS, DAEMONSETS, NODES, PODS, STATEFULSETS } from '../../../../../src/api/resource.js';
 import type { ControllerRevision } from '../../../../../src/api/types/apps-v1.js';
-import type { Pod, PodTemplateSpec } from '../../../../../src/api/types/core-v1.js';
+import type { PodTemplateSpec } from '../../../../../src/api/types/core-v1.js';
 import { normal } from '../../../../../src/control/controllers/template-meaning.js';
 import { dataOf } from '../../../../../src/control/controllers/controllerrevision/data.js';
 import { daemonSetController } from '../../../../../src/control/controllers/daemonset/controller.js';
@@ -81,14 +81,14 @@ describe('revisions of templates', () => {
             metadata: { namespace: 'ns', name: 'web' },
             spec: { selector: { matchLabels: { app: 'web' } }, template: template() },
           };
-          await h.client.create(resource, owner);
+          await h.client.create<KubeObject>(resource, owner);
           await h.run(start(h));
           await h.clock.advance(50);
-          const [pod] = h.client.all<Pod>(PODS);
+          const [pod] = h.client.all(PODS);
           assert.ok(pod);
           await runPod(h, pod, true);
           await h.clock.advance(50);
-          const [revision] = h.client.all<ControllerRevision>(CONTROLLERREVISIONS);
+          const [revision] = h.client.all(CONTROLLERREVISIONS);
           assert.ok(revision);
           await h.stop();
 
@@ -96,13 +96,13 @@ describe('revisions of templates', () => {
           const defaulted = applyDefaults({ group: 'apps', version: 'v1', kind }, structuredClone(owner) as KubeObject);
           const { spec } = defaulted as unknown as { spec: { template: PodTemplateSpec } };
           assert.notDeepEqual(spec.template, template());
-          await h.client.patch(resource, 'ns', 'web', 'merge', { spec: { template: spec.template } });
+          await h.client.patch<KubeObject>(resource, 'ns', 'web', 'merge', { spec: { template: spec.template } });
 
           const next = harness(2, h.client, h.clock);
           await next.run(start(next));
           await next.clock.advance(60_000);
           assert.deepEqual(
-            next.client.all<Pod>(PODS).map(({ metadata }) => [metadata.uid, metadata.deletionTimestamp]),
+            next.client.all(PODS).map(({ metadata }) => [metadata.uid, metadata.deletionTimestamp]),
             [[pod.metadata.uid, undefined]],
           );
           assert.equal(next.client.all(CONTROLLERREVISIONS).length, 1);

@@ -3,7 +3,6 @@ import { rfc3339 } from '../../../../../src/base/clock.js';
 import { controllerOf } from '../../../../../src/api/object.js';
 import { CRONJOBS, EVENTS, JOBS } from '../../../../../src/api/resource.js';
 import type { CronJob, CronJobSpec, Job } from '../../../../../src/api/types/batch-v1.js';
-import type { Event } from '../../../../../src/api/types/core-v1.js';
 import { cronJobController } from '../../../../../src/control/controllers/cronjob/controller.js';
 import { harness, template, type Harness } from '../harness.js';
 
@@ -13,7 +12,7 @@ describe('CronJob controller', () => {
   let h: Harness;
   const create = async (spec: Partial<CronJobSpec> = {}, metadata: Partial<CronJob['metadata']> = {}) => {
     await h.run(cronJobController(h));
-    await h.client.create<CronJob>(CRONJOBS, {
+    await h.client.create(CRONJOBS, {
       metadata: { namespace: 'ns', name: 'tick', ...metadata },
       spec: {
         schedule: '* * * * *',
@@ -27,13 +26,13 @@ describe('CronJob controller', () => {
     await h.clock.advance(0);
   };
   const jobs = () =>
-    h.client.all<Job>(JOBS).toSorted((a, b) => ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1));
-  const cronJob = () => h.client.get<CronJob>(CRONJOBS, 'ns', 'tick');
-  const reasons = () => h.client.all<Event>(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
+    h.client.all(JOBS).toSorted((a, b) => ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1));
+  const cronJob = () => h.client.get(CRONJOBS, 'ns', 'tick');
+  const reasons = () => h.client.all(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
   const end = async (job: Job, type = 'Complete') => {
     const at = rfc3339(h.clock.nowMs());
     const conditions = [{ type, status: 'True', lastTransitionTime: at }];
-    await h.client.updateStatus<Job>(JOBS, {
+    await h.client.updateStatus(JOBS, {
       ...job,
       status: { startTime: at, conditions, ...(type === 'Complete' ? { completionTime: at } : {}) },
     });
@@ -137,7 +136,7 @@ describe('CronJob controller', () => {
     await create();
     const owner = (await cronJob()).metadata;
     const name = `tick-${Math.floor(h.clock.nowMs() / MINUTE_MS) + 1}`;
-    await h.client.create<Job>(JOBS, {
+    await h.client.create(JOBS, {
       metadata: {
         namespace: 'ns',
         name,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { CONTROLLERREVISIONS, DAEMONSETS, EVENTS, NODES, PODS } from '../../../../../src/api/resource.js';
-import type { ControllerRevision, DaemonSet, DaemonSetSpec } from '../../../../../src/api/types/apps-v1.js';
-import type { Event, Node, Pod } from '../../../../../src/api/types/core-v1.js';
+import type { DaemonSet, DaemonSetSpec } from '../../../../../src/api/types/apps-v1.js';
+import type { Node } from '../../../../../src/api/types/core-v1.js';
 import { daemonSetController } from '../../../../../src/control/controllers/daemonset/controller.js';
 import { nodeOf } from '../../../../../src/control/controllers/daemonset/placement.js';
 import { endTerminating, harness, runPod, template, type Harness } from '../harness.js';
@@ -19,7 +19,7 @@ const node = (name: string, labels: Record<string, string> = {}, spec: Node['spe
   metadata: { name, labels },
   ...(spec ? { spec } : {}),
 });
-const podsOf = (h: Harness) => h.client.all<Pod>(PODS);
+const podsOf = (h: Harness) => h.client.all(PODS);
 const places = (h: Harness) =>
   podsOf(h)
     .map((pod) => nodeOf(pod) ?? '')
@@ -29,8 +29,8 @@ const images = (h: Harness) =>
     .map((pod) => `${nodeOf(pod)} ${pod.spec?.containers[0]?.image}`)
     .toSorted();
 const patch = (h: Harness, spec: object) => h.client.patch(DAEMONSETS, 'ns', 'web', 'merge', { spec });
-const statusOf = async (h: Harness) => (await h.client.get<DaemonSet>(DAEMONSETS, 'ns', 'web')).status;
-const reasons = (h: Harness) => h.client.all<Event>(EVENTS).map(({ reason }) => reason);
+const statusOf = async (h: Harness) => (await h.client.get(DAEMONSETS, 'ns', 'web')).status;
+const reasons = (h: Harness) => h.client.all(EVENTS).map(({ reason }) => reason);
 
 async function runAll(h: Harness): Promise<void> {
   for (const pod of podsOf(h)) {
@@ -68,7 +68,7 @@ describe('DaemonSet controller', () => {
     await h.clock.advance(20);
     assert.deepEqual(places(h), ['n1', 'n2', 'n3']);
     const [pod] = podsOf(h);
-    const [revision] = h.client.all<ControllerRevision>(CONTROLLERREVISIONS);
+    const [revision] = h.client.all(CONTROLLERREVISIONS);
     const hash = revision?.metadata.labels?.['controller-revision-hash'];
     assert.equal(revision?.metadata.name, `web-${hash}`);
     assert.deepEqual(pod?.metadata.labels, { app: 'web', 'controller-revision-hash': hash });
@@ -139,7 +139,7 @@ describe('DaemonSet controller', () => {
       for (const pod of podsOf(h)) {
         if (pod.status?.phase !== 'Pending') continue;
         made += 1;
-        await h.client.updateStatus<Pod>(PODS, { ...pod, status: { phase: 'Failed' } });
+        await h.client.updateStatus(PODS, { ...pod, status: { phase: 'Failed' } });
       }
     }
     // After 0, 1, 3, 7 and 15 seconds.
@@ -165,7 +165,7 @@ describe('DaemonSet controller', () => {
     const after = new Set(podsOf(h).map(({ metadata }) => metadata.uid));
     for (const { metadata } of kept) assert.ok(after.has(metadata.uid), 'a good pod was restarted');
     assert.ok(![...before].some((uid) => after.has(uid)));
-    const revisions = h.client.all<ControllerRevision>(CONTROLLERREVISIONS).map(({ revision }) => revision);
+    const revisions = h.client.all(CONTROLLERREVISIONS).map(({ revision }) => revision);
     assert.deepEqual(
       revisions.map(Number).toSorted((a, b) => a - b),
       [1, 3, 4],

@@ -4,22 +4,21 @@ import { seededRandom } from '../../../../../src/base/random.js';
 import { controllerOf } from '../../../../../src/api/object.js';
 import { DEPLOYMENTS, EVENTS, PODS, REPLICASETS } from '../../../../../src/api/resource.js';
 import type { Deployment, ReplicaSet } from '../../../../../src/api/types/apps-v1.js';
-import type { Event, Pod } from '../../../../../src/api/types/core-v1.js';
+import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import { deploymentController } from '../../../../../src/control/controllers/deployment/controller.js';
 import { limitsOf } from '../../../../../src/control/controllers/deployment/limits.js';
 import { replicaSetController } from '../../../../../src/control/controllers/replicaset/controller.js';
 import { deployment, endTerminating, harness, runPod, template, type Harness } from '../harness.js';
 
-const live = (h: Harness) => h.client.get<Deployment>(DEPLOYMENTS, 'ns', 'web');
-const sets = (h: Harness) => h.client.all<ReplicaSet>(REPLICASETS);
+const live = (h: Harness) => h.client.get(DEPLOYMENTS, 'ns', 'web');
+const sets = (h: Harness) => h.client.all(REPLICASETS);
 const activeSets = (h: Harness) => sets(h).filter(({ spec }) => (spec?.replicas ?? 0) > 0);
-const alive = (h: Harness) => h.client.all<Pod>(PODS).filter(({ metadata }) => !metadata.deletionTimestamp);
+const alive = (h: Harness) => h.client.all(PODS).filter(({ metadata }) => !metadata.deletionTimestamp);
 const isReady = (pod: Pod) => pod.status?.conditions?.some((c) => c.type === 'Ready' && c.status === 'True') === true;
 const condition = (d: Deployment, type: string) => d.status?.conditions?.find((c) => c.type === type);
 const setImage = (h: Harness, image: string) =>
-  h.client.patch<Deployment>(DEPLOYMENTS, 'ns', 'web', 'merge', { spec: { template: template(image) } });
-const patchSpec = (h: Harness, spec: unknown) =>
-  h.client.patch<Deployment>(DEPLOYMENTS, 'ns', 'web', 'merge', { spec });
+  h.client.patch(DEPLOYMENTS, 'ns', 'web', 'merge', { spec: { template: template(image) } });
+const patchSpec = (h: Harness, spec: unknown) => h.client.patch(DEPLOYMENTS, 'ns', 'web', 'merge', { spec });
 
 /** Makes every pod ready and ends those being deleted, until nothing changes. */
 async function runAll(h: Harness): Promise<void> {
@@ -27,7 +26,7 @@ async function runAll(h: Harness): Promise<void> {
     await h.clock.advance(50);
     const waiting = alive(h).filter((pod) => !isReady(pod));
     for (const pod of waiting) await runPod(h, pod, true);
-    const dying = h.client.all<Pod>(PODS).length !== alive(h).length;
+    const dying = h.client.all(PODS).length !== alive(h).length;
     await endTerminating(h);
     if (waiting.length === 0 && !dying) return;
   }
@@ -76,7 +75,7 @@ describe('Deployment controller', () => {
     assert.equal(condition(d, 'Progressing')?.message, `ReplicaSet "${rs.metadata.name}" has successfully progressed.`);
     assert.deepEqual(
       h.client
-        .all<Event>(EVENTS)
+        .all(EVENTS)
         .filter(({ reason }) => reason === 'ScalingReplicaSet')
         .map(({ message }) => message),
       [`Scaled up replica set ${rs.metadata.name} from 0 to 3`],

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { EVENTS, PODDISRUPTIONBUDGETS, PODS, REPLICASETS } from '../../../../../src/api/resource.js';
-import type { Event, Pod } from '../../../../../src/api/types/core-v1.js';
+import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import type { PodDisruptionBudget, PodDisruptionBudgetSpec } from '../../../../../src/api/types/policy-v1.js';
 import {
   disruptionController,
@@ -14,9 +14,8 @@ const budget = (spec: Partial<PodDisruptionBudgetSpec>): PodDisruptionBudget => 
   metadata: { namespace: 'ns', name: 'b' },
   spec: { selector, ...spec },
 });
-const statusOf = async (h: Harness) =>
-  (await h.client.get<PodDisruptionBudget>(PODDISRUPTIONBUDGETS, 'ns', 'b')).status;
-const reasons = (h: Harness) => h.client.all<Event>(EVENTS).map(({ reason }) => reason);
+const statusOf = async (h: Harness) => (await h.client.get(PODDISRUPTIONBUDGETS, 'ns', 'b')).status;
+const reasons = (h: Harness) => h.client.all(EVENTS).map(({ reason }) => reason);
 
 describe('disruption controller', () => {
   let h: Harness;
@@ -32,7 +31,7 @@ describe('disruption controller', () => {
     await h.clock.advance(100);
     assert.equal((await statusOf(h))?.expectedPods, 4);
     assert.equal((await statusOf(h))?.disruptionsAllowed, 0);
-    for (const pod of h.client.all<Pod>(PODS)) await runPod(h, pod, true);
+    for (const pod of h.client.all(PODS)) await runPod(h, pod, true);
     await h.clock.advance(100);
     const status = await statusOf(h);
     assert.deepEqual([status?.currentHealthy, status?.desiredHealthy, status?.disruptionsAllowed], [4, 3, 1]);
@@ -68,7 +67,7 @@ describe('disruption controller', () => {
 
   it('counts an evicted pod that never went as healthy again after two minutes, and tells it', async () => {
     await h.run(disruptionController(h), staleDisruptionController(h));
-    const pod = await h.client.create<Pod>(PODS, {
+    const pod = await h.client.create(PODS, {
       metadata: { namespace: 'ns', name: 'p', labels: { app: 'web' } },
       spec: { containers: [] },
     });
@@ -76,21 +75,21 @@ describe('disruption controller', () => {
     await h.client.create(PODDISRUPTIONBUDGETS, budget({ minAvailable: 0 }));
     await h.clock.advance(10);
     const now = new Date(h.clock.nowMs()).toISOString();
-    const live = await h.client.get<PodDisruptionBudget>(PODDISRUPTIONBUDGETS, 'ns', 'b');
+    const live = await h.client.get(PODDISRUPTIONBUDGETS, 'ns', 'b');
     await h.client.updateStatus(PODDISRUPTIONBUDGETS, {
       ...live,
       status: { ...live.status!, disruptionsAllowed: 0, disruptedPods: { p: now } },
     });
     const target = { type: 'DisruptionTarget', status: 'True', lastTransitionTime: now };
     const conditions = [...(running.status?.conditions ?? []), target];
-    await h.client.updateStatus<Pod>(PODS, { ...running, status: { ...running.status, conditions } });
+    await h.client.updateStatus(PODS, { ...running, status: { ...running.status, conditions } });
     await h.clock.advance(60_000);
     assert.equal((await statusOf(h))?.currentHealthy, 0);
     await h.clock.advance(62_000);
     const status = await statusOf(h);
     assert.deepEqual([status?.currentHealthy, status?.disruptionsAllowed, status?.disruptedPods], [1, 1, undefined]);
     assert.ok(reasons(h).includes('NotDeleted'));
-    const told = await h.client.get<Pod>(PODS, 'ns', 'p');
+    const told = await h.client.get(PODS, 'ns', 'p');
     assert.equal(told.status?.conditions?.find(({ type }) => type === 'DisruptionTarget')?.status, 'False');
   });
 });

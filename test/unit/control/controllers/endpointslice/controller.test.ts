@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { ENDPOINTS, ENDPOINTSLICES, PODS, SERVICES } from '../../../../../src/api/resource.js';
-import type { Endpoints, Pod, Service } from '../../../../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../../../../src/api/types/discovery-v1.js';
+import type { Pod, Service } from '../../../../../src/api/types/core-v1.js';
 import { endpointsController } from '../../../../../src/control/controllers/endpoints/controller.js';
 import { endpointSliceController } from '../../../../../src/control/controllers/endpointslice/controller.js';
 import { endpointsMirroringController } from '../../../../../src/control/controllers/endpointslice/mirroring.js';
@@ -17,12 +16,12 @@ const service = (spec: Partial<Service['spec']> = {}): Service => ({
   },
 });
 
-const slices = (h: Harness) => h.client.all<EndpointSlice>(ENDPOINTSLICES);
+const slices = (h: Harness) => h.client.all(ENDPOINTSLICES);
 const count = (h: Harness) => slices(h).map(({ endpoints = [] }) => endpoints.length);
 
 async function addPod(h: Harness, name: string, ip: string, ready = true): Promise<Pod> {
   const ports = [{ name: 'web', containerPort: 8080 }];
-  const pod = await h.client.create<Pod>(PODS, {
+  const pod = await h.client.create(PODS, {
     metadata: { namespace: 'ns', name, labels: { app: 'web' } },
     spec: { containers: [{ name: 'app', ports }] },
   });
@@ -61,7 +60,7 @@ describe('endpoints of Services', () => {
         targetRef,
       },
     ]);
-    const endpoints = await h.client.get<Endpoints>(ENDPOINTS, 'ns', 'web');
+    const endpoints = await h.client.get(ENDPOINTS, 'ns', 'web');
     assert.deepEqual(endpoints.subsets, [
       {
         addresses: [{ ip: '10.1.0.1', nodeName: 'node-1', targetRef }],
@@ -76,7 +75,7 @@ describe('endpoints of Services', () => {
     await h.clock.advance(5_000);
     const published = () => [
       count(h).reduce((sum, size) => sum + size, 0),
-      h.client.all<Endpoints>(ENDPOINTS)[0]?.subsets?.[0]?.addresses?.length,
+      h.client.all(ENDPOINTS)[0]?.subsets?.[0]?.addresses?.length,
     ];
     for (let at = 0; at < 9; at++) {
       await addPod(h, `new-${at}`, `10.1.1.${at + 1}`);
@@ -85,7 +84,7 @@ describe('endpoints of Services', () => {
     assert.deepEqual(published(), [40, 40]);
     await h.clock.advance(150);
     assert.deepEqual(published(), [49, 49]);
-    await runPod(h, await h.client.get<Pod>(PODS, 'ns', 'old-0'), false, 'node-1', '10.1.0.1');
+    await runPod(h, await h.client.get(PODS, 'ns', 'old-0'), false, 'node-1', '10.1.0.1');
     await h.clock.advance(10);
     assert.deepEqual(published(), [49, 48]);
     await h.client.delete(PODS, 'ns', 'old-1', { gracePeriodSeconds: 0 });
@@ -102,7 +101,7 @@ describe('endpoints of Services', () => {
     const conditions = new Map(slices(h)[0]?.endpoints?.map((e) => [e.targetRef?.name, e.conditions]));
     assert.deepEqual(conditions.get('a'), { ready: false, serving: true, terminating: true });
     assert.deepEqual(conditions.get('b'), { ready: false, serving: false, terminating: false });
-    const endpoints = await h.client.get<Endpoints>(ENDPOINTS, 'ns', 'web');
+    const endpoints = await h.client.get(ENDPOINTS, 'ns', 'web');
     assert.deepEqual(
       endpoints.subsets?.[0]?.notReadyAddresses?.map(({ ip }) => ip),
       ['10.1.0.2'],
@@ -119,7 +118,7 @@ describe('endpoints of Services', () => {
       [1, 3, 3],
     );
     const before = h.client.writes(ENDPOINTSLICES).length;
-    const pod = await h.client.get<Pod>(PODS, 'ns', 'p2');
+    const pod = await h.client.get(PODS, 'ns', 'p2');
     await runPod(h, pod, false, 'node-1', '10.1.0.2');
     await h.clock.advance(2_000);
     assert.equal(h.client.writes(ENDPOINTSLICES).length - before, 1);
@@ -128,7 +127,7 @@ describe('endpoints of Services', () => {
   it('says since when the endpoints changed, and nothing of it once that has no time', async () => {
     const key = 'endpoints.kubernetes.io/last-change-trigger-time';
     const time = () => slices(h)[0]?.metadata.annotations?.[key];
-    const made = await h.client.create<Service>(SERVICES, service());
+    const made = await h.client.create(SERVICES, service());
     await h.clock.advance(50);
     assert.equal(time(), made.metadata.creationTimestamp);
     await h.clock.advance(10_000);
@@ -165,8 +164,8 @@ describe('endpoints of Services', () => {
 
   it('mirrors Endpoints that people keep', async () => {
     const { selector: _, ...spec } = service().spec ?? {};
-    await h.client.create<Service>(SERVICES, { metadata: { namespace: 'ns', name: 'web' }, spec });
-    await h.client.create<Endpoints>(ENDPOINTS, {
+    await h.client.create(SERVICES, { metadata: { namespace: 'ns', name: 'web' }, spec });
+    await h.client.create(ENDPOINTS, {
       metadata: { namespace: 'ns', name: 'web' },
       subsets: [{ addresses: [{ ip: '192.0.2.1' }], ports: [{ name: 'http', port: 80, protocol: 'TCP' }] }],
     });

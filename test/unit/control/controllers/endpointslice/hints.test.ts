@@ -1,8 +1,6 @@
 /** From a Service's preference, through the controller's hints, to the endpoints that a node's proxy picks. */
 import assert from 'node:assert/strict';
 import { ENDPOINTSLICES, NODES, PODS, SERVICES } from '../../../../../src/api/resource.js';
-import type { Node, Pod, Service } from '../../../../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../../../../src/api/types/discovery-v1.js';
 import { endpointSliceController } from '../../../../../src/control/controllers/endpointslice/controller.js';
 import { servicePorts } from '../../../../../src/node/proxy/model.js';
 import { harness, runPod, type Harness } from '../harness.js';
@@ -26,13 +24,13 @@ describe('topology-aware routing', () => {
     annotations = {},
   ): Promise<void> {
     for (const name of nodes) {
-      const node = await h.client.create<Node>(NODES, { metadata: { name, labels: { [ZONE]: name.slice(0, 1) } } });
-      await h.client.updateStatus<Node>(NODES, {
+      const node = await h.client.create(NODES, { metadata: { name, labels: { [ZONE]: name.slice(0, 1) } } });
+      await h.client.updateStatus(NODES, {
         ...node,
         status: { allocatable: { cpu: '2' }, conditions: [{ type: 'Ready', status: 'True' }] },
       });
     }
-    await h.client.create<Service>(SERVICES, {
+    await h.client.create(SERVICES, {
       metadata: { namespace: 'ns', name: 'web', annotations },
       spec: { clusterIP: '10.96.0.5', selector: { app: 'web' }, ports: [{ port: 80, targetPort: 80 }], ...spec },
     });
@@ -40,7 +38,7 @@ describe('topology-aware routing', () => {
       const metadata = { namespace: 'ns', name: `web-${i}`, labels: { app: 'web' } };
       await runPod(
         h,
-        await h.client.create<Pod>(PODS, { metadata, spec: { containers: [{ name: 'app' }] } }),
+        await h.client.create(PODS, { metadata, spec: { containers: [{ name: 'app' }] } }),
         true,
         node,
         `10.1.0.${i + 1}`,
@@ -51,8 +49,8 @@ describe('topology-aware routing', () => {
   /** The last digits of the addresses that each node sends to. */
   async function targets(nodes: readonly string[]): Promise<string[]> {
     await h.clock.advance(2_000);
-    const service = await h.client.get<Service>(SERVICES, 'ns', 'web');
-    const slices = h.client.all<EndpointSlice>(ENDPOINTSLICES);
+    const service = await h.client.get(SERVICES, 'ns', 'web');
+    const slices = h.client.all(ENDPOINTSLICES);
     return nodes.map((node) => {
       const [port] = servicePorts(service, slices, node, 'IPv4', undefined, node.slice(0, 1));
       return (port?.cluster ?? []).map(({ ip }) => ip.slice(-1)).join('');
@@ -74,7 +72,7 @@ describe('topology-aware routing', () => {
   it('stays on the node with PreferSameNode, then in the zone, and leaves an endpoint that is not ready', async () => {
     await serve(ALL_NODES, ['a1', 'a2', 'b1'], { trafficDistribution: 'PreferSameNode' });
     assert.deepEqual(await targets(ALL_NODES), ['1', '2', '3', '123']);
-    await runPod(h, await h.client.get<Pod>(PODS, 'ns', 'web-0'), false, 'a1', '10.1.0.1');
+    await runPod(h, await h.client.get(PODS, 'ns', 'web-0'), false, 'a1', '10.1.0.1');
     assert.deepEqual(await targets(ALL_NODES), ['2', '2', '3', '23']);
   });
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { EVENTS, PERSISTENTVOLUMECLAIMS, PODS } from '../../../../../src/api/resource.js';
-import type { Event, PersistentVolumeClaim, Pod } from '../../../../../src/api/types/core-v1.js';
+import type { PersistentVolumeClaim } from '../../../../../src/api/types/core-v1.js';
 import { ephemeralVolumeController } from '../../../../../src/control/controllers/ephemeralvolume/controller.js';
 import { claim } from '../../../api/storage/objects.js';
 import { harness, type Harness } from '../harness.js';
@@ -15,7 +15,7 @@ describe('the claim of a generic ephemeral volume', () => {
   afterEach(() => h.stop());
 
   const createPod = () =>
-    h.client.create<Pod>(PODS, {
+    h.client.create(PODS, {
       metadata: { namespace: 'ns', name: 'web', finalizers: ['example.org/slow'] },
       spec: {
         containers: [],
@@ -62,7 +62,7 @@ describe('the claim of a generic ephemeral volume', () => {
     const { uid } = (await createPod()).metadata;
     assert.deepEqual(await claims(), before);
     assert.deepEqual(
-      h.client.all<Event>(EVENTS).map(({ reason, message }) => `${reason}: ${message}`),
+      h.client.all(EVENTS).map(({ reason, message }) => `${reason}: ${message}`),
       ['FailedBinding: ephemeral volume scratch: PVC ns/web-scratch was not created for pod ns/web (pod is not owner)'],
     );
     await deleteClaim();

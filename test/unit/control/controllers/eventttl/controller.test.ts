@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { rfc3339 } from '../../../../../src/base/clock.js';
 import { EVENTS } from '../../../../../src/api/resource.js';
-import type { Event } from '../../../../../src/api/types/core-v1.js';
 import { eventTtlController } from '../../../../../src/control/controllers/eventttl/controller.js';
 import { harness, type Harness } from '../harness.js';
 
@@ -15,9 +14,9 @@ describe('event expiry', () => {
   });
   afterEach(() => h.stop());
 
-  const names = () => h.client.all<Event>(EVENTS).map(({ metadata }) => metadata.name);
+  const names = () => h.client.all(EVENTS).map(({ metadata }) => metadata.name);
   const seed = (name: string, lastMs: number) =>
-    h.client.seed<Event>(EVENTS, {
+    h.client.seed(EVENTS, {
       metadata: { namespace: 'ns', name, creationTimestamp: rfc3339(h.clock.nowMs() - 10 * HOUR_MS) },
       involvedObject: {},
       lastTimestamp: rfc3339(lastMs),

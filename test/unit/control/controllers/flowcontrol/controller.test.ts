@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { AUTO_UPDATE } from '../../../../../src/api/flowcontrol/defaults.js';
+import type { KubeObject } from '../../../../../src/api/object.js';
 import { FLOWSCHEMAS, PRIORITYLEVELCONFIGURATIONS } from '../../../../../src/api/resource.js';
-import type { FlowSchema, PriorityLevelConfiguration } from '../../../../../src/api/types/flowcontrol-v1.js';
 import { flowControlController } from '../../../../../src/control/controllers/flowcontrol/controller.js';
 import { harness, type Harness } from '../harness.js';
 
@@ -13,12 +13,12 @@ describe('flow control configuration', () => {
   });
   afterEach(() => h.stop());
 
-  const level = (name: string) => h.client.get<PriorityLevelConfiguration>(PRIORITYLEVELCONFIGURATIONS, '', name);
+  const level = (name: string) => h.client.get(PRIORITYLEVELCONFIGURATIONS, '', name);
 
   it('makes the default schemas and levels, and none of them dangles', async () => {
     await h.clock.advance(10);
     assert.equal(h.client.all(PRIORITYLEVELCONFIGURATIONS).length, 8);
-    const flows = h.client.all<FlowSchema>(FLOWSCHEMAS);
+    const flows = h.client.all(FLOWSCHEMAS);
     assert.equal(flows.length, 13);
     for (const { status, metadata } of flows) assert.equal(status?.conditions?.[0]?.status, 'False', metadata.name);
   });
@@ -27,13 +27,13 @@ describe('flow control configuration', () => {
     await h.clock.advance(10);
     await h.client.delete(PRIORITYLEVELCONFIGURATIONS, '', 'system');
     const high = await level('workload-high');
-    await h.client.update(PRIORITYLEVELCONFIGURATIONS, {
+    await h.client.update<KubeObject>(PRIORITYLEVELCONFIGURATIONS, {
       ...high,
       metadata: { ...high.metadata, annotations: { [AUTO_UPDATE]: 'false' } },
       spec: { ...high.spec, limited: { ...high.spec?.limited, nominalConcurrencyShares: 7 } },
     });
     const low = await level('workload-low');
-    await h.client.update(PRIORITYLEVELCONFIGURATIONS, {
+    await h.client.update<KubeObject>(PRIORITYLEVELCONFIGURATIONS, {
       ...low,
       spec: { ...low.spec, limited: { ...low.spec?.limited, nominalConcurrencyShares: 7 } },
     });
@@ -44,12 +44,12 @@ describe('flow control configuration', () => {
   });
 
   it('says which schemas refer to a level that is not there', async () => {
-    await h.client.create<FlowSchema>(FLOWSCHEMAS, {
+    await h.client.create(FLOWSCHEMAS, {
       metadata: { name: 'mine' },
       spec: { priorityLevelConfiguration: { name: 'none' }, matchingPrecedence: 50 },
     });
     await h.clock.advance(10);
-    const conditionOf = async () => (await h.client.get<FlowSchema>(FLOWSCHEMAS, '', 'mine')).status?.conditions?.[0];
+    const conditionOf = async () => (await h.client.get(FLOWSCHEMAS, '', 'mine')).status?.conditions?.[0];
     assert.deepEqual(
       { ...(await conditionOf()), lastTransitionTime: '' },
       {
@@ -61,7 +61,7 @@ describe('flow control configuration', () => {
         lastTransitionTime: '',
       },
     );
-    await h.client.create<PriorityLevelConfiguration>(PRIORITYLEVELCONFIGURATIONS, {
+    await h.client.create(PRIORITYLEVELCONFIGURATIONS, {
       metadata: { name: 'none' },
       spec: { type: 'Limited' },
     });

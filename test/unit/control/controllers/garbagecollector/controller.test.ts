@@ -4,7 +4,6 @@ import { DEFINITIONS } from '../../../../../src/api/customresources/status.js';
 import { isNotFound } from '../../../../../src/api/errors.js';
 import type { KubeObject } from '../../../../../src/api/object.js';
 import { CONFIGMAPS, NAMESPACES, NODES, PODS, REPLICASETS, SECRETS } from '../../../../../src/api/resource.js';
-import type { Namespace } from '../../../../../src/api/types/core-v1.js';
 import { garbageCollector } from '../../../../../src/control/controllers/garbagecollector/controller.js';
 import { harness, type Harness } from '../harness.js';
 
@@ -25,7 +24,7 @@ describe('garbage collector', () => {
   });
   const map = (name: string, namespace = 'ns') => h.client.create(CONFIGMAPS, { metadata: { namespace, name } });
   const secret = (name: string, owners: KubeObject[], finalizers?: string[], namespace = 'ns') =>
-    h.client.create<KubeObject>(SECRETS, {
+    h.client.create(SECRETS, {
       metadata: {
         namespace,
         name,
@@ -46,7 +45,7 @@ describe('garbage collector', () => {
   it('deletes dependents, through several levels, after their owner', async () => {
     const owner = await map('owner');
     const child = await secret('child', [owner]);
-    await h.client.create<KubeObject>(CONFIGMAPS, {
+    await h.client.create(CONFIGMAPS, {
       metadata: { namespace: 'ns', name: 'grandchild', ownerReferences: [refTo(child)] },
     });
     await h.clock.advance(10);
@@ -135,7 +134,7 @@ describe('garbage collector', () => {
   it('looks for namespaced owners in the namespace of the dependent alone', async () => {
     const elsewhere = await map('owner', 'other');
     await secret('child', [elsewhere]);
-    const node = await h.client.create<KubeObject>(NODES, {
+    const node = await h.client.create(NODES, {
       metadata: { name: 'node', ownerReferences: [refTo(elsewhere)] },
     });
     await h.clock.advance(100);
@@ -156,7 +155,7 @@ describe('garbage collector, of what a merge left without a namespace', () => {
     h = harness();
   });
   afterEach(() => h.stop());
-  const namesOf = () => h.client.all<KubeObject>(CONFIGMAPS).map(({ metadata }) => metadata.name ?? '');
+  const namesOf = () => h.client.all(CONFIGMAPS).map(({ metadata }) => metadata.name ?? '');
 
   it('deletes it, whether the object or the deletion of the namespace comes first', async () => {
     await h.run(garbageCollector(h, { resources: [NAMESPACES, CONFIGMAPS] }));
@@ -167,12 +166,8 @@ describe('garbage collector, of what a merge left without a namespace', () => {
     await h.clock.advance(100);
     assert.deepEqual(new Set(namesOf()), new Set(['early', 'kept']));
     await h.client.delete(NAMESPACES, '', 'going');
-    const { spec: _, ...released } = await h.client.get<Namespace>(NAMESPACES, '', 'going');
-    await h.client.update<Namespace>(
-      NAMESPACES,
-      { ...released, spec: { finalizers: [] } },
-      { subresource: 'finalize' },
-    );
+    const { spec: _, ...released } = await h.client.get(NAMESPACES, '', 'going');
+    await h.client.update(NAMESPACES, { ...released, spec: { finalizers: [] } }, { subresource: 'finalize' });
     await h.client.create(CONFIGMAPS, { metadata: { namespace: 'going', name: 'late' } });
     await h.clock.advance(100);
     assert.deepEqual(namesOf(), ['kept']);
@@ -191,7 +186,7 @@ describe('an orphan deletion', () => {
     const widgets = { group: 'example.com', version: 'v1', resource: 'widgets', kind: 'Widget', namespaced: true };
     const h = harness();
     await h.client.create(DEFINITIONS, { metadata: { name: 'widgets.example.com' } });
-    const owner = await h.client.create<KubeObject>(CONFIGMAPS, { metadata: { namespace: 'ns', name: 'owner' } });
+    const owner = await h.client.create(CONFIGMAPS, { metadata: { namespace: 'ns', name: 'owner' } });
     const ownerReferences = [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'owner', uid: owner.metadata.uid ?? '' }];
     await h.client.create<KubeObject>(widgets, { metadata: { namespace: 'ns', name: 'kept', ownerReferences } });
     await h.client.delete(CONFIGMAPS, 'ns', 'owner', { propagationPolicy: 'Orphan' });

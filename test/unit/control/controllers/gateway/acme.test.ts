@@ -2,9 +2,6 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../../../src/api/gateway/resources.js';
 import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, NODES, SECRETS } from '../../../../../src/api/resource.js';
-import type { ConfigMap, Node, Secret } from '../../../../../src/api/types/core-v1.js';
-import type { Gateway, GatewayClass } from '../../../../../src/api/types/gateway-v1.js';
-import type { Ingress, IngressClass } from '../../../../../src/api/types/networking-v1.js';
 import { acmeController } from '../../../../../src/control/controllers/gateway/acme/controller.js';
 import {
   RateLimitedError,
@@ -55,17 +52,17 @@ describe('certificates of an ACME issuer', () => {
     // The issuer's certificates are made by the machine's clock.
     await h.clock.advance(Math.max(0, Date.now() - h.clock.nowMs()));
     [asked, answers, fails, window] = [[], [], undefined, undefined];
-    await h.client.create<IngressClass>(INGRESSCLASSES, {
+    await h.client.create(INGRESSCLASSES, {
       metadata: { name: 'skein' },
       spec: { controller: 'skein.dev/ingress' },
     });
-    await h.client.create<Node>(NODES, { metadata: { name: 'n' } });
-    const node = await h.client.get<Node>(NODES, '', 'n');
+    await h.client.create(NODES, { metadata: { name: 'n' } });
+    const node = await h.client.get(NODES, '', 'n');
     const status = {
       addresses: [{ type: 'InternalIP', address: '10.0.0.1' }],
       conditions: [{ type: 'Ready', status: 'True' }],
     };
-    await h.client.updateStatus<Node>(NODES, { ...node, status });
+    await h.client.updateStatus(NODES, { ...node, status });
     const probe = async (address: string, token: string) => {
       answers.push(`${address} ${token}`);
       return map('skein-acme-challenges')?.data?.[token];
@@ -74,14 +71,14 @@ describe('certificates of an ACME issuer', () => {
   });
   afterEach(() => h.stop());
 
-  const map = (name: string) => h.client.all<ConfigMap>(CONFIGMAPS).find(({ metadata }) => metadata.name === name);
-  const secret = (name: string) => h.client.all<Secret>(SECRETS).find(({ metadata }) => metadata.name === name);
+  const map = (name: string) => h.client.all(CONFIGMAPS).find(({ metadata }) => metadata.name === name);
+  const secret = (name: string) => h.client.all(SECRETS).find(({ metadata }) => metadata.name === name);
   const ingress = (
     name: string,
     hosts: string[],
     annotations: Record<string, string> = { 'kubernetes.io/tls-acme': 'true' },
   ) =>
-    h.client.create<Ingress>(INGRESSES, {
+    h.client.create(INGRESSES, {
       metadata: { namespace: 'ns', name, annotations },
       spec: { ingressClassName: 'skein', tls: [{ hosts, secretName: `${name}-tls` }] },
     });
@@ -137,8 +134,8 @@ describe('certificates of an ACME issuer', () => {
       ['skein', 'skein.dev/gateway'],
       ['other', 'example.com/other'],
     ] as const) {
-      await h.client.create<GatewayClass>(GATEWAYCLASSES, { metadata: { name }, spec: { controllerName } });
-      await h.client.create<Gateway>(GATEWAYS, {
+      await h.client.create(GATEWAYCLASSES, { metadata: { name }, spec: { controllerName } });
+      await h.client.create(GATEWAYS, {
         metadata: { namespace: name, name, annotations },
         spec: { gatewayClassName: name, listeners },
       });
@@ -178,7 +175,7 @@ describe('certificates of an ACME issuer', () => {
   });
 
   it("are not ordered for another namespace's host", async () => {
-    await h.client.create<Ingress>(INGRESSES, {
+    await h.client.create(INGRESSES, {
       metadata: { namespace: 'older', name: 'shop' },
       spec: { ingressClassName: 'skein', rules: [{ host: 'shop.example.com' }, { host: '*.shop.example.com' }] },
     });
@@ -189,7 +186,7 @@ describe('certificates of an ACME issuer', () => {
   });
 
   it('are not written over what somebody else put there', async () => {
-    await h.client.create<Secret>(SECRETS, {
+    await h.client.create(SECRETS, {
       metadata: { namespace: 'ns', name: 'web-tls' },
       data: { 'tls.crt': 'eA==' },
     });
@@ -208,9 +205,9 @@ describe('certificates of an ACME issuer', () => {
     }
     assert.deepEqual(counts, [1, 2, 3, 4, 4]);
     fails = undefined;
-    const [present] = h.client.all<Ingress>(INGRESSES);
+    const [present] = h.client.all(INGRESSES);
     assert.ok(present);
-    await h.client.update<Ingress>(INGRESSES, {
+    await h.client.update(INGRESSES, {
       ...present,
       spec: { ...present.spec, tls: [{ hosts: ['other.example.com'], secretName: 'web-tls' }] },
     });

@@ -7,8 +7,6 @@ import { structuralOf } from '../../../../../src/api/customresources/structural.
 import { validateValue } from '../../../../../src/api/customresources/value-validation.js';
 import { FieldErrors } from '../../../../../src/api/validation/field-errors.js';
 import { CONFIGMAPS, CUSTOMRESOURCEDEFINITIONS } from '../../../../../src/api/resource.js';
-import type { CustomResourceDefinition } from '../../../../../src/api/types/apiextensions-v1.js';
-import type { ConfigMap } from '../../../../../src/api/types/core-v1.js';
 import { gatewayDefinitionsController } from '../../../../../src/control/controllers/gateway/definitions/controller.js';
 import {
   DEFINITION_HASH,
@@ -51,7 +49,7 @@ describe('definitions of Gateway API', () => {
     ] as const;
     for (const [i, [annotations, description]] of cases.entries()) {
       const { metadata, spec } = gatewayDefinitions()[i]!;
-      h.client.seed<CustomResourceDefinition>(CUSTOMRESOURCEDEFINITIONS, {
+      h.client.seed(CUSTOMRESOURCEDEFINITIONS, {
         metadata: { name: metadata.name!, annotations: { [DEFINITION_HASH]: 'older', ...annotations } },
         spec: { ...spec, versions: versionsOf(description) },
       });
@@ -59,15 +57,13 @@ describe('definitions of Gateway API', () => {
     await h.run(gatewayDefinitionsController(h));
     const upgraded = () =>
       gatewayDefinitions().map(({ metadata }) => {
-        const found = h.client
-          .all<CustomResourceDefinition>(CUSTOMRESOURCEDEFINITIONS)
-          .find((one) => one.metadata.name === metadata.name);
+        const found = h.client.all(CUSTOMRESOURCEDEFINITIONS).find((one) => one.metadata.name === metadata.name);
         return found && contentHash(found.spec.versions) === metadata.annotations?.[CONTENT_HASH];
       });
     await h.clock.advance(1_000);
     assert.deepEqual(upgraded(), [true, false, true, false, true, true, true]);
 
-    await h.client.create<ConfigMap>(CONFIGMAPS, {
+    await h.client.create(CONFIGMAPS, {
       metadata: { namespace: 'kube-system', name: 'skein-gateway' },
       data: { definitions: 'external' },
     });

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { EVENTS, INGRESSCLASSES, INGRESSES, NODES } from '../../../../../src/api/resource.js';
-import type { Event, Node } from '../../../../../src/api/types/core-v1.js';
-import type { Ingress, IngressClass } from '../../../../../src/api/types/networking-v1.js';
+import type { Ingress } from '../../../../../src/api/types/networking-v1.js';
 import { ingressStatusController } from '../../../../../src/control/controllers/gateway/ingress-status.js';
 import { harness, type Harness } from '../harness.js';
 
@@ -15,10 +14,10 @@ describe('where Ingresses are served', () => {
       ['a', '10.0.0.1', 'True'],
       ['b', '10.0.0.2', 'False'],
     ] as const) {
-      await h.client.create<Node>(NODES, { metadata: { name } });
-      const node = await h.client.get<Node>(NODES, '', name);
+      await h.client.create(NODES, { metadata: { name } });
+      const node = await h.client.get(NODES, '', name);
       const conditions = [{ type: 'Ready', status }];
-      await h.client.updateStatus<Node>(NODES, {
+      await h.client.updateStatus(NODES, {
         ...node,
         status: { addresses: [{ type: 'InternalIP', address }], conditions },
       });
@@ -26,11 +25,11 @@ describe('where Ingresses are served', () => {
   });
   afterEach(() => h.stop());
 
-  const classes = () => h.client.all<IngressClass>(INGRESSCLASSES);
+  const classes = () => h.client.all(INGRESSCLASSES);
   const create = (name: string, spec: Ingress['spec'] & object) =>
-    h.client.create<Ingress>(INGRESSES, { metadata: { namespace: 'ns', name }, spec });
+    h.client.create(INGRESSES, { metadata: { namespace: 'ns', name }, spec });
   const addresses = (name: string) =>
-    h.client.all<Ingress>(INGRESSES).find(({ metadata }) => metadata.name === name)?.status?.loadBalancer?.ingress;
+    h.client.all(INGRESSES).find(({ metadata }) => metadata.name === name)?.status?.loadBalancer?.ingress;
 
   it('is written to those of our class and, since it is the default, to those without one', async () => {
     await h.run(ingressStatusController(h));
@@ -56,11 +55,11 @@ describe('where Ingresses are served', () => {
     } as const;
     for (const [name, [key, value]] of Object.entries(annotated)) {
       const annotations = { [`traefik.ingress.kubernetes.io/router.${key}`]: value };
-      await h.client.create<Ingress>(INGRESSES, { metadata: { namespace: 'ns', name, annotations }, spec });
+      await h.client.create(INGRESSES, { metadata: { namespace: 'ns', name, annotations }, spec });
     }
     await h.clock.advance(5_000);
     const advice = (name: string) =>
-      h.client.all<Event>(EVENTS).find((one) => one.involvedObject.name === name)?.message ?? '';
+      h.client.all(EVENTS).find((one) => one.involvedObject.name === name)?.message ?? '';
     assert.match(advice('open'), /ingressclass skein skein.dev\/aliases=traefik$/);
     assert.match(advice('login'), /cannot enforce the annotation .*middlewares/);
     assert.equal(addresses('open'), undefined);
@@ -71,7 +70,7 @@ describe('where Ingresses are served', () => {
     await h.clock.advance(10);
     assert.deepEqual(Object.keys(annotated).filter(addresses), ['open']);
 
-    await h.client.create<IngressClass>(INGRESSCLASSES, {
+    await h.client.create(INGRESSCLASSES, {
       metadata: { name: 'traefik' },
       spec: { controller: 'traefik.io/ingress-controller' },
     });
@@ -81,7 +80,7 @@ describe('where Ingresses are served', () => {
   });
 
   it('leaves a default class that was there before the default', async () => {
-    await h.client.create<IngressClass>(INGRESSCLASSES, {
+    await h.client.create(INGRESSCLASSES, {
       metadata: { name: 'nginx', annotations: DEFAULT },
       spec: { controller: 'k8s.io/ingress-nginx' },
     });

@@ -16,7 +16,7 @@ describe('Job controller', () => {
   let h: Harness;
   const create = async (one: Job) => {
     await h.run(jobController(h), orphanedJobPodsController(h));
-    await h.client.create<Job>(JOBS, one);
+    await h.client.create(JOBS, one);
     await h.clock.advance(100);
   };
   beforeEach(() => {
@@ -113,7 +113,7 @@ describe('Job controller', () => {
     const [pod] = podsOf(h);
     const running = await runPod(h, pod as Pod, false);
     const container = { name: 'main', image: 'app:1', imageID: '', ready: false, restartCount: 2 };
-    await h.client.updateStatus<Pod>(PODS, {
+    await h.client.updateStatus(PODS, {
       ...running,
       status: { ...running.status, containerStatuses: [container] },
     });
@@ -156,12 +156,12 @@ describe('Job controller', () => {
     const name = pod?.metadata.name ?? '';
     await h.client.patch(PODS, 'ns', name, 'merge', { metadata: { ownerReferences: null, finalizers: null } });
     await h.clock.advance(100);
-    const adopted = await h.client.get<Pod>(PODS, 'ns', name);
+    const adopted = await h.client.get(PODS, 'ns', name);
     assert.equal(controllerOf(adopted)?.name, 'sum');
     assert.deepEqual(adopted.metadata.finalizers, [TRACKING_FINALIZER]);
     await h.client.patch(PODS, 'ns', name, 'merge', { metadata: { labels: null } });
     await h.clock.advance(100);
-    const released = await h.client.get<Pod>(PODS, 'ns', name);
+    const released = await h.client.get(PODS, 'ns', name);
     assert.equal(controllerOf(released), undefined);
     assert.equal(released.metadata.finalizers, undefined);
   });
@@ -278,7 +278,7 @@ describe('Job controller', () => {
       for (const pod of ended) await endPod(h, pod);
       await h.clock.advance(100);
       const live = await jobNamed(h);
-      await h.client.updateStatus<Job>(JOBS, { ...live, status: { startTime: live.status?.startTime ?? '' } });
+      await h.client.updateStatus(JOBS, { ...live, status: { startTime: live.status?.startTime ?? '' } });
       await h.clock.advance(100);
       assert.equal((await jobNamed(h)).status?.completedIndexes, '0,1');
       assert.equal(podsOf(h).length, 4);

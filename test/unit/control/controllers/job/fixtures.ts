@@ -2,7 +2,7 @@
 import { rfc3339 } from '../../../../../src/base/clock.js';
 import { EVENTS, JOBS, PODS } from '../../../../../src/api/resource.js';
 import type { Job, JobSpec } from '../../../../../src/api/types/batch-v1.js';
-import type { Event, Pod } from '../../../../../src/api/types/core-v1.js';
+import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import { COMPLETION_INDEX } from '../../../../../src/control/controllers/job/pod-facts.js';
 import type { Harness } from '../harness.js';
 
@@ -25,22 +25,21 @@ export const job = (spec: Partial<JobSpec> = {}, name = 'sum'): Job => ({
   },
 });
 
-export const podsOf = (h: Harness) => h.client.all<Pod>(PODS);
+export const podsOf = (h: Harness) => h.client.all(PODS);
 export const activePodsOf = (h: Harness) =>
   podsOf(h).filter((pod) => !pod.metadata.deletionTimestamp && !/Succeeded|Failed/.test(pod.status?.phase ?? ''));
 export const indexesOf = (pods: readonly Pod[]) =>
   pods.map(({ metadata }) => Number(metadata.annotations?.[COMPLETION_INDEX])).toSorted((a, b) => a - b);
-export const jobNamed = (h: Harness, name = 'sum') => h.client.get<Job>(JOBS, 'ns', name);
-export const reasons = (h: Harness) =>
-  h.client.all<Event>(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
+export const jobNamed = (h: Harness, name = 'sum') => h.client.get(JOBS, 'ns', name);
+export const reasons = (h: Harness) => h.client.all(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
 export const conditionsOf = ({ status }: Job) =>
   (status?.conditions ?? []).map(({ type, status: is, reason, message }) => `${type}=${is} ${reason}: ${message}`);
 
 /** Ends a pod as a kubelet does. */
 export async function endPod(h: Harness, { metadata }: Pod, exitCode = 0, conditions: object[] = []): Promise<void> {
-  const live = await h.client.get<Pod>(PODS, 'ns', metadata.name ?? '');
+  const live = await h.client.get(PODS, 'ns', metadata.name ?? '');
   const finishedAt = rfc3339(h.clock.nowMs());
-  await h.client.updateStatus<Pod>(PODS, {
+  await h.client.updateStatus(PODS, {
     ...live,
     status: {
       phase: exitCode === 0 ? 'Succeeded' : 'Failed',

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { flattenedVerify } from 'jose';
 import { bootstrapSecret } from '../../../../../src/api/bootstrap-token.js';
 import { CONFIGMAPS, EVENTS, NETWORKPOLICIES, NODES, PODS, SECRETS } from '../../../../../src/api/resource.js';
-import type { ConfigMap, Event, Node, Pod, Secret } from '../../../../../src/api/types/core-v1.js';
+import type { Node } from '../../../../../src/api/types/core-v1.js';
 import { bootstrapTokensController } from '../../../../../src/control/controllers/kubeletnodes/bootstrap-tokens.js';
 import { networkData } from '../../../../../src/control/controllers/kubeletnodes/plan.js';
 import { policyWarningsController } from '../../../../../src/control/controllers/kubeletnodes/policy-warnings.js';
@@ -17,13 +17,13 @@ describe('controllers for upstream kubelets', () => {
   it('sign cluster-info for a token until it expires', async () => {
     const secret = '0123456789abcdef';
     await h.run(bootstrapTokensController(h));
-    await h.client.create<ConfigMap>(CONFIGMAPS, {
+    await h.client.create(CONFIGMAPS, {
       metadata: { namespace: 'kube-public', name: 'cluster-info' },
       data: { kubeconfig: 'text' },
     });
-    await h.client.create<Secret>(SECRETS, bootstrapSecret('abcdef', secret, h.clock.nowMs() + 60_000));
+    await h.client.create(SECRETS, bootstrapSecret('abcdef', secret, h.clock.nowMs() + 60_000));
     await h.clock.advance(1_000);
-    const data = async () => (await h.client.get<ConfigMap>(CONFIGMAPS, 'kube-public', 'cluster-info')).data ?? {};
+    const data = async () => (await h.client.get(CONFIGMAPS, 'kube-public', 'cluster-info')).data ?? {};
     const [header = '', , signature = ''] = (await data())['jws-kubeconfig-abcdef']?.split('.') ?? [];
     const jws = { protected: header, payload: Buffer.from('text').toString('base64url'), signature };
     assert.deepEqual((await flattenedVerify(jws, Buffer.from(secret))).protectedHeader, {
@@ -64,9 +64,9 @@ describe('controllers for upstream kubelets', () => {
   });
 
   it('warn about a pod that a later NetworkPolicy selects', async () => {
-    h.client.seed<Node>(NODES, { metadata: { name: 'upstream', labels: { 'skein.dev/kubelet': 'upstream' } } });
+    h.client.seed(NODES, { metadata: { name: 'upstream', labels: { 'skein.dev/kubelet': 'upstream' } } });
     for (const nodeName of ['upstream', 'peer'])
-      h.client.seed<Pod>(PODS, {
+      h.client.seed(PODS, {
         metadata: { namespace: 'ns', name: `on-${nodeName}` },
         spec: { nodeName, containers: [] },
       });
@@ -74,7 +74,7 @@ describe('controllers for upstream kubelets', () => {
     await h.client.create(NETWORKPOLICIES, { metadata: { namespace: 'ns', name: 'deny' }, spec: { podSelector: {} } });
     await h.clock.advance(10_000);
     assert.deepEqual(
-      h.client.all<Event>(EVENTS).map(({ involvedObject, reason }) => [involvedObject.name, reason]),
+      h.client.all(EVENTS).map(({ involvedObject, reason }) => [involvedObject.name, reason]),
       [['on-upstream', 'NetworkPolicyUnenforced']],
     );
   });

@@ -2,9 +2,8 @@ import assert from 'node:assert/strict';
 import { ADDRESS_HOLDERS } from '../../../../../src/api/skein/address-holders.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../../../src/api/gateway/resources.js';
 import { CONFIGMAPS, ENDPOINTSLICES, EVENTS, NODES, SERVICES } from '../../../../../src/api/resource.js';
-import type { ConfigMap, Event, Node, Service } from '../../../../../src/api/types/core-v1.js';
-import type { EndpointSlice } from '../../../../../src/api/types/discovery-v1.js';
-import type { Gateway, GatewayClass } from '../../../../../src/api/types/gateway-v1.js';
+import type { Service } from '../../../../../src/api/types/core-v1.js';
+import type { Gateway } from '../../../../../src/api/types/gateway-v1.js';
 import { requireNetwork } from '../../../../../src/base/ip-address.js';
 import { loadBalancerController } from '../../../../../src/control/controllers/loadbalancer/controller.js';
 import { planAddresses, type Situation } from '../../../../../src/control/controllers/loadbalancer/plan.js';
@@ -272,24 +271,24 @@ describe('load balancer controller', () => {
   let h: Harness;
   beforeEach(async () => {
     h = harness();
-    await h.client.create<Node>(NODES, { metadata: { name: 'a' } });
+    await h.client.create(NODES, { metadata: { name: 'a' } });
     await ready('a', '10.0.0.1', true);
     await h.run(loadBalancerController(h, { reservedPorts: new Set() }));
   });
   afterEach(() => h.stop());
 
   async function ready(name: string, address: string, truth: boolean): Promise<void> {
-    const node = await h.client.get<Node>(NODES, '', name);
+    const node = await h.client.get(NODES, '', name);
     const conditions = [{ type: 'Ready', status: truth ? ('True' as const) : ('False' as const) }];
-    await h.client.updateStatus<Node>(NODES, {
+    await h.client.updateStatus(NODES, {
       ...node,
       status: { addresses: [{ type: 'InternalIP', address }], conditions },
     });
   }
-  const ingress = () => h.client.all<Service>(SERVICES)[0]?.status?.loadBalancer?.ingress;
+  const ingress = () => h.client.all(SERVICES)[0]?.status?.loadBalancer?.ingress;
 
   it('writes the status, and follows the nodes', async () => {
-    await h.client.create<Service>(SERVICES, service('web'));
+    await h.client.create(SERVICES, service('web'));
     await h.clock.advance(100);
     assert.deepEqual(ingress(), [{ ip: '10.0.0.1', ipMode: 'VIP' }]);
     await ready('a', '10.0.0.9', true);
@@ -298,7 +297,7 @@ describe('load balancer controller', () => {
   });
 
   it('leaves Services of another class alone', async () => {
-    await h.client.create<Service>(SERVICES, service('web', 80, { loadBalancerClass: 'example.com/other' }));
+    await h.client.create(SERVICES, service('web', 80, { loadBalancerClass: 'example.com/other' }));
     await h.clock.advance(100);
     assert.equal(ingress(), undefined);
   });
@@ -306,16 +305,16 @@ describe('load balancer controller', () => {
   it('names the node of an address before it gives the address out', async () => {
     const data = { default: '10.1.0.1' };
     const metadata = { namespace: 'kube-system', name: 'skein-address-pools' };
-    await h.client.create<ConfigMap>(CONFIGMAPS, { metadata, data });
-    await h.client.create<EndpointSlice>(ENDPOINTSLICES, {
+    await h.client.create(CONFIGMAPS, { metadata, data });
+    await h.client.create(ENDPOINTSLICES, {
       metadata: { namespace: 'ns', name: 'web-1', labels: { 'kubernetes.io/service-name': 'web' } },
       addressType: 'IPv4',
       endpoints: [{ addresses: ['10.244.0.2'], nodeName: 'a', conditions: { ready: true } }],
       ports: [],
     });
-    await h.client.create<Service>(SERVICES, service('web'));
+    await h.client.create(SERVICES, service('web'));
     await h.clock.advance(100);
-    const holders = h.client.all<ConfigMap>(CONFIGMAPS).find((map) => map.metadata.name === ADDRESS_HOLDERS.name);
+    const holders = h.client.all(CONFIGMAPS).find((map) => map.metadata.name === ADDRESS_HOLDERS.name);
     assert.deepEqual(holders?.data, { '10.1.0.1': 'a' });
     assert.deepEqual(ingress(), [{ ip: '10.1.0.1', ipMode: 'VIP' }]);
   });
@@ -323,9 +322,9 @@ describe('load balancer controller', () => {
   it('gives Gateways addresses of their own, unless they live on the nodes already or none is free', async () => {
     const metadata = { namespace: 'kube-system', name: 'skein-address-pools' };
     const spec = { controllerName: 'skein.dev/gateway' };
-    await h.client.create<GatewayClass>(GATEWAYCLASSES, { metadata: { name: 'skein' }, spec });
+    await h.client.create(GATEWAYCLASSES, { metadata: { name: 'skein' }, spec });
     const gateway = (name: string, status?: Gateway['status'], addresses?: Gateway['spec']['addresses']) =>
-      h.client.create<Gateway>(GATEWAYS, {
+      h.client.create(GATEWAYS, {
         metadata: { namespace: 'ns', name, uid: name },
         spec: {
           gatewayClassName: 'skein',
@@ -335,16 +334,16 @@ describe('load balancer controller', () => {
         ...(status ? { status } : {}),
       });
     const places = () => {
-      const map = h.client.all<ConfigMap>(CONFIGMAPS).find((one) => one.metadata.name === 'skein-gateway-addresses');
-      const names = new Map(h.client.all<Gateway>(GATEWAYS).map((one) => [one.metadata.uid, one.metadata.name]));
+      const map = h.client.all(CONFIGMAPS).find((one) => one.metadata.name === 'skein-gateway-addresses');
+      const names = new Map(h.client.all(GATEWAYS).map((one) => [one.metadata.uid, one.metadata.name]));
       return Object.fromEntries(Object.entries(map?.data ?? {}).map(([uid, place]) => [names.get(uid), place]));
     };
     const old = await gateway('old');
     const address = { type: 'IPAddress', value: '10.0.0.1' };
-    await h.client.updateStatus<Gateway>(GATEWAYS, { ...old, status: { addresses: [address] } });
+    await h.client.updateStatus(GATEWAYS, { ...old, status: { addresses: [address] } });
     await h.clock.advance(100);
     assert.deepEqual(places(), {});
-    await h.client.create<ConfigMap>(CONFIGMAPS, { metadata, data: { default: '10.1.0.1-10.1.0.2' } });
+    await h.client.create(CONFIGMAPS, { metadata, data: { default: '10.1.0.1-10.1.0.2' } });
     await h.clock.advance(100);
     await gateway('asking', undefined, [{ type: 'IPAddress', value: '10.1.0.1' }]);
     await h.clock.advance(100);
@@ -353,7 +352,7 @@ describe('load balancer controller', () => {
     await gateway('late');
     await h.clock.advance(100);
     assert.deepEqual(places(), { old: 'nodes', asking: '10.1.0.1', new: '10.1.0.2', late: 'nodes' });
-    const holders = h.client.all<ConfigMap>(CONFIGMAPS).find((map) => map.metadata.name === ADDRESS_HOLDERS.name);
+    const holders = h.client.all(CONFIGMAPS).find((map) => map.metadata.name === ADDRESS_HOLDERS.name);
     assert.deepEqual(holders?.data, { '10.1.0.1': 'a', '10.1.0.2': 'a' });
     await h.client.delete(CONFIGMAPS, 'kube-system', 'skein-address-pools');
     await h.clock.advance(100);
@@ -361,11 +360,11 @@ describe('load balancer controller', () => {
   });
 
   it('says why there is none, once', async () => {
-    await h.client.create<Service>(SERVICES, service('web', 80, { loadBalancerIP: '10.1.0.1' }));
+    await h.client.create(SERVICES, service('web', 80, { loadBalancerIP: '10.1.0.1' }));
     await h.clock.advance(100);
     await ready('a', '10.0.0.9', true);
     await h.clock.advance(100);
-    const said = h.client.all<Event>(EVENTS).filter(({ reason }) => reason === 'AddressNotAssigned');
+    const said = h.client.all(EVENTS).filter(({ reason }) => reason === 'AddressNotAssigned');
     assert.deepEqual(
       said.map(({ message, count }) => [message, count ?? 1]),
       [['the address 10.1.0.1 is in no address pool', 1]],

@@ -69,7 +69,7 @@ describe('the pod CIDR allocator', () => {
 
   async function start(clusterCidr: string): Promise<void> {
     const deps = { client, clock, log: silentLogger, metrics: noMetrics };
-    const nodes = new Informer<Node>(deps, NODES);
+    const nodes = new Informer(deps, NODES);
     const allocator = createPodCidrAllocator({ ...deps, nodes }, { clusterCidr });
     await nodes.start();
     await allocator.start();
@@ -78,10 +78,9 @@ describe('the pod CIDR allocator', () => {
       await nodes.stop();
     };
   }
-  const add = (name: string) =>
-    client.seed<Node>(NODES, { apiVersion: 'v1', kind: 'Node', metadata: { name } } as Node);
+  const add = (name: string) => client.seed(NODES, { apiVersion: 'v1', kind: 'Node', metadata: { name } } as Node);
   const given = () =>
-    Object.fromEntries(client.all<Node>(NODES).map(({ metadata, spec }) => [metadata.name, spec?.podCIDRs?.join()]));
+    Object.fromEntries(client.all(NODES).map(({ metadata, spec }) => [metadata.name, spec?.podCIDRs?.join()]));
 
   it('gives each node a network, once', async () => {
     add('b');

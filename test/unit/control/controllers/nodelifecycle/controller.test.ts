@@ -9,14 +9,7 @@ import {
   REPLICASETS,
   STATEFULSETS,
 } from '../../../../../src/api/resource.js';
-import type {
-  Event,
-  Node,
-  PersistentVolume,
-  PersistentVolumeClaim,
-  Pod,
-  Toleration,
-} from '../../../../../src/api/types/core-v1.js';
+import type { Node, Pod, Toleration } from '../../../../../src/api/types/core-v1.js';
 import { staleDisruptionController } from '../../../../../src/control/controllers/disruption/controller.js';
 import { nodeLifecycleController } from '../../../../../src/control/controllers/nodelifecycle/controller.js';
 import { rfc3339, type Clock } from '../../../../../src/base/clock.js';
@@ -24,7 +17,6 @@ import type { NodeLiveness, NodeTrace } from '../../../../../src/control/control
 import type { PodAnswers } from '../../../../../src/control/controllers/nodelifecycle/pod-readiness.js';
 import { taintEvictionController } from '../../../../../src/control/controllers/nodelifecycle/taint-eviction.js';
 import { KUBELET_LABEL } from '../../../../../src/api/skein/node-kinds.js';
-import type { ReplicaSet } from '../../../../../src/api/types/apps-v1.js';
 import { controllerRef } from '../../../../../src/control/controllers/claim.js';
 import { NO_DELAYS, type Delays } from '../../../../../src/control/controllers/nodelifecycle/eviction-limits.js';
 import { replicaSetController } from '../../../../../src/control/controllers/replicaset/controller.js';
@@ -80,7 +72,7 @@ const OWNER = { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'set', uid: 'se
 
 /** A pod of a ReplicaSet on node-1, unless told otherwise. */
 async function addPod(h: Harness, name: string, tolerations: Toleration[], more: Partial<Pod> = {}): Promise<Pod> {
-  const pod = await h.client.create<Pod>(PODS, {
+  const pod = await h.client.create(PODS, {
     metadata: { namespace: 'ns', name, ownerReferences: [OWNER], ...more.metadata },
     spec: { containers: [], tolerations, ...more.spec },
   });
@@ -92,10 +84,10 @@ describe('node lifecycle', () => {
   let liveness: Liveness;
   let answers: PodAnswers;
   let delays: Delays;
-  const node = () => h.client.get<Node>(NODES, '', 'node-1');
+  const node = () => h.client.get(NODES, '', 'node-1');
   const taints = async () => ((await node()).spec?.taints ?? []).map(({ key, effect }) => `${key}:${effect}`);
-  const pods = () => h.client.all<Pod>(PODS).map(({ metadata }) => metadata.name);
-  const pod = (name: string) => h.client.get<Pod>(PODS, 'ns', name);
+  const pods = () => h.client.all(PODS).map(({ metadata }) => metadata.name);
+  const pod = (name: string) => h.client.get(PODS, 'ns', name);
   /** Undoes the pod's eviction, as a merge does. */
   const restore = async (original: Pod) => {
     await h.client.delete(PODS, 'ns', original.metadata.name ?? '', { gracePeriodSeconds: 0 });
@@ -151,7 +143,7 @@ describe('node lifecycle', () => {
     assert.ok((await pod('short')).metadata.deletionTimestamp);
     await h.clock.advance(31_000);
     assert.deepEqual(pods(), ['forever']);
-    const events = h.client.all<Event>(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
+    const events = h.client.all(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
     assert.ok(events.includes('TaintManagerEviction: Marking for deletion Pod ns/short'));
   });
 
@@ -220,7 +212,7 @@ describe('node lifecycle', () => {
     const marked = (await pod('a')).status?.conditions?.filter(({ type }) => type === 'DisruptionTarget');
     assert.equal(marked?.length, 1);
     assert.ok(count('delete') > 3 && count('delete') < 20, `${count('delete')} tries`);
-    const events = h.client.all<Event>(EVENTS).filter(({ reason }) => reason === 'TaintManagerEviction');
+    const events = h.client.all(EVENTS).filter(({ reason }) => reason === 'TaintManagerEviction');
     assert.deepEqual(
       events.map((event) => event.count),
       [1],
@@ -235,7 +227,7 @@ describe('node lifecycle', () => {
     await h.clock.advance(0);
     const lost = await node();
     assert.deepEqual(await taints(), ['node.kubernetes.io/unreachable:NoSchedule'], 'until it has reported');
-    await h.client.updateStatus<Node>(NODES, { ...lost, status: readyNode('node-1').status ?? {} });
+    await h.client.updateStatus(NODES, { ...lost, status: readyNode('node-1').status ?? {} });
     await h.clock.advance(60_000);
     assert.deepEqual(await taints(), []);
     assert.equal((await pod('a')).metadata.deletionTimestamp, undefined);
@@ -243,7 +235,7 @@ describe('node lifecycle', () => {
 
   it('taints a node that is not ready, and a cordoned one', async () => {
     const live = await node();
-    await h.client.updateStatus<Node>(NODES, {
+    await h.client.updateStatus(NODES, {
       ...live,
       status: { conditions: [{ type: 'Ready', status: 'False' }] },
     });
@@ -259,7 +251,7 @@ describe('node lifecycle', () => {
   it('gives a node that nobody has heard of some time', async () => {
     h.client.seed(NODES, readyNode('node-2'));
     await h.clock.advance(39_000);
-    const ready = async () => (await h.client.get<Node>(NODES, '', 'node-2')).status?.conditions?.[0]?.status;
+    const ready = async () => (await h.client.get(NODES, '', 'node-2')).status?.conditions?.[0]?.status;
     assert.equal(await ready(), 'True');
     await h.clock.advance(2_000);
     assert.equal(await ready(), 'Unknown');
@@ -274,7 +266,7 @@ describe('node lifecycle', () => {
     for (let i = 2; i <= 40; i++) liveness.set(`node-${i}`, 'gone');
     await h.clock.advance(2_500);
     const lost = () =>
-      h.client.all<Node>(NODES).filter(({ spec }) => spec?.taints?.some(({ effect }) => effect === 'NoExecute')).length;
+      h.client.all(NODES).filter(({ spec }) => spec?.taints?.some(({ effect }) => effect === 'NoExecute')).length;
     assert.ok(lost() >= 5 && lost() <= 12, `${lost()} nodes`);
     await h.clock.advance(10_000);
     assert.equal(lost(), 39);
@@ -323,7 +315,7 @@ describe('node lifecycle', () => {
     assert.ok(writes <= 4, `written ${writes} times`);
     liveness.set('node-1', 'alive');
     await h.clock.advance(100);
-    await h.client.updateStatus<Node>(NODES, { ...(await node()), status: readyNode('node-1').status ?? {} });
+    await h.client.updateStatus(NODES, { ...(await node()), status: readyNode('node-1').status ?? {} });
     await h.clock.advance(6_000);
     assert.equal(await conditionOf('bare', 'DisruptionTarget'), undefined);
   });
@@ -355,8 +347,8 @@ describe('node lifecycle', () => {
     assert.deepEqual(await taints(), ['node.kubernetes.io/unreachable:NoSchedule']);
     assert.equal((await pod('a')).metadata.deletionTimestamp, undefined);
     liveness.set('refuge', 'alive');
-    const refuge = await h.client.get<Node>(NODES, '', 'refuge');
-    await h.client.updateStatus<Node>(NODES, { ...refuge, status: readyNode('refuge').status ?? {} });
+    const refuge = await h.client.get(NODES, '', 'refuge');
+    await h.client.updateStatus(NODES, { ...refuge, status: readyNode('refuge').status ?? {} });
     await h.clock.advance(10_000);
     assert.ok((await pod('a')).metadata.deletionTimestamp);
   });
@@ -374,13 +366,13 @@ describe('node lifecycle', () => {
 
   it('does not wait for the grace period of a pod on a lost node whose volume has one writer at a time', async () => {
     const csi = { driver: 'volumes.skein.dev', volumeHandle: 'data' };
-    await h.client.create<PersistentVolume>(PERSISTENTVOLUMES, {
+    await h.client.create(PERSISTENTVOLUMES, {
       metadata: { name: 'copied', annotations: { 'volumes.skein.dev/copies': 'node-1,node-2' } },
       spec: { csi, accessModes: ['ReadWriteOnce'] },
     });
-    await h.client.create<PersistentVolume>(PERSISTENTVOLUMES, { metadata: { name: 'local' }, spec: { csi } });
+    await h.client.create(PERSISTENTVOLUMES, { metadata: { name: 'local' }, spec: { csi } });
     for (const volumeName of ['copied', 'local']) {
-      await h.client.create<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+      await h.client.create(PERSISTENTVOLUMECLAIMS, {
         metadata: { namespace: 'ns', name: volumeName },
         spec: { volumeName },
       });
@@ -395,7 +387,7 @@ describe('node lifecycle', () => {
     assert.deepEqual(pods(), []);
   });
 
-  const active = () => h.client.all<Pod>(PODS).filter(({ metadata }) => !metadata.deletionTimestamp);
+  const active = () => h.client.all(PODS).filter(({ metadata }) => !metadata.deletionTimestamp);
   const activeNames = () => active().map(({ metadata }) => metadata.name);
 
   for (const [delay, kept] of [
@@ -422,7 +414,7 @@ describe('node lifecycle', () => {
     async function deploy(more: object = {}): Promise<void> {
       const labels = { app: 'web' };
       const template = { metadata: { labels }, spec: { containers: [], tolerations: tolerate(5), ...more } };
-      await h.client.create<ReplicaSet>(REPLICASETS, {
+      await h.client.create(REPLICASETS, {
         metadata: { namespace: 'ns', name: 'web' },
         spec: { replicas: 1, selector: { matchLabels: labels }, template },
       });
@@ -484,8 +476,8 @@ describe('node lifecycle', () => {
     async function addMember(volume: object): Promise<void> {
       const set = await h.client.create(STATEFULSETS, { metadata: { namespace: 'ns', name: 'db' } });
       const metadata = { name: 'data', annotations: { 'volumes.skein.dev/copies': 'node-1,refuge' } };
-      await h.client.create<PersistentVolume>(PERSISTENTVOLUMES, { metadata, spec: volume });
-      await h.client.create<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, {
+      await h.client.create(PERSISTENTVOLUMES, { metadata, spec: volume });
+      await h.client.create(PERSISTENTVOLUMECLAIMS, {
         metadata: { namespace: 'ns', name: 'data' },
         spec: { volumeName: 'data' },
       });

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
 import { LEASES, NODES } from '../../../../../src/api/resource.js';
-import type { Lease } from '../../../../../src/api/types/coordination-v1.js';
-import type { Node } from '../../../../../src/api/types/core-v1.js';
 import { rfc3339Micro } from '../../../../../src/base/clock.js';
 import { LeaseLiveness } from '../../../../../src/control/controllers/nodelifecycle/lease-liveness.js';
 import type { NodeTrace } from '../../../../../src/control/controllers/nodelifecycle/liveness.js';
@@ -18,11 +16,11 @@ describe('liveness of a node that is not a peer', () => {
     ready: string,
     labels: Record<string, string> = { 'skein.dev/kubelet': 'upstream' },
   ) => {
-    h.client.seed<Node>(NODES, {
+    h.client.seed(NODES, {
       metadata: { name, labels },
       status: { conditions: [{ type: 'Ready', status: ready }] },
     });
-    await h.client.create<Lease>(LEASES, { metadata: { namespace: 'kube-node-lease', name }, spec: {} });
+    await h.client.create(LEASES, { metadata: { namespace: 'kube-node-lease', name }, spec: {} });
     await h.clock.advance(0);
   };
   // The node's clock is an hour behind.

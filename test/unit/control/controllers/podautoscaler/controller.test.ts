@@ -2,13 +2,8 @@ import assert from 'node:assert/strict';
 import { conflict } from '../../../../../src/api/errors.js';
 import { DEPLOYMENTS, EVENTS, HORIZONTALPODAUTOSCALERS, NODES, PODS } from '../../../../../src/api/resource.js';
 import { KindRegistry } from '../../../../../src/api/schema/registry.js';
-import type { Deployment } from '../../../../../src/api/types/apps-v1.js';
-import type {
-  HorizontalPodAutoscaler,
-  HorizontalPodAutoscalerSpec,
-  MetricSpec,
-} from '../../../../../src/api/types/autoscaling-v2.js';
-import type { Event, Node } from '../../../../../src/api/types/core-v1.js';
+import type { HorizontalPodAutoscalerSpec, MetricSpec } from '../../../../../src/api/types/autoscaling-v2.js';
+import type { Node } from '../../../../../src/api/types/core-v1.js';
 import { podAutoscalerController } from '../../../../../src/control/controllers/podautoscaler/controller.js';
 import { deployment, harness, type Harness } from '../harness.js';
 import { FakeMetrics, podOf, type PodState } from './fixtures.js';
@@ -56,7 +51,7 @@ describe('the pod autoscaler', () => {
   /** A Deployment whose pods run, and an autoscaler for it. */
   async function scaled(replicas: number, spec: Partial<HorizontalPodAutoscalerSpec>, state: PodState = {}) {
     const made = { ...deployment(replicas), status: { replicas } };
-    h.client.seed<Deployment>(DEPLOYMENTS, made);
+    h.client.seed(DEPLOYMENTS, made);
     for (let i = 0; i < replicas; i++) {
       const pod = podOf(`p${i}`, { request: 100, ...state }, h.clock.nowMs());
       h.client.seed(PODS, { ...pod, spec: { containers: [], ...pod.spec, nodeName: `n${i}` } });
@@ -67,12 +62,12 @@ describe('the pod autoscaler', () => {
   }
   function setReady(name: string, status: string) {
     const node: Node = { metadata: { name }, status: { conditions: [{ type: 'Ready', status }] } };
-    if (!h.client.all(NODES).some(({ metadata }) => metadata.name === name)) return h.client.seed<Node>(NODES, node);
-    return h.client.updateStatus<Node>(NODES, node);
+    if (!h.client.all(NODES).some(({ metadata }) => metadata.name === name)) return h.client.seed(NODES, node);
+    return h.client.updateStatus(NODES, node);
   }
   async function autoscaler(name: string, spec: Partial<HorizontalPodAutoscalerSpec>) {
     const scaleTargetRef = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' };
-    await h.client.create<HorizontalPodAutoscaler>(HORIZONTALPODAUTOSCALERS, {
+    await h.client.create(HORIZONTALPODAUTOSCALERS, {
       metadata: { namespace: 'ns', name },
       spec: { scaleTargetRef, minReplicas: 1, maxReplicas: 10, metrics: [cpu(50)], ...spec },
     });
@@ -83,14 +78,13 @@ describe('the pod autoscaler', () => {
       Object.fromEntries(Array.from({ length: count }, (_, i) => [`p${i}`, each])),
       new Date(h.clock.nowMs()).toISOString(),
     );
-  const replicas = async () => (await h.client.get<Deployment>(DEPLOYMENTS, 'ns', 'web')).spec?.replicas;
-  const status = async (name = 'web') =>
-    (await h.client.get<HorizontalPodAutoscaler>(HORIZONTALPODAUTOSCALERS, 'ns', name)).status;
+  const replicas = async () => (await h.client.get(DEPLOYMENTS, 'ns', 'web')).spec?.replicas;
+  const status = async (name = 'web') => (await h.client.get(HORIZONTALPODAUTOSCALERS, 'ns', name)).status;
   const conditions = async (name = 'web') =>
     Object.fromEntries(
       ((await status(name))?.conditions ?? []).map(({ type, status: value, reason }) => [type, `${value} ${reason}`]),
     );
-  const events = () => h.client.all<Event>(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
+  const events = () => h.client.all(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
 
   it('grows at once and tells why, and shrinks after five minutes', async () => {
     use(100, 2);
@@ -173,7 +167,7 @@ describe('the pod autoscaler', () => {
     await scaled(1, { minReplicas: 0, metrics: [queue('5')], behavior });
     assert.equal(await replicas(), 0);
     metrics.answers.set(JOBS, [{ value: '12' }]);
-    await h.client.updateStatus<Deployment>(DEPLOYMENTS, { ...deployment(0), status: { replicas: 0 } });
+    await h.client.updateStatus(DEPLOYMENTS, { ...deployment(0), status: { replicas: 0 } });
     await h.clock.advance(15_000);
     assert.equal(await replicas(), 3);
   });

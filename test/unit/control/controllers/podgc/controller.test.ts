@@ -12,9 +12,9 @@ describe('pod garbage collector', () => {
   });
   afterEach(() => h.stop());
 
-  const names = () => h.client.all<Pod>(PODS).map(({ metadata }) => metadata.name);
+  const names = () => h.client.all(PODS).map(({ metadata }) => metadata.name);
   const seed = (name: string, pod: Partial<Pod>, nodeName?: string) =>
-    h.client.seed<Pod>(PODS, {
+    h.client.seed(PODS, {
       ...pod,
       metadata: { namespace: 'ns', name, ...pod.metadata },
       spec: { containers: [], ...(nodeName ? { nodeName } : {}) },

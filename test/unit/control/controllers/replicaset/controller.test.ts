@@ -3,18 +3,17 @@ import fc from 'fast-check';
 import { ApiError } from '../../../../../src/api/errors.js';
 import { controllerOf } from '../../../../../src/api/object.js';
 import { EVENTS, PODS, REPLICASETS, REPLICATION_CONTROLLERS } from '../../../../../src/api/resource.js';
-import type { ReplicaSet } from '../../../../../src/api/types/apps-v1.js';
-import type { Event, Pod, ReplicationController } from '../../../../../src/api/types/core-v1.js';
+import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import {
   replicaSetController,
   replicationController,
 } from '../../../../../src/control/controllers/replicaset/controller.js';
 import { endTerminating, harness, replicaSet, runPod, type Harness } from '../harness.js';
 
-const podsOf = (h: Harness) => h.client.all<Pod>(PODS);
-const reasons = (h: Harness) => h.client.all<Event>(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
+const podsOf = (h: Harness) => h.client.all(PODS);
+const reasons = (h: Harness) => h.client.all(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
 const scaleTo = (h: Harness, replicas: number) =>
-  h.client.patch<ReplicaSet>(REPLICASETS, 'ns', 'web', 'merge', { spec: { replicas } });
+  h.client.patch(REPLICASETS, 'ns', 'web', 'merge', { spec: { replicas } });
 
 describe('ReplicaSet controller', () => {
   let h: Harness;
@@ -36,7 +35,7 @@ describe('ReplicaSet controller', () => {
       await runPod(h, pod, true);
     }
     await h.clock.advance(100);
-    const { status } = await h.client.get<ReplicaSet>(REPLICASETS, 'ns', 'web');
+    const { status } = await h.client.get(REPLICASETS, 'ns', 'web');
     assert.deepEqual(status, {
       replicas: 3,
       fullyLabeledReplicas: 3,
@@ -56,7 +55,7 @@ describe('ReplicaSet controller', () => {
     for (const pod of podsOf(h)) {
       await runPod(h, pod, true);
       await h.clock.advance(50);
-      const ready = (await h.client.get<ReplicaSet>(REPLICASETS, 'ns', 'web')).status?.readyReplicas;
+      const ready = (await h.client.get(REPLICASETS, 'ns', 'web')).status?.readyReplicas;
       if (told.at(-1) !== ready) told.push(ready);
     }
     return told;
@@ -67,9 +66,9 @@ describe('ReplicaSet controller', () => {
     const web = replicaSet(20);
     // One that is being deleted makes no pods, which would count here.
     const old = { name: 'old', deletionTimestamp: '2026-01-01T00:00:00Z', finalizers: ['example.com/stay'] };
-    h.client.seed<ReplicaSet>(REPLICASETS, { ...web, metadata: { ...web.metadata, ownerReferences, ...old } });
+    h.client.seed(REPLICASETS, { ...web, metadata: { ...web.metadata, ownerReferences, ...old } });
     await h.run(replicaSetController(h));
-    await h.client.create<ReplicaSet>(REPLICASETS, { ...web, metadata: { ...web.metadata, ownerReferences } });
+    await h.client.create(REPLICASETS, { ...web, metadata: { ...web.metadata, ownerReferences } });
     assert.deepEqual(await progress(), [1, 5, 10, 15, 20]);
   });
 
@@ -80,13 +79,13 @@ describe('ReplicaSet controller', () => {
     const [pod] = podsOf(h);
     await runPod(h, pod as Pod, false);
     await h.clock.advance(1);
-    assert.equal((await h.client.get<ReplicaSet>(REPLICASETS, 'ns', 'web')).status?.readyReplicas, 29);
+    assert.equal((await h.client.get(REPLICASETS, 'ns', 'web')).status?.readyReplicas, 29);
   });
 
   it('keeps the pods of ReplicationControllers likewise, which select by a plain map', async () => {
     await h.run(replicationController(h));
     const template = { metadata: { labels: { app: 'old' } }, spec: { containers: [{ name: 'c', image: 'i' }] } };
-    await h.client.create<ReplicationController>(REPLICATION_CONTROLLERS, {
+    await h.client.create(REPLICATION_CONTROLLERS, {
       metadata: { namespace: 'ns', name: 'old' },
       spec: { replicas: 2, selector: { app: 'old' }, template },
     });
@@ -97,7 +96,7 @@ describe('ReplicaSet controller', () => {
     await h.client.delete(PODS, 'ns', first?.metadata.name ?? '');
     await h.clock.advance(100);
     assert.equal(podsOf(h).length, 2);
-    const { status } = await h.client.get<ReplicationController>(REPLICATION_CONTROLLERS, 'ns', 'old');
+    const { status } = await h.client.get(REPLICATION_CONTROLLERS, 'ns', 'old');
     assert.equal(status?.replicas, 2);
   });
 
@@ -107,11 +106,11 @@ describe('ReplicaSet controller', () => {
     await h.clock.advance(10);
     await runPod(h, podsOf(h)[0] as Pod, true);
     await h.clock.advance(5_000);
-    const early = await h.client.get<ReplicaSet>(REPLICASETS, 'ns', 'web');
+    const early = await h.client.get(REPLICASETS, 'ns', 'web');
     assert.equal(early.status?.readyReplicas, 1);
     assert.equal(early.status?.availableReplicas, undefined);
     await h.clock.advance(6_000);
-    const late = await h.client.get<ReplicaSet>(REPLICASETS, 'ns', 'web');
+    const late = await h.client.get(REPLICASETS, 'ns', 'web');
     assert.equal(late.status?.availableReplicas, 1);
   });
 
@@ -142,12 +141,12 @@ describe('ReplicaSet controller', () => {
     await h.run(replicaSetController(h));
     await h.client.create(REPLICASETS, replicaSet(1));
     await h.clock.advance(10);
-    const adopted = await h.client.get<Pod>(PODS, 'ns', 'orphan');
+    const adopted = await h.client.get(PODS, 'ns', 'orphan');
     assert.equal(controllerOf(adopted)?.name, 'web');
     assert.equal(podsOf(h).length, 1);
     await h.client.patch(PODS, 'ns', 'orphan', 'merge', { metadata: { labels: { app: 'other' } } });
     await h.clock.advance(10);
-    assert.equal(controllerOf(await h.client.get<Pod>(PODS, 'ns', 'orphan')), undefined);
+    assert.equal(controllerOf(await h.client.get(PODS, 'ns', 'orphan')), undefined);
     assert.equal(podsOf(h).length, 2);
   });
 
@@ -157,11 +156,11 @@ describe('ReplicaSet controller', () => {
     await h.run(replicaSetController(h));
     await h.client.create(REPLICASETS, replicaSet(20));
     await h.clock.advance(0);
-    const failed = await h.client.get<ReplicaSet>(REPLICASETS, 'ns', 'web');
+    const failed = await h.client.get(REPLICASETS, 'ns', 'web');
     assert.equal(failed.status?.conditions?.[0]?.reason, 'FailedCreate');
     assert.ok(reasons(h).includes('FailedCreate: Error creating: exceeded quota'));
     await h.clock.advance(1_000);
-    const recovered = await h.client.get<ReplicaSet>(REPLICASETS, 'ns', 'web');
+    const recovered = await h.client.get(REPLICASETS, 'ns', 'web');
     assert.equal(podsOf(h).length, 20);
     assert.equal(h.client.writes(PODS).length, 25);
     assert.equal(recovered.status?.conditions, undefined);

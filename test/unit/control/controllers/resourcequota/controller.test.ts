@@ -30,8 +30,7 @@ describe('the quota controller', () => {
   afterEach(() => h.stop());
 
   const run = () => h.run(resourceQuotaController(h, { resources: () => resources }));
-  const status = (name = 'q') =>
-    h.client.all<ResourceQuota>(RESOURCEQUOTAS).find(({ metadata }) => metadata.name === name)?.status;
+  const status = (name = 'q') => h.client.all(RESOURCEQUOTAS).find(({ metadata }) => metadata.name === name)?.status;
   const writes = () =>
     h.client.calls.filter(({ verb, resource }) => verb === 'updateStatus' && resource === RESOURCEQUOTAS);
 
@@ -62,8 +61,8 @@ describe('the quota controller', () => {
     await run();
     assert.equal(status()?.used?.['pods'], '3');
     const before = writes().length;
-    const ended = await h.client.get<Pod>(PODS, 'ns', 'a');
-    await h.client.updateStatus<Pod>(PODS, { ...ended, status: { phase: 'Failed' } });
+    const ended = await h.client.get(PODS, 'ns', 'a');
+    await h.client.updateStatus(PODS, { ...ended, status: { phase: 'Failed' } });
     await h.client.delete(PODS, 'ns', 'b', { gracePeriodSeconds: 0 });
     await h.clock.advance(100);
     assert.deepEqual(status()?.used, { 'count/pods': '2', pods: '1' });

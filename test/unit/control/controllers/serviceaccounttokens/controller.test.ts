@@ -17,14 +17,14 @@ describe('the service account token controller', () => {
   afterEach(() => h.stop());
 
   const account = (name: string, more: Partial<ServiceAccount> = {}) =>
-    h.client.create<ServiceAccount>(SERVICEACCOUNTS, { metadata: { name, namespace: 'ns' }, ...more });
+    h.client.create(SERVICEACCOUNTS, { metadata: { name, namespace: 'ns' }, ...more });
   const secret = (name: string, of: string, more: Partial<Secret> = {}) =>
-    h.client.create<Secret>(SECRETS, {
+    h.client.create(SECRETS, {
       metadata: { name, namespace: 'ns', annotations: { 'kubernetes.io/service-account.name': of } },
       type: 'kubernetes.io/service-account-token',
       ...more,
     });
-  const get = (name: string) => h.client.get<Secret>(SECRETS, 'ns', name);
+  const get = (name: string) => h.client.get(SECRETS, 'ns', name);
   const text = (base64 = '') => Buffer.from(base64, 'base64').toString();
 
   it('fills a Secret that names an account, and fills again what is taken out', async () => {
@@ -37,7 +37,7 @@ describe('the service account token controller', () => {
     assert.equal(text(filled.data?.['namespace']), 'ns');
     assert.equal(filled.metadata.annotations?.['kubernetes.io/service-account.uid'], made.metadata.uid);
     const { token: _token, ...data } = filled.data ?? {};
-    await h.client.update<Secret>(SECRETS, { ...filled, data });
+    await h.client.update(SECRETS, { ...filled, data });
     await h.clock.advance(100);
     assert.equal(text((await get('s')).data?.['token']), 'token of robot for s');
   });
@@ -67,7 +67,7 @@ describe('the service account token controller', () => {
     await h.clock.advance(100);
     await h.client.delete(SECRETS, 'ns', 's');
     await h.clock.advance(100);
-    const { secrets } = await h.client.get<ServiceAccount>(SERVICEACCOUNTS, 'ns', 'robot');
+    const { secrets } = await h.client.get(SERVICEACCOUNTS, 'ns', 'robot');
     assert.deepEqual(secrets, []);
   });
 });

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { serviceUnavailable } from '../../../../../src/api/errors.js';
 import { controllerOf } from '../../../../../src/api/object.js';
 import { CONTROLLERREVISIONS, EVENTS, PODS, STATEFULSETS } from '../../../../../src/api/resource.js';
-import type { ControllerRevision, StatefulSet, StatefulSetSpec } from '../../../../../src/api/types/apps-v1.js';
-import type { Event, PersistentVolumeClaim, Pod } from '../../../../../src/api/types/core-v1.js';
+import type { StatefulSet, StatefulSetSpec } from '../../../../../src/api/types/apps-v1.js';
+import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import { statefulSetController } from '../../../../../src/control/controllers/statefulset/controller.js';
 import { plan } from '../../../../../src/control/controllers/statefulset/plan.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../../../src/control/controllers/volumeprotection/controller.js';
@@ -22,15 +22,15 @@ const statefulSet = (replicas: number, spec: Partial<StatefulSetSpec> = {}): Sta
 });
 const names = (h: Harness) =>
   h.client
-    .all<Pod>(PODS)
+    .all(PODS)
     .map(({ metadata }) => metadata.name ?? '')
     .toSorted();
-const reasons = (h: Harness) => h.client.all<Event>(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
-const podOf = (h: Harness, name: string) => h.client.get<Pod>(PODS, 'ns', name);
-const setOf = (h: Harness) => h.client.get<StatefulSet>(STATEFULSETS, 'ns', 'web');
+const reasons = (h: Harness) => h.client.all(EVENTS).map(({ reason, message }) => `${reason}: ${message}`);
+const podOf = (h: Harness, name: string) => h.client.get(PODS, 'ns', name);
+const setOf = (h: Harness) => h.client.get(STATEFULSETS, 'ns', 'web');
 const patch = (h: Harness, spec: object) => h.client.patch(STATEFULSETS, 'ns', 'web', 'merge', { spec });
 const revisionsOf = (h: Harness) =>
-  h.client.all<ControllerRevision>(CONTROLLERREVISIONS).toSorted((a, b) => Number(a.revision) - Number(b.revision));
+  h.client.all(CONTROLLERREVISIONS).toSorted((a, b) => Number(a.revision) - Number(b.revision));
 const imageOf = ({ spec }: Pod) => spec?.containers[0]?.image;
 
 /** Ends what is being deleted and runs what is not, until nothing changes any more. Returns the order of deletions. */
@@ -38,7 +38,7 @@ async function settle(h: Harness): Promise<string[]> {
   const gone: string[] = [];
   for (let i = 0; i < 40; i++) {
     await h.clock.advance(20);
-    const pods = h.client.all<Pod>(PODS);
+    const pods = h.client.all(PODS);
     const going = pods.filter(({ metadata }) => metadata.deletionTimestamp);
     const starting = pods.filter(({ metadata, status }) => !metadata.deletionTimestamp && status?.phase === 'Pending');
     if (going.length + starting.length === 0) return gone;
@@ -144,7 +144,7 @@ describe('StatefulSet controller', () => {
     await h.client.create(STATEFULSETS, statefulSet(1));
     await settle(h);
     const before = await podOf(h, 'web-0');
-    await h.client.updateStatus<Pod>(PODS, { ...before, status: { phase: 'Failed' } });
+    await h.client.updateStatus(PODS, { ...before, status: { phase: 'Failed' } });
     await h.clock.advance(50);
     await settle(h);
     assert.notEqual((await podOf(h, 'web-0')).metadata.uid, before.metadata.uid);
@@ -236,8 +236,7 @@ describe('StatefulSet controller', () => {
       volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: { accessModes: ['ReadWriteOnce'] } }],
       persistentVolumeClaimRetentionPolicy: retention,
     });
-    const claimOf = (ordinal: number) =>
-      h.client.get<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, 'ns', `data-web-${ordinal}`);
+    const claimOf = (ordinal: number) => h.client.get(PERSISTENTVOLUMECLAIMS, 'ns', `data-web-${ordinal}`);
     await h.client.create(STATEFULSETS, statefulSet(2, claims({ whenDeleted: 'Retain', whenScaled: 'Retain' })));
     await settle(h);
     assert.deepEqual((await podOf(h, 'web-1')).spec?.volumes, [
@@ -302,7 +301,7 @@ describe('StatefulSet controller', () => {
     await settle(h);
     const error = serviceUnavailable('no majority');
     h.client.failNext({ resource: PODS, verb: 'create', times: 8, error });
-    const [lost] = h.client.all<Pod>(PODS);
+    const [lost] = h.client.all(PODS);
     await h.client.delete(PODS, 'ns', lost?.metadata.name ?? '');
     await endTerminating(h);
     const before = h.client.writes(PODS).length;

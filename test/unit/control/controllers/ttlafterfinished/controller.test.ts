@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { rfc3339 } from '../../../../../src/base/clock.js';
 import { JOBS } from '../../../../../src/api/resource.js';
-import type { Job } from '../../../../../src/api/types/batch-v1.js';
 import { ttlAfterFinishedController } from '../../../../../src/control/controllers/ttlafterfinished/controller.js';
 import { harness, template, type Harness } from '../harness.js';
 
@@ -9,15 +8,14 @@ describe('TTL-after-finished controller', () => {
   let h: Harness;
   const create = async (name: string, ttlSecondsAfterFinished: number | undefined, type?: string) => {
     const at = rfc3339(h.clock.nowMs());
-    h.client.seed<Job>(JOBS, {
+    h.client.seed(JOBS, {
       metadata: { namespace: 'ns', name },
       spec: { template: template(), ...(ttlSecondsAfterFinished === undefined ? {} : { ttlSecondsAfterFinished }) },
       status: { conditions: type ? [{ type, status: 'True', lastTransitionTime: at }] : [] },
     });
     await h.clock.advance(10);
   };
-  const left = () =>
-    h.client.all<Job>(JOBS).flatMap(({ metadata }) => (metadata.deletionTimestamp ? [] : [metadata.name]));
+  const left = () => h.client.all(JOBS).flatMap(({ metadata }) => (metadata.deletionTimestamp ? [] : [metadata.name]));
   beforeEach(async () => {
     h = harness();
     await h.run(ttlAfterFinishedController(h));
@@ -28,7 +26,7 @@ describe('TTL-after-finished controller', () => {
     await create('complete', 60, 'Complete');
     await create('failed', 0, 'Failed');
     assert.deepEqual(left(), ['complete']);
-    assert.deepEqual(h.client.all<Job>(JOBS).find(({ metadata }) => metadata.name === 'failed')?.metadata.finalizers, [
+    assert.deepEqual(h.client.all(JOBS).find(({ metadata }) => metadata.name === 'failed')?.metadata.finalizers, [
       'foregroundDeletion',
     ]);
     await h.clock.advance(59_000);

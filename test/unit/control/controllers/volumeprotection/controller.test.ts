@@ -32,7 +32,7 @@ describe('the protection of volumes in use', () => {
       ...(nodeName ? { nodeName } : {}),
     },
   });
-  const claims = () => h.client.all<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS);
+  const claims = () => h.client.all(PERSISTENTVOLUMECLAIMS);
 
   it('keeps a claim until the last pod that uses it is gone', async () => {
     await h.client.create(PERSISTENTVOLUMECLAIMS, claim([FINALIZER]));
@@ -48,7 +48,7 @@ describe('the protection of volumes in use', () => {
 
   it('releases an ephemeral claim when its pod has shut down and only waits for it', async () => {
     const volumes = [{ name: 'data', ephemeral: { volumeClaimTemplate: { spec: {} } } }];
-    const { metadata } = await h.client.create<Pod>(PODS, {
+    const { metadata } = await h.client.create(PODS, {
       metadata: { namespace: 'ns', name: 'user', finalizers: ['foregroundDeletion'] },
       spec: { containers: [{ name: 'c', image: 'x' }], nodeName: 'node-1', volumes },
     });
@@ -83,7 +83,7 @@ describe('the protection of volumes in use', () => {
   for (const [what, end] of Object.entries(endings)) {
     it(`keeps a claim until its snapshot ${what}`, async () => {
       await h.client.create(PERSISTENTVOLUMECLAIMS, claim());
-      const snapshot = await h.client.create<VolumeSnapshot>(VOLUMESNAPSHOTS, {
+      const snapshot = await h.client.create(VOLUMESNAPSHOTS, {
         metadata: { namespace: 'ns', name: 'last' },
         spec: { source: { persistentVolumeClaimName: 'data' } },
       });
@@ -117,17 +117,17 @@ describe('the protection of volumes in use', () => {
     const name = 'disk';
     const volume: PersistentVolume = { metadata: { name, finalizers: ['kubernetes.io/pv-protection'] }, spec: {} };
     const made = await h.client.create(PERSISTENTVOLUMES, volume);
-    const bound = await h.client.updateStatus<PersistentVolume>(PERSISTENTVOLUMES, {
+    const bound = await h.client.updateStatus(PERSISTENTVOLUMES, {
       ...made,
       status: { phase: 'Bound' },
     });
     await h.run(volumeProtectionController(h));
     await h.client.delete(PERSISTENTVOLUMES, '', name);
     await h.clock.advance(1000);
-    const [leaving] = h.client.all<PersistentVolume>(PERSISTENTVOLUMES);
+    const [leaving] = h.client.all(PERSISTENTVOLUMES);
     assert.equal(leaving?.metadata.uid, bound.metadata.uid);
     assert.ok(leaving);
-    await h.client.updateStatus<PersistentVolume>(PERSISTENTVOLUMES, { ...leaving, status: { phase: 'Released' } });
+    await h.client.updateStatus(PERSISTENTVOLUMES, { ...leaving, status: { phase: 'Released' } });
     await h.clock.advance(1000);
     assert.deepEqual(h.client.all(PERSISTENTVOLUMES), []);
   });

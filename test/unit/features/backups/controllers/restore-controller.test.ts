@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { backupId, backupsIn, manifestTags, partTags, type Manifest } from '../../../../../src/api/backups/catalog.js';
 import type { StoredObject } from '../../../../../src/api/backups/contents.js';
-import { BackupError, BACKUPRESTORES, type BackupRestore } from '../../../../../src/api/backups/resources.js';
+import { BackupError, BACKUPRESTORES } from '../../../../../src/api/backups/resources.js';
 import {
   NAMESPACES,
   NODES,
@@ -11,7 +11,6 @@ import {
   STORAGECLASSES,
 } from '../../../../../src/api/resource.js';
 import { ANNOTATION, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
-import type { ServiceAccount } from '../../../../../src/api/types/core-v1.js';
 import type { BackupActions, OpenTarget } from '../../../../../src/features/backups/controllers/actions.js';
 import { backupControllers } from '../../../../../src/features/backups/controllers/controllers.js';
 import { harness, type Harness } from '../../../control/controllers/harness.js';
@@ -73,7 +72,7 @@ describe('a restore', () => {
       backupControllers(h, { clusterId: 'own', open: () => Promise.resolve(target) } as unknown as BackupActions),
     );
     await h.clock.advance(90_000);
-    return h.client.all<BackupRestore>(BACKUPRESTORES)[0]?.status ?? {};
+    return h.client.all(BACKUPRESTORES)[0]?.status ?? {};
   }
 
   beforeEach(() => {
@@ -91,10 +90,7 @@ describe('a restore', () => {
       h.client.seed(SERVICEACCOUNTS, { ...blank, ...(own && { imagePullSecrets: own }) });
       await h.clock.advance(5_000);
       await restore(async (claim) => void (await bind(claim)), [{ ...SERVICEACCOUNTS, object }]);
-      assert.deepEqual(
-        h.client.all<ServiceAccount>(SERVICEACCOUNTS)[0]?.imagePullSecrets,
-        own ?? object.imagePullSecrets,
-      );
+      assert.deepEqual(h.client.all(SERVICEACCOUNTS)[0]?.imagePullSecrets, own ?? object.imagePullSecrets);
     });
   }
 

@@ -8,9 +8,9 @@ import {
   type BackupScheduleSpec,
 } from '../../../../../src/api/backups/resources.js';
 import { backupWarnings } from '../../../../../src/api/backups/summary.js';
+import type { KubeObject } from '../../../../../src/api/object.js';
 import { EVENTS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../../../src/api/resource.js';
 import { ANNOTATION, COPIES, NESTED_SUBVOLUMES, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
-import type { Event } from '../../../../../src/api/types/core-v1.js';
 import type { BackupActions, OpenTarget, VolumeJob } from '../../../../../src/features/backups/controllers/actions.js';
 import { backupControllers } from '../../../../../src/features/backups/controllers/controllers.js';
 import type { Hook } from '../../../../../src/features/backups/controllers/hooks.js';
@@ -53,7 +53,7 @@ class FakeActions implements BackupActions {
   open(_: unknown, signal: AbortSignal): Promise<OpenTarget> {
     const add = (tags: string[]) => void this.snapshots?.push({ id: String(++this.serial), tags });
     const objects = [PERSISTENTVOLUMES, PERSISTENTVOLUMECLAIMS].flatMap((kind) =>
-      this.h.client.all(kind).map((object) => ({ ...kind, object })),
+      this.h.client.all<KubeObject>(kind).map((object) => ({ ...kind, object })),
     );
     const target: Partial<OpenTarget> = {
       list: () =>
@@ -89,20 +89,20 @@ async function untilInterrupted(signal: AbortSignal): Promise<void> {
 describe('a backup schedule', () => {
   let h: Harness;
   let fake: FakeActions;
-  const schedule = () => h.client.all<BackupSchedule>(BACKUPSCHEDULES)[0] ?? assert.fail('no schedule');
+  const schedule = () => h.client.all(BACKUPSCHEDULES)[0] ?? assert.fail('no schedule');
   const status = () => schedule().status ?? {};
   const count = (what: string) => fake.done.filter((one) => one === what).length;
   const warnings = () => backupWarnings([schedule()], [], h.clock.nowMs()).join('\n');
   const reasons = () =>
     h.client
-      .all<Event>(EVENTS)
+      .all(EVENTS)
       .filter(({ type }) => type === 'Warning')
       .map(({ reason }) => reason);
 
   async function start(more: Partial<BackupScheduleSpec> = {}, initial: BackupSchedule['status'] = {}): Promise<void> {
     const target = { url: 's3:host/bucket', secretName: 's' };
     const spec = { schedule: '@every 2h', trialSchedule: 'never', retention: { last: 1 }, target, ...more };
-    const created = h.client.seed<BackupSchedule>(BACKUPSCHEDULES, { metadata: { name: 'main' }, spec });
+    const created = h.client.seed(BACKUPSCHEDULES, { metadata: { name: 'main' }, spec });
     await h.client.updateStatus(BACKUPSCHEDULES, { ...created, status: initial });
     await h.run(backupControllers(h, fake));
     await h.clock.advance(1_000);
@@ -263,7 +263,7 @@ describe('a backup schedule', () => {
   it('warns that the archive of a volume with nested subvolumes is incomplete', async () => {
     const claim = await h.client.get(PERSISTENTVOLUMECLAIMS, 'ns', 'data');
     const nested = { ...claim, status: { phase: 'Bound', conditions: [{ type: NESTED_SUBVOLUMES, status: 'True' }] } };
-    await h.client.updateStatus(PERSISTENTVOLUMECLAIMS, nested);
+    await h.client.updateStatus<KubeObject>(PERSISTENTVOLUMECLAIMS, nested);
     await start();
     assert.match(warnings(), /with warnings: claim ns\/data: its archive is incomplete/);
   });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { PROTECTIONS, type Phase, type Protection } from '../../../../../src/api/federation/protection.js';
+import { PROTECTIONS, type Phase } from '../../../../../src/api/federation/protection.js';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { LEASE_METHOD } from '../../../../../src/features/federation/lease/lease-calls.js';
 import type { Outcome } from '../../../../../src/features/federation/lease/register.js';
@@ -14,7 +14,7 @@ describe("a renewal of the lease at the protection's other cluster", () => {
   async function renew(phase: Phase, peerId: string, epoch: number): Promise<boolean> {
     const client = new MemoryClient({ clock: new ManualClock(), random: seededRandom(1) });
     const spec = { peer: 'other', mode: 'Exclusive' } as const;
-    const { metadata } = await client.create<Protection>(PROTECTIONS, { metadata: { name: 'shop' }, spec });
+    const { metadata } = await client.create(PROTECTIONS, { metadata: { name: 'shop' }, spec });
     const state = { uid: metadata.uid ?? '', id: 'one', mode: spec.mode, peerId, witnessId: 'third', sinceMs: 0 };
     await writeState(client, 'shop', { ...state, phase, epoch: 2 });
     const handlers = new Map<string, RequestHandler>();

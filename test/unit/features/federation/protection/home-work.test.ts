@@ -82,8 +82,8 @@ describe('a cluster that stops being the home', () => {
         kinds.CUSTOMRESOURCEDEFINITIONS,
         manifestOf({ resource: GATEWAYS, spec: {}, status: {}, columns: {} }),
       );
-      await client.create(kinds.SERVICES, service('web', OWN));
-      await client.create(GATEWAYS, gateway('web', OWN));
+      await client.create<KubeObject>(kinds.SERVICES, service('web', OWN));
+      await client.create<KubeObject>(GATEWAYS, gateway('web', OWN));
       context = contextIn('Stopping');
       await saveAndRemove(context);
     });

@@ -104,12 +104,12 @@ describe('a former home', () => {
       ['owner', false],
       ['ephemeral', true],
     ] as const) {
-      const { metadata } = await client.create<KubeObject>(PODS, { metadata: { namespace: 'shop', name } });
+      const { metadata } = await client.create(PODS, { metadata: { namespace: 'shop', name } });
       const ownerReferences = [{ apiVersion: 'v1', kind: 'Pod', name, uid: metadata.uid ?? '', controller }];
       await client.create(PERSISTENTVOLUMECLAIMS, { metadata: { namespace: 'shop', name, ownerReferences } });
     }
     await sweep(client, 'shop', []);
-    const left = client.all<KubeObject>(PODS).map(({ metadata }) => [metadata.name, metadata.finalizers]);
+    const left = client.all(PODS).map(({ metadata }) => [metadata.name, metadata.finalizers]);
     assert.deepEqual(left, [['owner', ['orphan']]]);
   });
 });

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { OCI_MANIFEST } from '../../../../../src/api/registry/manifest.js';
 import { recordOf, toConfigMap, type ImageRecord } from '../../../../../src/api/registry/records.js';
 import { CONFIGMAPS, REPLICASETS } from '../../../../../src/api/resource.js';
-import type { ConfigMap } from '../../../../../src/api/types/core-v1.js';
 import { registryImagesController } from '../../../../../src/features/registry/collector/controller.js';
 import { harness, replicaSet, template, type Harness } from '../../../control/controllers/harness.js';
 
@@ -29,7 +28,7 @@ describe("collection in the cluster's registry", () => {
   let h: Harness;
   const left = () =>
     h.client
-      .all<ConfigMap>(CONFIGMAPS)
+      .all(CONFIGMAPS)
       .flatMap((map) => recordOf(map) ?? [])
       .map((record) => (record.kind === 'tag' ? record.tag : record.digest.slice(-1)))
       .toSorted();

@@ -9,7 +9,7 @@ import { noMetrics } from '../../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../../src/base/random.js';
 import { PERSISTENTVOLUMES } from '../../../../../src/api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
-import type { Node, PersistentVolume } from '../../../../../src/api/types/core-v1.js';
+import type { Node } from '../../../../../src/api/types/core-v1.js';
 import { PoolError } from '../../../../../src/node/volumes/pool/volume-pool.js';
 import { Replicator } from '../../../../../src/node/volumes/replicated/replicator.js';
 import type { SnapshotNumber } from '../../../../../src/node/volumes/replicated/snapshot-number.js';
@@ -84,7 +84,7 @@ describe('copies of volumes', () => {
     const { port } = server.address() as AddressInfo;
     least = undefined;
     client = new MemoryClient({ clock, random: seededRandom(1) });
-    await client.create<PersistentVolume>(PERSISTENTVOLUMES, {
+    await client.create(PERSISTENTVOLUMES, {
       metadata: { name: 'v' },
       spec: { csi: { driver: SKEIN_DRIVER, volumeHandle: 'v', volumeAttributes: { copies: '1', syncSeconds: '5' } } },
     });
@@ -105,7 +105,7 @@ describe('copies of volumes', () => {
         log: silentLogger,
         metrics: noMetrics,
         nodes: lister(() => [other, ...slow]),
-        volumes: lister(() => client.all<PersistentVolume>(PERSISTENTVOLUMES)),
+        volumes: lister(() => client.all(PERSISTENTVOLUMES)),
         leases: {
           grants: 0,
           leaseOf: () => undefined,
@@ -160,7 +160,7 @@ describe('copies of volumes', () => {
     other = node('True');
     slow = [{ ...other, metadata: { name: 'c' } }];
   }
-  const notes = () => client.all<PersistentVolume>(PERSISTENTVOLUMES)[0]?.metadata.annotations;
+  const notes = () => client.all(PERSISTENTVOLUMES)[0]?.metadata.annotations;
 
   it('are sent when there is a machine for them, and then every few seconds', async () => {
     await pass(7_000);
@@ -212,9 +212,9 @@ describe('copies of volumes', () => {
     await pass(1_000);
     receive = () => Promise.reject(new Error('the agent starts again'));
     await pass(15_000);
-    assert.deepEqual(client.all<PersistentVolume>(PERSISTENTVOLUMES).map(nodesOfVolume), [['a', 'b']]);
+    assert.deepEqual(client.all(PERSISTENTVOLUMES).map(nodesOfVolume), [['a', 'b']]);
     assert.deepEqual(
-      client.all<PersistentVolume>(PERSISTENTVOLUMES).map((one) => annotationOf(one, BEHIND)),
+      client.all(PERSISTENTVOLUMES).map((one) => annotationOf(one, BEHIND)),
       ['b'],
     );
     assert.deepEqual(spared, [{ term: 1, count: 1 }]);

@@ -43,7 +43,7 @@ describe('the right to write to a volume', () => {
     uptimeMs = 0,
   ): Promise<WriteLeases> {
     const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
-    const leases = new Informer<Lease>(deps, LEASES, { namespace: LEASE_NAMESPACE });
+    const leases = new Informer(deps, LEASES, { namespace: LEASE_NAMESPACE });
     const local = () => Promise.resolve({ hasVolume: true, snapshots: [COPY] });
     const acts = {
       discard: done,
@@ -86,7 +86,7 @@ describe('the right to write to a volume', () => {
     await leases.start();
     return own;
   }
-  const holder = () => client.all<Lease>(LEASES)[0]?.spec?.holderIdentity;
+  const holder = () => client.all(LEASES)[0]?.spec?.holderIdentity;
   async function pass(ms: number): Promise<void> {
     for (let left = ms; left >= 0; left -= 500) await clock.advance(500);
   }
@@ -192,7 +192,7 @@ describe('the right to write to a volume', () => {
     assert.deepEqual([holder(), failovers], ['b', []]);
   });
 
-  const lease = () => client.all<Lease>(LEASES)[0] as Lease;
+  const lease = () => client.all(LEASES)[0] as Lease;
   const refused = (one: WriteLeases, why: RegExp) =>
     Promise.all([assert.rejects(one.acquire('v'), why), pass(VOLUME_TAKEOVER_MS)]);
 
