@@ -46,7 +46,7 @@ export class ClusterMetrics {
   text(): string {
     const services = this.store.list(APISERVICES);
     const unavailable = services.map((one) => ({
-      labels: { name: one.metadata.name ?? '' },
+      labels: { name: one.metadata.name },
       value: Number(isUnavailable(one)),
     }));
     return [

@@ -47,7 +47,7 @@ export async function createKubeletToken(deps: Deps, ttlMs: number): Promise<str
     const ca = await dataOf(client, { namespace: CLUSTER_INFO.namespace, name: 'kube-root-ca.crt' });
     return joinCommands(`${id}.${secret}`, ca['ca.crt'] ?? '', network);
   }
-  await client.delete(SECRETS, metadata.namespace ?? '', metadata.name ?? '');
+  await client.delete(SECRETS, metadata.namespace, metadata.name);
   throw new CliError(
     'the cluster did not get ready for kubelets: see skein status, and check that a peer has an address other than loopback',
     1,

@@ -41,6 +41,6 @@ export async function confirmSalvage(flags: ConfirmFlags, context: CliContext): 
       context,
     );
   }
-  await client.delete(CONFIGMAPS, namespace, name, { preconditions: { uid: note.metadata.uid ?? '' } });
+  await client.delete(CONFIGMAPS, namespace, name, { preconditions: { uid: note.metadata.uid } });
   context.stdout.write('confirmed; garbage collection resumes\n');
 }

@@ -27,7 +27,7 @@ export async function uncopiedVolumes(client: Pick<Client, 'list'>): Promise<Unc
   const nodes = await client.list(NODES, known);
   const ready = new Set(nodes.items.filter(isReady).map(({ metadata }) => metadata.name));
   return volumes.flatMap((volume) => {
-    const { name = '' } = volume.metadata;
+    const { name } = volume.metadata;
     const state = copyStateOf(volume, leaseNamed.get(writeLeaseName(name)), (node) => ready.has(node));
     if (!state || state.current.length > 0) return [];
     const claim = volume.spec?.claimRef;

@@ -106,7 +106,7 @@ export async function listAll(client: HttpClient, flags: ListFlags, context: Cli
   const silent: string[] = [];
   const ask = async () => {
     for (let node = waiting.shift(); node; node = waiting.shift()) {
-      const { name = '' } = node.metadata;
+      const { name } = node.metadata;
       try {
         if (!isReady(node)) throw new CliError('it is not ready');
         found.push(...(await listNode(client, name)));
@@ -200,7 +200,7 @@ export async function restore(client: HttpClient, entry: Found, wanted: Persiste
   });
   if (present && trashIdOf(present) !== entry.id)
     throw new CliError(`the claim ${namespace}/${name} exists: delete it first, or choose another name with --claim`);
-  const { uid = '' } = (present ?? (await client.create(PERSISTENTVOLUMECLAIMS, wanted))).metadata;
+  const { uid } = (present ?? (await client.create(PERSISTENTVOLUMECLAIMS, wanted))).metadata;
   try {
     await client.connection.request({
       method: 'POST',

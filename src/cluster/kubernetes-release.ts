@@ -154,7 +154,7 @@ export class KubernetesRelease implements Service {
     for (const info of storedKinds(kinds).filter(({ subresources }) => subresources.has('status'))) {
       for (const { metadata } of store.list(info)) {
         if (this.ignore === undefined || kinds.features.minor === NEWEST_MINOR) return;
-        const { namespace = '', name = '' } = metadata;
+        const { namespace = '', name } = metadata;
         const object = store.get({ group: info.group, resource: info.resource, namespace, name });
         if (!object || gatedFieldsOf(info.schema, { status: object.status }, kinds.features.minor).length === 0)
           continue;

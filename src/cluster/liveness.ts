@@ -91,7 +91,7 @@ export function createMachineWatch(
       const nodeOf = ({ name }: Member) => nodes.find(({ metadata }) => metadata.name === name);
       const silent = members.filter(({ name }) => !heard.has(name)).map((one) => silencedMember(one, nodeOf(one)));
       const known = new Set(members.map(({ name }) => name));
-      const unheard = withoutRenewal(nodes.filter(({ metadata }) => !known.has(metadata.name ?? '')));
+      const unheard = withoutRenewal(nodes.filter(({ metadata }) => !known.has(metadata.name)));
       const hasNat = members.some((member) => attributesOf(member).behindNat === true);
       return [...silent, ...unheard.map((node) => silencedNode(node, hasNat || isBehindNat(node)))];
     },

@@ -74,7 +74,7 @@ export class BackupWorld implements BackupActions {
     const { client } = this.h;
     for (const kind of [NODES, LEASES, PODS, PERSISTENTVOLUMES, PERSISTENTVOLUMECLAIMS]) {
       for (const { metadata } of client.all<KubeObject>(kind)) {
-        const { namespace = '', name = '', finalizers } = metadata;
+        const { namespace = '', name, finalizers } = metadata;
         if (finalizers)
           await client.patch<KubeObject>(kind, namespace, name, 'merge', { metadata: { finalizers: null } });
         if (!metadata.deletionTimestamp) await client.delete(kind, namespace, name, { gracePeriodSeconds: 0 });

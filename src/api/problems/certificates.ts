@@ -56,7 +56,7 @@ export function certificateRule(): (world: World) => Problem[] {
     const [before, parsed] = [known, new Map<string, number>()];
     known = new Map();
     const found = (served.size === 0 ? [] : world.list(SECRETS)).flatMap((secret) => {
-      const { namespace = '', name, uid, resourceVersion } = secret.metadata;
+      const { namespace, name, uid, resourceVersion } = secret.metadata;
       if (!served.has(`${namespace}/${name}`)) return [];
       const version = `${uid}/${resourceVersion}`;
       let validity = before.get(version);

@@ -18,7 +18,7 @@ export function copyProblems({ list }: World): Problem[] {
   const leases = new Map(list(LEASES, 'kube-system').map((lease) => [lease.metadata.name, lease]));
   const ready = new Set(list(NODES).flatMap((node) => (isReady(node) ? [node.metadata.name] : [])));
   return list(PERSISTENTVOLUMES).flatMap((volume) => {
-    const lease = leases.get(writeLeaseName(volume.metadata.name ?? ''));
+    const lease = leases.get(writeLeaseName(volume.metadata.name));
     const state = copyStateOf(volume, lease, (node) => ready.has(node));
     if (!state?.isReplicated || state.current.length > 0 || volume.status?.phase !== 'Bound') return [];
     const { namespace = '', name = '' } = volume.spec?.claimRef ?? {};

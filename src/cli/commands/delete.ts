@@ -161,9 +161,7 @@ async function victimsOfWords(
         namespace,
         ...(labelSelector === undefined ? {} : { labelSelector }),
       });
-      victims.push(
-        ...items.map(({ metadata: { name = '', namespace: own = '' } }) => ({ resource, namespace: own, name })),
-      );
+      victims.push(...items.map(({ metadata: { name, namespace: own = '' } }) => ({ resource, namespace: own, name })));
     }
   }
   return victims;

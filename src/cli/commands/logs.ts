@@ -149,7 +149,7 @@ export async function podOf(client: HttpClient, namespace: string, target: strin
   const { items } = await client.list(PODS, { namespace, labelSelector });
   const [pod] = items.toSorted(byReadiness);
   if (!pod) throw new CliError(`no pods found for ${found.resource.resource}/${name} (${labelSelector})`);
-  if (items.length > 1) context.stderr.write(`Found ${items.length} pods, using pod/${pod.metadata.name ?? ''}\n`);
+  if (items.length > 1) context.stderr.write(`Found ${items.length} pods, using pod/${pod.metadata.name}\n`);
   return pod;
 }
 

@@ -56,7 +56,7 @@ export function configure(command: Command, context: CliContext): void {
 export async function saveVolumes(client: HttpClient, directory: string, context: CliContext): Promise<void> {
   await makeDirectories(directory, 0o700);
   const all = (await claimsOf(client)).flatMap(({ claim, volume }) => {
-    const { namespace = '', name = '' } = claim.metadata;
+    const { namespace, name } = claim.metadata;
     if (!volume && isFullyBound(claim))
       context.stderr.write(`Warning: ${keyOf(claim)} has lost its PersistentVolume, so it has no data to save\n`);
     const file = join(directory, `${namespace}.${name}${ENDING}`);
@@ -76,7 +76,7 @@ export async function saveVolumes(client: HttpClient, directory: string, context
     for (const { key, volume, file } of members) {
       try {
         const sources = sourcesOf(volume, await leaseOf(client, volume), (await client.list(NODES)).items);
-        const { name = '' } = volume.metadata;
+        const { name } = volume.metadata;
         const { source } = await fromFirst(sources, (one) =>
           download(client, aliases.get(`${one.node}/${name}`) ?? name, one, file),
         );

@@ -135,7 +135,7 @@ export async function uncordon(client: Client, node: string, { stderr }: CliCont
 async function stopUsers(client: Client, node: string, volumes: readonly PersistentVolume[]): Promise<void> {
   const claims = new Set(volumes.map(({ spec }) => `${spec?.claimRef?.namespace}/${spec?.claimRef?.name}`));
   for (const pod of (await client.list(PODS, { fieldSelector: `spec.nodeName=${node}` })).items) {
-    const { namespace = '', name = '', uid = '', deletionTimestamp } = pod.metadata;
+    const { namespace, name, uid, deletionTimestamp } = pod.metadata;
     const hasEnded = pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed';
     if (deletionTimestamp || hasEnded || !claimNamesOf(pod).some((claim) => claims.has(`${namespace}/${claim}`)))
       continue;

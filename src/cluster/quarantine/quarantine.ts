@@ -50,14 +50,14 @@ export class Quarantine implements Service {
   /** Resolves when the records in this peer's store are known, so it must start before any supervised work. */
   async start(): Promise<void> {
     this.maps.addHandler({
-      onUpsert: ({ metadata: { name = '' } }) => {
+      onUpsert: ({ metadata: { name } }) => {
         if (this.unpublished.delete(name)) this.deps.files.remove(name);
         this.changed(name);
       },
       onDelete: (map) => {
         const record = fromConfigMap(map);
         if (record) this.removed.set(record.name, record);
-        this.changed(map.metadata.name ?? '');
+        this.changed(map.metadata.name);
       },
     });
     await this.maps.start();

@@ -188,7 +188,7 @@ class Scheduler implements Service {
         // Terms with a namespace selector may mean other pods now.
         if (state.setNamespace(metadata.name ?? '', metadata.labels ?? {})) queue.note('pod-placed');
       }),
-      onDelete: ({ metadata }) => void state.setNamespace(metadata.name ?? '', undefined),
+      onDelete: ({ metadata }) => void state.setNamespace(metadata.name, undefined),
     });
     this.informers.nodes.addHandler({
       onUpsert: waking((node: Node) => {

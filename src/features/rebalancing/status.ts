@@ -32,7 +32,7 @@ export function rebalancingStatus(
   nowMs: number,
 ): RebalancingStatus {
   const nodes = store.list(NODES);
-  const topology = new Topology(nodes, new Set(nodes.filter(isAvailable).map(({ metadata }) => metadata.name ?? '')));
+  const topology = new Topology(nodes, new Set(nodes.filter(isAvailable).map(({ metadata }) => metadata.name)));
   const all = <T extends KubeObject>({ group, resource }: ResourceRef<T>) => sealed<T>(store.list({ group, resource }));
   const lists = {
     deployments: all(DEPLOYMENTS),

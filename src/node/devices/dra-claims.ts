@@ -109,7 +109,7 @@ export class DraClaims {
     const foreign = isGenerated ? foreignClaimText(pod, claim) : undefined;
     if (foreign) throw new Error(foreign);
     if (!claim.status?.allocation || !isReservedFor(claim, pod)) throw new Error('it is not reserved for this pod');
-    const { uid = '' } = claim.metadata;
+    const { uid } = claim.metadata;
     const devices = (claim.status.allocation.devices?.results ?? []).map(
       ({ driver, pool, device, request, adminAccess, shareID }): ClaimedDevice => ({
         driver,

@@ -122,7 +122,7 @@ export class DraDrivers implements PluginHandler {
       const { items } = await client.list(RESOURCESLICES, { fieldSelector });
       for (const { metadata } of items) {
         if (!isAway()) break;
-        await client.delete(RESOURCESLICES, '', metadata.name ?? '').catch((error: unknown) => {
+        await client.delete(RESOURCESLICES, '', metadata.name).catch((error: unknown) => {
           if (!isNotFound(error)) throw error;
         });
       }

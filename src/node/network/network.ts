@@ -367,7 +367,7 @@ export class NodeNetwork implements Service, PathView {
     const ranges = { cluster: this.settings.clusterCidr, own: podCIDR };
     const ranges6 = ipv6 && { cluster: ipv6.prefix, own: ipv6.podCIDR };
     return this.deps.nodes.list().flatMap((node) => {
-      const name = node.metadata.name ?? '';
+      const name = node.metadata.name;
       const peer = name === this.options.nodeName ? undefined : peerOf(node, ranges, ranges6);
       if (typeof peer === 'string') unrouted.set(name, peer);
       return typeof peer === 'object' ? [{ ...peer, isForeign: isForeign(node) }] : [];

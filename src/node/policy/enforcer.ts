@@ -147,7 +147,7 @@ export class PolicyEnforcer implements Service {
     });
     this.pods.addHandler({
       onUpsert: (pod) => gather(this.directory.upsert(pod)),
-      onDelete: ({ metadata: { uid = '' } }) => {
+      onDelete: ({ metadata: { uid } }) => {
         gather(this.directory.remove(uid));
         for (const { pod, done } of this.waiting) {
           if (pod.uid === uid) done.reject(new PolicyNotInPlaceError('the pod is gone'));

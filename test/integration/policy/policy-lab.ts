@@ -201,7 +201,7 @@ export class PolicyLab {
   /** Resolves when both nodes have the policies that the API has. */
   async settled(): Promise<void> {
     await Promise.all(
-      this.client.all(PODS).map(async ({ metadata: { namespace = '', name = '', uid = '' }, spec, status }) => {
+      this.client.all(PODS).map(async ({ metadata: { namespace, name, uid }, spec, status }) => {
         const addresses = status?.podIPs?.map(({ ip }) => ip) ?? [];
         await this.enforcers[spec?.nodeName === 'n1' ? 0 : 1]?.ready({ namespace, name, uid }, addresses);
       }),

@@ -333,7 +333,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
   });
 
   it('is not asked to stage a volume that is being detached, but when it is attached anew', async () => {
-    const { name = '' } = attach().metadata;
+    const { name } = attach().metadata;
     const hold = (finalizers: string[]) =>
       client.patch(VOLUMEATTACHMENTS, '', name, 'merge', { metadata: { finalizers } });
     await hold(['external-attacher/test']);

@@ -152,7 +152,7 @@ async function runBatch(index: number): Promise<void> {
     for (const { info, object } of samples) {
       const made = await ask(`create ${info.kind}`, client().create(info, object));
       if (!made || !info.subresources.has('status') || info.kind === 'Namespace') continue;
-      const { namespace = '', name = '' } = made.metadata;
+      const { namespace = '', name } = made.metadata;
       const patch = { status: object.status };
       await ask(
         `status of ${info.kind}`,

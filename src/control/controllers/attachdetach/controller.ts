@@ -62,7 +62,7 @@ export function attachDetachController(deps: SharedDeps): Controller {
   });
   volumes.addHandler({
     onUpsert: (volume) => {
-      if (isOurs(volume)) controller.queue.add(volume.metadata.name ?? '');
+      if (isOurs(volume)) controller.queue.add(volume.metadata.name);
     },
   });
   attachments.addHandler({
@@ -77,9 +77,7 @@ export function attachDetachController(deps: SharedDeps): Controller {
     const volume = volumes.get('', name);
     const present = attachments
       .list()
-      .filter(
-        ({ metadata, spec }) => spec.source.persistentVolumeName === name && isAttachmentName(metadata.name ?? ''),
-      );
+      .filter(({ metadata, spec }) => spec.source.persistentVolumeName === name && isAttachmentName(metadata.name));
     if (name === '' || (!isOurs(volume) && present.length === 0)) return forget(name);
     const users = usersOf(deps, volume);
     const nodes = new Set(users.map(({ spec }) => spec?.nodeName ?? ''));

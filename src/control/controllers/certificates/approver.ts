@@ -37,14 +37,14 @@ export function certificateApproverController(deps: SharedDeps, options: Certifi
   const requests = deps.informers.of(CERTIFICATE_REQUESTS);
   const nodes = deps.informers.of(NODES);
   const controller = new Controller(deps, { name: 'csrapproving', waitFor: [requests, nodes], reconcile });
-  requests.addHandler({ onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? '') });
+  requests.addHandler({ onUpsert: ({ metadata }) => controller.queue.add(metadata.name) });
   // A kubelet asks for its serving certificate as soon as it knows its addresses, which may be before its Node shows
   // them.
   nodes.addHandler({
     onUpsert: ({ metadata }) => {
       for (const request of requests.list()) {
-        if (request.spec.username === `${NODE_USER}${metadata.name ?? ''}` && isPending(request))
-          controller.queue.add(request.metadata.name ?? '');
+        if (request.spec.username === `${NODE_USER}${metadata.name}` && isPending(request))
+          controller.queue.add(request.metadata.name);
       }
     },
   });

@@ -38,7 +38,7 @@ export function certificateCleanerController(deps: SharedDeps, options: Certific
   const { client, clock } = deps;
   const requests = deps.informers.of(CERTIFICATE_REQUESTS);
   const controller = new Controller(deps, { name: 'csrcleaner', waitFor: [requests], reconcile });
-  requests.addHandler({ onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? '') });
+  requests.addHandler({ onUpsert: ({ metadata }) => controller.queue.add(metadata.name) });
 
   async function reconcile(name: string): Promise<ReconcileResult | void> {
     const request = requests.get('', name);

@@ -26,7 +26,7 @@ export function certificateSignerController(deps: SharedDeps, options: Certifica
   const { client } = deps;
   const requests = deps.informers.of(CERTIFICATE_REQUESTS);
   const controller = new Controller(deps, { name: 'csrsigning', waitFor: [requests], reconcile });
-  requests.addHandler({ onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? '') });
+  requests.addHandler({ onUpsert: ({ metadata }) => controller.queue.add(metadata.name) });
 
   async function reconcile(name: string): Promise<void> {
     const request = requests.get('', name);

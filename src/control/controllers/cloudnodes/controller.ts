@@ -69,7 +69,7 @@ export function cloudNodesController(deps: SharedDeps): Controller {
     if (!hasProvider) return;
     const holders = new Set(volumes.list().map(soleHolderOf));
     for (const node of all) {
-      const { name = '' } = node.metadata;
+      const { name } = node.metadata;
       const patch = patchFor(node, holders.has(name));
       if (patch) await deps.client.patch(NODES, '', name, 'merge', patch);
     }

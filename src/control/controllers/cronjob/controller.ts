@@ -72,7 +72,7 @@ class CronJobReconciler {
     if (!cronJob) return;
     // An old status would begin a run a second time, when its Job is gone already.
     if (!this.writes.allSeen(key)) return { requeueAfterMs: UNSEEN_MS };
-    const run = new Run(this.deps, cronJob, this.jobs.byIndex(BY_CONTROLLER, cronJob.metadata.uid ?? ''));
+    const run = new Run(this.deps, cronJob, this.jobs.byIndex(BY_CONTROLLER, cronJob.metadata.uid));
     try {
       const isPruned = await run.removeOldJobs();
       await run.followJobs();

@@ -56,7 +56,7 @@ export function customResourceCleanupController(
   });
   definitions.addHandler({
     onUpsert: ({ metadata }) => {
-      if (metadata.deletionTimestamp) controller.queue.add(metadata.name ?? '');
+      if (metadata.deletionTimestamp) controller.queue.add(metadata.name);
     },
   });
 

@@ -93,7 +93,7 @@ class DaemonSetReconciler {
         if (!previous || placementChanged(node, previous)) this.wakeAll();
       },
       onDelete: ({ metadata }) => {
-        for (const failures of this.failures.values()) failures.delete(metadata.name ?? '');
+        for (const failures of this.failures.values()) failures.delete(metadata.name);
         this.wakeAll();
       },
     });
@@ -245,9 +245,7 @@ class DaemonSetReconciler {
   private async create(key: string, set: DaemonSet, node: string, hash: string): Promise<Error | undefined> {
     try {
       const created = await this.deps.client.create(PODS, podFor(set, node, hash));
-      this.deps
-        .events(COMPONENT)
-        .event(set, 'Normal', 'SuccessfulCreate', `Created pod: ${created.metadata.name ?? ''}`);
+      this.deps.events(COMPONENT).event(set, 'Normal', 'SuccessfulCreate', `Created pod: ${created.metadata.name}`);
       return undefined;
     } catch (error) {
       this.expectations.createdOrFailed(key);

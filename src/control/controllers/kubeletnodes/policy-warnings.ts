@@ -26,14 +26,14 @@ export function policyWarningsController(deps: SharedDeps): Controller {
       if (namespace === undefined || pod.metadata.namespace === namespace) controller.queue.add(keyOf(pod));
   };
   nodes.addHandler({
-    onUpsert: ({ metadata: { name = '', labels } }) => {
+    onUpsert: ({ metadata: { name, labels } }) => {
       if (!isUpstreamKubelet(labels)) upstream.delete(name);
       else if (!upstream.has(name)) {
         upstream.add(name);
         wakePodsOn(name);
       }
     },
-    onDelete: ({ metadata }) => void upstream.delete(metadata.name ?? ''),
+    onDelete: ({ metadata }) => void upstream.delete(metadata.name),
   });
   pods.addHandler({
     onUpsert: (pod, previous) => {

@@ -49,7 +49,7 @@ export function namespaceController(deps: SharedDeps, options: NamespaceOptions)
   const controller = new Controller(deps, { name: 'namespace', workers: 4, waitFor: [namespaces], reconcile });
   namespaces.addHandler({
     onUpsert: ({ metadata }) => {
-      if (metadata.deletionTimestamp) controller.queue.add(metadata.name ?? '');
+      if (metadata.deletionTimestamp) controller.queue.add(metadata.name);
     },
   });
 

@@ -87,7 +87,7 @@ class PodCidrAllocator implements Service {
     this.deps.nodes.addHandler({
       onUpsert: (node, before) => {
         this.release(before);
-        const isDouble = node.spec?.podCIDR && this.hold(node.spec.podCIDR, node.metadata.name ?? '') > 1;
+        const isDouble = node.spec?.podCIDR && this.hold(node.spec.podCIDR, node.metadata.name) > 1;
         if (!node.spec?.podCIDR || isDouble || this.lacksIpv6(node)) wake();
       },
       onDelete: (node) => this.release(node),
@@ -121,7 +121,7 @@ class PodCidrAllocator implements Service {
       }
     }
     for (const node of this.deps.nodes.list()) {
-      const { name = '' } = node.metadata;
+      const { name } = node.metadata;
       // A node whose first network is being reassigned gets both networks at once.
       if (twice.has(name) || !this.lacksIpv6(node)) continue;
       try {
@@ -140,7 +140,7 @@ class PodCidrAllocator implements Service {
   private claims(): PodCidrClaim[] {
     const nodes = this.deps.nodes.list();
     const claims = nodes.map(({ metadata, spec }) => {
-      const { name = '', uid = '', creationTimestamp: created = '' } = metadata;
+      const { name, uid, creationTimestamp: created = '' } = metadata;
       if (spec?.podCIDR) this.forget(name);
       return { node: name, podCIDR: spec?.podCIDR ?? this.assumed.get(name), uid, created };
     });

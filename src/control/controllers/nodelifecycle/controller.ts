@@ -57,10 +57,10 @@ export function nodeLifecycleController(
   let counted: { readonly atMs: number; readonly zones: Zones } | undefined;
   const controller = new Controller(deps, { name: 'nodelifecycle', workers: 4, waitFor: [nodes, pods], reconcile });
   nodes.addHandler({
-    onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? ''),
+    onUpsert: ({ metadata }) => controller.queue.add(metadata.name),
     onDelete: ({ metadata }) => {
-      judge.forget(metadata.name ?? '');
-      unreadySince.delete(metadata.name ?? '');
+      judge.forget(metadata.name);
+      unreadySince.delete(metadata.name);
     },
   });
   // A pod that a lost node's kubelet reported ready last, or one that was bound to it since.

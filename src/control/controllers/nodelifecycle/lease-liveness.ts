@@ -35,10 +35,10 @@ export class LeaseLiveness implements NodeLiveness, Service {
   ) {
     deps.informers.of(NODES).addHandler({
       onUpsert: (node) => this.track(node),
-      onDelete: ({ metadata }) => this.set(metadata.name ?? '', undefined),
+      onDelete: ({ metadata }) => this.set(metadata.name, undefined),
     });
     deps.informers.of(LEASES).addHandler({
-      onUpsert: ({ metadata: { namespace, name = '' }, spec }, previous) => {
+      onUpsert: ({ metadata: { namespace, name }, spec }, previous) => {
         const isRenewal = previous !== undefined && previous.spec?.renewTime !== spec?.renewTime;
         if (namespace === NAMESPACE && isRenewal && this.heartbeats.has(name)) this.renew(name);
       },

@@ -105,11 +105,11 @@ class TaintEvictor {
       },
     });
     this.nodes.addHandler({
-      onUpsert: ({ metadata: { name = '' }, spec }, previous) => {
+      onUpsert: ({ metadata: { name }, spec }, previous) => {
         if (!previous) for (const pod of this.pods.byIndex(BY_NODE, name)) this.noteReappearance(pod);
         if (spec?.taints !== previous?.spec?.taints) this.wakeNode(name);
       },
-      onDelete: ({ metadata }) => this.judge.forget(metadata.name ?? ''),
+      onDelete: ({ metadata }) => this.judge.forget(metadata.name),
     });
   }
 

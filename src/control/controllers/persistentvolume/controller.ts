@@ -61,7 +61,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
       addClaim(keyOf(claim));
       if (previous && previous.metadata.uid !== claim.metadata.uid) onClaimGone(previous);
       else if (previous?.spec?.volumeName) addVolume(previous.spec.volumeName);
-      if (!claim.metadata.deletionTimestamp) deletedClaims.delete(claim.metadata.uid ?? '');
+      if (!claim.metadata.deletionTimestamp) deletedClaims.delete(claim.metadata.uid);
       if (claim.spec?.volumeName) addVolume(claim.spec.volumeName);
     },
     onDelete: (claim) => {
@@ -71,7 +71,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
   });
   volumes.addHandler({
     onUpsert: (volume) => {
-      addVolume(volume.metadata.name ?? '');
+      addVolume(volume.metadata.name);
       const { claimRef } = volume.spec ?? {};
       if (claimRef) addClaim(keyOf({ metadata: claimRef as KubeObject['metadata'] }));
       else addUnbound();
@@ -90,7 +90,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
   pods.addHandler({
     onUpsert: (pod, previous) => {
       if (previous && previous.spec?.nodeName === pod.spec?.nodeName) return;
-      const { namespace = '' } = pod.metadata;
+      const { namespace } = pod.metadata;
       for (const name of claimNamesOf(pod)) {
         const claim = claims.get(namespace, name);
         if (claim && !isFullyBound(claim)) addClaim(keyOf(claim));
@@ -103,7 +103,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
       if (isFit(node) && !isKnown) addUnbound();
     },
     onDelete: () => {
-      for (const { metadata } of volumes.list()) addVolume(metadata.name ?? '');
+      for (const { metadata } of volumes.list()) addVolume(metadata.name);
     },
   });
 

@@ -198,7 +198,7 @@ class ReplicaSetReconciler {
     const { status, requeueAfterMs } = planStatus(replicaSet, counted, failure, nowMs);
     if (this.kind === REPLICA_SET && servesFeature(this.deps.client, 'DeploymentReplicaSetTerminatingReplicas')) {
       status.terminatingReplicas = this.pods
-        .byIndex(BY_CONTROLLER, replicaSet.metadata.uid ?? '')
+        .byIndex(BY_CONTROLLER, replicaSet.metadata.uid)
         .filter(isPodTerminating).length;
     }
     const progressMs = this.progressWait(key, replicaSet, status);

@@ -67,7 +67,7 @@ export function claimReleaseController(deps: SharedDeps): Controller {
     const kept = [];
     // Reservations without an allocation can only come from a merge.
     for (const consumer of allocation ? reservedFor : []) if (!(await isOver(namespace, consumer))) kept.push(consumer);
-    const { finalizers = [], deletionTimestamp, uid = '' } = claim.metadata;
+    const { finalizers = [], deletionTimestamp, uid } = claim.metadata;
     const isLeft = kept.length < reservedFor.length;
     // A claim without the finalizer was allocated by another component, which also deallocates it.
     const isFreed =

@@ -60,7 +60,7 @@ export function resourceQuotaController(deps: SharedDeps, options: ResourceQuota
 
   quotas.addHandler({
     onUpsert(quota, previous) {
-      const { namespace = '' } = quota.metadata;
+      const { namespace } = quota.metadata;
       if (!previous || !isDeepStrictEqual(previous.spec, quota.spec)) controller.queue.add(namespace);
       // Charged usage needs no check, but other writes to the status do.
       else if (!isDeepStrictEqual(previous.status, quota.status)) controller.queue.addAfter(namespace, auditMs);

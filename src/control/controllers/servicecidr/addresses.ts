@@ -71,7 +71,7 @@ export function ipAddressController(deps: SharedDeps): Controller {
         if (holder) await client.create(IPADDRESSES, mirrorOf(ip as IpAddress, holder));
       } else if (isMirror(present) && !(holder && mirrors(present, holder))) {
         // An IPAddress's parent cannot be changed. The deletion requeues this key.
-        await client.delete(IPADDRESSES, '', ip, { preconditions: { uid: present.metadata.uid ?? '' } });
+        await client.delete(IPADDRESSES, '', ip, { preconditions: { uid: present.metadata.uid } });
       }
     } catch (error) {
       if (!isAlreadyExists(error) && !isNotFound(error) && !isConflict(error)) throw error;

@@ -52,18 +52,18 @@ export function serviceCidrController(deps: SharedDeps, options: ServiceCidrOpti
 
   const wakeTerminating = () => {
     for (const { metadata } of ranges.list()) {
-      if (metadata.deletionTimestamp) controller.queue.addAfter(metadata.name ?? '', RELEASE_MS);
+      if (metadata.deletionTimestamp) controller.queue.addAfter(metadata.name, RELEASE_MS);
     }
   };
   controller.queue.add(DEFAULT_NAME);
   controller.queue.add(ORPHANS);
   ranges.addHandler({
     onUpsert: ({ metadata }) => {
-      controller.queue.add(metadata.name ?? '');
+      controller.queue.add(metadata.name);
       wakeTerminating();
     },
     onDelete: ({ metadata }) => {
-      controller.queue.add(metadata.name ?? '');
+      controller.queue.add(metadata.name);
       controller.queue.addAfter(ORPHANS, RELEASE_MS);
     },
   });

@@ -101,7 +101,7 @@ class StatefulSetReconciler {
   private onClaimGone({ metadata }: KubeObject): void {
     for (const set of this.sets.byIndex(BY_NAMESPACE, metadata.namespace ?? '')) {
       const templates = set.spec?.volumeClaimTemplates ?? [];
-      const isOf = (template: string) => metadata.name?.startsWith(`${template}-${set.metadata.name ?? ''}-`) === true;
+      const isOf = (template: string) => metadata.name?.startsWith(`${template}-${set.metadata.name}-`) === true;
       if (templates.some((template) => isOf(template.metadata.name ?? ''))) this.controller.queue.add(keyOf(set));
     }
   }

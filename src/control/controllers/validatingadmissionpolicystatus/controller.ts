@@ -35,7 +35,7 @@ export function validatingAdmissionPolicyStatusController(deps: SharedDeps, kind
     },
   });
   policies.addHandler({
-    onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? ''),
+    onUpsert: ({ metadata }) => controller.queue.add(metadata.name),
     onDelete: () => undefined,
   });
   return controller;

@@ -185,7 +185,7 @@ export function volumeProtectionController(deps: SharedDeps): Controller {
     if (!isLeaving(volume) || !isReclaimedByDeletion(volume) || !isProtected(volume, DATA_FINALIZER))
       return setProtected(deps, PERSISTENTVOLUMES, volume, VOLUME_FINALIZER, !isLeaving(volume));
     if (!(await deps.majority.confirm())) return waitForMajority(deps, events, volume);
-    const annotations = { ...metadata.annotations, [DELETION_RECORDED]: metadata.uid ?? '' };
+    const annotations = { ...metadata.annotations, [DELETION_RECORDED]: metadata.uid };
     const recorded = { ...volume, metadata: { ...metadata, annotations } };
     await setProtected(deps, PERSISTENTVOLUMES, recorded, VOLUME_FINALIZER, false);
   }

@@ -36,7 +36,7 @@ export function objectController<T extends KubeObject>(
   const stepping = new Map<string | undefined, AbortController>();
   informer.addHandler({
     onUpsert({ metadata }, previous) {
-      if (followsChanges || previous?.metadata.uid !== metadata.uid) controller.queue.add(metadata.name ?? '');
+      if (followsChanges || previous?.metadata.uid !== metadata.uid) controller.queue.add(metadata.name);
     },
     onDelete: ({ metadata }) => stepping.get(metadata.uid)?.abort(new BackupError(`the ${resource.kind} was deleted`)),
   });

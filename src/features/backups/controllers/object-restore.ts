@@ -136,13 +136,13 @@ export class ObjectRestore {
     const { namespace = '', name = '' } = object.metadata;
     try {
       const { object: present, isNew } = await this.ensure(resource, object);
-      this.uids.set(uid, present.metadata.uid ?? '');
+      this.uids.set(uid, present.metadata.uid);
       if (volume && this.awaitsThis(present as PersistentVolumeClaim)) {
         const { node, snapshot, file, bytes, sha256 } = volume;
         this.claims.push({
           namespace,
           name,
-          uid: present.metadata.uid ?? '',
+          uid: present.metadata.uid,
           node,
           part: { snapshot, file, bytes, sha256 },
         });

@@ -21,7 +21,7 @@ export function backupMetrics(store: ObjectReader, nowMs: number): string {
       name,
       'gauge',
       help,
-      schedulesIn(store).map((one) => ({ labels: { schedule: one.metadata.name ?? '' }, value: valueOf(one) })),
+      schedulesIn(store).map((one) => ({ labels: { schedule: one.metadata.name }, value: valueOf(one) })),
     );
   const ageOf = (time: string | undefined, { metadata }: BackupSchedule) =>
     Math.max(0, Math.round((nowMs - Date.parse(time ?? metadata.creationTimestamp ?? '')) / 1000));

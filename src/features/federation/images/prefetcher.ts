@@ -120,7 +120,7 @@ export class Prefetcher {
   private async nodesFor(namespace: string): Promise<string[]> {
     const { client } = this.deps;
     const { items } = await client.list(NODES, { resourceVersion: '0' });
-    const usable = items.filter(isStandbyNode).map(({ metadata }) => metadata.name ?? '');
+    const usable = items.filter(isStandbyNode).map(({ metadata }) => metadata.name);
     const { copies = {} } = await new VolumeRecords(client).read(namespace);
     const withCopies = usable.filter((name) => Object.values(copies).some(({ node }) => node === name));
     return [...new Set([...withCopies, ...usable.sort()])].slice(0, Math.max(MIN_NODES, withCopies.length));

@@ -117,7 +117,7 @@ export class NodePermits implements Service {
     if (this.isAsking) return;
     const { clock, random, log, isWanted } = this.deps;
     const states = this.states.list();
-    const known = states.map(({ metadata }) => metadata.uid ?? '').sort();
+    const known = states.map(({ metadata }) => metadata.uid).sort();
     const wants = states.flatMap(({ metadata }) => metadata.labels?.[FENCED] ?? []).filter(isWanted);
     // A permit is released before the request reports its release.
     for (const namespace of this.deadlines.keys()) {

@@ -55,7 +55,7 @@ export class PermitIssuer implements Service {
 
   async nodes(): Promise<string[]> {
     const { items } = await this.deps.client.list(NODES, { resourceVersion: '0' });
-    return items.map(({ metadata }) => metadata.name ?? '');
+    return items.map(({ metadata }) => metadata.name);
   }
 
   private async answer(lease: Lease, previous: Lease | undefined): Promise<void> {

@@ -110,7 +110,7 @@ export function keepInventory(deps: ControllerDeps & { readonly client: Client }
       const selection = { namespace: LINK_NAMESPACE, labelSelector: LINK_LABEL };
       const { items } = await client.list(CLUSTERPROFILES, selection);
       const clusters = links.list().filter(({ kind }) => kind === 'cluster');
-      for (const { name = '' } of items.map(({ metadata }) => metadata)) {
+      for (const { name } of items.map(({ metadata }) => metadata)) {
         if (!clusters.some((link) => link.name === name)) await client.delete(CLUSTERPROFILES, LINK_NAMESPACE, name);
       }
       for (const link of clusters) {

@@ -93,8 +93,8 @@ export function endingsController(environment: FederationEnvironment): Service {
   /** By Lease name: when its link last existed, and the last failure that was logged. */
   const attempts = new Map<string, { linkedMs: number; failure?: string }>();
   leases.addHandler({
-    onUpsert: ({ metadata }) => controller.queue.add(metadata.name ?? ''),
-    onDelete: ({ metadata }) => attempts.delete(metadata.name ?? ''),
+    onUpsert: ({ metadata }) => controller.queue.add(metadata.name),
+    onDelete: ({ metadata }) => attempts.delete(metadata.name),
   });
 
   async function reconcile(name: string): Promise<ReconcileResult | void> {

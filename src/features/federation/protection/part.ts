@@ -37,7 +37,7 @@ export function protectionPart(options: {
       return {
         name: 'protection-handlers',
         start() {
-          informer.addHandler({ onDelete: ({ metadata }) => handlers.forget(metadata.name ?? '') });
+          informer.addHandler({ onDelete: ({ metadata }) => handlers.forget(metadata.name) });
           unregister = handlers.register();
           return informer.start();
         },

@@ -81,7 +81,7 @@ export class ImportProxy implements Service {
     const wanted: EndpointSlice[] = [];
     let isIncomplete = false;
     for (const owner of this.catalog.imports.byIndex('imported', namespace)) {
-      const name = owner.metadata.name ?? '';
+      const name = owner.metadata.name;
       const all = sources.get(name) ?? [];
       const local = all.find(({ clusterId, ready }) => ready && clusterId === links.clusterId);
       for (const { clusterId, ports: exported, ready } of all.filter((one) => one.clusterId !== links.clusterId)) {

@@ -79,11 +79,11 @@ export class Importer implements Service {
       if (gateway !== undefined && !living.includes(gateway)) await remove(client, ENDPOINTSLICES, slice);
     }
     for (const one of catalog.imports.byIndex('imported', namespace)) {
-      if (!sources.has(one.metadata.name ?? '')) await remove(client, SERVICEIMPORTS, one);
+      if (!sources.has(one.metadata.name)) await remove(client, SERVICEIMPORTS, one);
     }
     const derived = new Set([...sources.keys()].map(derivedName));
     for (const one of catalog.services.byIndex('imported', namespace)) {
-      if (!derived.has(one.metadata.name ?? '')) await remove(client, SERVICES, one);
+      if (!derived.has(one.metadata.name)) await remove(client, SERVICES, one);
     }
     // One import that is refused, by a quota for instance, does not hold up the others.
     const failures: unknown[] = [];

@@ -98,7 +98,7 @@ export class ProtectedVolumes implements Omit<ProtectedData, 'prefetch'> {
       // Others are never replaced.
       const isCopied = volume !== undefined && hasCopies(volume);
       return [
-        claim.metadata.name ?? '',
+        claim.metadata.name,
         isCopied ? await keepUnsent(client, claim, epoch, protectionId) : undefined,
       ] as const;
     });

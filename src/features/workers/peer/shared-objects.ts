@@ -172,7 +172,7 @@ function policyNamespaces(reader: Pick<ObjectReader, 'list'>, tenants: TenantWor
       ({ metadata }) => isCostly || matchers.some((one) => one.matches(metadata.labels)),
     );
     for (const [text] of fresh) evaluated.add(text);
-    return [own, ...selected.map(({ metadata }) => metadata.name ?? '')];
+    return [own, ...selected.map(({ metadata }) => metadata.name)];
   });
   return new Set([...results, ...skipped]);
 }

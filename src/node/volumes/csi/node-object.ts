@@ -43,7 +43,7 @@ export async function publishDrivers(client: Client, nodeName: string, drivers: 
     return;
   }
   if (wanted.length === 0) return;
-  const owner = { apiVersion: 'v1', kind: 'Node', name: nodeName, uid: node.metadata.uid ?? '' };
+  const owner = { apiVersion: 'v1', kind: 'Node', name: nodeName, uid: node.metadata.uid };
   try {
     await client.create(CSINODES, {
       apiVersion: 'storage.k8s.io/v1',

@@ -76,7 +76,7 @@ export function lostVolumes(deps: LostVolumesDeps, node: string): Controller {
   });
   informer.addHandler({
     onUpsert: (lease, previous) => {
-      const name = volumeOfLease(lease.metadata.name ?? '');
+      const name = volumeOfLease(lease.metadata.name);
       if (name === undefined) return;
       const isInDoubt = lastHolderOf(lease) === node && !leases.holding().has(name);
       if (lastHolderOf(previous) !== lastHolderOf(lease) || isInDoubt || isGivenUp(lease, node))

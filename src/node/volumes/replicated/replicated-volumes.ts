@@ -160,7 +160,7 @@ export class ReplicatedVolumes implements Receiver {
   holders(): ReadonlyMap<string, string> {
     const holders = new Map<string, string>();
     for (const { metadata, spec } of this.informer.list()) {
-      const volume = volumeOfLease(metadata.name ?? '');
+      const volume = volumeOfLease(metadata.name);
       if (volume !== undefined) holders.set(volume, spec?.holderIdentity ?? '');
     }
     return holders;

@@ -94,7 +94,7 @@ export class WriteLeases implements Service {
     const { clock, leases } = this.deps;
     leases.addHandler({
       onUpsert: (lease) => {
-        const volume = volumeOfLease(lease.metadata.name ?? '');
+        const volume = volumeOfLease(lease.metadata.name);
         if (volume === undefined) return;
         this.surveyor.see(volume, lease);
         // After a restart, the Leases that were held stay held.
@@ -106,7 +106,7 @@ export class WriteLeases implements Service {
         this.wake();
       },
       onDelete: ({ metadata }) => {
-        const volume = volumeOfLease(metadata.name ?? '');
+        const volume = volumeOfLease(metadata.name);
         if (volume === undefined) return;
         this.surveyor.forget(volume);
         this.used.delete(volume);
@@ -170,7 +170,7 @@ export class WriteLeases implements Service {
   returned(): ReadonlyMap<string, SnapshotNumber> {
     const returned = new Map<string, SnapshotNumber>();
     for (const lease of this.deps.leases.list()) {
-      const volume = volumeOfLease(lease.metadata.name ?? '');
+      const volume = volumeOfLease(lease.metadata.name);
       const final = finalSnapshotOf(lease);
       const isMine = lastHolderOf(lease) === this.node && !lease.spec?.holderIdentity && !isIncomplete(lease);
       if (volume !== undefined && final && isMine) returned.set(volume, final);

@@ -77,7 +77,7 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
   });
   contents.addHandler({
     onUpsert: ({ metadata, spec }) => {
-      if (spec.driver === SKEIN_DRIVER) controller.queue.add(metadata.name ?? '');
+      if (spec.driver === SKEIN_DRIVER) controller.queue.add(metadata.name);
     },
   });
   deps.volumes.addHandler({
@@ -85,7 +85,7 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
       if (!previous || annotationOf(volume, COPIES) === annotationOf(previous, COPIES)) return;
       for (const { metadata, spec } of contents.list()) {
         if (spec.driver === SKEIN_DRIVER && spec.source.volumeHandle === volume.metadata.name)
-          controller.queue.add(metadata.name ?? '');
+          controller.queue.add(metadata.name);
       }
     },
   });

@@ -20,7 +20,7 @@ const OTHERS: Record<string, Owner> = {
 function clone(owner: Owner) {
   const { client } = harness();
   const source = claim('source', '1Gi', { volumeName: 'v' }, { [ANNOTATION.bindCompleted]: 'yes' });
-  const { uid = '' } = client.seed(PERSISTENTVOLUMECLAIMS, source).metadata;
+  const { uid } = client.seed(PERSISTENTVOLUMECLAIMS, source).metadata;
   const spec = { claimRef: owner(uid), csi: { driver: SKEIN_DRIVER, volumeHandle: 'data' } };
   const made = client.seed(PERSISTENTVOLUMES, volume('v', '1Gi', spec));
   const dataSource = { kind: 'PersistentVolumeClaim', name: 'source' };
@@ -31,7 +31,7 @@ function clone(owner: Owner) {
 
 function restore(owner: Owner) {
   const { client } = harness();
-  const { uid = '' } = client.seed(VOLUMESNAPSHOTS, {
+  const { uid } = client.seed(VOLUMESNAPSHOTS, {
     metadata: { namespace: 'ns', name: 'source' },
     spec: { source: {} },
     status: { readyToUse: true, boundVolumeSnapshotContentName: 'content' },

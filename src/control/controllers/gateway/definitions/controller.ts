@@ -38,8 +38,7 @@ export function gatewayDefinitionsController(deps: SharedDeps): Controller {
   queueAll();
   maps.addHandler({ onUpsert: onConfigMap, onDelete: onConfigMap });
   present.addHandler({
-    onDelete: ({ metadata }) =>
-      wanted.has(metadata.name ?? '') ? controller.queue.add(metadata.name ?? '') : undefined,
+    onDelete: ({ metadata }) => (wanted.has(metadata.name) ? controller.queue.add(metadata.name) : undefined),
   });
 
   async function reconcile(name: string): Promise<void> {

@@ -156,6 +156,6 @@ export async function deleteBundles(
     namespace: FENCING_NAMESPACE,
     labelSelector: `${BUNDLE_OF}=${namespace}`,
   });
-  const names = items.map(({ metadata }) => metadata.name ?? '');
+  const names = items.map(({ metadata }) => metadata.name);
   for (const name of names.filter(which)) await client.delete(SECRETS, FENCING_NAMESPACE, name);
 }
