@@ -1,6 +1,6 @@
 /** Pods whose fate a minority can only guess, because it cannot reach their node. */
 import { rfc3339 } from '../../base/clock.js';
-import { controllerOf, type DeepReadonly, type KubeObject } from '../../api/object.js';
+import { controllerOf, type DeepReadonly, type KubeObject, type Stored } from '../../api/object.js';
 import { readyCondition } from '../../api/readiness.js';
 import { JOBS } from '../../api/resource.js';
 import type { Job } from '../../api/types/batch-v1.js';
@@ -43,10 +43,10 @@ export function isOutOfReach({ spec }: Pod, nodes: Pick<Lister<Node>, 'get'>, ma
 /**
  * Whether its controller would start another pod in its place. A Job without a retry left must not run a second time.
  */
-export function wouldBeReplaced(pod: Pod, jobs: Pick<Lister<Job>, 'get'>): boolean {
+export function wouldBeReplaced(pod: Stored<Pod>, jobs: Pick<Lister<Job>, 'get'>): boolean {
   const owner = controllerOf(pod);
   if (owner?.kind !== JOBS.kind) return owner !== undefined;
-  const job = jobs.get(pod.metadata.namespace ?? '', owner.name);
+  const job = jobs.get(pod.metadata.namespace, owner.name);
   if (!job || replacesOnlyFailed(job)) return false;
   if (hasBackoffPerIndex(job) && indexFailures(pod) >= (job.spec?.backoffLimitPerIndex ?? 0)) return false;
   return (job.status?.failed ?? 0) < (job.spec?.backoffLimit ?? 6);

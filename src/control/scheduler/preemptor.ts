@@ -13,7 +13,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import { isConflict, isNotFound } from '../../api/errors.js';
-import { controllerOf } from '../../api/object.js';
+import { controllerOf, type Stored } from '../../api/object.js';
 import { JOBS, PODS } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { PodDisruptionBudget } from '../../api/types/policy-v1.js';
@@ -43,7 +43,7 @@ export interface PreemptorDeps {
   readonly state: ClusterState;
   readonly queue: SchedulingQueue;
   readonly reporter: Reporter;
-  readonly pods: Pick<Lister<Pod>, 'get'>;
+  readonly pods: Pick<Lister<Stored<Pod>>, 'get'>;
   /** The lister must have the index `namespace`. */
   readonly budgets: Pick<Lister<PodDisruptionBudget>, 'byIndex'>;
   readonly hasMajority?: () => boolean;
@@ -193,7 +193,7 @@ export class Preemptor {
     const { client, reporter } = this.deps;
     const pod = this.current(victim);
     if (!pod) return;
-    const { namespace = '', name = '', uid = '', deletionTimestamp } = pod.metadata;
+    const { namespace, name, uid, deletionTimestamp } = pod.metadata;
     try {
       if (!isPreemptionVictim(pod)) {
         const patch = { metadata: { uid }, status: { conditions: [this.condition(pod, preemptor)] } };
@@ -222,7 +222,7 @@ export class Preemptor {
   }
 
   /** The newest of the pod, with its status; undefined when it is gone. */
-  private current({ pod: { metadata } }: PodInfo): Pod | undefined {
+  private current({ pod: { metadata } }: PodInfo): Stored<Pod> | undefined {
     const pod = this.deps.pods.get(metadata.namespace ?? '', metadata.name ?? '');
     return pod?.metadata.uid === metadata.uid ? pod : undefined;
   }

@@ -2,7 +2,7 @@
  * Asks the scheduler's filters and scores where a running pod would go now, on a snapshot of the cluster. The answers
  * hold for pods without claims or devices, whose filters need more than the snapshot. Synchronous, and binds nothing.
  */
-import { keyOf } from '../../api/object.js';
+import { keyOf, type Stored } from '../../api/object.js';
 import type { Namespace, Node, Pod } from '../../api/types/core-v1.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import { groupBy } from '../../base/group-by.js';
@@ -18,7 +18,7 @@ import { Search } from './search.js';
 
 export interface Surroundings {
   readonly nodes: readonly Node[];
-  readonly namespaces: readonly Namespace[];
+  readonly namespaces: readonly Stored<Namespace>[];
   readonly policies: readonly NetworkPolicy[];
 }
 
@@ -36,7 +36,7 @@ export class WhatIf {
 
   constructor({ nodes, namespaces, policies }: Surroundings) {
     for (const node of nodes) this.state.upsertNode(node);
-    for (const { metadata } of namespaces) this.state.setNamespace(metadata.name ?? '', metadata.labels ?? {});
+    for (const { metadata } of namespaces) this.state.setNamespace(metadata.name, metadata.labels ?? {});
     const unusual = nodes.filter((node) => UNUSUAL_NODES.unusual(node).length > 0);
     const policiesOf = groupBy(policies, ({ metadata }) => metadata.namespace);
     this.filters = filtersWith(

@@ -3,7 +3,7 @@
  *
  * Everything that a move depends on is stored in its two pods. What is kept in memory here only delays moves.
  */
-import { controllerOf, keyOf, splitKey } from '../../api/object.js';
+import { controllerOf, keyOf, splitKey, type Stored } from '../../api/object.js';
 import { moveOf } from '../../api/skein/rebalancing.js';
 import type { Deployment, ReplicaSet } from '../../api/types/apps-v1.js';
 import type { Namespace, Node, Pod } from '../../api/types/core-v1.js';
@@ -40,7 +40,7 @@ export interface RebalancerView {
   readonly pods: SealedInformer<Pod>;
   readonly replicaSets: SealedInformer<ReplicaSet>;
   readonly deployments: SealedInformer<Deployment>;
-  readonly namespaces: Lister<Namespace>;
+  readonly namespaces: Lister<Stored<Namespace>>;
   readonly policies: SealedInformer<NetworkPolicy>;
   /** The keys of the pods whose move is in the phase `starting`. */
   readonly starting: ReadonlySet<string>;

@@ -4,6 +4,7 @@
  * partition each side reports what it sees itself.
  */
 import { rfc3339 } from '../../../base/clock.js';
+import type { Stored } from '../../../api/object.js';
 import { APISERVICES, ENDPOINTSLICES, SERVICES } from '../../../api/resource.js';
 import type { APIService } from '../../../api/types/apiregistration-v1.js';
 import type { Service } from '../../../api/types/core-v1.js';
@@ -47,17 +48,17 @@ export function apiServiceAvailabilityController(deps: SharedDeps, servers: Aggr
   const byService = new Map<string, Set<string>>();
   const serviceOf = ({ spec }: APIService) =>
     spec?.service && `${spec.service.namespace ?? ''}/${spec.service.name ?? ''}`;
-  const forget = (api: APIService | undefined) => {
+  const forget = (api: Stored<APIService> | undefined) => {
     const key = api && serviceOf(api);
     const names = key && byService.get(key);
     if (!names) return;
-    names.delete(api.metadata.name ?? '');
+    names.delete(api.metadata.name);
     if (names.size === 0) byService.delete(key);
   };
   apis.addHandler({
     onUpsert: (api, previous) => {
       forget(previous);
-      const [key, name = ''] = [serviceOf(api), api.metadata.name];
+      const [key, name] = [serviceOf(api), api.metadata.name];
       if (key) byService.set(key, (byService.get(key) ?? new Set()).add(name));
       controller.queue.add(name);
     },

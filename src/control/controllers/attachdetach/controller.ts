@@ -3,6 +3,7 @@
  * them.
  */
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
+import type { Stored } from '../../../api/object.js';
 import {
   CSIDRIVERS,
   LEASES,
@@ -46,9 +47,9 @@ export function attachDetachController(deps: SharedDeps): Controller {
   const looks = new Map<string, { readonly look: string; readonly sinceMs: number }>();
   const isOurs = (volume: PersistentVolume | undefined) =>
     volume !== undefined && needsAttachment(volume, drivers.get('', volume.spec?.csi?.driver ?? ''));
-  const wake = (pod: Pod) => {
+  const wake = (pod: Stored<Pod>) => {
     for (const name of claimNamesOf(pod)) {
-      const volume = claims.get(pod.metadata.namespace ?? '', name)?.spec?.volumeName;
+      const volume = claims.get(pod.metadata.namespace, name)?.spec?.volumeName;
       if (volume && isOurs(volumes.get('', volume))) controller.queue.add(volume);
     }
   };
@@ -145,14 +146,18 @@ async function leaseOf({ client }: SharedDeps, volume: string): Promise<Lease | 
   }
 }
 
-async function attach({ client }: SharedDeps, { metadata, spec }: PersistentVolume, nodeName: string): Promise<void> {
+async function attach(
+  { client }: SharedDeps,
+  { metadata, spec }: Stored<PersistentVolume>,
+  nodeName: string,
+): Promise<void> {
   const { driver = '', volumeHandle = '' } = spec?.csi ?? {};
   try {
     await client.create(VOLUMEATTACHMENTS, {
       apiVersion: 'storage.k8s.io/v1',
       kind: 'VolumeAttachment',
       metadata: { name: attachmentName(volumeHandle, driver, nodeName) },
-      spec: { attacher: driver, nodeName, source: { persistentVolumeName: metadata.name ?? '' } },
+      spec: { attacher: driver, nodeName, source: { persistentVolumeName: metadata.name } },
     });
   } catch (error) {
     if (!isAlreadyExists(error)) throw error;

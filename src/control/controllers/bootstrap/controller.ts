@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { compareText } from '../../../base/text-order.js';
 import type { Service as Running } from '../../../base/lifecycle.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import { ENDPOINTS, ENDPOINTSLICES, NAMESPACES, SERVICES, type ResourceRef } from '../../../api/resource.js';
 import { SYSTEM_NAMESPACES } from '../../../api/system-namespaces.js';
 import type { Endpoints, Service } from '../../../api/types/core-v1.js';
@@ -60,8 +60,8 @@ export function bootstrapController(deps: SharedDeps, options: BootstrapOptions)
   });
   // In an empty cluster, no event would trigger the first reconcile.
   controller.queue.add(KEY);
-  const wake = ({ metadata }: KubeObject) => {
-    const { namespace, name = '' } = metadata;
+  const wake = ({ metadata }: Stored) => {
+    const { namespace, name } = metadata;
     const isOurs = !namespace || name === 'kube-dns' || (namespace === 'default' && name.startsWith('kubernetes'));
     if (isOurs) controller.queue.add(KEY);
   };
@@ -103,8 +103,8 @@ export function bootstrapController(deps: SharedDeps, options: BootstrapOptions)
     }
   }
 
-  async function remove({ metadata }: EndpointSlice): Promise<void> {
-    const { namespace = '', name = '', uid = '' } = metadata;
+  async function remove({ metadata }: Stored<EndpointSlice>): Promise<void> {
+    const { namespace, name, uid } = metadata;
     try {
       await client.delete(ENDPOINTSLICES, namespace, name, { preconditions: { uid } });
     } catch (error) {

@@ -11,6 +11,7 @@ import {
   NOT_IN_CLOUD,
   OWN_PROVIDER,
 } from '../../../api/cloud-nodes.js';
+import type { Stored } from '../../../api/object.js';
 import { NODES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { soleHolderOf } from '../../../api/storage/sole-copies.js';
 import type { Node } from '../../../api/types/core-v1.js';
@@ -24,8 +25,8 @@ const HOLDS_VOLUMES = 'skein.dev/holds-volumes';
 const KEEP = ['cluster-autoscaler.kubernetes.io/scale-down-disabled', 'karpenter.sh/do-not-disrupt'];
 
 /** The merge patch that a node needs, if any. */
-function patchFor(node: Node, holdsVolumes: boolean): object | undefined {
-  const { name = '', resourceVersion, annotations = {} } = node.metadata;
+function patchFor(node: Stored<Node>, holdsVolumes: boolean): object | undefined {
+  const { name, resourceVersion, annotations = {} } = node.metadata;
   if (!belongsToProvider(node)) {
     const exclusion = node.metadata.labels?.[EXCLUDED_FROM_BALANCERS];
     if (node.spec?.providerID && exclusion !== undefined) return undefined;

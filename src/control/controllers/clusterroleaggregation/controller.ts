@@ -4,20 +4,21 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isNotFound } from '../../../api/errors.js';
+import type { Stored } from '../../../api/object.js';
 import { labelMatcher } from '../../../api/selectors/label.js';
 import type { ClusterRole, PolicyRule } from '../../../api/types/rbac-v1.js';
 import { Controller } from '../../../client/controller.js';
 import { CLUSTERROLES } from '../bootstrappolicy/policy.js';
 import type { SharedDeps } from '../deps.js';
 
-const nameOf = ({ metadata }: ClusterRole) => metadata.name ?? '';
+const nameOf = ({ metadata }: Stored<ClusterRole>) => metadata.name;
 const selectorsOf = ({ aggregationRule }: ClusterRole) => aggregationRule?.clusterRoleSelectors ?? [];
 
 const selects = (aggregate: ClusterRole, role: ClusterRole) =>
   selectorsOf(aggregate).some((selector) => labelMatcher(selector).matches(role.metadata.labels ?? {}));
 
 /** The rules of all that match, by selector and then by name, each rule once. */
-export function aggregatedRules(aggregate: ClusterRole, roles: readonly ClusterRole[]): PolicyRule[] {
+export function aggregatedRules(aggregate: Stored<ClusterRole>, roles: readonly Stored<ClusterRole>[]): PolicyRule[] {
   const rules = new Map<string, PolicyRule>();
   const others = roles
     .filter((role) => nameOf(role) !== nameOf(aggregate))
@@ -47,7 +48,7 @@ export function clusterRoleAggregationController(deps: SharedDeps): Controller {
   const aggregates = new Map<string, ClusterRole>();
   const controller = new Controller(deps, { name: 'clusterrole-aggregation', waitFor: [roles], reconcile });
 
-  const wake = (role: ClusterRole, before?: ClusterRole) => {
+  const wake = (role: Stored<ClusterRole>, before?: ClusterRole) => {
     for (const [name, aggregate] of aggregates) {
       const isPart = selects(aggregate, role) || (before !== undefined && selects(aggregate, before));
       if (isPart && name !== nameOf(role)) controller.queue.add(name);

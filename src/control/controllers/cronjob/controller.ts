@@ -9,7 +9,7 @@ import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { CronError, isTimeZone } from '../../../api/cron.js';
 import { isAlreadyExists, isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, splitKey } from '../../../api/object.js';
+import { controllerOf, keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { apiVersionOf, CRONJOBS, JOBS } from '../../../api/resource.js';
 import type { CronJob, CronJobStatus, Job } from '../../../api/types/batch-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -89,12 +89,12 @@ class CronJobReconciler {
 /** One reconcile of one CronJob: its actions on Jobs, and the resulting status. */
 class Run {
   private readonly status: CronJobStatus;
-  private jobs: readonly Job[];
+  private jobs: readonly Stored<Job>[];
 
   constructor(
     private readonly deps: SharedDeps,
-    private readonly cronJob: CronJob,
-    jobs: readonly Job[],
+    private readonly cronJob: Stored<CronJob>,
+    jobs: readonly Stored<Job>[],
   ) {
     this.status = structuredClone(anchored(cronJob, deps.clock.nowMs()).status as CronJobStatus | undefined) ?? {};
     this.jobs = jobs;
@@ -115,7 +115,7 @@ class Run {
   async removeOldJobs(): Promise<boolean> {
     const surplus = surplusJobs(this.cronJob, this.jobs);
     if (surplus.length > 0 && !(await this.deps.majority.confirm())) return false;
-    for (const job of surplus) await this.removeJob(job.metadata.name ?? '', job.metadata.uid);
+    for (const job of surplus) await this.removeJob(job.metadata.name, job.metadata.uid);
     this.jobs = this.jobs.filter((job) => !surplus.includes(job));
     return true;
   }
@@ -123,7 +123,7 @@ class Run {
   /** Takes finished and vanished Jobs off the list of active ones, and notes when the last one succeeded. */
   async followJobs(): Promise<void> {
     for (const job of this.jobs) {
-      const { name = '', uid } = job.metadata;
+      const { name, uid } = job.metadata;
       const end = endOf(job);
       if (this.isActive(uid) && end) {
         this.forget(uid);
@@ -207,7 +207,7 @@ class Run {
   }
 
   private async startJob(scheduledMs: number): Promise<void> {
-    let job: Job | undefined;
+    let job: Stored<Job> | undefined;
     try {
       job = await this.deps.client.create(JOBS, jobOf(this.cronJob, scheduledMs));
       this.event('Normal', 'SuccessfulCreate', `Created job ${job.metadata.name}`);
@@ -222,14 +222,14 @@ class Run {
       if (!job || controllerOf(job)?.uid !== this.cronJob.metadata.uid || this.isActive(job.metadata.uid)) return;
     }
     this.status.lastScheduleTime = rfc3339(scheduledMs);
-    const { namespace = '', name = '', uid = '', resourceVersion = '' } = job.metadata;
+    const { namespace, name, uid, resourceVersion } = job.metadata;
     const reference = { apiVersion: apiVersionOf(JOBS), kind: JOBS.kind, namespace, name, uid, resourceVersion };
     if (!endOf(job)) this.status.active = [...(this.status.active ?? []), reference];
   }
 
-  private async liveJob(name: string): Promise<Job | undefined> {
+  private async liveJob(name: string): Promise<Stored<Job> | undefined> {
     try {
-      return await this.deps.client.get(JOBS, this.cronJob.metadata.namespace ?? '', name);
+      return await this.deps.client.get(JOBS, this.cronJob.metadata.namespace, name);
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;
@@ -237,7 +237,7 @@ class Run {
   }
 
   private async removeJob(name: string, uid: string | undefined): Promise<void> {
-    const { namespace = '' } = this.cronJob.metadata;
+    const { namespace } = this.cronJob.metadata;
     try {
       await this.deps.client.delete(JOBS, namespace, name, {
         propagationPolicy: 'Background',

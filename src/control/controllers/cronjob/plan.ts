@@ -1,6 +1,6 @@
 /** Which run of a CronJob is due, and which finished Jobs of it are too many. Pure. */
 import { isTakenBack, rfc3339 } from '../../../base/clock.js';
-import type { DeepReadonly } from '../../../api/object.js';
+import type { DeepReadonly, Stored } from '../../../api/object.js';
 import { CRONJOBS, JOBS, apiVersionOf } from '../../../api/resource.js';
 import type { CronJob, Job } from '../../../api/types/batch-v1.js';
 import { controllerRef } from '../claim.js';
@@ -111,7 +111,7 @@ function inZone(ms: number, timeZone: string | undefined): string {
 }
 
 /** The oldest finished Jobs beyond the limits of history. */
-export function surplusJobs({ spec }: DeepReadonly<CronJob>, jobs: readonly Job[]): Job[] {
+export function surplusJobs({ spec }: DeepReadonly<CronJob>, jobs: readonly Stored<Job>[]): Stored<Job>[] {
   const ended = (type: string) => jobs.filter((job) => endOf(job)?.type === type);
   return [
     ...beyond(ended('Complete'), spec?.successfulJobsHistoryLimit),
@@ -119,10 +119,10 @@ export function surplusJobs({ spec }: DeepReadonly<CronJob>, jobs: readonly Job[
   ];
 }
 
-function beyond(jobs: readonly Job[], limit: number | undefined): Job[] {
+function beyond(jobs: readonly Stored<Job>[], limit: number | undefined): Stored<Job>[] {
   if (limit === undefined || jobs.length <= limit) return [];
   const startOf = ({ status }: Job) => Date.parse(status?.startTime ?? '') || 0;
-  const nameOf = ({ metadata }: Job) => metadata.name ?? '';
+  const nameOf = ({ metadata }: Stored<Job>) => metadata.name;
   const oldestFirst = jobs.toSorted((a, b) => startOf(a) - startOf(b) || (nameOf(a) < nameOf(b) ? -1 : 1));
   return oldestFirst.slice(0, jobs.length - limit);
 }

@@ -10,7 +10,7 @@ import {
   isTerminating,
   withConditions,
 } from '../../../api/customresources/status.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import type { ResourceRef } from '../../../api/resource.js';
 import type { CustomResourceDefinition } from '../../../api/types/apiextensions-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -98,9 +98,9 @@ export function customResourceCleanupController(
     return items.length === 0 ? 0 : (await client.list(resource)).items.length;
   }
 
-  async function remove(resource: ResourceRef, { metadata }: KubeObject): Promise<void> {
+  async function remove(resource: ResourceRef, { metadata }: Stored): Promise<void> {
     if (metadata.deletionTimestamp) return;
-    const { namespace = '', name = '', uid = '' } = metadata;
+    const { namespace = '', name, uid } = metadata;
     try {
       await client.delete(resource, namespace, name, { propagationPolicy: 'Background', preconditions: { uid } });
     } catch (error) {

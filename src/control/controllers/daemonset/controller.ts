@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { backoffMs } from '../../../base/backoff.js';
 import { errorText } from '../../../base/log.js';
 import { isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, splitKey, type KubeObject } from '../../../api/object.js';
+import { controllerOf, keyOf, splitKey, type KubeObject, type Stored } from '../../../api/object.js';
 import { DAEMONSETS, NODES, PODS } from '../../../api/resource.js';
 import { labelMatcher, type LabelMatcher } from '../../../api/selectors/label.js';
 import type { DaemonSet } from '../../../api/types/apps-v1.js';
@@ -109,26 +109,26 @@ class DaemonSetReconciler {
     this.failures.delete(key);
   }
 
-  private onPod(pod: Pod, previous: Pod | undefined): void {
+  private onPod(pod: Stored<Pod>, previous: Pod | undefined): void {
     const owner = this.ownerOf(pod);
     const before = previous && this.ownerOf(previous);
     if (before && before !== owner) this.controller.queue.add(before);
     if (owner) {
       if (!previous) this.expectations.createdOrFailed(owner);
-      if (pod.metadata.deletionTimestamp) this.expectations.deletedOrFailed(owner, pod.metadata.uid ?? '');
+      if (pod.metadata.deletionTimestamp) this.expectations.deletedOrFailed(owner, pod.metadata.uid);
       this.controller.queue.add(owner);
       return;
     }
     if (controllerOf(pod) || pod.metadata.deletionTimestamp) return;
-    for (const set of this.sets.byIndex(BY_NAMESPACE, pod.metadata.namespace ?? '')) {
+    for (const set of this.sets.byIndex(BY_NAMESPACE, pod.metadata.namespace)) {
       if (labelMatcher(set.spec?.selector).matches(pod.metadata.labels)) this.controller.queue.add(keyOf(set));
     }
   }
 
-  private onPodGone(pod: Pod): void {
+  private onPodGone(pod: Stored<Pod>): void {
     const owner = this.ownerOf(pod);
     if (!owner) return;
-    this.expectations.deletedOrFailed(owner, pod.metadata.uid ?? '');
+    this.expectations.deletedOrFailed(owner, pod.metadata.uid);
     this.controller.queue.add(owner);
   }
 
@@ -218,7 +218,12 @@ class DaemonSetReconciler {
     return this.execute(key, input.set, next, hash);
   }
 
-  private async execute(key: string, set: DaemonSet, next: DaemonSetPlan, hash: string): Promise<Error | undefined> {
+  private async execute(
+    key: string,
+    set: Stored<DaemonSet>,
+    next: DaemonSetPlan,
+    hash: string,
+  ): Promise<Error | undefined> {
     const burst = this.options.burst ?? 250;
     const create = next.create.slice(0, burst);
     const remove = next.remove.slice(0, burst);
@@ -242,7 +247,7 @@ class DaemonSetReconciler {
     return failed ?? (await removing).find((error) => error !== undefined);
   }
 
-  private async create(key: string, set: DaemonSet, node: string, hash: string): Promise<Error | undefined> {
+  private async create(key: string, set: Stored<DaemonSet>, node: string, hash: string): Promise<Error | undefined> {
     try {
       const created = await this.deps.client.create(PODS, podFor(set, node, hash));
       this.deps.events(COMPONENT).event(set, 'Normal', 'SuccessfulCreate', `Created pod: ${created.metadata.name}`);

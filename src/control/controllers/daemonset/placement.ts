@@ -2,6 +2,7 @@
  * Which nodes the pods of a DaemonSet are for, and what its pods look like. Pure; after upstream's
  * `NodeShouldRunDaemonPod`.
  */
+import type { Stored } from '../../../api/object.js';
 import { selectsNodes } from '../../../api/placement/node-rules.js';
 import { tolerates } from '../../../api/placement/taints.js';
 import { DAEMONSETS } from '../../../api/resource.js';
@@ -71,7 +72,7 @@ export function placementOf({ spec: set }: DaemonSet): (node: Node) => Fit {
 }
 
 /** The pod for one node: the scheduler places it there, as it may nowhere else. */
-export function podFor(set: DaemonSet, node: string, hash: string): Pod {
+export function podFor(set: Stored<DaemonSet>, node: string, hash: string): Pod {
   const { metadata, spec } = structuredClone(set.spec?.template) ?? {};
   const { labels, annotations, finalizers } = metadata ?? {};
   const generation = set.metadata.annotations?.[GENERATION_ANNOTATION];
@@ -79,8 +80,8 @@ export function podFor(set: DaemonSet, node: string, hash: string): Pod {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
-      namespace: set.metadata.namespace ?? '',
-      generateName: `${set.metadata.name ?? ''}-`,
+      namespace: set.metadata.namespace,
+      generateName: `${set.metadata.name}-`,
       labels: { ...labels, [REVISION_LABEL]: hash, ...(generation ? { [GENERATION_LABEL]: generation } : {}) },
       ...(annotations ? { annotations } : {}),
       ...(finalizers ? { finalizers } : {}),

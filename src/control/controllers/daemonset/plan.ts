@@ -1,4 +1,5 @@
 /** What a DaemonSet needs: pods to create on nodes, pods to delete, and its status. Pure. */
+import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { compareText } from '../../../base/text-order.js';
 import type { DaemonSet, DaemonSetStatus } from '../../../api/types/apps-v1.js';
@@ -9,8 +10,8 @@ import { availableInMs } from '../pod-state.js';
 import { nodeOf, placementOf, type Fit } from './placement.js';
 
 export interface PlanInput {
-  readonly set: DaemonSet;
-  readonly nodes: readonly Node[];
+  readonly set: Stored<DaemonSet>;
+  readonly nodes: readonly Stored<Node>[];
   readonly pods: readonly Pod[];
   /** The hashes of revisions with the present template. */
   readonly updated: ReadonlySet<string>;
@@ -46,7 +47,7 @@ export function viewOf({ set, nodes, pods }: PlanInput): {
   }
   const fitOf = placementOf(set);
   const views = nodes.map((node) => {
-    const name = node.metadata.name ?? '';
+    const name = node.metadata.name;
     const here = (byNode.get(name) ?? []).toSorted(byAge);
     byNode.delete(name);
     return { node: name, fit: fitOf(node), pods: here };

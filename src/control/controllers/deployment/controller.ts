@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/log.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, splitKey, type KubeObject } from '../../../api/object.js';
+import { controllerOf, keyOf, splitKey, type KubeObject, type Stored } from '../../../api/object.js';
 import { DEPLOYMENTS, PODS, REPLICASETS } from '../../../api/resource.js';
 import { labelMatcher } from '../../../api/selectors/label.js';
 import type { Deployment, DeploymentStatus, ReplicaSet } from '../../../api/types/apps-v1.js';
@@ -62,22 +62,22 @@ class DeploymentReconciler {
     });
   }
 
-  private onReplicaSet(replicaSet: ReplicaSet, previous: ReplicaSet | undefined): void {
+  private onReplicaSet(replicaSet: Stored<ReplicaSet>, previous: ReplicaSet | undefined): void {
     const before = previous && this.ownerOf(previous);
     if (before) this.controller.queue.add(before);
     const owner = this.ownerOf(replicaSet);
     if (owner) this.controller.queue.add(owner);
     if (controllerOf(replicaSet)) return;
-    for (const deployment of this.deployments.byIndex(BY_NAMESPACE, replicaSet.metadata.namespace ?? '')) {
+    for (const deployment of this.deployments.byIndex(BY_NAMESPACE, replicaSet.metadata.namespace)) {
       if (labelMatcher(deployment.spec?.selector).matches(replicaSet.metadata.labels)) {
         this.controller.queue.add(keyOf(deployment));
       }
     }
   }
 
-  private onPodGone(pod: Pod): void {
+  private onPodGone(pod: Stored<Pod>): void {
     const owner = controllerOf(pod);
-    const replicaSet = owner && this.replicaSets.get(pod.metadata.namespace ?? '', owner.name);
+    const replicaSet = owner && this.replicaSets.get(pod.metadata.namespace, owner.name);
     const key = replicaSet && this.ownerOf(replicaSet);
     if (!key) return;
     const { namespace, name } = splitKey(key);

@@ -5,6 +5,7 @@
  * effect, as upstream does; that is what keeps a rollout between its limits.
  */
 import { isDeepStrictEqual } from 'node:util';
+import type { Stored } from '../../../api/object.js';
 import type { Deployment, DeploymentCondition, DeploymentStatus, ReplicaSet } from '../../../api/types/apps-v1.js';
 import { controllerRef } from '../claim.js';
 import { DEPLOYMENTS } from '../../../api/resource.js';
@@ -30,7 +31,7 @@ import {
 } from './status.js';
 
 export interface DeploymentInput {
-  readonly deployment: Deployment;
+  readonly deployment: Stored<Deployment>;
   /** The ReplicaSets that the Deployment controls. */
   readonly replicaSets: readonly ReplicaSet[];
   /** Whether a ReplicaSet other than this one still has pods that run (Recreate waits for them). */
@@ -151,7 +152,7 @@ function draft(input: DeploymentInput, conditions: readonly DeploymentCondition[
 }
 
 /** The ReplicaSet of the present template, without its size. */
-function newReplicaSet(deployment: Deployment, revision: bigint): ReplicaSet {
+function newReplicaSet(deployment: Stored<Deployment>, revision: bigint): ReplicaSet {
   const hash = templateHash(deployment);
   const template = structuredClone(deployment.spec?.template) ?? {};
   template.metadata = { ...template.metadata, labels: { ...template.metadata?.labels, [HASH_LABEL]: hash } };
@@ -160,7 +161,7 @@ function newReplicaSet(deployment: Deployment, revision: bigint): ReplicaSet {
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',
     metadata: {
-      namespace: deployment.metadata.namespace ?? '',
+      namespace: deployment.metadata.namespace,
       name: `${deployment.metadata.name}-${hash}`,
       labels: { ...template.metadata.labels },
       ownerReferences: [controllerRef(DEPLOYMENTS, deployment)],

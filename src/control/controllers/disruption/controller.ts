@@ -9,7 +9,7 @@ import { isReady } from '../../../api/readiness.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
-import { keyOf, splitKey } from '../../../api/object.js';
+import { keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { PODDISRUPTIONBUDGETS, PODS } from '../../../api/resource.js';
 import { labelMatcher } from '../../../api/selectors/label.js';
 import type { Pod } from '../../../api/types/core-v1.js';
@@ -53,8 +53,8 @@ class BudgetReconciler {
     });
   }
 
-  private wake(pod: Pod, previous: Pod | undefined): void {
-    for (const budget of this.budgets.byIndex(BY_NAMESPACE, pod.metadata.namespace ?? '')) {
+  private wake(pod: Stored<Pod>, previous: Pod | undefined): void {
+    for (const budget of this.budgets.byIndex(BY_NAMESPACE, pod.metadata.namespace)) {
       const selects = labelMatcher(budget.spec?.selector);
       if (selects.matches(pod.metadata.labels) || (previous && selects.matches(previous.metadata.labels))) {
         this.controller.queue.add(keyOf(budget));
@@ -75,10 +75,10 @@ class BudgetReconciler {
     }
   }
 
-  private async settle(budget: PodDisruptionBudget): Promise<ReconcileResult | void> {
+  private async settle(budget: Stored<PodDisruptionBudget>): Promise<ReconcileResult | void> {
     const selects = labelMatcher(budget.spec?.selector);
     const pods = this.pods
-      .byIndex(BY_NAMESPACE, budget.metadata.namespace ?? '')
+      .byIndex(BY_NAMESPACE, budget.metadata.namespace)
       .filter((pod) => selects.matches(pod.metadata.labels));
     if (pods.length === 0) this.event(budget, 'Normal', 'NoPods', 'No matching pods found');
     const { scale, unmanaged } = await this.scaleOf(budget, pods);
@@ -95,7 +95,7 @@ class BudgetReconciler {
     const nowMs = this.deps.clock.nowMs();
     const { status, overdue, recheckInMs } = planBudget({ budget, pods, scale: () => scale, nowMs });
     for (const pod of overdue) {
-      const { namespace = '', name = '' } = budget.metadata;
+      const { namespace, name } = budget.metadata;
       const message = `Pod was expected by PDB ${namespace}/${name} to be deleted but it wasn't`;
       this.deps.events(COMPONENT).event(pod as Pod, 'Warning', 'NotDeleted', message);
     }
@@ -103,7 +103,7 @@ class BudgetReconciler {
     if (recheckInMs !== undefined) return { requeueAfterMs: recheckInMs };
   }
 
-  private async scaleOf(budget: PodDisruptionBudget, pods: readonly Pod[]): Promise<ExpectedScale> {
+  private async scaleOf(budget: PodDisruptionBudget, pods: readonly Stored<Pod>[]): Promise<ExpectedScale> {
     if (!needsScale(budget)) return { scale: 0, unmanaged: [] };
     try {
       return await this.scales.of(pods);

@@ -5,7 +5,7 @@
 import { ApiError, isNotFound } from '../../../api/errors.js';
 import { asDefinition, DEFINITIONS } from '../../../api/customresources/status.js';
 import { scaleOf } from '../../../api/customresources/scale.js';
-import { controllerOf, type KubeObject, type OwnerReference } from '../../../api/object.js';
+import { controllerOf, type KubeObject, type OwnerReference, type Stored } from '../../../api/object.js';
 import { DEPLOYMENTS, REPLICASETS, REPLICATION_CONTROLLERS, STATEFULSETS } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Informer } from '../../../client/informer.js';
@@ -45,7 +45,7 @@ export class PodScales {
   }
 
   /** Throws when the controller of a pod has no scale, or is not to be found. */
-  async of(pods: readonly Pod[]): Promise<ExpectedScale> {
+  async of(pods: readonly Stored<Pod>[]): Promise<ExpectedScale> {
     const scales = new Map<string, number>();
     const seen = new Set<string>();
     const unmanaged: Pod[] = [];
@@ -56,8 +56,8 @@ export class PodScales {
         continue;
       }
       if (seen.has(owner.uid)) continue;
-      const found = await this.find(pod.metadata.namespace ?? '', owner as OwnerReference);
-      if (!found) throw new ApiError(404, 'NotFound', `found no controllers for pod "${pod.metadata.name ?? ''}"`);
+      const found = await this.find(pod.metadata.namespace, owner as OwnerReference);
+      if (!found) throw new ApiError(404, 'NotFound', `found no controllers for pod "${pod.metadata.name}"`);
       seen.add(owner.uid);
       scales.set(found.uid, found.scale);
     }

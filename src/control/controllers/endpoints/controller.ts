@@ -1,7 +1,7 @@
 /** Keeps the Endpoints object of every Service that has a selector. Writes only what changed. */
 import { isDeepStrictEqual } from 'node:util';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
-import { keyOf, splitKey } from '../../../api/object.js';
+import { keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { ENDPOINTS, PODS, SERVICES } from '../../../api/resource.js';
 import type { Endpoints } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
@@ -61,8 +61,8 @@ export function endpointsController(deps: SharedDeps, options: EndpointsOptions 
     } else if (!isDeepStrictEqual(present, wanted)) await deps.client.update(ENDPOINTS, wanted);
   }
 
-  async function remove({ metadata }: Endpoints): Promise<void> {
-    const { namespace = '', name = '', uid = '' } = metadata;
+  async function remove({ metadata }: Stored<Endpoints>): Promise<void> {
+    const { namespace, name, uid } = metadata;
     try {
       await deps.client.delete(ENDPOINTS, namespace, name, { preconditions: { uid } });
     } catch (error) {

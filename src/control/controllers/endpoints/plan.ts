@@ -2,6 +2,7 @@
  * The Endpoints object of a Service, in upstream's canonical form: one subset per set of ports, everything sorted.
  * Pure.
  */
+import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { compareText } from '../../../base/text-order.js';
 import type {
@@ -27,7 +28,10 @@ import {
 const MAX_ADDRESSES = 1_000;
 export const OVER_CAPACITY = 'endpoints.kubernetes.io/over-capacity';
 
-export function planSubsets(service: Service, pods: readonly Pod[]): { subsets: EndpointSubset[]; truncated: boolean } {
+export function planSubsets(
+  service: Service,
+  pods: readonly Stored<Pod>[],
+): { subsets: EndpointSubset[]; truncated: boolean } {
   const publish = service.spec?.publishNotReadyAddresses === true;
   const family = service.spec?.ipFamilies?.[0] || 'IPv4';
   const groups = new Map<string, { ports: EndpointPort[]; ready: EndpointAddress[]; notReady: EndpointAddress[] }>();
@@ -59,7 +63,11 @@ export function planSubsets(service: Service, pods: readonly Pod[]): { subsets: 
 }
 
 /** The Endpoints to write: `present` brought up to date, or a new one. */
-export function planEndpoints(service: Service, pods: readonly Pod[], present: Endpoints | undefined): Endpoints {
+export function planEndpoints(
+  service: Stored<Service>,
+  pods: readonly Stored<Pod>[],
+  present: Endpoints | undefined,
+): Endpoints {
   const { subsets, truncated } = planSubsets(service, pods);
   const annotations = { ...present?.metadata.annotations };
   delete annotations[OVER_CAPACITY];
@@ -70,8 +78,8 @@ export function planEndpoints(service: Service, pods: readonly Pod[], present: E
     ...(isHeadless(service) ? { [HEADLESS_LABEL]: '' } : {}),
   };
   const { annotations: _annotations, ...metadata } = present?.metadata ?? {
-    namespace: service.metadata.namespace ?? '',
-    name: service.metadata.name ?? '',
+    namespace: service.metadata.namespace,
+    name: service.metadata.name,
   };
   return {
     apiVersion: 'v1',
@@ -100,7 +108,7 @@ function portsOf(service: Service, pod: Pod): EndpointPort[] | undefined {
   return ports.length > 0 ? ports.sort((a, b) => compareText(a.name, b.name) || a.port - b.port) : undefined;
 }
 
-function addressOf(service: Service, pod: Pod, ip: string): EndpointAddress {
+function addressOf(service: Service, pod: Stored<Pod>, ip: string): EndpointAddress {
   const hostname = hostnameOf(pod, service);
   return {
     ip,

@@ -1,5 +1,6 @@
 /** Which pods stand behind a Service and on which ports. Pure; shared by Endpoints and EndpointSlices. */
 import { isDeepStrictEqual } from 'node:util';
+import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import type { ObjectReference, Pod, Service, ServicePort } from '../../../api/types/core-v1.js';
 import { isPodTerminated } from '../pod-state.js';
@@ -60,12 +61,12 @@ function namedPortsOf(pod: Pod): ReadonlyMap<string, number> {
   return index;
 }
 
-export function podRef({ metadata }: Pod): ObjectReference {
+export function podRef({ metadata }: Stored<Pod>): ObjectReference {
   return {
     kind: 'Pod',
-    namespace: metadata.namespace ?? '',
-    name: metadata.name ?? '',
-    uid: metadata.uid ?? '',
+    namespace: metadata.namespace,
+    name: metadata.name,
+    uid: metadata.uid,
   };
 }
 

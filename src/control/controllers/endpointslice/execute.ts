@@ -15,7 +15,7 @@ export async function executeSlices(
   for (const slice of plan.create) seen.wrote(owner, await client.create(ENDPOINTSLICES, slice));
   for (const slice of plan.update) seen.wrote(owner, await client.update(ENDPOINTSLICES, slice));
   for (const { metadata } of plan.remove) {
-    const { namespace = '', name = '', uid = '' } = metadata;
+    const { namespace, name, uid } = metadata;
     try {
       await client.delete(ENDPOINTSLICES, namespace, name, { preconditions: { uid } });
     } catch (error) {

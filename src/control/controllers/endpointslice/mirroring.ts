@@ -3,7 +3,7 @@
  * DNS read.
  */
 import { controllerRef } from '../claim.js';
-import { keyOf, splitKey, type ObjectMeta } from '../../../api/object.js';
+import { keyOf, splitKey, type ObjectMeta, type Stored } from '../../../api/object.js';
 import { ENDPOINTS, ENDPOINTSLICES, SERVICES } from '../../../api/resource.js';
 import type { EndpointAddress, Endpoints, Service } from '../../../api/types/core-v1.js';
 import type { Endpoint, EndpointSlice } from '../../../api/types/discovery-v1.js';
@@ -106,8 +106,8 @@ function endpointOf({ ip, hostname, nodeName, targetRef }: EndpointAddress, read
   };
 }
 
-function sliceMetadata(source: Endpoints): ObjectMeta {
-  const { namespace = '', name = '' } = source.metadata;
+function sliceMetadata(source: Stored<Endpoints>): ObjectMeta {
+  const { namespace, name } = source.metadata;
   return {
     namespace,
     generateName: `${name}-`,

@@ -3,7 +3,7 @@
  * what changed, and new endpoints go first to slices that are written anyway. Pure.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { ObjectMeta } from '../../../api/object.js';
+import type { ObjectMeta, Stored } from '../../../api/object.js';
 import type { Endpoint, EndpointPort, EndpointSlice } from '../../../api/types/discovery-v1.js';
 
 export const SERVICE_NAME = 'kubernetes.io/service-name';
@@ -21,7 +21,7 @@ export interface EndpointGroup {
 export interface SliceInput {
   readonly groups: readonly EndpointGroup[];
   /** The slices this controller made for the Service. */
-  readonly existing: readonly EndpointSlice[];
+  readonly existing: readonly Stored<EndpointSlice>[];
   /** The metadata of new slices, with `generateName`; labels and owners are brought to all. */
   readonly metadata: ObjectMeta;
   /** Endpoints in one slice at most. */
@@ -33,11 +33,11 @@ export interface SliceInput {
 export interface SlicePlan {
   readonly create: readonly EndpointSlice[];
   readonly update: readonly EndpointSlice[];
-  readonly remove: readonly EndpointSlice[];
+  readonly remove: readonly Stored<EndpointSlice>[];
 }
 
 interface Draft {
-  readonly slice: EndpointSlice;
+  readonly slice: Stored<EndpointSlice>;
   readonly endpoints: Endpoint[];
   changed: boolean;
 }
@@ -49,7 +49,7 @@ const idOf = ({ targetRef, addresses }: Endpoint) => targetRef?.uid ?? addresses
 export function planSlices(input: SliceInput): SlicePlan {
   const create: EndpointSlice[] = [];
   const update: EndpointSlice[] = [];
-  const free: EndpointSlice[] = [];
+  const free: Stored<EndpointSlice>[] = [];
   const unused = new Set(input.existing);
   const filled = new Set<string>();
   for (const group of merged(input.groups)) {
@@ -94,7 +94,7 @@ function merged(groups: readonly EndpointGroup[]): EndpointGroup[] {
 /** Assigns each endpoint of the group to a slice: its current one, one with room, or a new one. */
 function pack(
   group: EndpointGroup,
-  own: readonly EndpointSlice[],
+  own: readonly Stored<EndpointSlice>[],
   max: number,
 ): { drafts: Draft[]; added: Endpoint[][] } {
   const waiting = new Map(group.endpoints.map((endpoint) => [idOf(endpoint), endpoint]));

@@ -1,7 +1,7 @@
 /** The endpoints of a Service with a selector, grouped by address family and ports. Pure. */
 import { isReady } from '../../../api/readiness.js';
 import { controllerRef } from '../claim.js';
-import type { ObjectMeta } from '../../../api/object.js';
+import type { ObjectMeta, Stored } from '../../../api/object.js';
 import { SERVICES } from '../../../api/resource.js';
 import type { Pod, Service } from '../../../api/types/core-v1.js';
 import type { Endpoint, EndpointPort } from '../../../api/types/discovery-v1.js';
@@ -25,7 +25,7 @@ export function familiesOf({ spec }: Service): ('IPv4' | 'IPv6')[] {
   return [spec?.clusterIP && spec.clusterIP !== 'None' ? familyOf(spec.clusterIP) : 'IPv4'];
 }
 
-export function groupsOf(service: Service, pods: readonly Pod[]): EndpointGroup[] {
+export function groupsOf(service: Service, pods: readonly Stored<Pod>[]): EndpointGroup[] {
   const groups = new Map<string, { addressType: 'IPv4' | 'IPv6'; ports: EndpointPort[]; endpoints: Endpoint[] }>();
   for (const family of familiesOf(service)) {
     for (const pod of pods) {
@@ -50,7 +50,7 @@ function portsOf(service: Service, pod: Pod): EndpointPort[] {
   });
 }
 
-function endpointOf(service: Service, pod: Pod, addresses: string[]): Endpoint {
+function endpointOf(service: Service, pod: Stored<Pod>, addresses: string[]): Endpoint {
   const serving = isReady(pod);
   const terminating = pod.metadata.deletionTimestamp !== undefined;
   const hostname = hostnameOf(pod, service);
@@ -68,8 +68,8 @@ function endpointOf(service: Service, pod: Pod, addresses: string[]): Endpoint {
   };
 }
 
-export function sliceMetadata(service: Service): ObjectMeta {
-  const { namespace = '', name = '' } = service.metadata;
+export function sliceMetadata(service: Stored<Service>): ObjectMeta {
+  const { namespace, name } = service.metadata;
   const labels = { ...service.metadata.labels };
   delete labels[HEADLESS_LABEL];
   return {

@@ -2,6 +2,7 @@
  * The time since which a Service's endpoints have differed from its slices: the annotation that lets a proxy measure
  * how long the network took to follow. As in upstream, it is the earliest change since the Service was last reconciled.
  */
+import type { Stored } from '../../../api/object.js';
 import type { Pod, Service } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
 import type { SlicePlan } from './plan.js';
@@ -20,11 +21,11 @@ export class TriggerTimes {
   private readonly seen = new Map<string, Seen>();
 
   /** Undefined when nothing that has a time of its own changed. */
-  of(key: string, { metadata }: Service, pods: readonly Pod[]): string | undefined {
+  of(key: string, { metadata }: Service, pods: readonly Stored<Pod>[]): string | undefined {
     const before = this.seen.get(key);
     const now: Seen = {
       service: metadata.creationTimestamp ?? '',
-      pods: new Map(pods.map((pod) => [pod.metadata.uid ?? '', readySince(pod)])),
+      pods: new Map(pods.map((pod) => [pod.metadata.uid, readySince(pod)])),
     };
     this.seen.set(key, now);
     const changed = [...now.pods]

@@ -4,7 +4,7 @@
  */
 import { errorText } from '../../../base/log.js';
 import { isAlreadyExists } from '../../../api/errors.js';
-import { keyOf, splitKey } from '../../../api/object.js';
+import { keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PODS } from '../../../api/resource.js';
 import { claimNameOf, foreignClaimText } from '../../../api/storage/claims.js';
 import type { Pod, Volume } from '../../../api/types/core-v1.js';
@@ -45,8 +45,8 @@ export function ephemeralVolumeController(deps: SharedDeps): Controller {
     }
   }
 
-  async function ensure(pod: Pod, volume: Volume): Promise<void> {
-    const { namespace = '', name: owner = '', uid = '' } = pod.metadata;
+  async function ensure(pod: Stored<Pod>, volume: Volume): Promise<void> {
+    const { namespace, name: owner, uid } = pod.metadata;
     const name = claimNameOf(pod, volume) ?? '';
     const template = volume.ephemeral?.volumeClaimTemplate;
     const present = claims.get(namespace, name);

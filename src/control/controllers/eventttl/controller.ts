@@ -5,7 +5,7 @@
  */
 import { isNotFound } from '../../../api/errors.js';
 import { EVENTS } from '../../../api/resource.js';
-import { keyOf, splitKey } from '../../../api/object.js';
+import { keyOf, splitKey, type Stored } from '../../../api/object.js';
 import type { Event } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
@@ -70,7 +70,7 @@ export function eventTtlController(deps: SharedDeps, options: EventTtlOptions = 
 
   async function sweep(): Promise<ReconcileResult> {
     const horizon = clock.nowMs() - (options.ttlMs ?? 3_600_000);
-    const old: { readonly event: Event; readonly seenMs: number }[] = [];
+    const old: { readonly event: Stored<Event>; readonly seenMs: number }[] = [];
     for (const [minute, key] of minutes.before(horizon)) {
       const { namespace, name } = splitKey(key);
       const event = events.get(namespace, name);
@@ -80,7 +80,7 @@ export function eventTtlController(deps: SharedDeps, options: EventTtlOptions = 
     }
     const expired = old.toSorted((a, b) => a.seenMs - b.seenMs).slice(0, options.batch ?? 1_000);
     for (const { event } of expired) {
-      const { namespace = '', name = '' } = event.metadata;
+      const { namespace, name } = event.metadata;
       try {
         await client.delete(EVENTS, namespace, name);
       } catch (error) {

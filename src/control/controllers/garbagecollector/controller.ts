@@ -16,7 +16,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Service } from '../../../base/lifecycle.js';
 import { DEFINITIONS } from '../../../api/customresources/status.js';
 import { isNotFound } from '../../../api/errors.js';
-import type { KubeObject, OwnerReference } from '../../../api/object.js';
+import type { KubeObject, OwnerReference, Stored } from '../../../api/object.js';
 import {
   apiVersionOf,
   EVENTS,
@@ -147,9 +147,9 @@ class GarbageCollector {
     this.custom.clear();
   }
 
-  private onUpsert(node: GraphNode, previous: KubeObject | undefined): void {
+  private onUpsert(node: GraphNode, previous: Stored | undefined): void {
     const { metadata } = node.object;
-    this.absent.delete(metadata.uid ?? '');
+    this.absent.delete(metadata.uid);
     const ownersChanged = !isDeepStrictEqual(metadata.ownerReferences, previous?.metadata.ownerReferences);
     if (previous && previous.metadata.uid !== metadata.uid) this.onDelete({ ...node, object: previous });
     else if (previous && ownersChanged) this.wakeOwners({ ...node, object: previous });
@@ -168,7 +168,7 @@ class GarbageCollector {
   }
 
   private noteDeletion({ resource, object }: GraphNode): void {
-    const { uid = '' } = object.metadata;
+    const { uid } = object.metadata;
     if (isSame(resource, NODES) || this.graph.dependentsOf(uid).length === 0) return;
     const nodes = { get: (_namespace: string, name: string) => this.graph.find(NODES, '', name) as Node | undefined };
     if (!isSame(resource, PODS) || !isOutOfReach(object as Pod, nodes, this.deps.majority)) this.rememberAbsent(uid);
@@ -178,7 +178,7 @@ class GarbageCollector {
     this.wakeDependents(node.object);
     this.wakeOwners(node);
     if (groupResourceOf(node.resource) !== groupResourceOf(NAMESPACES)) return;
-    for (const left of this.graph.contentOf(node.object.metadata.name ?? '')) {
+    for (const left of this.graph.contentOf(node.object.metadata.name)) {
       this.controller.queue.add(this.graph.keyOf(left));
     }
   }
@@ -187,8 +187,8 @@ class GarbageCollector {
    * Dependents that are already terminating are not requeued: in a cycle of owners they would requeue each other
    * forever.
    */
-  private wakeDependents({ metadata }: KubeObject): void {
-    for (const dependent of this.graph.dependentsOf(metadata.uid ?? '')) {
+  private wakeDependents({ metadata }: Stored): void {
+    for (const dependent of this.graph.dependentsOf(metadata.uid)) {
       if (!dependent.object.metadata.deletionTimestamp) this.controller.queue.add(this.graph.keyOf(dependent));
     }
   }
@@ -228,7 +228,7 @@ class GarbageCollector {
   }
 
   private async awaitDependents(node: GraphNode): Promise<void> {
-    const uid = node.object.metadata.uid ?? '';
+    const uid = node.object.metadata.uid;
     const blocking = this.graph
       .dependentsOf(uid)
       .filter(({ object }) => object.metadata.ownerReferences?.some((o) => o.uid === uid && o.blockOwnerDeletion));
@@ -237,7 +237,7 @@ class GarbageCollector {
   }
 
   private async orphanDependents(node: GraphNode): Promise<void> {
-    const uid = node.object.metadata.uid ?? '';
+    const uid = node.object.metadata.uid;
     for (const dependent of this.graph.dependentsOf(uid))
       await this.keepOwners(dependent, (owner) => owner.uid !== uid);
     await this.removeFinalizer(node, ORPHAN);
@@ -257,7 +257,7 @@ class GarbageCollector {
       if (solid.size < all.length) await this.keepOwners(node, ({ uid }) => solid.has(uid));
       return;
     }
-    const dependents = this.graph.dependentsOf(live.metadata.uid ?? '');
+    const dependents = this.graph.dependentsOf(live.metadata.uid);
     const foreground = all.includes('waiting') && dependents.length > 0;
     const current = foreground && dependents.some(({ object }) => isWaiting(object)) ? await this.unblock(node) : node;
     if (current) await this.remove(current, policyOf(live, foreground));
@@ -299,7 +299,7 @@ class GarbageCollector {
     } else if (!found) this.rememberAbsent(owner.uid);
     const isPrecious = () => isSame(resource, SECRETS) || this.graph.reaches(node, holdsData);
     const isSucceeded = found && !isRecreatedPod(ownerResource, found, object) && isPrecious();
-    return isSucceeded ? { successor: found.metadata.uid ?? '' } : 'dangling';
+    return isSucceeded ? { successor: found.metadata.uid } : 'dangling';
   }
 
   private async passToSuccessors(node: GraphNode, states: ReadonlyMap<OwnerReference, OwnerState>): Promise<void> {
@@ -322,7 +322,7 @@ class GarbageCollector {
     if (oldest !== undefined) this.absent.delete(oldest);
   }
 
-  private async read(resource: ResourceRef, { metadata }: KubeObject): Promise<KubeObject | undefined> {
+  private async read(resource: ResourceRef, { metadata }: KubeObject): Promise<Stored | undefined> {
     try {
       return await this.deps.client.get(resource, metadata.namespace ?? '', metadata.name ?? '');
     } catch (error) {
@@ -332,7 +332,7 @@ class GarbageCollector {
   }
 
   private async remove({ resource, object }: GraphNode, propagationPolicy: DeleteOptions['propagationPolicy']) {
-    const { namespace = '', name = '', uid = '', resourceVersion = '' } = object.metadata;
+    const { namespace = '', name, uid, resourceVersion } = object.metadata;
     try {
       await this.deps.client.delete(resource, namespace, name, {
         ...(propagationPolicy ? { propagationPolicy } : {}),
@@ -354,7 +354,7 @@ class GarbageCollector {
   }
 
   private async patch({ resource, object }: GraphNode, change: Record<string, unknown>): Promise<void> {
-    const { namespace = '', name = '', uid, resourceVersion } = object.metadata;
+    const { namespace = '', name, uid, resourceVersion } = object.metadata;
     try {
       const metadata = { uid, resourceVersion, ...change };
       await this.deps.client.patch(resource, namespace, name, 'merge', { metadata });

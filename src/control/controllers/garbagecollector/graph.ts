@@ -2,14 +2,14 @@
  * The ownership graph, read from the informers: dependents by the uid of their owner, objects by resource and name. It
  * stores nothing itself but the names of the resources it knows.
  */
-import { keyOf, splitKey, type KubeObject, type OwnerReference } from '../../../api/object.js';
+import { keyOf, splitKey, type KubeObject, type OwnerReference, type Stored } from '../../../api/object.js';
 import { apiVersionOf, groupResourceOf, NAMESPACES, type ResourceRef } from '../../../api/resource.js';
 import type { Informer } from '../../../client/informer.js';
 import { BY_NAMESPACE, BY_OWNER } from '../informer-set.js';
 
 export interface GraphNode {
   readonly resource: ResourceRef;
-  readonly object: KubeObject;
+  readonly object: Stored;
 }
 
 export interface GraphMember {
@@ -54,7 +54,7 @@ export class OwnerGraph {
     return member && object ? { resource: member.resource, object } : undefined;
   }
 
-  find(resource: ResourceRef, namespace: string, name: string): KubeObject | undefined {
+  find(resource: ResourceRef, namespace: string, name: string): Stored | undefined {
     return this.byResource.get(groupResourceOf(resource))?.informer.get(resource.namespaced ? namespace : '', name);
   }
 
@@ -67,10 +67,10 @@ export class OwnerGraph {
 
   /** Whether the object, or any that would be deleted with it, is of such a resource. */
   reaches(start: GraphNode, matches: (resource: ResourceRef) => boolean): boolean {
-    const found = new Map([[start.object.metadata.uid ?? '', start]]);
+    const found = new Map([[start.object.metadata.uid, start]]);
     for (const [uid, { resource }] of found) {
       if (matches(resource)) return true;
-      for (const dependent of this.dependentsOf(uid)) found.set(dependent.object.metadata.uid ?? '', dependent);
+      for (const dependent of this.dependentsOf(uid)) found.set(dependent.object.metadata.uid, dependent);
     }
     return false;
   }

@@ -14,7 +14,7 @@ import { isReady } from '../../../api/readiness.js';
 import type { BackoffOptions } from '../../../base/backoff.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, splitKey, type KubeObject } from '../../../api/object.js';
+import { controllerOf, keyOf, splitKey, type KubeObject, type Stored } from '../../../api/object.js';
 import { JOBS, NODES, PODS } from '../../../api/resource.js';
 import { labelMatcher } from '../../../api/selectors/label.js';
 import type { Job, JobStatus } from '../../../api/types/batch-v1.js';
@@ -116,12 +116,12 @@ class JobReconciler {
     this.backoffs.delete(key);
   }
 
-  private onPod(pod: Pod, previous: Pod | undefined): void {
+  private onPod(pod: Stored<Pod>, previous: Pod | undefined): void {
     const before = previous && this.ownerOf(previous);
     const owner = this.ownerOf(pod);
     if (before && before !== owner) this.controller.queue.add(before);
     if (owner) {
-      const uid = pod.metadata.uid ?? '';
+      const uid = pod.metadata.uid;
       if (!previous) this.expectations.createdOrFailed(owner);
       if (pod.metadata.deletionTimestamp) this.expectations.deletedOrFailed(owner, uid);
       if (!isTracked(pod)) this.released.seen(owner, uid);
@@ -130,16 +130,16 @@ class JobReconciler {
     }
     if (controllerOf(pod) || pod.metadata.deletionTimestamp) return;
     if (previous && !before && isDeepStrictEqual(previous.metadata.labels, pod.metadata.labels)) return;
-    for (const job of this.jobs.byIndex(BY_NAMESPACE, pod.metadata.namespace ?? '')) {
+    for (const job of this.jobs.byIndex(BY_NAMESPACE, pod.metadata.namespace)) {
       if (labelMatcher(job.spec?.selector).matches(pod.metadata.labels)) this.controller.queue.add(keyOf(job));
     }
   }
 
-  private onPodGone(pod: Pod): void {
+  private onPodGone(pod: Stored<Pod>): void {
     const owner = this.ownerOf(pod);
     if (!owner) return;
-    this.expectations.deletedOrFailed(owner, pod.metadata.uid ?? '');
-    this.released.seen(owner, pod.metadata.uid ?? '');
+    this.expectations.deletedOrFailed(owner, pod.metadata.uid);
+    this.released.seen(owner, pod.metadata.uid);
     this.controller.queue.add(owner);
   }
 
@@ -378,7 +378,7 @@ class JobReconciler {
 }
 
 /** A Job starts when it is first seen and not suspended. */
-function begin(job: Job, nowMs: number): Job {
+function begin(job: Stored<Job>, nowMs: number): Stored<Job> {
   if (job.status?.startTime !== undefined || isSuspended(job)) return job;
   return { ...job, status: { ...job.status, startTime: rfc3339(nowMs) } };
 }

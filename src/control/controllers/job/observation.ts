@@ -1,4 +1,5 @@
 /** What a Job's status and pods say together. Pure. */
+import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { isPodActive } from '../pod-state.js';
@@ -19,7 +20,7 @@ import {
 import { judgeFailure } from './policies.js';
 
 export interface Observation {
-  readonly job: ReadonlyJob;
+  readonly job: Stored<ReadonlyJob>;
   readonly pods: readonly Pod[];
   /** Neither ended nor being deleted. */
   readonly active: readonly Pod[];
@@ -44,7 +45,7 @@ export interface Observation {
 }
 
 export function observe(
-  job: ReadonlyJob,
+  job: Stored<ReadonlyJob>,
   pods: readonly Pod[],
   released: ReadonlySet<string>,
   before: BackoffRecord,

@@ -3,7 +3,7 @@
  * our finalizer would keep them for ever.
  */
 import { isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, splitKey } from '../../../api/object.js';
+import { controllerOf, keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { JOBS, PODS } from '../../../api/resource.js';
 import type { Job } from '../../../api/types/batch-v1.js';
 import type { Pod } from '../../../api/types/core-v1.js';
@@ -33,8 +33,8 @@ export function orphanedJobPodsController(deps: SharedDeps): Controller {
       if (isTracked(pod) && countedBy(jobs, pod) !== 'live') controller.queue.add(keyOf(pod));
     },
   });
-  const wakePodsOf = (job: Job) => {
-    for (const pod of pods.byIndex(BY_CONTROLLER, job.metadata.uid ?? '')) {
+  const wakePodsOf = (job: Stored<Job>) => {
+    for (const pod of pods.byIndex(BY_CONTROLLER, job.metadata.uid)) {
       if (isTracked(pod)) controller.queue.add(keyOf(pod));
     }
   };
@@ -48,10 +48,10 @@ export function orphanedJobPodsController(deps: SharedDeps): Controller {
 }
 
 /** Returns the cached state of the Job that should count the pod. */
-function countedBy(jobs: Informer<Job>, pod: Pod): 'live' | 'ended' | 'unknown' | 'none' {
+function countedBy(jobs: Informer<Job>, pod: Stored<Pod>): 'live' | 'ended' | 'unknown' | 'none' {
   const owner = controllerOf(pod);
   if (owner?.kind !== JOBS.kind) return 'none';
-  const job = jobs.get(pod.metadata.namespace ?? '', owner.name);
+  const job = jobs.get(pod.metadata.namespace, owner.name);
   if (job?.metadata.uid !== owner.uid) return 'unknown';
   return isFinished(job) && isManagedHere(job) ? 'ended' : 'live';
 }
@@ -73,10 +73,10 @@ async function release(
 }
 
 /** A pod may come to the cache before its Job. */
-async function isThere({ client }: SharedDeps, pod: Pod): Promise<boolean> {
+async function isThere({ client }: SharedDeps, pod: Stored<Pod>): Promise<boolean> {
   const owner = controllerOf(pod);
   try {
-    const job = await client.get(JOBS, pod.metadata.namespace ?? '', owner?.name ?? '');
+    const job = await client.get(JOBS, pod.metadata.namespace, owner?.name ?? '');
     return job.metadata.uid === owner?.uid;
   } catch (error) {
     if (isNotFound(error)) return false;

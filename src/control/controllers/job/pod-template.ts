@@ -23,17 +23,17 @@ const INDEX_VARIABLE = 'JOB_COMPLETION_INDEX';
 export function podOf({ job, lastFailed }: Pick<Observation, 'job' | 'lastFailed'>, index: number | undefined): Pod {
   const template = structuredClone(job.spec?.template ?? { spec: { containers: [] } }) as PodTemplateSpec;
   const { labels, annotations, finalizers } = template.metadata ?? {};
-  const name = job.metadata.name ?? '';
+  const name = job.metadata.name;
   const pod: Pod = {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
-      namespace: job.metadata.namespace ?? '',
+      namespace: job.metadata.namespace,
       generateName: `${name}-`,
       ...(labels ? { labels } : {}),
       ...(annotations ? { annotations } : {}),
       finalizers: [...(finalizers ?? []).filter((one) => one !== TRACKING_FINALIZER), TRACKING_FINALIZER],
-      ownerReferences: [controllerRef(JOBS, { metadata: { name, uid: job.metadata.uid ?? '' } })],
+      ownerReferences: [controllerRef(JOBS, { metadata: { name, uid: job.metadata.uid } })],
     },
     ...(template.spec ? { spec: template.spec } : {}),
   };

@@ -13,6 +13,7 @@ import {
   type BootstrapToken,
 } from '../../../api/bootstrap-token.js';
 import { isNotFound } from '../../../api/errors.js';
+import type { Stored } from '../../../api/object.js';
 import { CONFIGMAPS, SECRETS } from '../../../api/resource.js';
 import type { Secret } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -38,7 +39,7 @@ export function bootstrapTokensController(deps: SharedDeps): Controller {
   const secrets = deps.informers.of(SECRETS);
   const maps = deps.informers.of(CONFIGMAPS);
   const controller = new Controller(deps, { name: 'bootstrap-tokens', waitFor: [secrets, maps], reconcile });
-  const onSecret = ({ metadata: { namespace, name = '' } }: Secret) => {
+  const onSecret = ({ metadata: { namespace, name } }: Stored<Secret>) => {
     if (namespace === BOOTSTRAP_NAMESPACE && name.startsWith(bootstrapSecretName(''))) controller.queue.add(KEY);
   };
   secrets.addHandler({ onUpsert: onSecret, onDelete: onSecret });
@@ -61,7 +62,7 @@ export function bootstrapTokensController(deps: SharedDeps): Controller {
     return { requeueAfterMs: valid.reduce((wait, { expiresMs }) => Math.min(wait, expiresMs - nowMs), MAX_WAIT_MS) };
   }
 
-  async function remove({ metadata: { name = '', uid = '' } }: Secret): Promise<void> {
+  async function remove({ metadata: { name, uid } }: Stored<Secret>): Promise<void> {
     try {
       await client.delete(SECRETS, BOOTSTRAP_NAMESPACE, name, { preconditions: { uid } });
     } catch (error) {

@@ -14,7 +14,7 @@ import {
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { GATEWAY_ADDRESSES } from '../../../api/gateway/addresses.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../api/gateway/resources.js';
-import { keyOf, type KubeObject } from '../../../api/object.js';
+import { keyOf, type KubeObject, type Stored } from '../../../api/object.js';
 import { CONFIGMAPS, ENDPOINTSLICES, INGRESSCLASSES, INGRESSES, NODES, SERVICES } from '../../../api/resource.js';
 import type { ConfigMap, Service } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
@@ -88,8 +88,8 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
   }
   slices.addHandler({ onUpsert: wakeIfAny, onDelete: wakeIfAny });
   const own = new Set([POOLS_NAME, ADDRESS_HOLDERS.name, GATEWAY_ADDRESSES.name]);
-  const map = ({ metadata }: ConfigMap) =>
-    metadata.namespace === POOLS_NAMESPACE && own.has(metadata.name ?? '') ? wake() : undefined;
+  const map = ({ metadata }: Stored<ConfigMap>) =>
+    metadata.namespace === POOLS_NAMESPACE && own.has(metadata.name) ? wake() : undefined;
   maps.addHandler({ onUpsert: map, onDelete: map });
 
   async function reconcile(): Promise<void> {

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/log.js';
 import { withCondition } from '../../../api/conditions.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { Stored } from '../../../api/object.js';
 import { groupResourceOf, NAMESPACES, PODS, type ResourceRef } from '../../../api/resource.js';
 import type { Namespace, NamespaceCondition } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -101,9 +101,9 @@ export function namespaceController(deps: SharedDeps, options: NamespaceOptions)
     return { undiscovered: remote?.undiscovered ?? [], failures, remaining, finalizers };
   }
 
-  async function remove(resource: ResourceRef, { metadata }: KubeObject): Promise<void> {
+  async function remove(resource: ResourceRef, { metadata }: Stored): Promise<void> {
     if (metadata.deletionTimestamp) return;
-    const { namespace = '', name = '', uid = '' } = metadata;
+    const { namespace = '', name, uid } = metadata;
     try {
       await client.delete(resource, namespace, name, { propagationPolicy: 'Background', preconditions: { uid } });
     } catch (error) {

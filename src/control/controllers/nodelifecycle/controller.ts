@@ -11,6 +11,7 @@
  * down to the last one standing. One without a majority takes its time (`Delays` in `eviction-limits.ts`).
  */
 import type { Service } from '../../../base/lifecycle.js';
+import type { Stored } from '../../../api/object.js';
 import { NODES, PODS } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -94,8 +95,8 @@ export function nodeLifecycleController(
   }
 
   /** Undefined when the node is there for its pods. */
-  function absenceOf(node: Node, life: NodeLife): Absence | undefined {
-    const { name = '' } = node.metadata;
+  function absenceOf(node: Stored<Node>, life: NodeLife): Absence | undefined {
+    const { name } = node.metadata;
     const taint = absenceTaint(node, life.state === 'alive');
     const monotonicMs = clock.monotonicMs();
     if (!taint || life.state !== 'alive') unreadySince.delete(name);
@@ -127,7 +128,7 @@ export function nodeLifecycleController(
 
   const isReady = (node: Node) => readyOf(node) === 'True' && judge.judge(node.metadata.name ?? '').state === 'alive';
 
-  async function markUnknown(node: Node, nowMs: number): Promise<Node> {
+  async function markUnknown(node: Stored<Node>, nowMs: number): Promise<Stored<Node>> {
     const status = unknownStatus(node, nowMs);
     if (!status) return node;
     const updated = await client.updateStatus(NODES, { ...node, status });

@@ -5,6 +5,7 @@
  */
 import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
+import type { Stored } from '../../../api/object.js';
 import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { readyCondition } from '../../../api/readiness.js';
 import { LEASES, NODES } from '../../../api/resource.js';
@@ -78,8 +79,8 @@ export class LeaseLiveness implements NodeLiveness, Service {
   }
 
   /** A node gets a full grace period when it is first seen, unless an earlier controller had already given up on it. */
-  private track(node: Node): void {
-    const { name = '', labels } = node.metadata;
+  private track(node: Stored<Node>): void {
+    const { name, labels } = node.metadata;
     if (labels?.[KUBELET_LABEL] === undefined) return this.set(name, undefined);
     if (this.heartbeats.has(name)) return;
     if (readyCondition(node)?.status === 'Unknown') this.expire(name);

@@ -1,7 +1,7 @@
 /** What a pod's controller and volumes allow when its node is lost, and the pod may still be running there. */
 import { isPoweredOff } from '../../../api/cloud-nodes.js';
 import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
-import { controllerOf, type KubeObject } from '../../../api/object.js';
+import { controllerOf, type KubeObject, type Stored } from '../../../api/object.js';
 import { mayRunOn } from '../../../api/placement/node-rules.js';
 import { isReady } from '../../../api/readiness.js';
 import {
@@ -51,7 +51,7 @@ export class LostPods {
   ) {}
 
   /** Why the pod stays with its node. `isGuess`: it is a Job's pod, and there is no majority. */
-  reasonToStay(pod: Pod, node: Node, isGuess: boolean): string | undefined {
+  reasonToStay(pod: Stored<Pod>, node: Node, isGuess: boolean): string | undefined {
     const { informers } = this.deps;
     if (!controllerOf(pod)) return 'no controller would replace this pod';
     if (isGuess && !wouldBeReplaced(pod, informers.of(JOBS))) {
@@ -68,7 +68,7 @@ export class LostPods {
   }
 
   /** Whether the pod has a name or a claim that only one pod may have, and nothing shows that it has stopped. */
-  couldRunTwice(pod: Pod, node: Node): boolean {
+  couldRunTwice(pod: Stored<Pod>, node: Node): boolean {
     if (isPodTerminated(pod) || this.isFenced(pod, node)) return false;
     if (this.claimsOf(pod).some((claim) => isForOnePod(claim) && !claim.metadata.deletionTimestamp)) return true;
     const set = this.ownerOf(pod, STATEFULSETS);
@@ -80,7 +80,7 @@ export class LostPods {
   }
 
   /** Whether the pod has stopped by the time that its successor can start. */
-  isFenced(pod: Pod, node: Node): boolean {
+  isFenced(pod: Stored<Pod>, node: Node): boolean {
     if (isPoweredOff(node)) return true;
     if (isUpstreamKubelet(node.metadata.labels ?? {})) return false;
     // The Lease of a shared volume fences its server, not its pods. The writers of a block device cannot be identified.
@@ -90,7 +90,7 @@ export class LostPods {
   }
 
   /** Whether the pod's eviction waits for its ReplicaSet to have a ready replacement. */
-  awaitsReplacement(pod: Pod): boolean {
+  awaitsReplacement(pod: Stored<Pod>): boolean {
     const set =
       this.ownerOf(pod, REPLICASETS) ??
       this.ownerOf(pod, REPLICATION_CONTROLLERS as ResourceRef as ResourceRef<ReplicaSet>);
@@ -104,15 +104,15 @@ export class LostPods {
   }
 
   /** The status is quick to read, but it may still count marked pods. */
-  private isComplete({ metadata, spec, status }: ReplicaSet): boolean {
+  private isComplete({ metadata, spec, status }: Stored<ReplicaSet>): boolean {
     const replicas = spec?.replicas ?? 1;
     if ((status?.readyReplicas ?? 0) < replicas) return false;
-    const pods = this.deps.informers.of(PODS).byIndex(BY_CONTROLLER, metadata.uid ?? '');
+    const pods = this.deps.informers.of(PODS).byIndex(BY_CONTROLLER, metadata.uid);
     return pods.filter((pod) => isPodActive(pod) && isReady(pod) && !isBeingReplaced(pod)).length >= replicas;
   }
 
   /** Whether the pod holds a volume, a device or a place in its zone that a pod on another node would need. */
-  private blocksReplacement(pod: Pod): boolean {
+  private blocksReplacement(pod: Stored<Pod>): boolean {
     const { affinity, topologySpreadConstraints = [], resourceClaims = [] } = pod.spec ?? {};
     const rules = [
       ...(affinity?.podAntiAffinity?.requiredDuringSchedulingIgnoredDuringExecution ?? []),
@@ -126,22 +126,22 @@ export class LostPods {
     );
   }
 
-  private ownerOf<T extends KubeObject>(pod: Pod, resource: ResourceRef<T>): T | undefined {
+  private ownerOf<T extends KubeObject>(pod: Stored<Pod>, resource: ResourceRef<T>): Stored<T> | undefined {
     const reference = controllerOf(pod);
     if (reference?.kind !== resource.kind) return undefined;
-    const owner = this.deps.informers.of<T>(resource).get(pod.metadata.namespace ?? '', reference.name);
+    const owner = this.deps.informers.of<T>(resource).get(pod.metadata.namespace, reference.name);
     return owner?.metadata.uid === reference.uid ? owner : undefined;
   }
 
   /** The claims that the pod's successor would use too, which those of ephemeral volumes are not. */
-  private claimsOf({ metadata, spec }: Pod): PersistentVolumeClaim[] {
+  private claimsOf({ metadata, spec }: Stored<Pod>): PersistentVolumeClaim[] {
     const claims = this.deps.informers.of(PERSISTENTVOLUMECLAIMS);
     return (spec?.volumes ?? []).flatMap(
-      ({ persistentVolumeClaim }) => claims.get(metadata.namespace ?? '', persistentVolumeClaim?.claimName ?? '') ?? [],
+      ({ persistentVolumeClaim }) => claims.get(metadata.namespace, persistentVolumeClaim?.claimName ?? '') ?? [],
     );
   }
 
-  private volumesOf(pod: Pod): PersistentVolume[] {
+  private volumesOf(pod: Stored<Pod>): PersistentVolume[] {
     const volumes = this.deps.informers.of(PERSISTENTVOLUMES);
     return this.claimsOf(pod).flatMap(({ spec }) => volumes.get('', spec?.volumeName ?? '') ?? []);
   }

@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../../base/clock.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
+import type { Stored } from '../../../api/object.js';
 import { PODS } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -32,7 +33,7 @@ export class PodReadiness {
   }
 
   /** Asks them all, once. */
-  async ask(pods: readonly Pod[]): Promise<void> {
+  async ask(pods: readonly Stored<Pod>[]): Promise<void> {
     const { answers } = this;
     if (!answers) return;
     const asked = pods.filter((pod) => !isPodTerminated(pod));
@@ -46,12 +47,12 @@ export class PodReadiness {
     }
   }
 
-  forget({ metadata }: Pod): void {
-    this.misses.delete(metadata.uid ?? '');
+  forget({ metadata }: Stored<Pod>): void {
+    this.misses.delete(metadata.uid);
   }
 
-  private async note(pod: Pod, answer: boolean): Promise<void> {
-    const { uid = '' } = pod.metadata;
+  private async note(pod: Stored<Pod>, answer: boolean): Promise<void> {
+    const { uid } = pod.metadata;
     const misses = answer ? 0 : (this.misses.get(uid) ?? 0) + 1;
     if (answer) this.misses.delete(uid);
     else this.misses.set(uid, misses);

@@ -13,7 +13,7 @@
 import { isTakenBack, remainingMs, rfc3339 } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, splitKey, type KubeObject } from '../../../api/object.js';
+import { controllerOf, keyOf, splitKey, type KubeObject, type Stored } from '../../../api/object.js';
 import { isPoweredOff } from '../../../api/cloud-nodes.js';
 import { readyCondition } from '../../../api/readiness.js';
 import { JOBS, NODES, PODS } from '../../../api/resource.js';
@@ -164,7 +164,7 @@ class TaintEvictor {
   }
 
   /** `isOrdered`: a taint that somebody set evicts the pod, whatever has become of its node. */
-  private async giveUp(pod: Pod, node: Node, isOrdered: boolean): Promise<ReconcileResult | void> {
+  private async giveUp(pod: Stored<Pod>, node: Stored<Node>, isOrdered: boolean): Promise<ReconcileResult | void> {
     const { deps, lost } = this;
     const isGuess = await isGuessAbout(deps, pod);
     const reason = isOrdered ? undefined : lost.reasonToStay(pod, node, isGuess);
@@ -187,7 +187,7 @@ class TaintEvictor {
   }
 
   /** How long to wait because the node's taint may be left over from a partition that has just healed. */
-  private mergeMs(key: string, node: Node): number {
+  private mergeMs(key: string, node: Stored<Node>): number {
     const { deps } = this;
     if (hasStaleTaint(deps, this.liveness, this.livenessChangedMs, node)) return STALE_TAINT_MS;
     if (deps.majority.held()) return 0;
@@ -196,11 +196,11 @@ class TaintEvictor {
   }
 
   /** How long to wait for more evidence that the node is lost. */
-  private doubtMs(pod: Pod, node: Node): number {
+  private doubtMs(pod: Stored<Pod>, node: Stored<Node>): number {
     const life = this.lifeOf(node);
     if (life.state === 'alive' || isPoweredOff(node)) return 0;
     const { defaultTolerationSeconds: seconds = 5, delaysOf, maxDelayMs = Infinity } = this.options;
-    const { ownFaultMs, minorityMs, flappingMs } = delaysOf?.(node.metadata.name ?? '') ?? NO_DELAYS;
+    const { ownFaultMs, minorityMs, flappingMs } = delaysOf?.(node.metadata.name) ?? NO_DELAYS;
     // A machine that answers again still has its taint for a moment.
     const waits = [patienceLeftMs(life.state, life.forMs, this.options), ownFaultMs];
     if (!hasDefaultToleration(pod, seconds)) return Math.max(...waits);
@@ -212,11 +212,11 @@ class TaintEvictor {
     return Math.max(...waits);
   }
 
-  private lifeOf({ metadata }: Node): NodeLife {
-    return this.judge.judge(metadata.name ?? '');
+  private lifeOf({ metadata }: Stored<Node>): NodeLife {
+    return this.judge.judge(metadata.name);
   }
 
-  private async finishDeletion(pod: Pod, node: Node): Promise<ReconcileResult | void> {
+  private async finishDeletion(pod: Stored<Pod>, node: Stored<Node>): Promise<ReconcileResult | void> {
     const { client, clock } = this.deps;
     const life = this.lifeOf(node);
     // The pod's own kubelet terminates it. It is checked again when the liveness changes or the time to decide is over.
@@ -224,7 +224,7 @@ class TaintEvictor {
     const leftMs = patienceLeftMs(life.state, life.forMs, this.options);
     if (leftMs > 0) return { requeueAfterMs: leftMs };
     if (this.lost.couldRunTwice(pod, node)) return { requeueAfterMs: RECHECK_MS };
-    const { namespace = '', name = '', uid = '', resourceVersion = '', deletionTimestamp = '' } = pod.metadata;
+    const { namespace, name, uid, resourceVersion, deletionTimestamp = '' } = pod.metadata;
     const givenMs = (pod.metadata.deletionGracePeriodSeconds ?? 0) * 1000;
     const graceMs = remainingMs(Date.parse(deletionTimestamp) - givenMs, givenMs, clock.nowMs());
     if (graceMs > 0 && !this.lost.isFenced(pod, node)) return { requeueAfterMs: graceMs };
@@ -283,9 +283,9 @@ async function mark({ client, clock }: SharedDeps, pod: Pod, wanted: Mark | unde
   }
 }
 
-async function evict(deps: SharedDeps, pod: Pod, isGuess: boolean): Promise<void> {
+async function evict(deps: SharedDeps, pod: Stored<Pod>, isGuess: boolean): Promise<void> {
   const { client, clock } = deps;
-  const { namespace = '', name = '', uid = '' } = pod.metadata;
+  const { namespace, name, uid } = pod.metadata;
   const conditions = pod.status?.conditions ?? [];
   const others = conditions.filter(({ type }) => type !== 'DisruptionTarget' && type !== PRESUMED_LOST);
   if (isGuess) others.push(presumedLostCondition(clock.nowMs()));
@@ -319,9 +319,14 @@ function event(deps: SharedDeps, pod: Pod, message: string): void {
 }
 
 /** Right after a merge, the nodes of the other side still have the taint that this side gave them. */
-function hasStaleTaint(deps: SharedDeps, liveness: NodeLiveness, livenessChangedMs: number, node: Node): boolean {
+function hasStaleTaint(
+  deps: SharedDeps,
+  liveness: NodeLiveness,
+  livenessChangedMs: number,
+  node: Stored<Node>,
+): boolean {
   if (!isGivenUp(node)) return false;
-  const { name = '' } = node.metadata;
+  const { name } = node.metadata;
   if (liveness.isAlive(name) !== true) return deps.majority.includes(name);
   return deps.clock.monotonicMs() - livenessChangedMs < STALE_TAINT_MS;
 }

@@ -1,5 +1,6 @@
 /** The writes that make, complete and undo a binding. Each does nothing where there is nothing left to do. */
 import { isDeepStrictEqual } from 'node:util';
+import type { Stored } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { ANNOTATION, annotationOf, grantedOf, isReservedFor } from '../../../api/storage/claims.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
@@ -9,10 +10,10 @@ import type { Client } from '../../../client/client.js';
 export async function bindVolume(
   client: Client,
   volume: PersistentVolume,
-  claim: PersistentVolumeClaim,
+  claim: Stored<PersistentVolumeClaim>,
 ): Promise<PersistentVolume> {
   let bound = volume;
-  const { namespace = '', name = '', uid = '', resourceVersion = '' } = claim.metadata;
+  const { namespace, name, uid, resourceVersion } = claim.metadata;
   if (!isReservedFor(volume, claim) || !volume.spec?.claimRef?.uid) {
     const chosen = volume.spec?.claimRef === undefined;
     const annotations = {

@@ -1,6 +1,6 @@
 /** Carries out the plan for one PersistentVolumeClaim. */
 import { newestDefault } from '../../../api/default-object.js';
-import { keyOf, splitKey } from '../../../api/object.js';
+import { keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { PERSISTENTVOLUMECLAIMS, PODS, NODES, PERSISTENTVOLUMES, STORAGECLASSES } from '../../../api/resource.js';
 import { isFullyBound, annotationOf, claimNamesOf, allowsNode, ANNOTATION } from '../../../api/storage/claims.js';
@@ -51,7 +51,7 @@ export function claimReconciler(deps: SharedDeps) {
 
 export const isFit = (node: Node): boolean => !node.spec?.unschedulable && isReady(node);
 
-async function execute(client: Client, claim: PersistentVolumeClaim, step: ClaimStep): Promise<void> {
+async function execute(client: Client, claim: Stored<PersistentVolumeClaim>, step: ClaimStep): Promise<void> {
   switch (step.type) {
     case 'bind': {
       const volume = await bindVolume(client, step.volume, claim);
@@ -91,13 +91,13 @@ async function annotate(
   });
 }
 
-function viewOf(deps: SharedDeps, claim: PersistentVolumeClaim): ClaimView {
+function viewOf(deps: SharedDeps, claim: Stored<PersistentVolumeClaim>): ClaimView {
   const { random } = deps;
   const volumes = deps.informers.of(PERSISTENTVOLUMES);
   const classes = deps.informers.of(STORAGECLASSES);
   const pods = deps.informers.of(PODS);
   const nodes = deps.informers.of(NODES);
-  const { namespace = '', name = '' } = claim.metadata;
+  const { namespace, name } = claim.metadata;
   return {
     volumes: () => volumes.list(),
     volume: (wanted) => volumes.get('', wanted),

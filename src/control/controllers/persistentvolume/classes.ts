@@ -3,6 +3,7 @@
  * the default.
  */
 import { DEFAULT_CLASS_ANNOTATIONS, newestDefault } from '../../../api/default-object.js';
+import type { Stored } from '../../../api/object.js';
 import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { StorageClass } from '../../../api/types/storage-v1.js';
 import { dns1123Subdomain } from '../../../api/names.js';
@@ -29,7 +30,7 @@ const STORAGE_CLASSES: readonly StorageClass[] = [
 ];
 
 /** A copy of each of skein's classes under each of its aliases. */
-export const aliasClasses = (classes: readonly StorageClass[]): StorageClass[] =>
+export const aliasClasses = (classes: readonly Stored<StorageClass>[]): StorageClass[] =>
   classes
     .filter(({ provisioner }) => provisioner === SKEIN_DRIVER)
     .flatMap((original) =>
@@ -37,12 +38,12 @@ export const aliasClasses = (classes: readonly StorageClass[]): StorageClass[] =
         .filter((name) => dns1123Subdomain(name).length === 0)
         .map((name) => ({
           ...original,
-          metadata: { name, annotations: { [ALIAS_OF]: original.metadata.name ?? '' } },
+          metadata: { name, annotations: { [ALIAS_OF]: original.metadata.name } },
         })),
     );
 
 /** The newest default wins, so a class that is created beside another default does not claim to be one. */
-export function wantedClasses(present: readonly StorageClass[]): StorageClass[] {
+export function wantedClasses(present: readonly Stored<StorageClass>[]): StorageClass[] {
   const isTaken = newestDefault(present, DEFAULT_CLASS_ANNOTATIONS) !== undefined;
   const own = STORAGE_CLASSES.map((one) =>
     isTaken ? { ...one, metadata: { ...one.metadata, annotations: {} } } : one,

@@ -9,7 +9,7 @@
 import { forgetOldest } from '../../../base/oldest-first.js';
 import { sameJson } from '../../../base/same-json.js';
 import { isAlreadyExists } from '../../../api/errors.js';
-import { keyOf, type KubeObject } from '../../../api/object.js';
+import { keyOf, type KubeObject, type Stored } from '../../../api/object.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, STORAGECLASSES } from '../../../api/resource.js';
 import { claimNamesOf, isFullyBound } from '../../../api/storage/claims.js';
 import type { PersistentVolumeClaim } from '../../../api/types/core-v1.js';
@@ -111,7 +111,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
     const { uid, deletionTimestamp } = claim.metadata;
     if (uid && deletionTimestamp) deletedClaims.set(uid, claim.spec?.volumeName ?? '');
     forgetOldest(deletedClaims, MAX_DELETED_CLAIMS);
-    for (const { metadata } of volumesOfClaim(volumes, claim)) addVolume(metadata.name ?? '');
+    for (const { metadata } of volumesOfClaim(volumes, claim)) addVolume(metadata.name);
   }
 
   async function reconcile(key: string): Promise<ReconcileResult | void> {
@@ -123,7 +123,7 @@ export function persistentVolumeController(deps: SharedDeps): Controller {
   return controller;
 }
 
-async function ensureClasses(client: Client, classes: Lister<StorageClass>): Promise<void> {
+async function ensureClasses(client: Client, classes: Lister<Stored<StorageClass>>): Promise<void> {
   for (const wanted of wantedClasses(classes.list())) {
     if (classes.get('', wanted.metadata.name ?? '')) continue;
     try {

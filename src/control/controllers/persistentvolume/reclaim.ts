@@ -1,6 +1,6 @@
 /** The steps that the binder and the protection controllers share on the way to reclaiming a volume. */
 import { isNotFound } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { CLAIM_DELETED, isGivenUpBy, WAITING_FOR_MAJORITY } from '../../../api/storage/reclaim.js';
 import { CLAIM_DETAILS, detailsOf, type ClaimDetails } from '../../../api/storage/trash.js';
@@ -16,19 +16,22 @@ const WAITING_TEXT =
   'The volume is reclaimed once a majority of the registered peers has recorded the deletion. See "skein status".';
 
 /** The volumes that deleting the claim gives up. A claim that is not bound yet may already have one. */
-export function volumesOfClaim(volumes: Lister<PersistentVolume>, claim: PersistentVolumeClaim): PersistentVolume[] {
+export function volumesOfClaim(
+  volumes: Lister<Stored<PersistentVolume>>,
+  claim: PersistentVolumeClaim,
+): Stored<PersistentVolume>[] {
   const named = claim.spec?.volumeName;
   const candidates = named ? [volumes.get('', named) ?? []].flat() : volumes.list();
   return candidates.filter((volume) => isGivenUpBy(volume, claim));
 }
 
 /** What the trash needs to know of a claim that is about to go. */
-export const detailsIn = (namespaces: Lister<KubeObject>, claim: PersistentVolumeClaim): ClaimDetails =>
-  detailsOf(claim, namespaces.get('', claim.metadata.namespace ?? '')?.metadata.uid);
+export const detailsIn = (namespaces: Lister<KubeObject>, claim: Stored<PersistentVolumeClaim>): ClaimDetails =>
+  detailsOf(claim, namespaces.get('', claim.metadata.namespace)?.metadata.uid);
 
 export async function setClaimDeleted(
   client: Client,
-  volume: PersistentVolume,
+  volume: Stored<PersistentVolume>,
   isDeleted: boolean,
   details?: ClaimDetails,
 ): Promise<void> {
@@ -40,7 +43,7 @@ export async function setClaimDeleted(
   const version = isDeleted ? {} : { resourceVersion: volume.metadata.resourceVersion };
   try {
     const patch = { metadata: { annotations, ...version } };
-    await client.patch(PERSISTENTVOLUMES, '', volume.metadata.name ?? '', 'merge', patch);
+    await client.patch(PERSISTENTVOLUMES, '', volume.metadata.name, 'merge', patch);
   } catch (error) {
     if (!isNotFound(error)) throw error;
   }

@@ -1,6 +1,6 @@
 /** Carries out the plan for one PersistentVolume. */
 import { isNotFound } from '../../../api/errors.js';
-import { keyOf } from '../../../api/object.js';
+import { keyOf, type Stored } from '../../../api/object.js';
 import { NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { nodesOfVolume, DATA_FINALIZER } from '../../../api/storage/claims.js';
 import { VOLUME_RETAINED } from '../../../api/storage/reclaim.js';
@@ -89,8 +89,8 @@ export function volumeReconciler(
 }
 
 /** Nobody is left who has the data: neither to delete it, nor to say that it is gone. */
-async function forget(client: Client, volume: PersistentVolume): Promise<void> {
-  const { name = '', uid = '', deletionTimestamp, finalizers = [] } = volume.metadata;
+async function forget(client: Client, volume: Stored<PersistentVolume>): Promise<void> {
+  const { name, uid, deletionTimestamp, finalizers = [] } = volume.metadata;
   try {
     if (deletionTimestamp === undefined) {
       await client.delete(PERSISTENTVOLUMES, '', name, { preconditions: { uid } });

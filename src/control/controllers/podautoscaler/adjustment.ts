@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { withCondition } from '../../../api/conditions.js';
-import type { DeepReadonly } from '../../../api/object.js';
+import type { DeepReadonly, Stored } from '../../../api/object.js';
 import { HORIZONTALPODAUTOSCALERS } from '../../../api/resource.js';
 import { parseLabelSelector, type LabelMatcher } from '../../../api/selectors/label.js';
 import type {
@@ -55,9 +55,9 @@ export class Adjustment {
   constructor(
     private readonly deps: AdjustmentDeps,
     private readonly surroundings: Surroundings,
-    private readonly autoscaler: HorizontalPodAutoscaler,
+    private readonly autoscaler: Stored<HorizontalPodAutoscaler>,
   ) {
-    this.namespace = autoscaler.metadata.namespace ?? '';
+    this.namespace = autoscaler.metadata.namespace;
     this.spec = autoscaler.spec ?? { maxReplicas: 0, scaleTargetRef: { kind: '', name: '' } };
     this.conditions = autoscaler.status?.conditions ?? [];
   }

@@ -5,6 +5,7 @@
 import { compareText } from '../../../base/text-order.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
+import type { Stored } from '../../../api/object.js';
 import { JOBS, NODES, PODS } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
@@ -46,7 +47,7 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
     return { requeueAfterMs: options.periodMs ?? 20_000 };
   }
 
-  function surplusTerminated(all: readonly Pod[]): Pod[] {
+  function surplusTerminated(all: readonly Stored<Pod>[]): Stored<Pod>[] {
     const threshold = options.terminatedThreshold ?? 12_500;
     if (threshold <= 0) return [];
     const finished = all.filter((pod) => isPodTerminated(pod) && !pod.metadata.deletionTimestamp);
@@ -57,7 +58,7 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
     return finished.sort((a, b) => evicted(b) - evicted(a) || compareText(created(a), created(b))).slice(0, surplus);
   }
 
-  async function orphaned(all: readonly Pod[]): Promise<Pod[]> {
+  async function orphaned(all: readonly Stored<Pod>[]): Promise<Stored<Pod>[]> {
     const now = clock.monotonicMs();
     const missing = new Set<string>();
     for (const { spec } of all) if (spec?.nodeName && !nodes.get('', spec.nodeName)) missing.add(spec.nodeName);
@@ -82,7 +83,7 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
     }
   }
 
-  async function removeOrphan(pod: Pod): Promise<void> {
+  async function removeOrphan(pod: Stored<Pod>): Promise<void> {
     if (!isPodTerminated(pod)) {
       const condition = {
         type: 'DisruptionTarget',
@@ -99,7 +100,7 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
   }
 
   /** The Node was deleted without a majority, so a merge may bring it back with its pods. */
-  async function presumeLost(pod: Pod): Promise<void> {
+  async function presumeLost(pod: Stored<Pod>): Promise<void> {
     if (isPodTerminated(pod) || isPresumedLost(pod) || !wouldBeReplaced(pod, jobs)) return;
     const others = (pod.status?.conditions ?? []).filter(({ type }) => type !== PRESUMED_LOST);
     const conditions = [...others, presumedLostCondition(clock.nowMs())];
@@ -107,14 +108,14 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
     await remove(pod);
   }
 
-  async function remove({ metadata }: Pod): Promise<void> {
-    const { namespace = '', name = '', uid = '' } = metadata;
+  async function remove({ metadata }: Stored<Pod>): Promise<void> {
+    const { namespace, name, uid } = metadata;
     await client.delete(PODS, namespace, name, { gracePeriodSeconds: 0, preconditions: { uid } });
   }
   return controller;
 }
 
-function unscheduledTerminating(all: readonly Pod[]): Pod[] {
+function unscheduledTerminating(all: readonly Stored<Pod>[]): Stored<Pod>[] {
   return all.filter(({ metadata, spec }) => metadata.deletionTimestamp !== undefined && !spec?.nodeName);
 }
 

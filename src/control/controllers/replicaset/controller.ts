@@ -7,7 +7,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/log.js';
 import { ApiError, isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, splitKey, type DeepReadonly, type KubeObject } from '../../../api/object.js';
+import { controllerOf, keyOf, splitKey, type DeepReadonly, type KubeObject, type Stored } from '../../../api/object.js';
 import { PODS, REPLICASETS, REPLICATION_CONTROLLERS, type ResourceRef } from '../../../api/resource.js';
 import { labelMatcher } from '../../../api/selectors/label.js';
 import type { ReplicaSet, ReplicaSetStatus } from '../../../api/types/apps-v1.js';
@@ -122,7 +122,7 @@ class ReplicaSetReconciler {
     });
   }
 
-  private onPod(pod: Pod, previous: Pod | undefined): void {
+  private onPod(pod: Stored<Pod>, previous: Pod | undefined): void {
     if (pod.metadata.deletionTimestamp) {
       this.onPodGone(pod);
       return;
@@ -138,15 +138,15 @@ class ReplicaSetReconciler {
     }
     if (controllerOf(pod)) return;
     if (previous && !before && isDeepStrictEqual(previous.metadata.labels, pod.metadata.labels)) return;
-    for (const replicaSet of this.replicaSets.byIndex(BY_NAMESPACE, pod.metadata.namespace ?? '')) {
+    for (const replicaSet of this.replicaSets.byIndex(BY_NAMESPACE, pod.metadata.namespace)) {
       if (this.kind.selectorOf(replicaSet).matches(pod.metadata.labels)) this.controller.queue.add(keyOf(replicaSet));
     }
   }
 
-  private onPodGone(pod: Pod): void {
+  private onPodGone(pod: Stored<Pod>): void {
     const owner = this.ownerOf(pod);
     if (!owner) return;
-    this.expectations.deletedOrFailed(owner, pod.metadata.uid ?? '');
+    this.expectations.deletedOrFailed(owner, pod.metadata.uid);
     this.controller.queue.add(owner);
   }
 
@@ -221,7 +221,7 @@ class ReplicaSetReconciler {
   }
 
   /** Returns how long this status update can wait for the next one; 0 if it must be written now. */
-  private progressWait(key: string, replicaSet: ReplicaSet, status: ReplicaSetStatus): number {
+  private progressWait(key: string, replicaSet: Stored<ReplicaSet>, status: ReplicaSetStatus): number {
     if (!isMereProgress(replicaSet, status)) return 0;
     const nowMs = this.deps.clock.monotonicMs();
     const isRollout = this.siblingsOf(replicaSet).some(
@@ -234,14 +234,14 @@ class ReplicaSetReconciler {
   }
 
   /** Returns the ReplicaSets of the same owner, including this one. */
-  private siblingsOf(replicaSet: ReplicaSet): readonly ReplicaSet[] {
+  private siblingsOf(replicaSet: Stored<ReplicaSet>): readonly Stored<ReplicaSet>[] {
     const owner = controllerOf(replicaSet);
     return owner ? this.replicaSets.byIndex(BY_CONTROLLER, owner.uid) : [replicaSet];
   }
 
-  private relatedPods(replicaSet: ReplicaSet): Pod[] {
+  private relatedPods(replicaSet: Stored<ReplicaSet>): Pod[] {
     return this.siblingsOf(replicaSet)
-      .flatMap(({ metadata }) => this.pods.byIndex(BY_CONTROLLER, metadata.uid ?? ''))
+      .flatMap(({ metadata }) => this.pods.byIndex(BY_CONTROLLER, metadata.uid))
       .filter((pod) => isPodActive(pod));
   }
 

@@ -2,7 +2,7 @@
  * Which pods name a ResourceClaim or a template, and which claims have a device. Only objects that do take any memory.
  */
 import { claimNamesOf, deviceIdOf, resultsOf, selectsNode } from '../../../api/devices/claims.js';
-import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
+import { keyOf, splitKey, type KubeObject, type Stored } from '../../../api/object.js';
 import { NODES, PODS, RESOURCECLAIMS } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { ResourceClaim } from '../../../api/types/resource-v1.js';
@@ -34,7 +34,7 @@ export function indexOf<T extends KubeObject>(informer: Informer<T>, valuesOf: (
     },
     onDelete: (object) => change(object, false),
   });
-  return (value: string): T[] =>
+  return (value: string): Stored<T>[] =>
     Array.from(keysByValue.get(value) ?? [], splitKey)
       .flatMap(({ namespace, name }) => informer.get(namespace, name) ?? [])
       .filter((object) => valuesOf(object).includes(value));

@@ -7,7 +7,7 @@ import { rfc3339 } from '../../../base/clock.js';
 import { compareText } from '../../../base/text-order.js';
 import { deviceIdOf, isExclusive, isReservedFor, resultsOf, tolerates } from '../../../api/devices/claims.js';
 import { isNotFound } from '../../../api/errors.js';
-import { keyOf, splitKey } from '../../../api/object.js';
+import { keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { NODES, PODS, RESOURCECLAIMS, RESOURCESLICES } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { DeviceTaint, DeviceToleration, ResourceClaim, ResourceSlice } from '../../../api/types/resource-v1.js';
@@ -76,7 +76,7 @@ export function deviceEvictionController(deps: SharedDeps, users: ClaimUsers): C
   }
 
   /** Another claim with a better right to one of its devices: its pods run, or it was first. */
-  function rivalOf(claim: ResourceClaim): ResourceClaim | undefined {
+  function rivalOf(claim: ResourceClaim): Stored<ResourceClaim> | undefined {
     const rank = (one: ResourceClaim) =>
       `${podsOf(one).some(isRunning) ? 0 : 1} ${one.status?.allocation?.allocationTimestamp} ${one.metadata.uid}`;
     const hasWhole = (other: ResourceClaim, id: string) =>
@@ -90,8 +90,8 @@ export function deviceEvictionController(deps: SharedDeps, users: ClaimUsers): C
 
   /** If not, the change that the cache lacks wakes this controller again. */
   async function isCurrent({
-    metadata: { namespace = '', name = '', resourceVersion },
-  }: ResourceClaim): Promise<boolean> {
+    metadata: { namespace, name, resourceVersion },
+  }: Stored<ResourceClaim>): Promise<boolean> {
     return (await client.get(RESOURCECLAIMS, namespace, name)).metadata.resourceVersion === resourceVersion;
   }
 
@@ -120,10 +120,10 @@ export function deviceEvictionController(deps: SharedDeps, users: ClaimUsers): C
   return controller;
 }
 
-async function evict(deps: SharedDeps, pod: Pod, reason: string, message: string): Promise<void> {
+async function evict(deps: SharedDeps, pod: Stored<Pod>, reason: string, message: string): Promise<void> {
   const { client, clock } = deps;
   const events = deps.events('device-taint-eviction-controller');
-  const { namespace = '', name = '', uid = '' } = pod.metadata;
+  const { namespace, name, uid } = pod.metadata;
   try {
     // A pod's claim is deallocated as soon as the pod has ended, which the cache may not show yet.
     const current = await client.get(PODS, namespace, name);

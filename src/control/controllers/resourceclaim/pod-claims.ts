@@ -14,7 +14,7 @@ import {
   reservationOf,
 } from '../../../api/devices/claims.js';
 import { isAlreadyExists } from '../../../api/errors.js';
-import { keyOf, splitKey } from '../../../api/object.js';
+import { keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { PODS, RESOURCECLAIMS, RESOURCECLAIMTEMPLATES } from '../../../api/resource.js';
 import type { Pod, PodResourceClaim } from '../../../api/types/core-v1.js';
 import type { ResourceClaim } from '../../../api/types/resource-v1.js';
@@ -67,8 +67,8 @@ export function podClaimsController(deps: SharedDeps, users: ClaimUsers): Contro
     if (pod.spec?.nodeName) await reserveClaims(pod);
   }
 
-  async function createClaims(pod: Pod): Promise<void> {
-    const { namespace = '', name = '', uid } = pod.metadata;
+  async function createClaims(pod: Stored<Pod>): Promise<void> {
+    const { namespace, name, uid } = pod.metadata;
     const made = [];
     for (const { reference, name: known, isGenerated } of claimNamesOf(pod)) {
       const entry = pod.spec?.resourceClaims?.find((one) => one.name === reference);
@@ -83,9 +83,9 @@ export function podClaimsController(deps: SharedDeps, users: ClaimUsers): Contro
     await client.patch(PODS, namespace, name, 'strategic', patch, { subresource: 'status' });
   }
 
-  async function reserveClaims(pod: Pod): Promise<void> {
+  async function reserveClaims(pod: Stored<Pod>): Promise<void> {
     for (const { name = '', isGenerated } of claimNamesOf(pod)) {
-      const claim = claims.get(pod.metadata.namespace ?? '', name);
+      const claim = claims.get(pod.metadata.namespace, name);
       if (!claim?.status?.allocation || claim.metadata.deletionTimestamp || isReservedFor(claim, pod)) continue;
       const { reservedFor = [] } = claim.status;
       if (
@@ -103,10 +103,10 @@ export function podClaimsController(deps: SharedDeps, users: ClaimUsers): Contro
 
 async function createClaim(
   { client, informers }: SharedDeps,
-  pod: Pod,
+  pod: Stored<Pod>,
   { name: reference, resourceClaimTemplateName = '' }: PodResourceClaim,
 ): Promise<string> {
-  const { namespace = '', name: owner = '', uid = '' } = pod.metadata;
+  const { namespace, name: owner, uid } = pod.metadata;
   const template = informers.of(RESOURCECLAIMTEMPLATES).get(namespace, resourceClaimTemplateName);
   if (!template)
     throw new Error(`PodResourceClaim ${reference}: resource claim template "${resourceClaimTemplateName}" not found`);

@@ -4,7 +4,7 @@
  */
 import { CLAIM_FINALIZER } from '../../../api/devices/claims.js';
 import { isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, splitKey } from '../../../api/object.js';
+import { controllerOf, keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { PODS, RESOURCECLAIMS } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { ResourceClaimConsumerReference } from '../../../api/types/resource-v1.js';
@@ -24,9 +24,8 @@ export function claimReleaseController(deps: SharedDeps): Controller {
     waitFor: [claims, pods],
     reconcile,
   });
-  const wake = (pod: Pod) => {
-    for (const key of [...claimKeysOf(pod), ...reservedBy(pod.metadata.uid ?? '').map(keyOf)])
-      controller.queue.add(key);
+  const wake = (pod: Stored<Pod>) => {
+    for (const key of [...claimKeysOf(pod), ...reservedBy(pod.metadata.uid).map(keyOf)]) controller.queue.add(key);
   };
   pods.addHandler({
     onUpsert: (pod, previous) => {

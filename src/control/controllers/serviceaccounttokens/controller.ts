@@ -6,7 +6,7 @@
 import { hash } from 'node:crypto';
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import { PREVIOUS_TOKEN_ANNOTATION } from '../../../api/skein/key-rotation.js';
-import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
+import { keyOf, splitKey, type KubeObject, type Stored } from '../../../api/object.js';
 import { SECRETS, SERVICEACCOUNTS } from '../../../api/resource.js';
 import type { Secret, ServiceAccount } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
@@ -85,8 +85,8 @@ export function serviceAccountTokensController(deps: SharedDeps, options: Servic
   /**
    * The cache may not have a newly created account yet, so the account is read once more before a Secret is deleted.
    */
-  async function remove(secret: Secret & KubeObject): Promise<void> {
-    const { namespace = '', name = '', uid, annotations } = secret.metadata;
+  async function remove(secret: Stored<Secret> & KubeObject): Promise<void> {
+    const { namespace, name, uid, annotations } = secret.metadata;
     const account = await client
       .get<ServiceAccount & KubeObject>(SERVICEACCOUNTS, namespace, accountNameOf(secret))
       .catch((error: unknown) => {
@@ -122,11 +122,11 @@ export function serviceAccountTokensController(deps: SharedDeps, options: Servic
 async function fill(
   { client }: SharedDeps,
   options: ServiceAccountTokensOptions,
-  secret: Secret & KubeObject,
-  account: ServiceAccount & KubeObject,
+  secret: Stored<Secret> & KubeObject,
+  account: Stored<ServiceAccount> & KubeObject,
 ): Promise<void> {
-  const { namespace = '', name = '', annotations = {} } = secret.metadata;
-  const { uid = '' } = account.metadata;
+  const { namespace, name, annotations = {} } = secret.metadata;
+  const { uid } = account.metadata;
   const data = secret.data ?? {};
   const held = Buffer.from(String(data['token'] ?? ''), 'base64').toString();
   const isOutgoing = options.isOutgoingToken?.(held) === true;

@@ -6,6 +6,7 @@
  * Level-triggered by an index of who holds what, fed by the informer: nothing is gone through when nothing is held
  * twice.
  */
+import type { Stored } from '../../../api/object.js';
 import { SERVICES } from '../../../api/resource.js';
 import type { Service } from '../../../api/types/core-v1.js';
 import { Controller } from '../../../client/controller.js';
@@ -50,7 +51,7 @@ export function serviceAllocationController(deps: SharedDeps): Controller {
   }
 
   /** The elder holder of each thing that is not this Service's to keep. */
-  function lostClaims(service: Service): Map<Claim, string> {
+  function lostClaims(service: Stored<Service>): Map<Claim, string> {
     const key = keyOf(service);
     const lost = new Map<Claim, string>();
     for (const claim of claimsOf(service)) {
@@ -62,7 +63,7 @@ export function serviceAllocationController(deps: SharedDeps): Controller {
     return lost;
   }
 
-  function at(key: string): Service | undefined {
+  function at(key: string): Stored<Service> | undefined {
     const [namespace = '', name = ''] = key.split('/');
     return services.get(namespace, name);
   }
@@ -90,4 +91,4 @@ export function serviceAllocationController(deps: SharedDeps): Controller {
   return controller;
 }
 
-const keyOf = ({ metadata }: Service) => `${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
+const keyOf = ({ metadata }: Stored<Service>) => `${metadata.namespace}/${metadata.name}`;

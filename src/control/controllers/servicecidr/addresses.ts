@@ -5,7 +5,7 @@
  */
 import { ipFamilyOf, parseAddress, type IpAddress } from '../../../base/ip-address.js';
 import { isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
-import { keyOf, splitKey } from '../../../api/object.js';
+import { keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { IPADDRESSES, SERVICES } from '../../../api/resource.js';
 import { isMirror, MIRROR_LABELS } from '../../../api/service-cidrs.js';
 import type { Service } from '../../../api/types/core-v1.js';
@@ -48,10 +48,10 @@ export function ipAddressController(deps: SharedDeps): Controller {
     onUpsert: (service, before) => track(service, before ? clusterIpsOf(before) : [], clusterIpsOf(service)),
     onDelete: (service) => track(service, clusterIpsOf(service), []),
   });
-  const wakeAddress = ({ metadata }: IPAddress) => wake(metadata.name ?? '');
+  const wakeAddress = ({ metadata }: Stored<IPAddress>) => wake(metadata.name);
   addresses.addHandler({ onUpsert: wakeAddress, onDelete: wakeAddress });
 
-  function holderOf(ip: string): Service | undefined {
+  function holderOf(ip: string): Stored<Service> | undefined {
     const found = [...(holders.get(ip) ?? [])]
       .map(splitKey)
       .flatMap(({ namespace, name }) => services.get(namespace, name) ?? []);
@@ -83,7 +83,7 @@ export function ipAddressController(deps: SharedDeps): Controller {
 const mirrors = ({ spec }: IPAddress, { metadata }: Service): boolean =>
   spec.parentRef.namespace === metadata.namespace && spec.parentRef.name === metadata.name;
 
-const mirrorOf = (ip: IpAddress, { metadata: { namespace = '', name = '' } }: Service): IPAddress => ({
+const mirrorOf = (ip: IpAddress, { metadata: { namespace, name } }: Stored<Service>): IPAddress => ({
   metadata: { name: ip, labels: { ...MIRROR_LABELS, 'ipaddress.kubernetes.io/ip-family': ipFamilyOf(ip) } },
   spec: { parentRef: { resource: 'services', namespace, name } },
 });

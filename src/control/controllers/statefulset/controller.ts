@@ -9,7 +9,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { errorText } from '../../../base/log.js';
 import { ApiError, isAlreadyExists, isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, splitKey, type KubeObject } from '../../../api/object.js';
+import { controllerOf, keyOf, splitKey, type KubeObject, type Stored } from '../../../api/object.js';
 import { PODS, STATEFULSETS } from '../../../api/resource.js';
 import { labelMatcher, type LabelMatcher } from '../../../api/selectors/label.js';
 import type { ControllerRevision, StatefulSet } from '../../../api/types/apps-v1.js';
@@ -85,14 +85,14 @@ class StatefulSetReconciler {
     this.claims.claims.addHandler({ onDelete: (gone) => this.onClaimGone(gone) });
   }
 
-  private onPod(pod: Pod, previous: Pod | undefined): void {
+  private onPod(pod: Stored<Pod>, previous: Pod | undefined): void {
     const before = previous && this.ownerOf(previous);
     const owner = this.ownerOf(pod);
     if (before && before !== owner) this.controller.queue.add(before);
     if (owner) this.rejected.observe(owner, pod, previous, pod.metadata.name);
     if (owner) this.controller.queue.add(owner);
     if (owner || controllerOf(pod)) return;
-    for (const set of this.sets.byIndex(BY_NAMESPACE, pod.metadata.namespace ?? '')) {
+    for (const set of this.sets.byIndex(BY_NAMESPACE, pod.metadata.namespace)) {
       if (ordinalOf(set, pod.metadata.name) === undefined) continue;
       if (labelMatcher(set.spec?.selector).matches(pod.metadata.labels)) this.controller.queue.add(keyOf(set));
     }

@@ -8,7 +8,7 @@
  * majority has its deletion.
  */
 import { isNotFound } from '../../../api/errors.js';
-import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
+import { keyOf, splitKey, type KubeObject, type Stored } from '../../../api/object.js';
 import {
   NAMESPACES,
   PERSISTENTVOLUMECLAIMS,
@@ -84,8 +84,8 @@ export function claimProtectionController(deps: SharedDeps): Controller {
       if (isLeaving(claim) || isDue(claim, CLAIM_FINALIZER)) controller.queue.add(keyOf(claim));
     },
   });
-  const wakeClaims = (pod: Pod) => {
-    const { namespace = '' } = pod.metadata;
+  const wakeClaims = (pod: Stored<Pod>) => {
+    const { namespace } = pod.metadata;
     for (const name of claimNamesOf(pod)) {
       const claim = claims.get(namespace, name);
       if (claim && isLeaving(claim)) controller.queue.add(keyOf(claim));
@@ -98,8 +98,8 @@ export function claimProtectionController(deps: SharedDeps): Controller {
     onDelete: wakeClaims,
   });
 
-  async function isUsed(claim: PersistentVolumeClaim): Promise<boolean> {
-    const { items } = await deps.client.list(PODS, { namespace: claim.metadata.namespace ?? '' });
+  async function isUsed(claim: Stored<PersistentVolumeClaim>): Promise<boolean> {
+    const { items } = await deps.client.list(PODS, { namespace: claim.metadata.namespace });
     return items.some((pod) => usesClaim(pod, claim));
   }
 

@@ -6,6 +6,7 @@
 import type { Clock } from '../../../base/clock.js';
 import { CLAIM_FINALIZER, isReservedFor, reservationOf } from '../../../api/devices/claims.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
+import type { Stored } from '../../../api/object.js';
 import { PODS, RESOURCECLAIMS } from '../../../api/resource.js';
 import { semanticEqual } from '../../../api/strategy/equality.js';
 import type { Pod, PodExtendedResourceClaimStatus } from '../../../api/types/core-v1.js';
@@ -33,7 +34,7 @@ export class DeviceBinder {
     signal: AbortSignal,
   ): Promise<void> {
     const { client } = this.deps;
-    const written: ResourceClaim[] = [];
+    const written: Stored<ResourceClaim>[] = [];
     let status: PodExtendedResourceClaimStatus | null = null;
     for (const [claim, allocation] of allocations) {
       const stored = claim === extended?.claim ? await client.create(RESOURCECLAIMS, claim) : claim;
@@ -57,9 +58,9 @@ export class DeviceBinder {
   }
 
   /** Removes a claim that was made for the extended resources of a pod that was then not bound. */
-  async discard(claim: ResourceClaim): Promise<void> {
+  async discard(claim: Stored<ResourceClaim>): Promise<void> {
     const { client } = this.deps;
-    const { namespace = '', name = '', uid = '' } = claim.metadata;
+    const { namespace, name, uid } = claim.metadata;
     try {
       const finalizers = (claim.metadata.finalizers ?? []).filter((one) => one !== CLAIM_FINALIZER);
       await client.update(RESOURCECLAIMS, { ...claim, metadata: { ...claim.metadata, finalizers } });
@@ -69,7 +70,7 @@ export class DeviceBinder {
     }
   }
 
-  private async reserve(pod: Pod, known: ResourceClaim, allocation: AllocationResult): Promise<ResourceClaim> {
+  private async reserve(pod: Pod, known: ResourceClaim, allocation: AllocationResult): Promise<Stored<ResourceClaim>> {
     const { client } = this.deps;
     const { namespace = '', name = '', uid } = known.metadata;
     for (let tries = 1; ; tries++) {
@@ -95,10 +96,10 @@ export class DeviceBinder {
     }
   }
 
-  private ready(pod: Pod, written: readonly ResourceClaim[], signal: AbortSignal): Promise<void> {
+  private ready(pod: Pod, written: readonly Stored<ResourceClaim>[], signal: AbortSignal): Promise<void> {
     const seen = new Set<ResourceClaim>();
-    const stateOf = (claim: ResourceClaim): 'ready' | 'waiting' | Error => {
-      const { namespace = '', name = '', resourceVersion = '0' } = claim.metadata;
+    const stateOf = (claim: Stored<ResourceClaim>): 'ready' | 'waiting' | Error => {
+      const { namespace, name, resourceVersion } = claim.metadata;
       const current = this.view.claims.get(namespace, name);
       if (current && BigInt(current.metadata.resourceVersion ?? '0') >= BigInt(resourceVersion)) seen.add(claim);
       if (!seen.has(claim)) return 'waiting';

@@ -4,7 +4,7 @@
  */
 import { compareText } from '../../../base/text-order.js';
 import { CLASS_RESOURCE_PREFIX, EXTENDED_CLAIM_ANNOTATION } from '../../../api/devices/claims.js';
-import { controllerOf, keyOf } from '../../../api/object.js';
+import { controllerOf, keyOf, type Stored } from '../../../api/object.js';
 import { DEVICECLASSES, RESOURCECLAIMS, RESOURCESLICES } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { AllocationResult, DeviceClass, ResourceClaim, ResourceSlice } from '../../../api/types/resource-v1.js';
@@ -64,7 +64,7 @@ export class DeviceView {
   }
 
   /** What earlier attempts made for the pod's extended resources. */
-  extendedClaimsOf({ metadata }: Pod): ResourceClaim[] {
+  extendedClaimsOf({ metadata }: Pod): Stored<ResourceClaim>[] {
     return this.claims
       .byIndex('extendedOf', metadata.uid ?? '')
       .filter((one) => one.metadata.namespace === metadata.namespace);
