@@ -28,7 +28,7 @@ export const NODE_FAULTS = {
   IngressUnavailable: [
     'critical',
     'cannot serve Ingresses and Gateways',
-    'Install or repair HAProxy there, or set `ingress: false`.',
+    'Install or repair HAProxy there, or set `ingress: false` on all peers.',
   ],
   IngressPortInUse: [
     'critical',
