@@ -1,4 +1,4 @@
-# PostgreSQL on a volume with copies, for scripts/database-failover and scripts/chaos.
+# PostgreSQL on a volume with copies, for test/release/database-failover.test.ts and scripts/chaos.
 apiVersion: v1
 kind: Service
 metadata: { name: db }

@@ -39,7 +39,7 @@ export const FIGURES = {
   database: {
     what: 'the longest time in which a database commits no row when its machine dies',
     limitMs: 20_000,
-    checkedIn: 'scripts/database-failover',
+    checkedIn: 'test/release/database-failover.test.ts',
     readme: { event: "a database's machine dies", words: '20 s' },
   },
   takeover: {
