@@ -63,9 +63,14 @@ function filesOf(flags: ProjectFlags, context: CliContext): Project | undefined 
 /** The action of `down`, `stop`, `start` or `restart`. */
 export const lifecycleAction =
   (command: (session: Session, request: LifecycleRequest) => Promise<void>, context: CliContext) =>
-  async (services: string[], flags: SessionFlags): Promise<void> => {
+  async (services: string[], flags: SessionFlags & Pick<LifecycleRequest, 'volumes'>): Promise<void> => {
     const project = filesOf(flags, context);
     const { deployed, session } = await openSession(flags, context, project);
     const isByName = flags.projectName !== undefined && (flags.file ?? flags.projectDirectory) === undefined;
-    await command(session, { ...flags, services, isByName, source: project && sourceOf(project, deployed, context) });
+    const source = project && sourceOf(project, deployed, context);
+    // The files that the user named say which volumes are meant.
+    const volumes = flags.volumes && (project !== undefined || flags.file === undefined);
+    if (flags.volumes && !volumes)
+      context.stderr.write('Warning: no volume is deleted, because a file cannot be read\n');
+    await command(session, { ...flags, services, isByName, source, volumes });
   };

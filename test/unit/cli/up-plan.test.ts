@@ -139,7 +139,7 @@ describe('the plan of a Compose command', function () {
         await meanwhile?.();
       },
     });
-    const args = ['-f', join(dir, place, 'compose.yaml'), '-n', namespace, ...line.split(' ')];
+    const args = [...(place ? ['-f', join(dir, place, 'compose.yaml')] : []), '-n', namespace, ...line.split(' ')];
     return skein(args, { env: { SKEIN_DATA_DIR: dir, ...env }, clock });
   }
   async function must(...args: Parameters<typeof cli>): Promise<string> {
@@ -329,7 +329,10 @@ describe('the plan of a Compose command', function () {
     await must('down -v');
     assert.match((await names(CLAIMS)).join(), /^former,ledger,photos-\w+,tools$/);
     await must('up');
-    await must('down -v -p shop', 'nowhere');
+    assert.match(await must('down -v -p shop', 'nowhere'), /no volume is deleted/);
+    assert.deepEqual(await running(), []);
+    assert.match((await names(CLAIMS)).join(), /^app-anonymous,data,former,ledger,photos-\w+,tools$/);
+    await must('down -v -p shop', '');
     assert.match((await names(CLAIMS)).join(), /^ledger,photos-\w+$/);
   });
 
