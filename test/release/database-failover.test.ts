@@ -3,6 +3,7 @@
  * the tests named "in time" in its step `timing`, and the others in `volumes`.
  */
 import assert from 'node:assert/strict';
+import { LEAST_SNAPSHOT } from '../../src/node/volumes/replicated/lease-plan.js';
 import { postgres } from '../chaos/postgres.js';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
@@ -144,8 +145,9 @@ for (const hasWitness of [false, true])
         await until('a row is committed', () => postgres.commit(place(), row));
         await until('the copy counts as outdated', async () => {
           const { items } = await get('/apis/coordination.k8s.io/v1/namespaces/kube-system/leases');
-          return items.some(({ metadata }: Json) =>
-            metadata.annotations?.['volumes.skein.dev/least-snapshot']?.endsWith('.0'),
+          // Only a snapshot of the next term, which no machine has, may take over.
+          return items.some(
+            ({ metadata, spec }: Json) => metadata.annotations?.[LEAST_SNAPSHOT] === `${spec.leaseTransitions + 1}.0`,
           );
         });
         await lab.cut(host);
