@@ -134,8 +134,11 @@ async function loadTraefik(cluster: Cluster, hosts: readonly number[]): Promise<
 
 function useServer(cluster: Cluster, address: () => string) {
   const project = useProject(cluster);
+  const options = ['-s', '--noproxy', '*', '-m', '4', '-w', '%{http_code}'];
   const curl = (name: string, path = '', ...flags: string[]) => [
-    ...['-s', '--noproxy', '*', '-m', '4', '-w', '%{http_code}', '-H', `Host: ${name}.test`],
+    ...options,
+    '-H',
+    `Host: ${name}.test`,
     ...flags,
     `http://${address()}/${path}`,
   ];
@@ -149,11 +152,11 @@ function useServer(cluster: Cluster, address: () => string) {
     inside,
     shows: (name: string, wanted: RegExp) =>
       eventually(`${name} shows ${wanted}`, 150_000, async () => (assert.match(await get(name), wanted), true)),
-    async up(files: Record<string, string>, ...flags: string[]) {
+    up: async (files: Record<string, string>, ...flags: string[]) => {
       await project.write(files);
       return project.must('up', ...flags);
     },
-    async resolve(namespace: string, service: string, query: string) {
+    resolve: async (namespace: string, service: string, query: string) => {
       const { stdout } = await inside(namespace, service, `nslookup -type=a ${query}`);
       return stdout.match(/(?<=^Address: )[\d.]+$/gm) ?? [];
     },

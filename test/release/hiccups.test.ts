@@ -179,7 +179,7 @@ describe('six web replicas, a mailer and a database on three hosts', function ()
     const counter = new Counter();
     let clients: Promise<void>[] = [];
     await api.call('POST', CONFIG_MAPS, { metadata: { name: 'counter' }, data: { n: '0' } });
-    const { stopped, conflicts } = await harmOf(async (signal) => {
+    const harm = harmOf(async (signal) => {
       clients = HOSTS.map(async (host) => counter.run(await cluster.api(host), signal));
       for (let i = 0; i < 4 * kinds.length; i++) {
         // Each kind first lasts as long as it may: at the database's machine, and then anywhere.
@@ -197,7 +197,10 @@ describe('six web replicas, a mailer and a database on three hosts', function ()
         const fresh = (await api.list(PODS)).filter(({ metadata }) => !before.includes(metadata.uid));
         note(`${describeFault(fault)} for ${lastsMs} ms: ${fresh.length} pods replaced`);
       }
-    }).finally(() => Promise.all(clients));
+    });
+    await Promise.allSettled([harm]);
+    await Promise.all(clients);
+    const { stopped, conflicts } = await harm;
     note(`${counter.acknowledged.size} increments`);
     assert.deepEqual(
       { violations: counter.violations, stopped, conflicts },

@@ -100,7 +100,10 @@ describe('three machines that reboot in turn', function () {
     notes.sort((a, b) => a.atMs - b.atMs);
     console.log(`${result.stderr}${result.stdout}${describeGets(notes)}`);
     assert.equal(result.code, 0, result.stderr);
-    assert.deepEqual(order.toSorted(), [1, 2, 3]);
+    assert.deepEqual(
+      order.toSorted((a, b) => a - b),
+      [1, 2, 3],
+    );
     assert.equal(result.stdout, `rebooted ${order.map((host) => `h${host}`).join(', ')}\n`);
     assert.deepEqual([...new Set(notes.map(({ status }) => status))], [200], describeGets(notes));
     cluster.closeConnections();
@@ -142,7 +145,7 @@ describe('two peers that reboot in turn', function () {
       const rebooting = skein(cluster, ['reboot', '--all', '--yes', '--allow-downtime']);
       const { result, order } = await withInit(cluster, rebooting, { off: () => database.settled(30_000) });
       console.log(result.stderr);
-      assert.deepEqual([result.code, order.toSorted()], [0, [1, 2]], result.stderr);
+      assert.deepEqual([result.code, order.toSorted((a, b) => a - b)], [0, [1, 2]], result.stderr);
       cluster.closeConnections();
       await database.judge(performance.now(), false, 0);
       assert.deepEqual(database.broken, []);

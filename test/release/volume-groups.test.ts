@@ -106,7 +106,11 @@ describe('the claims of one pod', function () {
   it('continue from one instant when their machine is cut off, and say what is missing', async () => {
     const host = await copied();
     await cluster.lab.cut(host);
-    await continuesElsewhere(host).finally(() => cluster.lab.heal(host));
+    try {
+      await continuesElsewhere(host);
+    } finally {
+      await cluster.lab.heal(host);
+    }
     const { value } = await eventually('the claim says so', 30_000, () => condition('wal', 'skein.dev/FailedOver'));
     assert.match(value.message, /without what node h\d wrote after \d{4}-/);
     await cluster.allReady();
@@ -116,7 +120,11 @@ describe('the claims of one pod', function () {
     const host = await copied();
     // Anything but a mount point would freeze the disk of this machine.
     await sh(host, `mountpoint -q ${poolOf(host)}; fsfreeze --freeze ${poolOf(host)}`);
-    await continuesElsewhere(host).finally(() => sh(host, `fsfreeze --unfreeze ${poolOf(host)}`));
+    try {
+      await continuesElsewhere(host);
+    } finally {
+      await sh(host, `fsfreeze --unfreeze ${poolOf(host)}`);
+    }
   });
 
   it('are repaired from their copy when a byte rots at the writer', async () => {
