@@ -141,9 +141,16 @@ function listed(entries: readonly Entry[]): string[] {
   });
 }
 
-/** Without a usage line if that would only repeat the heading. */
-function section(help: Help, common: readonly Entry[]): string {
+/** Whether an argument's text adds nothing to the usage line, such as "Name of the link" for `link remove <name>`. */
+const isObvious = (help: Help, { text }: Entry) =>
+  help.usage.includes(/^(?:The|Name of the) (\w+)$/.exec(text)?.[1] ?? text);
+
+/** Without a usage line if that would only repeat the heading. Several options that the command above has too are only named. */
+function section(help: Help, above: Help | undefined, common: readonly Entry[]): string {
   const options = ownOptions(help);
+  const uncommon = options.filter((option) => !includes(common, option));
+  const shared = uncommon.filter((option) => above !== undefined && includes(ownOptions(above), option));
+  const repeated = shared.length > 1 ? shared : [];
   const named = [
     ...(hasAll(help, PROJECT) ? ['project options'] : []),
     ...options.filter((option) => includes(common, option)).map(flagOf),
@@ -154,10 +161,19 @@ function section(help: Help, common: readonly Entry[]): string {
     .replace(' [options]', named.map((name) => ` [${name}]`).join(''));
   const lines = [
     ...(usage === `skein ${help.name}` ? [] : [usage]),
-    ...listed([...(help.lists.get('Arguments') ?? []), ...options.filter((option) => !includes(common, option))]),
+    ...listed([
+      ...(help.lists.get('Arguments') ?? []).filter((argument) => !isObvious(help, argument)),
+      ...uncommon.filter((option) => !includes(repeated, option)),
+    ]),
   ];
   const heading = `${help.name.includes(' ') ? '###' : '##'} skein ${help.name}`;
-  return [heading, help.description, ...(lines.length > 0 ? [codeBlock(lines)] : [])].join('\n\n');
+  const flags = repeated.map((option) => `\`${flagOf(option)}\``).join(', ');
+  return [
+    heading,
+    help.description,
+    ...(lines.length > 0 ? [codeBlock(lines)] : []),
+    ...(above && flags ? [`Options as for \`skein ${above.name}\` above: ${flags}.`] : []),
+  ].join('\n\n');
 }
 
 function index(root: Help): string {
@@ -187,7 +203,7 @@ export async function cliDocument(): Promise<string> {
   const root = await parsedHelp([]);
   const helps = await helpsBelow(root);
   const common = commonOptions(helps);
-  const sections = helps.map((help) => section(help, common));
+  const sections = helps.map((help, at) => section(help, helps[at - 1], common));
   return `${[HEAD, index(root), sharedSection(helps, common), ...sections].join('\n\n')}\n`;
 }
 
