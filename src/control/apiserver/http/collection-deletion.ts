@@ -8,10 +8,12 @@ import type { ResourceInfo } from '../../../api/schema/registry.js';
 import type { WriteReply } from '../../../store/object-store.js';
 import type { ObjectReads } from '../reads/object-reads.js';
 import { parseSelection, type SelectionOptions } from '../reads/selection.js';
+import { completed } from '../writes/abridged-objects.js';
 import type { WriteRequest } from '../writes/write-request.js';
 
 export interface CollectionDeps {
-  readonly reads: Pick<ObjectReads, 'list' | 'converted'>;
+  readonly reads: Pick<ObjectReads, 'list' | 'select' | 'converted'>;
+  readonly store: { readonly revision: number };
   readonly submit: (request: WriteRequest) => Promise<WriteReply>;
 }
 
@@ -22,13 +24,22 @@ interface Piece {
 
 export async function deleteAll(deps: CollectionDeps, info: ResourceInfo, request: WriteRequest): Promise<WriteReply> {
   const remote = info.view?.remote;
-  if (remote === undefined) return deletePieces(deps, request);
+  if (remote === undefined) return deleteKnown(deps, info, request);
   if (request.fieldSelector) return deleteListed(deps, info, request);
   // The sequencer deletes, and returns, the stored versions. The deletion is done even if the webhook cannot show them.
   const reply = await deletePieces(deps, request);
   if (reply.code >= 400) return reply;
   const list = reply.body as Piece;
   const items = await deps.reads.converted(remote, list.items).catch(() => list.items);
+  return { ...reply, body: { ...list, items } };
+}
+
+async function deleteKnown(deps: CollectionDeps, info: ResourceInfo, request: WriteRequest): Promise<WriteReply> {
+  const known = deps.reads.select(info, parseSelection(info, { namespace: request.namespace }));
+  const reply = await deletePieces(deps, { ...request, collectionKnownAt: deps.store.revision });
+  if (reply.code >= 400) return reply;
+  const list = reply.body as Piece;
+  const items = completed(list.items, known, { apiVersion: apiVersionOf(info), kind: info.kind });
   return { ...reply, body: { ...list, items } };
 }
 

@@ -296,10 +296,11 @@ export class ResourceHandler {
       ...(patch === undefined ? {} : { patch }),
       ...this.creationRefusal(call, patch),
     };
-    const before = this.deps.store.revision;
+    const { reads, store } = this.deps;
+    const before = store.revision;
     const reply =
       verb === 'deletecollection'
-        ? await deleteAll({ reads: this.deps.reads, submit: (one) => this.submit(one) }, info, submitted)
+        ? await deleteAll({ reads, store, submit: (one) => this.submit(one) }, info, submitted)
         : await this.submit(submitted);
     // These replace the header that is set already.
     const warnings = [...new Set([deprecationOf(info) ?? [], reply.warnings].flat())];

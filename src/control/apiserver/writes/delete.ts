@@ -20,6 +20,7 @@ import { parseLabelSelector } from '../../../api/selectors/label.js';
 import type { Namespace, Pod } from '../../../api/types/core-v1.js';
 import type { ObjectKey } from '../../../store/object-store.js';
 import { weightOf } from '../../../store/weight.js';
+import { abridged } from './abridged-objects.js';
 import { attributesOf, bodyOf, keyOf, type Outcome, type WriteContext } from './context.js';
 import { heldByInstances } from '../customresources/definition-transaction.js';
 import { positionOf } from '../reads/rewound-list.js';
@@ -254,7 +255,7 @@ const deletedStatus = (info: ResourceInfo, object: KubeObject) => ({
  * begins.
  */
 export const MAX_COLLECTION_PIECE = 500;
-/** A batch also ends at this size, because its reply is logged with all its objects. */
+/** A batch also ends at this size, because its objects go to watches at once, and may be in its reply. */
 const MAX_PIECE_BYTES = 1024 * 1024;
 
 /** Deletes one batch of a collection. */
@@ -268,7 +269,7 @@ export function deleteCollection(context: WriteContext): Outcome {
     throw badRequest('the peer that took this request cannot select converted objects by their fields: upgrade it');
   const parameters = { ...request.deletion, ...optionsFromBody(context) };
   const namespace = info.namespaced && request.namespace !== '' ? request.namespace : undefined;
-  const { collectionAfter = '' } = request;
+  const { collectionAfter = '', collectionKnownAt = 0 } = request;
   const items: KubeObject[] = [];
   let last = '';
   let rest = '';
@@ -283,7 +284,8 @@ export function deleteCollection(context: WriteContext): Outcome {
     last = place;
     bytes += weightOf(present);
     const key = keyOf(info, present.metadata.namespace ?? '', present.metadata.name ?? '');
-    items.push(deletePresent(context, key, present, parameters).object);
+    const { object, removed } = deletePresent(context, key, present, parameters);
+    items.push(removed && Number(present.metadata.resourceVersion) <= collectionKnownAt ? abridged(object) : object);
   }
   const metadata = { resourceVersion: '', ...(rest === '' ? {} : { continue: rest }) };
   const body = { kind: info.listKind, apiVersion: apiVersionOf(info), metadata, items };

@@ -76,6 +76,8 @@ export interface WriteRequest {
   readonly creationRefused?: string;
   /** deletecollection goes on after this place (`namespace\\u0000name`), where its last piece ended. */
   readonly collectionAfter?: string;
+  /** The asking peer has the collection as of this revision, so the reply may abridge those objects. */
+  readonly collectionKnownAt?: number;
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
   /** Deletion options from the query; those of the body win. */

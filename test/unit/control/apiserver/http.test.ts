@@ -210,6 +210,32 @@ describe('the HTTP surface', () => {
     assert.deepEqual((await list('')).items, []);
   });
 
+  it('answers with whole deleted objects, of which the sequencer sends only those that changed meanwhile', async () => {
+    await start();
+    const text = 'x'.repeat(100_000);
+    for (const name of ['a', 'b', 'changed']) {
+      const metadata = { name, namespace: 'default', annotations: { text } };
+      await parts.client.create(CONFIGMAPS, { metadata, data: { text } });
+    }
+    const write = parts.store.write.bind(parts.store);
+    let stored: KubeObject[] = [];
+    let sentBytes = Infinity;
+    parts.store.write = async (id, submitted) => {
+      parts.store.write = write;
+      await parts.client.update(CONFIGMAPS, { metadata: { name: 'changed', namespace: 'default' }, data: { to: 'y' } });
+      await make(1);
+      stored = (await list('')).items;
+      const reply = await write(id, submitted);
+      sentBytes = JSON.stringify(reply.body).length;
+      return reply;
+    };
+    const answer = await fetch(`${url}/api/v1/namespaces/default/configmaps`, { method: 'DELETE' });
+    const unversioned = (one: KubeObject) => ({ ...one, metadata: { ...one.metadata, resourceVersion: '' } });
+    assert.equal(stored.length, 4);
+    assert.deepEqual(((await answer.json()) as Listed).items.map(unversioned), stored.map(unversioned));
+    assert.ok(sentBytes < 5_000, `${sentBytes} bytes`);
+  });
+
   it('refuses a body that turns out too large while it comes, and goes on serving', async () => {
     await start();
     const sent = request(`${url}/api/v1/namespaces/default/configmaps`, { method: 'POST' });
