@@ -3,6 +3,7 @@
  * reported), `null` means absent, and what Go leaves out when it encodes is left out here, so that equal objects have
  * equal JSON. The input is never changed; the result shares nothing mutable with it except inside untyped fields.
  */
+import { base64ErrorAt } from '../../base/base64.js';
 import { isRecord } from '../../base/is-record.js';
 import { EXACT_FIELDS, isNumeric } from '../int64.js';
 import { roundedInt64 } from '../../base/json.js';
@@ -158,14 +159,10 @@ function timeText(value: string, micro: boolean): string {
   return `${new Date(ms).toISOString().slice(0, 19)}.${fraction}Z`;
 }
 
-const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
-
 function bytesText(value: string): string {
   const clean = value.includes('\n') || value.includes('\r') ? value.replace(/[\r\n]/g, '') : value;
-  if (!BASE64.test(clean)) {
-    const bad = /[^A-Za-z0-9+/]/.exec(clean)?.index ?? clean.length - (clean.length % 4);
-    throw new DecodeError(`illegal base64 data at input byte ${bad}`);
-  }
+  const bad = base64ErrorAt(clean);
+  if (bad !== undefined) throw new DecodeError(`illegal base64 data at input byte ${bad}`);
   return clean;
 }
 
