@@ -71,12 +71,13 @@ export class DigestTree {
     if (after) toggle(bucket, at, after);
     if (after && !before) {
       bucket.size += 1;
-      // Recreated: what a list is pushed to has room for seventeen, and most leaves hold one or two.
-      bucket.keys[at] = [...(bucket.keys[at] ?? []), key];
+      // After `push` or a spread an array has room for seventeen, and most leaves hold one or two.
+      bucket.keys[at] = bucket.keys[at]?.concat([key]) ?? [key];
     } else if (before && !after) {
       bucket.size -= 1;
-      const keys = bucket.keys[at];
-      keys?.splice(keys.indexOf(key), 1);
+      const keys = bucket.keys[at] ?? [];
+      keys.splice(keys.indexOf(key), 1);
+      if (keys.length === 0) bucket.keys[at] = undefined;
     }
   }
 
