@@ -6,6 +6,7 @@ import { usableMemoryBytes } from '../platform/host/machine-facts.js';
 import { systemClock } from '../base/clock.js';
 import { errorText } from '../base/log.js';
 import { keepCompiledCode } from '../platform/host/compiled-code.js';
+import { returnFreeMemory } from '../platform/host/free-memory.js';
 import { MachineShutdown } from '../platform/host/run-options.js';
 import { ownThreadPath, ThreadCpu } from '../platform/host/watchdog/thread-cpu.js';
 import { WorkBoard } from '../platform/host/watchdog/work-board.js';
@@ -28,6 +29,7 @@ async function run(): Promise<void> {
 
   const tracker = new WorkTracker(systemClock, new WorkBoard(board));
   tracker.start();
+  returnFreeMemory(systemClock);
   const threadPath = ownThreadPath();
   const cpu = new ThreadCpu(threadPath);
   const loadCpuMs = cpu.userMs();

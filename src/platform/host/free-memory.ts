@@ -1,36 +1,56 @@
 /**
- * Returns freed memory of the C heap to the kernel. Buffers, TLS and LevelDB leave gaps there after a busy time, and
- * glibc keeps all of them that lie below any block still in use.
+ * Returns memory to the kernel after a busy time. V8 collects old objects only when its heap grows, so an agent at rest
+ * would keep its expired histories and caches for hours. And glibc keeps every gap that buffers, TLS and LevelDB leave
+ * below a block that is still in use.
  */
+import { getHeapStatistics } from 'node:v8';
 import type { Cancel, Clock } from '../../base/clock.js';
 import { nativeAddonPath } from './native.js';
 
 const INTERVAL_MS = 20_000;
 /** A process that uses more of a core would need the memory again at once, and its threads would wait meanwhile. */
 const CALM_SHARE = 0.25;
+const COLLECTION_MS = 4 * 60_000;
+/** One collection compacts only a part of the heap, so another follows if it has gained this share. */
+const WORTHWHILE_GAIN = 0.02;
+
+export interface Allocators {
+  /** Returns the free memory of the C heap. */
+  trim(): void;
+  /** Starts a collection of this thread's heap, which goes on in small steps. */
+  collect(): void;
+}
 
 /** Undefined where the addon cannot be loaded, as on another architecture or a file system without `exec`. */
-export function loadTrim(): (() => void) | undefined {
+export function loadAllocators(): Allocators | undefined {
   const path = nativeAddonPath('trim', process.arch);
-  const addon: { exports: unknown } = { exports: {} };
+  const addon = { exports: {} };
   try {
     if (path !== undefined) process.dlopen(addon, path);
   } catch {
     // The memory then stays with the process, which reuses it.
   }
-  return typeof addon.exports === 'function' ? (addon.exports as () => void) : undefined;
+  return 'collect' in addon.exports ? (addon.exports as Allocators) : undefined;
 }
 
-function ownCpuMs(): number {
+function ownUsage(): { readonly cpuMs: number; readonly heapBytes: number } {
   const { user, system } = process.cpuUsage();
-  return (user + system) / 1_000;
+  return { cpuMs: (user + system) / 1_000, heapBytes: getHeapStatistics().total_physical_size };
 }
 
-export function returnFreeMemory(clock: Clock, trim = loadTrim(), cpuMs = ownCpuMs): Cancel {
-  let before = cpuMs();
+/** Each long-lived thread calls this, because each has its own heap. */
+export function returnFreeMemory(clock: Clock, allocators = loadAllocators(), usage = ownUsage): Cancel {
+  let before = usage();
+  let collected = { atMs: clock.monotonicMs(), heapBytes: 0 };
   return clock.interval(INTERVAL_MS, () => {
-    const now = cpuMs();
-    if (now - before < CALM_SHARE * INTERVAL_MS) trim?.();
+    const [now, atMs] = [usage(), clock.monotonicMs()];
+    const isCalm = now.cpuMs - before.cpuMs < CALM_SHARE * INTERVAL_MS;
     before = now;
+    if (!isCalm) return;
+    allocators?.trim();
+    const hasGained = now.heapBytes < collected.heapBytes * (1 - WORTHWHILE_GAIN);
+    if (!hasGained && atMs - collected.atMs < COLLECTION_MS) return;
+    collected = { atMs, heapBytes: now.heapBytes };
+    allocators?.collect();
   });
 }

@@ -2,6 +2,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
+import { returnFreeMemory } from '../../../platform/host/free-memory.js';
 import type { TlsMaterial } from '../../../base/tls.js';
 import { Listener } from '../http/listener.js';
 import { Mailbox, type FromFront, type FrontOptions, type ListenFailure, type ToFront } from './protocol.js';
@@ -37,6 +38,7 @@ async function run(): Promise<void> {
   });
   try {
     await listener.start();
+    returnFreeMemory(systemClock);
     mailbox.post(['listening', listener.address]);
   } catch (error) {
     // An error's own fields (code, address, port) do not travel with it.
