@@ -175,7 +175,7 @@ export class Kernel {
    * module.
    */
   async clampMss(program: Program, clusterCidr: string, podCidr: string, clampsPods: boolean): Promise<void> {
-    const saved = await runOrThrow(this.command, `${program}-save`, ['-t', 'mangle']);
+    const saved = await runOrThrow(this.command, `${program}-save`, ['-t', 'mangle'], { timeoutMs: SAVE_TIMEOUT_MS });
     const input = planIptables({ ...this.settings, clusterCidr, clampsPods }, podCidr, saved, ['mangle']);
     if (input) await runOrThrow(this.command, `${program}-restore`, ['--noflush', '-w', '5'], { input });
   }
