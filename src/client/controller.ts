@@ -6,6 +6,7 @@
  * error is retried with exponential back-off, unless it says that the namespace is going; nothing is reconciled before
  * all informers have synced; a quarantined key is skipped.
  */
+import type { BackoffOptions } from '../base/backoff.js';
 import type { Clock } from '../base/clock.js';
 import type { Service } from '../base/lifecycle.js';
 import { errorText, type Logger } from '../base/log.js';
@@ -44,6 +45,8 @@ export interface ControllerOptions {
   readonly subject?: (key: string) => Subject | undefined;
   /** For a node's controller with one key: what the node reports while the reconcile keeps failing. */
   readonly fault?: NodeFault;
+  /** The delays before a failed key is tried again; those of {@link WorkQueue} by default. */
+  readonly backoff?: BackoffOptions;
   /** Reads everything again, acts, and returns. Must be idempotent. */
   reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void>;
 }
@@ -66,7 +69,7 @@ export class Controller implements Service {
   ) {
     this.name = options.name;
     this.measures = queueMetrics(deps.metrics, options.name);
-    this.queue = new WorkQueue(deps.clock, undefined, this.measures);
+    this.queue = new WorkQueue(deps.clock, options.backoff, this.measures);
   }
 
   /** Begins in the background once the informers have synced. */

@@ -70,6 +70,11 @@ export class ManualClock implements Clock {
     await settle();
   }
 
+  /** Time passes while the thread is busy: the timers that become due run late. */
+  stall(ms: number): void {
+    this.elapsedMs += ms;
+  }
+
   /** Moves on by `ms`, running due timers at their time; between them, and at the end, pending work settles. */
   async advance(ms: number): Promise<void> {
     const end = this.elapsedMs + ms;

@@ -23,6 +23,8 @@ const RENEW_MS = 10_000;
 const TOGETHER_MS = 1_000;
 /** How often a due renewal checks for a peer. */
 const UNCONNECTED_MS = 1_000;
+/** As the kubelet's. Longer delays would outlast the grace period, and shorter ones add to an overload. */
+const RETRIES = { baseMs: 200, maxMs: 7_000 };
 const [LEASE, ANNOTATIONS] = ['lease', 'annotations'];
 
 export class Heartbeat implements Service {
@@ -40,7 +42,7 @@ export class Heartbeat implements Service {
       if (!deps.isConnected()) return key === LEASE ? { requeueAfterMs: UNCONNECTED_MS } : undefined;
       return key === LEASE ? this.renew(node) : this.annotate(node);
     };
-    this.controller = new Controller(deps, { name: this.name, waitFor: [], workers: 2, reconcile });
+    this.controller = new Controller(deps, { name: this.name, waitFor: [], workers: 2, backoff: RETRIES, reconcile });
   }
 
   start(): Promise<void> {

@@ -154,12 +154,26 @@ export class PeerConnection implements Service {
   private lookIn(ms: number): void {
     this.cancelLook?.();
     if (!this.cancelBeat) return;
+    this.listenFor(ms, () => {
+      // If this process was held up itself, what the peer has sent meanwhile is still unread.
+      if (this.current && this.needsAnother()) this.listenFor(1, () => this.look());
+      else this.look();
+    });
+  }
+
+  /**
+   * The time by which this timer is late is no peer's silence. Otherwise a worker that is short of CPU would keep
+   * replacing its feed, and each handshake and catch-up would leave it and the peers with still less.
+   */
+  private listenFor(ms: number, then: () => void): void {
     const { clock } = this.deps;
     const dueMs = clock.monotonicMs() + ms;
     this.cancelLook = clock.timer(ms, () => {
-      // If this process was held up itself, what the peer has sent meanwhile is still unread.
-      if (clock.monotonicMs() - dueMs < STAGGER_MS) this.look();
-      else this.cancelLook = clock.timer(1, () => this.look());
+      const nowMs = clock.monotonicMs();
+      const lateMs = Math.max(0, nowMs - dueMs);
+      for (const feed of [...this.attempts, this.current])
+        if (feed) feed.heardMs = Math.min(nowMs, feed.heardMs + lateMs);
+      then();
     });
   }
 

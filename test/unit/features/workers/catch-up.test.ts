@@ -4,6 +4,7 @@ import type { Node } from '../../../../src/api/types/core-v1.js';
 import type { WorkerName } from '../../../../src/api/workers/nodes.js';
 import type { FeedMessage } from '../../../../src/api/workers/protocol.js';
 import { workerScopesOf } from '../../../../src/features/workers/guards.js';
+import { LEASE_GRACE_MS } from '../../../../src/control/controllers/nodelifecycle/lease-liveness.js';
 import { Heartbeat } from '../../../../src/features/workers/machine/heartbeat.js';
 import { Mirror } from '../../../../src/features/workers/machine/mirror.js';
 import {
@@ -167,6 +168,32 @@ describe('a turn of catch-ups', () => {
 });
 
 describe("a worker's heartbeat", () => {
+  it('is back within the grace period after renewals were refused for 30 s', async () => {
+    const cluster = await clusterWithWorkers();
+    const { client, clock } = cluster;
+    await cluster.create(NAMESPACES, 'kube-node-lease');
+    const node = await client.get(NODES, '', 'w1');
+    const heartbeat = new Heartbeat(
+      { ...cluster, isConnected: () => true, node: () => node, annotations: () => ({}) },
+      'w1',
+    );
+    const renewedMs = async () => Date.parse((await client.get(LEASES, 'kube-node-lease', 'w1')).spec?.renewTime ?? '');
+    await heartbeat.start();
+    try {
+      heartbeat.connected();
+      await clock.advance(9_000);
+      const beforeMs = await renewedMs();
+      const patch = client.patch.bind(client);
+      client.patch = () => Promise.reject(new Error('overloaded'));
+      await clock.advance(30_000);
+      client.patch = patch;
+      await clock.advance(beforeMs + LEASE_GRACE_MS - 1 - clock.nowMs());
+      assert.ok((await renewedMs()) > beforeMs);
+    } finally {
+      await heartbeat.stop();
+    }
+  });
+
   it('goes on once there is a peer again, before the feed has caught up', async () => {
     const cluster = await clusterWithWorkers();
     const { client, clock } = cluster;

@@ -69,7 +69,16 @@ async function crowd() {
   const mostInASecond = () =>
     Math.max(...dialledMs.map((from) => dialledMs.filter((at) => at >= from && at < from + 1_000).length));
   const onFirst = () => workers.filter(({ server }) => server === 'a' || server === undefined).length;
-  return { run, feeds, silent, dialledMs, mostInASecond, onFirst, mirror, workers, beats: () => beats };
+  /** Each turn of the workers' event loop reads what has come, works for that long, and runs the timers. */
+  const starve = async (turns: number, turnMs: number) => {
+    for (let turn = 0; turn < turns; turn++) {
+      for (const [feed, server] of feeds) if (!silent.has(server)) feed.write('{"type":"beat"}\n');
+      await new Promise(setImmediate);
+      clock.stall(turnMs);
+      await clock.advance(0);
+    }
+  };
+  return { run, starve, feeds, silent, dialledMs, mostInASecond, onFirst, mirror, workers, beats: () => beats };
 }
 
 describe("the workers of a large cluster's peer", function () {
@@ -98,6 +107,17 @@ describe("the workers of a large cluster's peer", function () {
     await run(3_000);
     assert.ok(dialledMs.length < WORKERS / 5, `${dialledMs.length} connections`);
   });
+
+  for (const turnMs of [500, 2_000, 15_000]) {
+    it(`stay while their own turns take ${turnMs} ms, and still leave when it falls silent`, async () => {
+      const { starve, silent, dialledMs, onFirst } = await crowd();
+      await starve(20, turnMs);
+      assert.equal(dialledMs.length, 0);
+      silent.add('a');
+      await starve(30, turnMs);
+      assert.equal(onFirst(), 0);
+    });
+  }
 
   for (const fault of ['falls silent', 'ends']) {
     it(`leave one after the other when it ${fault}`, async () => {
