@@ -8,7 +8,7 @@
  */
 import type { KubeObject } from '../../api/object.js';
 import { GroupCommitDelay } from '../group-commit-delay.js';
-import { seal, type Entry, type EntryChange, type Epoch, type Frame, type LoggedReply } from '../log-entry.js';
+import { seal, type EntryChange, type Epoch, type Frame, type LoggedReply } from '../log-entry.js';
 import type { ObjectKey, Revision } from '../object-store.js';
 import { atRevision, encodeRecord, type ObjectRecord } from '../record.js';
 import { Overlay, Transaction } from '../transaction.js';
@@ -192,7 +192,7 @@ export class LogWriter {
 
   private enqueue(change: EntryChange, object?: KubeObject): Revision {
     const revision = this.nextRevision++;
-    this.batch.add({ ...change, revision, stamp: this.context.stamps.next() } as Entry, object);
+    this.batch.add({ revision, stamp: this.context.stamps.next(), ...change }, object);
     return revision;
   }
 
