@@ -12,6 +12,7 @@ import { pipeline } from 'node:stream/promises';
 import type { Clock } from '../base/clock.js';
 import { errorText } from '../base/log.js';
 import { lastOf, mergeByTime } from '../node/logs/merge-by-time.js';
+import type { Stored } from '../api/object.js';
 import { ApiError, badRequest } from '../api/errors.js';
 import { parseLabelSelector } from '../api/selectors/label.js';
 import type { Node } from '../api/types/core-v1.js';
@@ -32,7 +33,7 @@ const MAX_LINE = 4 * 1024 * 1024;
 
 export interface LogsDeps {
   readonly clock: Clock;
-  nodes(): readonly Node[];
+  nodes(): readonly Stored<Node>[];
   /** Asks a node's kubelet. */
   open(node: string, path: string, signal: AbortSignal): Promise<AsyncIterable<Buffer>>;
 }
@@ -108,8 +109,8 @@ export async function sendMergedLogs(
   response.once('close', () => gone.abort(new Error('the client is gone')));
   const now = () => new Date(deps.clock.nowMs()).toISOString().replace('Z', '000000Z');
   const notices: Line[] = [];
-  const open = async (node: Node): Promise<NodeLines[]> => {
-    const { name = '' } = node.metadata;
+  const open = async (node: Stored<Node>): Promise<NodeLines[]> => {
+    const { name } = node.metadata;
     try {
       if (!isReady(node)) throw new Error('the node is not ready');
       return [

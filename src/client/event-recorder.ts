@@ -212,7 +212,7 @@ class BackgroundRecorder implements EventRecorder {
         ...(namespace === undefined ? {} : { namespace }),
         ...(name === undefined ? {} : { name }),
         ...(uid === undefined ? {} : { uid }),
-        ...(resourceVersion === undefined ? {} : { resourceVersion }),
+        ...(resourceVersion ? { resourceVersion } : {}),
         ...(fieldPath === undefined ? {} : { fieldPath }),
       },
       type,

@@ -1,4 +1,5 @@
 /** What controllers ask of the mesh: which nodes live, and where the API is served. Both from membership. */
+import type { Stored } from '../api/object.js';
 import { workerIdOf, meshAttributesOf } from '../api/workers/nodes.js';
 import type { Clock } from '../base/clock.js';
 import type { Logger } from '../base/log.js';
@@ -119,12 +120,15 @@ const OVERDUE_MS = 25_000;
  * Leaves out the nodes that live by their Lease and have renewed it lately, by this machine's clock: there may be a
  * thousand.
  */
-function nodesWithoutRenewal(clock: Clock, reader: Pick<ObjectReader, 'get'>): (nodes: readonly Node[]) => Node[] {
+function nodesWithoutRenewal(
+  clock: Clock,
+  reader: Pick<ObjectReader, 'get'>,
+): (nodes: readonly Stored<Node>[]) => Stored<Node>[] {
   let seen = new Map<string, { readonly version: string | undefined; readonly atMs: number }>();
   return (nodes) => {
     const [before, nowMs] = [seen, clock.monotonicMs()];
     seen = new Map();
-    return nodes.filter(({ metadata: { name = '', labels } }) => {
+    return nodes.filter(({ metadata: { name, labels } }) => {
       if (labels?.[KUBELET_LABEL] === undefined) return true;
       const key = { group: LEASES.group, resource: LEASES.resource, namespace: 'kube-node-lease', name };
       const [version, last] = [reader.get(key)?.metadata.resourceVersion, before.get(name)];
@@ -156,14 +160,14 @@ function silencedMember(member: Member, node: Node | undefined): Silenced {
 }
 
 /** @param hasNat a node's own address may then be that of another machine at this site. */
-function silencedNode(node: Node, hasNat: boolean): Silenced {
+function silencedNode(node: Stored<Node>, hasNat: boolean): Silenced {
   const { metadata, status } = node;
   const port = status?.daemonEndpoints?.kubeletEndpoint?.Port;
   // The node's IPv6 address belongs to the pod network, so it says nothing about the machine.
   const own = internalIps(node).filter((address) => !address.includes(':'));
   const hosts = hasNat ? [podNetworkAddress(node) ?? []].flat() : own;
   const addresses = port === undefined ? [] : hosts.map((host) => `${host}:${port}`);
-  return { name: metadata.name ?? '', addresses, presumedUp: hasNat };
+  return { name: metadata.name, addresses, presumedUp: hasNat };
 }
 
 export function createNodeLiveness(membership: MembershipView, watch: MachineWatch): NodeLiveness {

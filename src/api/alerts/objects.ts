@@ -1,4 +1,5 @@
 /** Where alerts keep their receivers and their state, and what their routes answer. */
+import type { Stored } from '../object.js';
 import type { Secret } from '../types/core-v1.js';
 
 export const ALERTS_PATH = '/skein/v1/alerts';
@@ -18,7 +19,7 @@ export const MAX_RECEIVERS = 10;
 export const isReceiverSecret = ({ type, metadata }: Secret): boolean =>
   type === RECEIVER_TYPE && metadata.name?.startsWith(RECEIVER_PREFIX) === true;
 
-export const receiverNameOf = ({ metadata }: Secret): string => (metadata.name ?? '').slice(RECEIVER_PREFIX.length);
+export const receiverNameOf = ({ metadata }: Stored<Secret>): string => metadata.name.slice(RECEIVER_PREFIX.length);
 
 /** A receiver without its secrets. */
 export interface ReceiverStatus {

@@ -1,6 +1,7 @@
 /** A receiver of alerts, and its Secret. Pure. No error quotes a value, because any of them may be a secret. */
 import { isIP } from 'node:net';
 import { dns1123Label } from '../names.js';
+import type { Stored } from '../object.js';
 import type { Secret } from '../types/core-v1.js';
 import { ALERTS_NAMESPACE, RECEIVER_PREFIX, RECEIVER_TYPE, receiverNameOf } from './objects.js';
 
@@ -122,7 +123,7 @@ export const receiverSecret = (name: string, fields: ReceiverFields): Secret => 
 });
 
 /** Throws {@link InvalidReceiver}. */
-export function receiverOf(secret: Secret): Receiver {
+export function receiverOf(secret: Stored<Secret>): Receiver {
   const fields = Object.entries(secret.data ?? {}).map(([key, value]) => [
     key,
     Buffer.from(value, 'base64').toString(),

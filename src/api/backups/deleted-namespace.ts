@@ -1,6 +1,7 @@
 /** What a peer remembers of a deleted namespace, and where the data of its claims is now. Pure. */
 import { isReclaimedByDeletion } from '../storage/reclaim.js';
 import type { TrashRecord } from '../storage/trash.js';
+import type { Stored } from '../object.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../types/core-v1.js';
 
 export const DELETED_NAMESPACES_PATH = '/skein/v1/deleted-namespaces/';
@@ -16,13 +17,13 @@ export interface DeletedNamespace {
 
 export type ClaimSource<Entry> =
   | { readonly type: 'unbound' | 'reclaiming' | 'missing' }
-  | { readonly type: 'retained'; readonly volume: PersistentVolume }
+  | { readonly type: 'retained'; readonly volume: Stored<PersistentVolume> }
   | { readonly type: 'trash'; readonly entry: Entry };
 
 /** Data is matched by the claim's uid, because its name may have been used before and since. */
 export function sourceOf<Entry extends TrashRecord>(
   { metadata, spec }: PersistentVolumeClaim,
-  volumes: readonly PersistentVolume[],
+  volumes: readonly Stored<PersistentVolume>[],
   trash: readonly Entry[],
 ): ClaimSource<Entry> {
   if (!spec?.volumeName) return { type: 'unbound' };

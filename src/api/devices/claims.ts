@@ -2,7 +2,7 @@
  * How pods and ResourceClaims refer to each other. Pure; shared by the scheduler, the controllers, the kubelet and
  * authorization.
  */
-import { controllerOf } from '../object.js';
+import { controllerOf, type Stored } from '../object.js';
 import { compileNodeTerm, type SelectableNode } from '../selectors/node.js';
 import type { NodeSelector, Pod } from '../types/core-v1.js';
 import type {
@@ -80,7 +80,7 @@ export function foreignClaimText(pod: Pod, claim: ResourceClaim): string | undef
 export const isReservedFor = ({ status }: ResourceClaim, { metadata }: Pod): boolean =>
   status?.reservedFor?.some(({ uid }) => uid === metadata.uid) ?? false;
 
-export const reservationOf = ({ metadata: { name = '', uid = '' } }: Pod): ResourceClaimConsumerReference => ({
+export const reservationOf = ({ metadata: { name, uid } }: Stored<Pod>): ResourceClaimConsumerReference => ({
   resource: 'pods',
   name,
   uid,

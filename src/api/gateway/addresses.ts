@@ -13,7 +13,7 @@ export const ON_NODES = 'nodes';
 
 /** Returns {@link ON_NODES} or an address; undefined until that is decided. */
 export const placeOf = (map: ConfigMap | undefined, { metadata }: Gateway): string | undefined =>
-  map?.data?.[metadata.uid ?? ''];
+  metadata.uid === undefined ? undefined : map?.data?.[metadata.uid];
 
 export function ownAddress(map: ConfigMap | undefined, gateway: Gateway): string | undefined {
   const place = placeOf(map, gateway);

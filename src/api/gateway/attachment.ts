@@ -4,7 +4,7 @@
  */
 import { groupBy } from '../../base/group-by.js';
 import { compareAge, Ledger, namespaceOf, OVER_BUDGET, overBudgetText } from '../skein/namespace-budget.js';
-import { keyOf } from '../object.js';
+import { keyOf, type Stored } from '../object.js';
 import { labelMatcher } from '../selectors/label.js';
 import type {
   AnyRoute,
@@ -30,9 +30,9 @@ export const GATEWAY_CONTROLLER = 'skein.dev/gateway';
 export interface GatewayObjects extends ListenerRules {
   readonly classes: readonly GatewayClass[];
   readonly gateways: readonly Gateway[];
-  readonly httpRoutes: readonly HTTPRoute[];
-  readonly grpcRoutes: readonly GRPCRoute[];
-  readonly tlsRoutes: readonly TLSRoute[];
+  readonly httpRoutes: readonly Stored<HTTPRoute>[];
+  readonly grpcRoutes: readonly Stored<GRPCRoute>[];
+  readonly tlsRoutes: readonly Stored<TLSRoute>[];
   readonly grants: readonly ReferenceGrant[];
   readonly labelsOf: (namespace: string) => Readonly<Record<string, string>>;
   hasService(namespace: string, name: string): boolean;
@@ -118,7 +118,7 @@ interface Place {
 
 function placesOf(
   kind: RouteKindName,
-  route: AnyRoute,
+  route: Stored<AnyRoute>,
   { sectionName, port }: ParentReference,
   own: readonly ListenerView[],
   objects: GatewayObjects,
@@ -150,11 +150,15 @@ function placesOf(
   return no('NoMatchingListenerHostname', `no listener matches ${hosts === '' ? 'this route' : hosts}`);
 }
 
-function isOpenTo({ gateway, listener }: ListenerView, { metadata }: AnyRoute, { labelsOf }: GatewayObjects): boolean {
+function isOpenTo(
+  { gateway, listener }: ListenerView,
+  { metadata }: Stored<AnyRoute>,
+  { labelsOf }: GatewayObjects,
+): boolean {
   const { from = 'Same', selector } = listener.allowedRoutes?.namespaces ?? {};
   if (from === 'All') return true;
   if (from === 'Same') return metadata.namespace === gateway.metadata.namespace;
-  return selector !== undefined && labelMatcher(selector).matches(labelsOf(metadata.namespace ?? ''));
+  return selector !== undefined && labelMatcher(selector).matches(labelsOf(metadata.namespace));
 }
 
 const BACKEND = { kind: 'Service', missing: 'BackendNotFound', wrongKind: 'InvalidKind' } as const;
@@ -162,11 +166,11 @@ const BACKEND = { kind: 'Service', missing: 'BackendNotFound', wrongKind: 'Inval
 /** Whether one backend of a route can be used. */
 export function resolveBackend(
   kind: RouteKindName,
-  route: AnyRoute,
+  route: Stored<AnyRoute>,
   reference: BackendReference,
   { grants, hasService }: Pick<GatewayObjects, 'grants' | 'hasService'>,
 ): Resolution {
-  return resolve(reference, { kind, namespace: route.metadata.namespace ?? '' }, BACKEND, grants, hasService);
+  return resolve(reference, { kind, namespace: route.metadata.namespace }, BACKEND, grants, hasService);
 }
 
 function backendsOf({ kind, route }: KindedRoute, objects: GatewayObjects): Resolution {

@@ -6,6 +6,7 @@
  */
 import { groupBy } from '../../base/group-by.js';
 import { EVENTS } from '../resource.js';
+import type { Stored } from '../object.js';
 import type { Event } from '../types/core-v1.js';
 import { keyOf, MINUTE_MS, problem, timeOf, type Problem, type World } from './problem.js';
 
@@ -53,7 +54,8 @@ export const lastSeenMs = ({ lastTimestamp, eventTime, metadata }: Event) =>
 export function byUid(events: readonly Event[]): ReadonlyMap<string, readonly Event[]> {
   const found = new Map<string, Event[]>();
   for (const event of events.toSorted((a, b) => lastSeenMs(b) - lastSeenMs(a))) {
-    const uid = event.involvedObject.uid ?? '';
+    const { uid } = event.involvedObject;
+    if (!uid) continue;
     const list = found.get(uid);
     if (list) list.push(event);
     else found.set(uid, [event]);
@@ -65,7 +67,7 @@ export function byUid(events: readonly Event[]): ReadonlyMap<string, readonly Ev
 const isOwnWarning = ({ type, metadata, involvedObject }: Partial<Event>) =>
   type === 'Warning' && !!involvedObject && (involvedObject.namespace || 'default') === metadata?.namespace;
 
-export const warningsIn = ({ list }: World): Event[] => list(EVENTS).filter(isOwnWarning);
+export const warningsIn = ({ list }: World): Stored<Event>[] => list(EVENTS).filter(isOwnWarning);
 
 /** A node gets only its newest notices, so that its Events cannot crowd out those of the others. */
 export const eventProblems = (world: World): Problem[] =>
@@ -84,7 +86,7 @@ function allNotices(world: World): Problem[] {
     const { reason = '', message = '', count = 1, metadata, involvedObject } = event;
     const { kind = '', name = '' } = involvedObject;
     if (kind !== CLAIM && metadata.namespace !== 'default') return [];
-    const namespace = kind === CLAIM ? (metadata.namespace ?? '') : '';
+    const namespace = kind === CLAIM ? metadata.namespace : '';
     const about = { kind, namespace, name };
     if (kind === 'Node' && reason === 'FreeDiskSpaceFailed' && nowMs - lastSeenMs(event) < DISK_MS)
       return problem({

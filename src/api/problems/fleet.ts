@@ -2,6 +2,7 @@
 import { groupBy } from '../../base/group-by.js';
 import { releaseOf } from '../features/version.js';
 import { NETWORKPOLICIES, NODES } from '../resource.js';
+import type { Stored } from '../object.js';
 import type { Node } from '../types/core-v1.js';
 import { CLUSTER, MINUTE_MS, problem, type Problem, type World } from './problem.js';
 import { someOf } from './text.js';
@@ -9,9 +10,9 @@ import { someOf } from './text.js';
 /** The time that an upgrade of all machines may take. */
 const UPGRADE_MS = 60 * MINUTE_MS;
 
-const namesOf = (nodes: readonly Node[]) =>
+const namesOf = (nodes: readonly Stored<Node>[]) =>
   someOf(
-    nodes.map(({ metadata }) => metadata.name ?? ''),
+    nodes.map(({ metadata }) => metadata.name),
     5,
   );
 

@@ -2,6 +2,7 @@
 import { releaseOf, UNNAMED_RELEASE } from '../features/version.js';
 import { NODES } from '../resource.js';
 import { REBOOT_BLOCKED } from '../skein/reboots.js';
+import type { Stored } from '../object.js';
 import type { Node } from '../types/core-v1.js';
 import { conditionTypeOf, NODE_FAULTS, type ConditionRule } from './node-faults.js';
 import { CLUSTER, keyOf, named, problem, subjectOf, timeOf, type Problem, type World } from './problem.js';
@@ -57,16 +58,16 @@ export function machineProblems(world: World): Problem[] {
   return [...majorityProblems(world), ...found, ...missing.filter(({ key }) => !known.has(key))];
 }
 
-function readiness({ metadata, status }: Node, world: World): Problem[] {
+function readiness({ metadata, status }: Stored<Node>, world: World): Problem[] {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready');
   if (ready?.status === 'True') return [];
-  const down = { ...unreachable(metadata.name ?? '', world), sinceMs: timeOf(ready?.lastTransitionTime) };
+  const down = { ...unreachable(metadata.name, world), sinceMs: timeOf(ready?.lastTransitionTime) };
   if (ready?.status === 'Unknown') return [problem({ ...down, message: ready.message })];
   const cause = ready?.message ?? 'Its agent has not reported a status yet.';
   return [problem({ ...down, summary: 'is not ready', cause, remedy: 'Check the machine and the log of its agent.' })];
 }
 
-function conditions(node: Node): Problem[] {
+function conditions(node: Stored<Node>): Problem[] {
   const about = subjectOf('Node', node);
   const byType = new Map(node.status?.conditions?.map((one) => [one.type, one]));
   // After a rollback, an agent that knows only one of the faults leaves the others as they were.
@@ -91,7 +92,7 @@ function conditions(node: Node): Problem[] {
   });
 }
 
-function cordon(node: Node): Problem[] {
+function cordon(node: Stored<Node>): Problem[] {
   if (!node.spec?.unschedulable) return [];
   const about = subjectOf('Node', node);
   return [

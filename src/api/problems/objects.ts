@@ -3,7 +3,7 @@
  * linear in the size of the objects.
  */
 import { ADDRESS, POOL } from '../skein/load-balancer-annotations.js';
-import { keyOf, type KubeObject } from '../object.js';
+import { keyOf, type Stored } from '../object.js';
 import { DAMAGED, NEARLY_FULL, NESTED_SUBVOLUMES, POD_CANNOT_FOLLOW, READ_ONLY } from '../storage/claims.js';
 import type { Deployment } from '../types/apps-v1.js';
 import type { Job } from '../types/batch-v1.js';
@@ -16,12 +16,12 @@ import { podSelection } from './selection.js';
 import { someLabels, someOf } from './text.js';
 
 export interface Seen {
-  readonly pods: readonly Pod[];
-  readonly deployments: readonly Deployment[];
-  readonly jobs: readonly Job[];
-  readonly services: readonly Service[];
+  readonly pods: readonly Stored<Pod>[];
+  readonly deployments: readonly Stored<Deployment>[];
+  readonly jobs: readonly Stored<Job>[];
+  readonly services: readonly Stored<Service>[];
   /** Absent if they were not read. */
-  readonly claims?: readonly PersistentVolumeClaim[];
+  readonly claims?: readonly Stored<PersistentVolumeClaim>[];
   /** Events of the type Warning. */
   readonly warnings: readonly Event[];
   readonly hasAddressPools?: boolean;
@@ -48,7 +48,7 @@ type OfPods = (pods: readonly Pod[], isWait: boolean) => Partial<Diagnosis>;
 export function objectProblems(seen: Seen, nowMs: number, ofPods: OfPods = () => ({})): Problem[] {
   const warnings = credible(seen);
   const events = byUid(warnings);
-  const eventsOf = ({ metadata }: KubeObject) => events.get(metadata.uid ?? '') ?? [];
+  const eventsOf = ({ metadata }: Stored) => events.get(metadata.uid) ?? [];
   const quarantines = warnings.filter(({ reason }) => reason === 'Quarantined');
   // A quarantine explains whatever else is wrong with its object.
   const skipped = new Set(quarantines.map(({ involvedObject }) => involvedObject.uid));
@@ -76,15 +76,19 @@ export function objectProblems(seen: Seen, nowMs: number, ofPods: OfPods = () =>
 const ruleFor = (kind: string) =>
   kind === 'PersistentVolumeClaim' ? 'ClaimProblem' : kind === 'Service' ? 'ServiceProblem' : 'WorkloadProblem';
 
-const each = <T extends KubeObject>(kind: string, all: readonly T[], diagnose: (one: T) => Diagnosis | undefined) =>
+const each = <T extends Stored>(kind: string, all: readonly T[], diagnose: (one: T) => Diagnosis | undefined) =>
   all.flatMap((one) => {
     const found = diagnose(one);
     return found ? problem({ ...found, rule: ruleFor(kind), about: subjectOf(kind, one) }) : [];
   });
 
 /** The pods of one workload that have the same problem share it. */
-function byWorkload(all: readonly Pod[], diagnose: (pod: Pod) => Diagnosis | undefined, ofPods: OfPods): Problem[] {
-  const found = new Map<string, { diagnosis: Diagnosis; about: Subject; pods: Pod[] }>();
+function byWorkload(
+  all: readonly Stored<Pod>[],
+  diagnose: (pod: Stored<Pod>) => Diagnosis | undefined,
+  ofPods: OfPods,
+): Problem[] {
+  const found = new Map<string, { diagnosis: Diagnosis; about: Subject; pods: Stored<Pod>[] }>();
   for (const pod of all) {
     const diagnosis = diagnose(pod);
     if (!diagnosis) continue;
@@ -101,7 +105,7 @@ function byWorkload(all: readonly Pod[], diagnose: (pod: Pod) => Diagnosis | und
       rule: ruleFor(about.kind),
       group: `workloads/${about.namespace}`,
       about,
-      pods: pods.slice(0, MAX_NAMED_PODS).map(({ metadata }) => metadata.name ?? ''),
+      pods: pods.slice(0, MAX_NAMED_PODS).map(({ metadata }) => metadata.name),
       podCount: pods.length,
     }),
   );
@@ -195,7 +199,7 @@ function withoutAddress(
 }
 
 function withoutPods(
-  { metadata, spec }: Service,
+  { metadata, spec }: Stored<Service>,
   selects: ReturnType<typeof podSelection>,
   nowMs: number,
 ): Diagnosis | undefined {
@@ -204,7 +208,7 @@ function withoutPods(
   const selector = Object.entries(spec?.selector ?? {});
   if (selector.length === 0 || spec?.type === 'ExternalName') return undefined;
   // Pods that are not ready report the reason themselves.
-  if (selects(metadata.namespace ?? '', selector)) return undefined;
+  if (selects(metadata.namespace, selector)) return undefined;
   return {
     summary: 'leads nowhere',
     cause: `No pod has the labels that it selects: ${someLabels(spec?.selector)}.`,

@@ -1,4 +1,5 @@
 /** The workload that people know a pod by. */
+import type { Stored } from '../object.js';
 import type { Pod } from '../types/core-v1.js';
 
 export interface Workload {
@@ -8,8 +9,8 @@ export interface Workload {
 }
 
 /** The Deployment of a ReplicaSet that one made; otherwise what controls the pod, or the pod itself. */
-export function workloadOf({ metadata }: Pod): Workload {
-  const { namespace = '', name = '', labels } = metadata;
+export function workloadOf({ metadata }: Stored<Pod>): Workload {
+  const { namespace, name, labels } = metadata;
   const owner = metadata.ownerReferences?.find(({ controller }) => controller);
   if (!owner) return { kind: 'Pod', namespace, name };
   const hash = labels?.['pod-template-hash'];

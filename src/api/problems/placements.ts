@@ -1,11 +1,12 @@
 /** Which nodes the pods and claims depend on. Pure. */
 import { PERSISTENTVOLUMES, PODS } from '../resource.js';
 import { claimNamesOf, nodesOfVolume } from '../storage/claims.js';
+import type { Stored } from '../object.js';
 import type { Pod } from '../types/core-v1.js';
 import type { World } from './problem.js';
 
 export interface Placements {
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   /** The nodes that hold a claim's volume or a copy of it, by `namespace/name`. */
   readonly claims: ReadonlyMap<string, readonly string[]>;
 }

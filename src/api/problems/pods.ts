@@ -2,6 +2,7 @@
  * What keeps one pod from doing its work. Pure: judged at the time that is given, so that what just began is no problem
  * yet.
  */
+import type { Stored } from '../object.js';
 import type { Container, ContainerStatus, Event, Pod } from '../types/core-v1.js';
 import { endText, endRemedy } from './exit-code.js';
 import { problem, subjectOf, timeOf, type Diagnosis, type Problem } from './problem.js';
@@ -24,7 +25,7 @@ const IMAGE_REASONS = [
 const CONFIG_REASONS = ['CreateContainerConfigError', 'CreateContainerError', 'RunContainerError'];
 
 /** @param warnings Events of the pod, the newest first */
-export function podProblem(pod: Pod, warnings: readonly Event[], nowMs: number): Problem | undefined {
+export function podProblem(pod: Stored<Pod>, warnings: readonly Event[], nowMs: number): Problem | undefined {
   const found = diagnosePod(pod, warnings, nowMs);
   return found && problem({ ...found, rule: 'WorkloadProblem', about: subjectOf('Pod', pod) });
 }

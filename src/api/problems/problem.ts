@@ -102,10 +102,10 @@ export const CLUSTER: Subject = { kind: 'Cluster', namespace: '', name: '' };
 /** A subject that is in no namespace. */
 export const named = (kind: string, name = ''): Subject => ({ kind, namespace: '', name });
 
-export const subjectOf = (kind: string, { metadata }: KubeObject): Subject => ({
+export const subjectOf = (kind: string, { metadata }: Stored): Subject => ({
   kind,
   namespace: metadata.namespace ?? '',
-  name: metadata.name ?? '',
+  name: metadata.name,
 });
 
 export const nameOf = ({ kind, namespace, name }: Subject): string =>

@@ -1,5 +1,6 @@
 /** Answers whether any pod matches a Service's selector, without comparing every Service with every pod. Pure. */
 import { groupBy } from '../../base/group-by.js';
+import type { Stored } from '../object.js';
 import type { Pod } from '../types/core-v1.js';
 
 type Selector = readonly (readonly [key: string, value: string])[];
@@ -7,8 +8,8 @@ type Selector = readonly (readonly [key: string, value: string])[];
 /** With more candidates than this for each of its labels, a selector is assumed to match. */
 const MAX_COMPARED = 200;
 
-export function podSelection(pods: readonly Pod[]): (namespace: string, selector: Selector) => boolean {
-  const byNamespace = groupBy(pods, ({ metadata }) => metadata.namespace ?? '');
+export function podSelection(pods: readonly Stored<Pod>[]): (namespace: string, selector: Selector) => boolean {
+  const byNamespace = groupBy(pods, ({ metadata }) => metadata.namespace);
   const indexes = new Map<string, Index>();
   return (namespace, selector) => {
     const index = indexes.get(namespace) ?? indexOf(byNamespace.get(namespace) ?? []);

@@ -1,6 +1,6 @@
 /** Which claims are of use only at one instant, because a pod writes to all of them. Pure. */
 import { groupBy } from '../../base/group-by.js';
-import { keyOf } from '../object.js';
+import { keyOf, type Stored } from '../object.js';
 import type { PersistentVolumeClaim, Pod } from '../types/core-v1.js';
 import { claimNamesOf } from './claims.js';
 import { MAX_GROUP } from './lease-notes.js';
@@ -17,13 +17,13 @@ export function joined(sets: Iterable<readonly string[]>): (volume: string) => r
 }
 
 export interface ClaimGroup {
-  readonly claims: readonly PersistentVolumeClaim[];
+  readonly claims: readonly Stored<PersistentVolumeClaim>[];
   /** Where pods use several of them. */
   readonly nodes: readonly string[];
 }
 
 /** Every claim is in exactly one group. */
-export function claimGroups(claims: readonly PersistentVolumeClaim[], pods: readonly Pod[]): ClaimGroup[] {
+export function claimGroups(claims: readonly Stored<PersistentVolumeClaim>[], pods: readonly Pod[]): ClaimGroup[] {
   const wanted = new Set(claims.map(keyOf));
   const uses = pods.flatMap((pod) => {
     const keys = claimNamesOf(pod)

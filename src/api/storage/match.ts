@@ -6,6 +6,7 @@ import { compareText } from '../../base/text-order.js';
 import { storageClassOf } from '../quota/usage.js';
 import { labelMatcher } from '../selectors/label.js';
 import type { LabelMap } from '../selectors/node.js';
+import type { Stored } from '../object.js';
 import type { PersistentVolume, PersistentVolumeClaim } from '../types/core-v1.js';
 import { capacityOf, classOfVolume, fitsNode, isReservedFor, requestOf } from './claims.js';
 
@@ -25,17 +26,17 @@ const hasModes = ({ spec }: PersistentVolume, wanted: readonly string[]) =>
 
 export function findMatchingVolume(
   claim: PersistentVolumeClaim,
-  volumes: readonly PersistentVolume[],
+  volumes: readonly Stored<PersistentVolume>[],
   { node, delayed = false, taken }: MatchOptions = {},
-): PersistentVolume | undefined {
+): Stored<PersistentVolume> | undefined {
   const wantedClass = storageClassOf(claim);
   const wantedModes = claim.spec?.accessModes ?? [];
   const size = requestOf(claim);
   const selector = claim.spec?.selector && labelMatcher(claim.spec.selector);
-  let best: PersistentVolume | undefined;
+  let best: Stored<PersistentVolume> | undefined;
   for (const volume of volumes) {
     const { metadata, spec, status } = volume;
-    if (taken?.has(metadata.name ?? '') || metadata.deletionTimestamp) continue;
+    if (taken?.has(metadata.name) || metadata.deletionTimestamp) continue;
     if (!hasModes(volume, wantedModes) || modeOf(spec?.volumeMode) !== modeOf(claim.spec?.volumeMode)) continue;
     if (capacityOf(volume).compare(size) < 0) continue;
     const reachable = node === undefined || fitsNode(volume, node);

@@ -4,6 +4,7 @@
 import { groupBy } from '../../base/group-by.js';
 import { compareText } from '../../base/text-order.js';
 import { PROJECT_ANNOTATION, PROJECT_LABEL, SERVICE_LABEL } from '../skein/compose-labels.js';
+import type { Stored } from '../object.js';
 import type { Node, Service } from '../types/core-v1.js';
 import type { Ingress } from '../types/networking-v1.js';
 import { addressFinder, isLink } from './addresses.js';
@@ -35,7 +36,7 @@ export interface Application extends Runnable {
 }
 
 export interface ApplicationSources {
-  readonly workloads: readonly WorkloadObject[];
+  readonly workloads: readonly Stored<WorkloadObject>[];
   readonly services: readonly Service[];
   readonly ingresses: readonly Ingress[];
   readonly nodes: readonly Node[];
@@ -48,7 +49,11 @@ const projectOf = ({ metadata }: WorkloadObject) => metadata.labels?.[PROJECT_LA
 const listed = (addresses: readonly string[]) =>
   [...new Set(addresses)].sort((a, b) => Number(isLink(b)) - Number(isLink(a))).slice(0, MAX_ADDRESSES);
 
-function componentReader({ services, ingresses, nodes }: ApplicationSources): (workload: WorkloadObject) => Component {
+function componentReader({
+  services,
+  ingresses,
+  nodes,
+}: ApplicationSources): (workload: Stored<WorkloadObject>) => Component {
   const addressesOf = addressFinder(ingresses, nodes);
   const exposed = services
     .map((service) => ({
@@ -59,7 +64,7 @@ function componentReader({ services, ingresses, nodes }: ApplicationSources): (w
     .filter(({ selector, addresses }) => selector.length > 0 && addresses.length > 0);
   const byNamespace = groupBy(exposed, ({ namespace }) => namespace);
   return (workload) => {
-    const { namespace = '', name = '', labels } = workload.metadata;
+    const { namespace, name, labels } = workload.metadata;
     const template = templateOf(workload);
     const { text: state, tone, ready, wanted } = workloadState(workload);
     const addresses = (byNamespace.get(namespace) ?? [])

@@ -4,7 +4,7 @@ import { compareText } from '../../base/text-order.js';
 import { claimClassifier, type ClaimData } from '../backups/contents.js';
 import type { BackupHealth } from '../backups/summary.js';
 import { PROJECT_LABEL } from '../skein/compose-labels.js';
-import { keyOf } from '../object.js';
+import { keyOf, type Stored } from '../object.js';
 import { isReady } from '../readiness.js';
 import {
   boundVolumeOf,
@@ -24,9 +24,9 @@ import type { Tone } from './workload-state.js';
 
 /** A list is undefined if the user may not read it. What follows from it is then unknown, not absent. */
 export interface VolumeSources {
-  readonly claims: readonly PersistentVolumeClaim[];
-  readonly pods: readonly Pod[] | undefined;
-  readonly volumes: readonly PersistentVolume[] | undefined;
+  readonly claims: readonly Stored<PersistentVolumeClaim>[];
+  readonly pods: readonly Stored<Pod>[] | undefined;
+  readonly volumes: readonly Stored<PersistentVolume>[] | undefined;
   /** Those of kube-system. */
   readonly leases: readonly Lease[] | undefined;
   readonly nodes: readonly Node[] | undefined;
@@ -87,7 +87,7 @@ function backupOf(data: ClaimData, created: readonly (string | undefined)[], tim
   return created.every((one = '') => Date.parse(one) < Date.parse(time)) ? { time } : 'none';
 }
 
-function podsByClaim(pods: readonly Pod[]) {
+function podsByClaim(pods: readonly Stored<Pod>[]) {
   const uses = pods
     .filter(({ status }) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed')
     .flatMap((pod) => [...new Set(claimNamesOf(pod))].map((claim) => ({ claim, pod })));
@@ -116,10 +116,10 @@ export function volumeSummaries(sources: VolumeSources, only = ''): VolumeSummar
   const volumeNamed = new Map(volumes?.map((one) => [one.metadata.name, one]));
   const leaseNamed = new Map(leases?.map((one) => [one.metadata.name, one]));
   const ready = new Set(nodes?.filter(isReady).map(({ metadata }) => metadata.name));
-  const copiesOf = (volume: PersistentVolume) =>
+  const copiesOf = (volume: Stored<PersistentVolume>) =>
     leases &&
     nodes &&
-    copyStateOf(volume, leaseNamed.get(writeLeaseName(volume.metadata.name ?? '')), (node) => ready.has(node));
+    copyStateOf(volume, leaseNamed.get(writeLeaseName(volume.metadata.name)), (node) => ready.has(node));
   const users = podsByClaim(pods);
   const dataOf = claimClassifier(volumes ?? []);
   const backupTime = schedules
@@ -127,7 +127,7 @@ export function volumeSummaries(sources: VolumeSources, only = ''): VolumeSummar
     .sort()
     .at(-1);
   const claimed = claims.map((claim): VolumeSummary => {
-    const { namespace = '', name = '', labels, creationTimestamp } = claim.metadata;
+    const { namespace, name, labels, creationTimestamp } = claim.metadata;
     const volume = boundVolumeOf(claim, (one) => volumeNamed.get(one));
     const copies = volume && copiesOf(volume);
     const using = (users.get(keyOf(claim)) ?? []).map(({ pod }) => pod);
@@ -141,7 +141,7 @@ export function volumeSummaries(sources: VolumeSources, only = ''): VolumeSummar
       ...stateOf(claim, copies, copies !== undefined && !ready.has(copies.writer)),
       sizeBytes: grantedOf(claim).value || requestOf(claim).value,
       node: copies?.writer ?? using.map(({ spec }) => spec?.nodeName).find(Boolean),
-      pods: using.map(({ metadata }) => metadata.name ?? ''),
+      pods: using.map(({ metadata }) => metadata.name),
       copies: copies && copiesIn(copies),
       backup:
         volumes &&

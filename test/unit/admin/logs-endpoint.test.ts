@@ -3,17 +3,22 @@ import { once } from 'node:events';
 import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { systemClock } from '../../../src/base/clock.js';
+import type { Stored } from '../../../src/api/object.js';
 import type { Node } from '../../../src/api/types/core-v1.js';
 import { LOGS_PATH, logsTarget, sendMergedLogs, type LogsDeps } from '../../../src/admin/logs-endpoint.js';
+import { stored } from '../../support/stored.js';
 
 const node = (name: string, ready = true) =>
-  ({ metadata: { name }, status: { conditions: [{ type: 'Ready', status: ready ? 'True' : 'Unknown' }] } }) as Node;
+  stored({
+    metadata: { name },
+    status: { conditions: [{ type: 'Ready', status: ready ? 'True' : 'Unknown' }] },
+  } as Node);
 const line = (second: number, source: string) =>
   `2026-01-01T00:00:0${second}.000000000Z default/${source}/c line ${second}\n`;
 
 describe('the logs of many pods from one peer', () => {
   let open: LogsDeps['open'];
-  let nodes: Node[];
+  let nodes: Stored<Node>[];
   let url: string;
   const server = createServer((request, response) => {
     const asked = new URL(request.url ?? '', 'http://peer');

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
+import type { Stored } from '../../../src/api/object.js';
 import { canMove } from '../../../src/api/placement/move.js';
 import { mayRunOn } from '../../../src/api/placement/node-rules.js';
 import type { Node, PersistentVolume, Pod } from '../../../src/api/types/core-v1.js';
 import { WhatIf } from '../../../src/control/scheduler/what-if.js';
 import { admit } from '../../../src/node/kubelet/admission.js';
 import { node, pod, volume } from '../features/reboots/states.js';
+import { stored } from '../../support/stored.js';
 
 const OS = 'kubernetes.io/os';
 const some = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 2 });
@@ -27,9 +29,9 @@ const affinity = some(fc.record({ matchExpressions: some(requirement) })).map((n
 }));
 const allocatable = { pods: '10', cpu: '2', memory: '1Gi' };
 const podOf = (name: string, spec: object) =>
-  ({ metadata: { namespace: 'ns', name }, spec: { containers: [], ...spec } }) as Pod;
+  stored({ metadata: { namespace: 'ns', name }, spec: { containers: [], ...spec } } as Pod);
 
-function schedulerAccepts(one: Pod, machine: Node, others: readonly Pod[] = []): boolean {
+function schedulerAccepts(one: Stored<Pod>, machine: Stored<Node>, others: readonly Stored<Pod>[] = []): boolean {
   const scheduler = new WhatIf({ nodes: [machine], namespaces: [], policies: [] });
   for (const other of others) scheduler.add(other);
   return scheduler.fits(one, 'a');
@@ -66,7 +68,7 @@ describe('placement', () => {
     }) as fc.Arbitrary<Node>;
     agree(fc.tuple(specs, nodes), ([spec, machine]) => [
       mayRunOn(podOf('p', spec))(machine),
-      schedulerAccepts(podOf('p', spec), machine),
+      schedulerAccepts(podOf('p', spec), stored(machine)),
     ]);
   });
 
@@ -87,7 +89,7 @@ describe('placement', () => {
     const machine = { metadata: { name: 'a' }, status: { allocatable } };
     agree(fc.tuple(specs, specs), ([first, second]) => {
       const [others, one] = [[podOf('first', { ...first, nodeName: 'a' })], podOf('second', second)];
-      return [admit(one, others, machine) === undefined, schedulerAccepts(one, machine, others)];
+      return [admit(one, others, machine) === undefined, schedulerAccepts(one, stored<Node>(machine), others)];
     });
   });
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../src/api/object.js';
 import { attach, type GatewayObjects } from '../../../../src/api/gateway/attachment.js';
 import { closest, commonHosts } from '../../../../src/api/gateway/hostnames.js';
 import type {
@@ -8,6 +9,7 @@ import type {
   Listener,
   ParentReference,
 } from '../../../../src/api/types/gateway-v1.js';
+import { stored } from '../../../support/stored.js';
 
 const gateway = (name: string, listeners: Partial<Listener>[], created = '2026-01-01T00:00:00Z'): Gateway => ({
   metadata: { namespace: 'infra', name, creationTimestamp: created },
@@ -22,12 +24,17 @@ const route = (
   parent: Partial<ParentReference> = {},
   hostnames: string[] = [],
   rules: HTTPRouteRule[] = [{ backendRefs: [{ name: 'web', port: 80 }] }],
-): HTTPRoute => ({
-  metadata: { namespace, name: 'r' },
-  spec: { parentRefs: [{ namespace: 'infra', name: 'main', ...parent }], hostnames, rules },
-});
+) =>
+  stored<HTTPRoute>({
+    metadata: { namespace, name: 'r' },
+    spec: { parentRefs: [{ namespace: 'infra', name: 'main', ...parent }], hostnames, rules },
+  });
 
-const world = (gateways: Gateway[], httpRoutes: HTTPRoute[], more: Partial<GatewayObjects> = {}): GatewayObjects => ({
+const world = (
+  gateways: Gateway[],
+  httpRoutes: Stored<HTTPRoute>[],
+  more: Partial<GatewayObjects> = {},
+): GatewayObjects => ({
   classes: [{ metadata: { name: 'skein' }, spec: { controllerName: 'skein.dev/gateway' } }],
   gateways,
   httpRoutes,
@@ -42,7 +49,7 @@ const world = (gateways: Gateway[], httpRoutes: HTTPRoute[], more: Partial<Gatew
 });
 
 /** What the first parent of the only route says. */
-function verdict(gateways: Gateway[], one: HTTPRoute, more?: Partial<GatewayObjects>) {
+function verdict(gateways: Gateway[], one: Stored<HTTPRoute>, more?: Partial<GatewayObjects>) {
   const [view] = attach(world(gateways, [one], more)).parents.get(one) ?? [];
   return view && [view.accepted, view.resolved].map((result) => (result.ok ? 'ok' : result.reason));
 }
@@ -69,7 +76,7 @@ describe('routes and the listeners they are attached to', () => {
   it('says why a route is not attached', () => {
     const all = { namespaces: { from: 'All' as const } };
     const team = { namespaces: { from: 'Selector' as const, selector: { matchLabels: { team: 'apps' } } } };
-    const rows: [Partial<Listener>, HTTPRoute, string[] | undefined][] = [
+    const rows: [Partial<Listener>, Stored<HTTPRoute>, string[] | undefined][] = [
       [{}, route('infra'), ['ok', 'ok']],
       [{}, route('apps'), ['NotAllowedByListeners', 'ok']],
       [{ allowedRoutes: all }, route('apps'), ['ok', 'ok']],

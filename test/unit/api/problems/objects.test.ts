@@ -1,17 +1,19 @@
 /** The causes and remedies of the problems of workloads. */
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../src/api/object.js';
 import { allRules } from '../../../../src/api/problems/rules.js';
 import type { Pod, PodStatus } from '../../../../src/api/types/core-v1.js';
 import { podProblem } from '../../../../src/api/problems/pods.js';
 import { objectProblems } from '../../../../src/api/problems/objects.js';
 import { worldWith } from './world.js';
+import { stored } from '../../../support/stored.js';
 
 const NOW = Date.parse('2026-01-31T12:00:00Z');
 const ago = (seconds: number) => new Date(NOW - seconds * 1000).toISOString();
 
-function pod(name: string, status: PodStatus, more: Partial<Pod['metadata']> = {}): Pod {
+function pod(name: string, status: PodStatus, more: Partial<Pod['metadata']> = {}): Stored<Pod> {
   return {
-    metadata: { name, namespace: 'team', uid: name, creationTimestamp: ago(600), ...more },
+    metadata: { name, namespace: 'team', uid: name, resourceVersion: '1', creationTimestamp: ago(600), ...more },
     spec: {
       nodeName: 'h1',
       containers: [
@@ -139,7 +141,7 @@ describe('what is wrong in a cluster', () => {
       metadata: { name: 'shop', namespace: 'team', creationTimestamp: ago(90) },
       spec: { selector: { app: 'sohp' }, type: 'ClusterIP' as const },
     };
-    const [found] = objectProblems({ ...none, services: [service] }, NOW);
+    const [found] = objectProblems({ ...none, services: [stored(service)] }, NOW);
     assert.match(found?.cause ?? '', /app=sohp/);
   });
 });

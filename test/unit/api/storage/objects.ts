@@ -7,32 +7,35 @@ import type {
   Pod,
 } from '../../../../src/api/types/core-v1.js';
 import type { StorageClass } from '../../../../src/api/types/storage-v1.js';
+import { stored } from '../../../support/stored.js';
 
 export const claim = (
   name: string,
   storage = '1Gi',
   spec: Partial<PersistentVolumeClaimSpec> = {},
   annotations: Record<string, string> = {},
-): PersistentVolumeClaim => ({
-  metadata: { namespace: 'ns', name, uid: `uid-${name}`, annotations },
-  spec: {
-    accessModes: ['ReadWriteOnce'],
-    storageClassName: '',
-    resources: { requests: { storage } },
-    ...spec,
-  },
-});
+) =>
+  stored<PersistentVolumeClaim>({
+    metadata: { namespace: 'ns', name, uid: `uid-${name}`, annotations },
+    spec: {
+      accessModes: ['ReadWriteOnce'],
+      storageClassName: '',
+      resources: { requests: { storage } },
+      ...spec,
+    },
+  });
 
 export const volume = (
   name: string,
   storage = '1Gi',
   spec: Partial<PersistentVolumeSpec> = {},
   metadata: Partial<PersistentVolume['metadata']> = {},
-): PersistentVolume => ({
-  metadata: { name, uid: `uid-${name}`, ...metadata },
-  spec: { accessModes: ['ReadWriteOnce'], capacity: { storage }, hostPath: { path: `/data/${name}` }, ...spec },
-  status: { phase: 'Available' },
-});
+) =>
+  stored<PersistentVolume>({
+    metadata: { name, uid: `uid-${name}`, ...metadata },
+    spec: { accessModes: ['ReadWriteOnce'], capacity: { storage }, hostPath: { path: `/data/${name}` }, ...spec },
+    status: { phase: 'Available' },
+  });
 
 export const refersTo = (name: string, uid: string | undefined = `uid-${name}`) => ({
   claimRef: { kind: 'PersistentVolumeClaim', namespace: 'ns', name, ...(uid ? { uid } : {}) },
@@ -46,18 +49,20 @@ export const onNode = (...names: string[]): Partial<PersistentVolumeSpec> => ({
   },
 });
 
-export const storageClass = (name: string, spec: Partial<StorageClass> = {}): StorageClass => ({
-  metadata: { name },
-  provisioner: 'volumes.skein.dev',
-  volumeBindingMode: 'WaitForFirstConsumer',
-  reclaimPolicy: 'Delete',
-  ...spec,
-});
+export const storageClass = (name: string, spec: Partial<StorageClass> = {}) =>
+  stored<StorageClass>({
+    metadata: { name },
+    provisioner: 'volumes.skein.dev',
+    volumeBindingMode: 'WaitForFirstConsumer',
+    reclaimPolicy: 'Delete',
+    ...spec,
+  });
 
-export const podWith = (name: string, ...claims: string[]): Pod => ({
-  metadata: { namespace: 'ns', name, uid: `uid-${name}` },
-  spec: {
-    containers: [{ name: 'app', image: 'app:1' }],
-    volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
-  },
-});
+export const podWith = (name: string, ...claims: string[]) =>
+  stored<Pod>({
+    metadata: { namespace: 'ns', name, uid: `uid-${name}` },
+    spec: {
+      containers: [{ name: 'app', image: 'app:1' }],
+      volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
+    },
+  });
