@@ -2,6 +2,7 @@
 import { isHttpsUrl } from '../platform/net/https-fetch.js';
 import { isPort, parseAddress, quoted, type IpAddress } from '../base/ip-address.js';
 import { errorText } from '../base/log.js';
+import type { Stored } from '../api/object.js';
 import type { Secret } from '../api/types/core-v1.js';
 
 const SECRET_TYPE = 'skein.dev/dns-provider';
@@ -43,7 +44,7 @@ export interface CloudflareAccess {
 }
 
 export interface DnsProvider {
-  readonly secret: Secret;
+  readonly secret: Stored<Secret>;
   readonly zone: string;
   /** The names that may be changed, with their subdomains. */
   readonly domains: readonly string[];
@@ -66,7 +67,7 @@ export interface DnsProviders {
 export const isProviderSecret = (secret: Secret) =>
   secret.type === SECRET_TYPE && secret.metadata.namespace === NAMESPACE;
 
-export function readProviders(secrets: readonly Secret[]): DnsProviders {
+export function readProviders(secrets: readonly Stored<Secret>[]): DnsProviders {
   const valid: DnsProvider[] = [];
   const problems: { object: Secret; message: string }[] = [];
   for (const secret of secrets.filter(isProviderSecret)) {
@@ -86,7 +87,7 @@ export function providerFor(
   namespace: string,
   host: string,
 ): DnsProvider | undefined {
-  const nameOf = (provider: DnsProvider) => provider.secret.metadata.name ?? '';
+  const nameOf = (provider: DnsProvider) => provider.secret.metadata.name;
   return providers
     .filter(({ purposes }) => purposes.includes(purpose))
     .filter(({ namespaces }) => namespaces.includes('*') || namespaces.includes(namespace))
@@ -101,7 +102,7 @@ export const isDnsName = (name: string) =>
 
 type Values = ReadonlyMap<string, string>;
 
-function readProvider(secret: Secret): DnsProvider {
+function readProvider(secret: Stored<Secret>): DnsProvider {
   const values: Values = new Map(
     Object.entries(secret.data ?? {}).map(([key, value]) => [key, Buffer.from(value, 'base64').toString().trim()]),
   );

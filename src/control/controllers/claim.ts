@@ -4,7 +4,13 @@
  * decision made on a stale cache fails as a conflict and is tried again.
  */
 import { isInvalid, isNotFound } from '../../api/errors.js';
-import { controllerOf, type KubeObject, type OwnerReference } from '../../api/object.js';
+import {
+  controllerOf,
+  type DeepReadonly,
+  type KubeObject,
+  type OwnerReference,
+  type Stored,
+} from '../../api/object.js';
 import { apiVersionOf, type ResourceRef } from '../../api/resource.js';
 import type { Client } from '../../client/client.js';
 
@@ -13,8 +19,8 @@ export interface ClaimOptions<T extends KubeObject> {
   /** The resource of the candidates. */
   readonly resource: ResourceRef<T>;
   readonly ownerResource: ResourceRef;
-  readonly owner: KubeObject;
-  readonly candidates: readonly T[];
+  readonly owner: Stored;
+  readonly candidates: readonly Stored<T>[];
   selects(candidate: T): boolean;
   /** Whether an orphan may be adopted; finished pods are not. */
   adoptable(candidate: T): boolean;
@@ -23,21 +29,21 @@ export interface ClaimOptions<T extends KubeObject> {
 }
 
 /** A controlling owner reference to `owner`. */
-export function controllerRef(resource: ResourceRef, owner: KubeObject): OwnerReference {
+export function controllerRef(resource: ResourceRef, owner: DeepReadonly<Stored>): OwnerReference {
   return {
     apiVersion: apiVersionOf(resource),
     kind: resource.kind,
-    name: owner.metadata.name ?? '',
-    uid: owner.metadata.uid ?? '',
+    name: owner.metadata.name,
+    uid: owner.metadata.uid,
     controller: true,
     blockOwnerDeletion: true,
   };
 }
 
 /** The candidates that belong to the owner, after adopting and releasing. */
-export async function claim<T extends KubeObject>(options: ClaimOptions<T>): Promise<T[]> {
+export async function claim<T extends KubeObject>(options: ClaimOptions<T>): Promise<Stored<T>[]> {
   const { owner, candidates } = options;
-  const claimed: T[] = [];
+  const claimed: Stored<T>[] = [];
   let mayAdopt: boolean | undefined;
   for (const candidate of candidates) {
     const controller = controllerOf(candidate);
@@ -60,7 +66,7 @@ export async function claim<T extends KubeObject>(options: ClaimOptions<T>): Pro
 /** A cache may still show an owner that was deleted, or replaced under the same name, so this reads the live object. */
 async function isStillThere<T extends KubeObject>({ client, ownerResource, owner }: ClaimOptions<T>): Promise<boolean> {
   try {
-    const live = await client.get(ownerResource, owner.metadata.namespace ?? '', owner.metadata.name ?? '');
+    const live = await client.get(ownerResource, owner.metadata.namespace ?? '', owner.metadata.name);
     return live.metadata.uid === owner.metadata.uid && !live.metadata.deletionTimestamp;
   } catch (error) {
     if (isNotFound(error)) return false;
@@ -68,7 +74,10 @@ async function isStillThere<T extends KubeObject>({ client, ownerResource, owner
   }
 }
 
-async function adopt<T extends KubeObject>(options: ClaimOptions<T>, candidate: T): Promise<T | undefined> {
+async function adopt<T extends KubeObject>(
+  options: ClaimOptions<T>,
+  candidate: Stored<T>,
+): Promise<Stored<T> | undefined> {
   const owners = candidate.metadata.ownerReferences ?? [];
   const { finalizer, ownerResource, owner } = options;
   const present = candidate.metadata.finalizers ?? [];
@@ -76,7 +85,7 @@ async function adopt<T extends KubeObject>(options: ClaimOptions<T>, candidate: 
   return patchOwners(options, candidate, [...owners, controllerRef(ownerResource, owner)], finalizers);
 }
 
-async function release<T extends KubeObject>(options: ClaimOptions<T>, candidate: T): Promise<void> {
+async function release<T extends KubeObject>(options: ClaimOptions<T>, candidate: Stored<T>): Promise<void> {
   const owners = candidate.metadata.ownerReferences ?? [];
   await patchOwners(
     options,
@@ -90,12 +99,12 @@ async function release<T extends KubeObject>(options: ClaimOptions<T>, candidate
 
 async function patchOwners<T extends KubeObject>(
   { client, resource }: ClaimOptions<T>,
-  { metadata }: T,
+  { metadata }: Stored<T>,
   ownerReferences: readonly OwnerReference[],
   finalizers: readonly string[] | undefined,
-): Promise<T | undefined> {
+): Promise<Stored<T> | undefined> {
   try {
-    return await client.patch<T>(resource, metadata.namespace ?? '', metadata.name ?? '', 'merge', {
+    return await client.patch<T>(resource, metadata.namespace ?? '', metadata.name, 'merge', {
       metadata: {
         uid: metadata.uid,
         resourceVersion: metadata.resourceVersion,

@@ -47,11 +47,8 @@ export function withLabels<T extends KubeObject>(
  * Returns the objects that may belong to an owner: those that it controls, and those without a controller. Using its
  * whole namespace would make the work quadratic in the namespace's size.
  */
-export function candidatesOf<T extends KubeObject>(informer: Informer<T>, { metadata }: KubeObject): Stored<T>[] {
-  return [
-    ...informer.byIndex(BY_CONTROLLER, metadata.uid ?? ''),
-    ...informer.byIndex(ORPHANS, metadata.namespace ?? ''),
-  ];
+export function candidatesOf<T extends KubeObject>(informer: Informer<T>, { metadata }: Stored): Stored<T>[] {
+  return [...informer.byIndex(BY_CONTROLLER, metadata.uid), ...informer.byIndex(ORPHANS, metadata.namespace ?? '')];
 }
 
 /** Their first list takes seconds in a large cluster. Whoever reads these informers waits until they are synced. */

@@ -4,7 +4,7 @@
  * be gone.
  */
 import type { Clock } from '../../base/clock.js';
-import { keyOf, type KubeObject } from '../../api/object.js';
+import { keyOf, type Stored, type KubeObject } from '../../api/object.js';
 import type { Lister } from '../../client/informer.js';
 
 export class SeenWrites<T extends KubeObject> {
@@ -17,9 +17,9 @@ export class SeenWrites<T extends KubeObject> {
   ) {}
 
   /** Notes a write that was done for `owner`. */
-  wrote(owner: string, { metadata }: T): void {
-    const revision = metadata.resourceVersion ?? '0';
-    if (this.isSeen(metadata.namespace ?? '', metadata.name ?? '', revision)) return;
+  wrote(owner: string, { metadata }: Stored<T>): void {
+    const revision = metadata.resourceVersion;
+    if (this.isSeen(metadata.namespace ?? '', metadata.name, revision)) return;
     let writes = this.unseen.get(owner);
     if (!writes) this.unseen.set(owner, (writes = new Map()));
     writes.set(keyOf({ metadata }), { revision, sinceMs: this.clock.monotonicMs() });

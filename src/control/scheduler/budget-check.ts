@@ -29,7 +29,7 @@ export class BudgetCheck {
     for (const pod of pods) {
       let violates = this.isHeld(pod);
       for (const budget of this.of(pod.namespace)) {
-        if (!budget.matches(pod.labels) || budget.disrupted[pod.pod.metadata.name ?? ''] !== undefined) continue;
+        if (!budget.matches(pod.labels) || budget.disrupted[pod.pod.metadata.name] !== undefined) continue;
         const rest = (left.get(budget) ?? budget.allowed) - 1;
         left.set(budget, rest);
         violates ||= rest < 0;

@@ -6,6 +6,7 @@
  * The distinct terms of a namespace must fit in its budget. The scheduler places no pod whose terms do not. Pods that
  * got their node in another way still take their resources, but the terms of the newest are ignored.
  */
+import type { Stored } from '../../api/object.js';
 import { compareAge, Ledger, overBudgetText } from '../../api/skein/namespace-budget.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { BLAME_SHARE } from '../../client/shared-work.js';
@@ -28,7 +29,7 @@ export interface CarriedTermsHooks {
   charge(pod: Pod, work: () => void): void;
   isQuarantined(pod: Pod): boolean;
   /** The pod's terms are ignored from now on. */
-  onIgnored(pod: Pod, why: string): void;
+  onIgnored(pod: Stored<Pod>, why: string): void;
 }
 
 const NO_HOOKS: CarriedTermsHooks = {

@@ -4,6 +4,7 @@
  * and no snapshots: one decision is one turn.
  */
 import { sameJson } from '../../base/same-json.js';
+import type { Stored } from '../../api/object.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 import type { NamespaceLabels } from './affinity-term.js';
 import { CarriedTerms, type CarriedTermsHooks } from './carried-terms.js';
@@ -69,8 +70,8 @@ export class ClusterState {
   }
 
   /** Adds or replaces a node. Returns whether anything changed that can make it fit for a pod it was not fit for. */
-  upsertNode(node: Node): boolean {
-    const name = node.metadata.name ?? '';
+  upsertNode(node: Stored<Node>): boolean {
+    const name = node.metadata.name;
     const info = this.info(name);
     const before = info.node;
     if (before) this.countImages(info, -1);

@@ -1,7 +1,7 @@
 /** What a change of a pod means for the scheduler: does it wait for a node, occupy one, or concern us no more. */
 import { sameJson } from '../../base/same-json.js';
 import type { Pod } from '../../api/types/core-v1.js';
-import { keyOf } from '../../api/object.js';
+import { keyOf, type Stored } from '../../api/object.js';
 import type { ClusterState } from './cluster-state.js';
 import { countedSpec, podInfoOf, type PodInfo } from './pod-info.js';
 import { isPreemptionVictim } from './preemptor.js';
@@ -34,7 +34,7 @@ export class PendingPods {
   ) {}
 
   /** `previous` is what was known of the name before. */
-  upsert(pod: Pod, previous: Pod | undefined): void {
+  upsert(pod: Stored<Pod>, previous: Pod | undefined): void {
     if (isFinished(pod)) this.remove(pod);
     else if (pod.spec?.nodeName) this.placed(pod, pod.spec.nodeName);
     else this.pending(pod, previous?.metadata.uid === pod.metadata.uid ? previous : undefined);
@@ -48,7 +48,7 @@ export class PendingPods {
     if (this.state.removePod(key)) this.queue.note('pod-removed');
   }
 
-  private placed(pod: Pod, nodeName: string): void {
+  private placed(pod: Stored<Pod>, nodeName: string): void {
     const key = keyOf(pod);
     this.queue.remove(key);
     this.withdraw(key);
@@ -59,7 +59,7 @@ export class PendingPods {
     this.queue.note('pod-placed');
   }
 
-  private pending(pod: Pod, previous: Pod | undefined): void {
+  private pending(pod: Stored<Pod>, previous: Pod | undefined): void {
     const key = keyOf(pod);
     const entry = this.queue.get(key);
     if (!isOurs(pod)) {

@@ -1,6 +1,6 @@
 /** What the scheduler needs to know of a pod, worked out once. Immutable. */
 import type { Pod, Toleration, TopologySpreadConstraint } from '../../api/types/core-v1.js';
-import { controllerOf, keyOf } from '../../api/object.js';
+import { controllerOf, keyOf, type Stored } from '../../api/object.js';
 import { hostPortsOf, type HostPort } from '../../api/placement/host-ports.js';
 import { selectsNodes } from '../../api/placement/node-rules.js';
 import { MAX_RULES_SIZE, rulesSize } from '../../api/placement/rules-size.js';
@@ -37,12 +37,12 @@ export interface SpreadConstraint {
 
 export interface PodInfo {
   readonly key: string;
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly namespace: string;
   readonly labels: LabelMap;
   readonly priority: number;
   /** Uid of the controlling owner, or the empty string. */
-  readonly ownerUid: string;
+  readonly ownerUid: string | undefined;
   readonly terminating: boolean;
   /**
    * Whether the pod's scheduling rules are too large to compile, and so are absent here. Such a pod must not be placed.
@@ -127,8 +127,8 @@ export function normalImage(image: string): string {
 export const countedSpec = (pod: Pod) => heldSpec(pod, isResizeInfeasible(pod));
 
 /** Reads a pod. Never throws for a pod that the API accepted. */
-export function podInfoOf(pod: Pod): PodInfo {
-  const namespace = pod.metadata.namespace ?? '';
+export function podInfoOf(pod: Stored<Pod>): PodInfo {
+  const namespace = pod.metadata.namespace;
   const labels = pod.metadata.labels ?? {};
   const images = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])];
   const oversized = rulesSize(pod) > MAX_RULES_SIZE;
@@ -140,7 +140,7 @@ export function podInfoOf(pod: Pod): PodInfo {
     namespace,
     labels,
     priority: pod.spec?.priority ?? 0,
-    ownerUid: controllerOf(pod)?.uid ?? '',
+    ownerUid: controllerOf(pod)?.uid,
     terminating: pod.metadata.deletionTimestamp !== undefined,
     requests: podRequests(countedSpec(pod)),
     hostPorts: hostPortsOf(pod),

@@ -83,10 +83,10 @@ export class Preemptor {
     this.lookups = {
       budgets: (namespace) => budgets.byIndex('namespace', namespace),
       started: (info) => this.current(info)?.status?.startTime,
-      isHeld: ({ pod }) => (this.held.get(pod.metadata.uid ?? '') ?? 0) > clock.monotonicMs(),
+      isHeld: ({ pod }) => (this.held.get(pod.metadata.uid) ?? 0) > clock.monotonicMs(),
       isExempt: ({ pod }) => deps.hasMajority?.() === false && isIrreplaceable(pod),
       isPreempted: ({ pod, terminating }) =>
-        this.doomed.has(pod.metadata.uid ?? '') || (terminating && isPreemptionVictim(pod)),
+        this.doomed.has(pod.metadata.uid) || (terminating && isPreemptionVictim(pod)),
     };
     this.attempts = metrics.counter('scheduler_preemption_attempts_total', 'Preemptions begun');
     this.ownAttempts = metrics.counter('skein_scheduler_preemption_attempts_total', 'Preemptions begun');
@@ -109,7 +109,7 @@ export class Preemptor {
       return plan.why;
     }
     this.nominate(entry.info, plan.node.name);
-    for (const victim of plan.victims) this.doomed.add(victim.pod.metadata.uid ?? '');
+    for (const victim of plan.victims) this.doomed.add(victim.pod.metadata.uid);
     this.attempts.inc();
     this.ownAttempts.inc();
     const done = this.carryOut(entry, plan).finally(() => {
@@ -169,19 +169,20 @@ export class Preemptor {
    * Nobody is ended for a pod of which another holder of the role would not know that the room is its. Resolves with
    * what failed.
    */
-  private async makeRoom(pod: Pod, nodeName: string, victims: readonly PodInfo[]): Promise<string | undefined> {
+  private async makeRoom(pod: Stored<Pod>, nodeName: string, victims: readonly PodInfo[]): Promise<string | undefined> {
     try {
       await this.deps.reporter.writeNomination(pod, nodeName);
     } catch (error) {
-      for (const victim of victims) this.doomed.delete(victim.pod.metadata.uid ?? '');
+      for (const victim of victims) this.doomed.delete(victim.pod.metadata.uid);
       return errorText(error);
     }
     const outcomes = await Promise.allSettled(victims.map((victim) => this.end(victim, pod, nodeName)));
     let failure: string | undefined;
-    for (const [i, outcome] of outcomes.entries()) {
-      if (outcome.status === 'fulfilled') continue;
+    for (const [i, victim] of victims.entries()) {
+      const outcome = outcomes[i];
+      if (outcome?.status !== 'rejected') continue;
       failure = errorText(outcome.reason);
-      const { uid = '' } = victims[i]?.pod.metadata ?? {};
+      const { uid } = victim.pod.metadata;
       this.doomed.delete(uid);
       this.held.set(uid, this.deps.clock.monotonicMs() + HELD_MS);
     }
@@ -223,7 +224,7 @@ export class Preemptor {
 
   /** The newest of the pod, with its status; undefined when it is gone. */
   private current({ pod: { metadata } }: PodInfo): Stored<Pod> | undefined {
-    const pod = this.deps.pods.get(metadata.namespace ?? '', metadata.name ?? '');
+    const pod = this.deps.pods.get(metadata.namespace, metadata.name);
     return pod?.metadata.uid === metadata.uid ? pod : undefined;
   }
 }

@@ -13,6 +13,7 @@ import { rfc3339, rfc3339Micro, type Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
+import type { Stored } from '../../api/object.js';
 import { OVER_BUDGET } from '../../api/skein/namespace-budget.js';
 import type { Event, Pod } from '../../api/types/core-v1.js';
 import { EVENTS, PODS } from '../../api/resource.js';
@@ -65,17 +66,17 @@ export class Reporter {
   }
 
   /** The pod was bound to the node. */
-  scheduled(pod: Pod, nodeName: string): void {
+  scheduled(pod: Stored<Pod>, nodeName: string): void {
     this.forget(pod.metadata.uid);
     const message = `Successfully assigned ${pod.metadata.namespace}/${pod.metadata.name} to ${nodeName}`;
     if (!this.stopped) this.bindings.add(this.event(pod, 'Normal', 'Scheduled', message, 'Binding'));
   }
 
   /** The pod could not be placed or bound; `unschedulable`: because no node fits. */
-  failed(pod: Pod, message: string, unschedulable: boolean): void {
+  failed(pod: Stored<Pod>, message: string, unschedulable: boolean): void {
     this.enqueue(() => this.reportFailure(pod, message));
     if (!unschedulable) return;
-    const { uid = '' } = pod.metadata;
+    const { uid } = pod.metadata;
     this.conditions.set(uid, message);
     const accepted = this.enqueue(async () => {
       // Only the newest condition is written, and none once a node was found.
@@ -87,14 +88,14 @@ export class Reporter {
   }
 
   /** Other pods are placed without regard to this placed pod's inter-pod affinity. */
-  termsIgnored(pod: Pod, why: string): void {
+  termsIgnored(pod: Stored<Pod>, why: string): void {
     const message = `other pods are scheduled without regard to this pod's affinity terms: ${why}`;
     const event = this.event(pod, 'Warning', OVER_BUDGET, message, 'Scheduling');
     this.enqueue(() => this.create(event));
   }
 
   /** The pod is ended on the node for another of higher priority. */
-  preempted(victim: Pod, preemptor: Pod, nodeName: string): void {
+  preempted(victim: Stored<Pod>, preemptor: Pod, nodeName: string): void {
     const message = `Preempted by pod ${preemptor.metadata.uid} on node ${nodeName}`;
     const event = this.event(victim, 'Normal', 'Preempted', message, 'Preempting');
     this.enqueue(() => this.create({ ...event, related: referenceTo(preemptor) }));
@@ -103,13 +104,13 @@ export class Reporter {
   /**
    * Queues an update of the pod's nomination, which was set or cleared. The node name is read at the time of the write.
    */
-  nominated(pod: Pod, nodeName: () => string | undefined): void {
+  nominated(pod: Stored<Pod>, nodeName: () => string | undefined): void {
     this.enqueue(() => this.writeNomination(pod, nodeName()));
   }
 
   /** Writes at once, bypassing the queued reports. Rejects if the API does not accept the write. */
-  async writeNomination(pod: Pod, nodeName: string | undefined): Promise<void> {
-    const { namespace = '', name = '', uid } = pod.metadata;
+  async writeNomination(pod: Stored<Pod>, nodeName: string | undefined): Promise<void> {
+    const { namespace, name, uid } = pod.metadata;
     const patch = { ...(uid ? { metadata: { uid } } : {}), status: { nominatedNodeName: nodeName ?? null } };
     await this.deps.client.patch(PODS, namespace, name, 'strategic', patch, { subresource: 'status' });
   }
@@ -136,14 +137,14 @@ export class Reporter {
     await Promise.all(this.running);
   }
 
-  private async reportFailure(pod: Pod, message: string): Promise<void> {
-    const uid = pod.metadata.uid ?? '';
+  private async reportFailure(pod: Stored<Pod>, message: string): Promise<void> {
+    const uid = pod.metadata.uid;
     const known = this.refusals.get(uid);
     if (known?.message === message) {
       const count = known.count + 1;
       this.remember(uid, { ...known, count });
       const patch = { series: { count, lastObservedTime: rfc3339Micro(this.deps.clock.nowMs()) } };
-      const { namespace = '' } = pod.metadata;
+      const { namespace } = pod.metadata;
       try {
         await this.deps.client.patch(EVENTS, namespace, known.eventName, 'merge', patch);
         return;
@@ -157,7 +158,7 @@ export class Reporter {
     await this.create(event);
   }
 
-  private async setCondition(pod: Pod, message: string): Promise<void> {
+  private async setCondition(pod: Stored<Pod>, message: string): Promise<void> {
     const before = pod.status?.conditions?.find(({ type }) => type === 'PodScheduled');
     const { generation } = pod.metadata;
     const isCurrent = (before?.observedGeneration ?? generation) === generation;
@@ -175,13 +176,13 @@ export class Reporter {
           ? before.lastTransitionTime
           : rfc3339(this.deps.clock.nowMs()),
     };
-    const { namespace = '', name = '', uid } = pod.metadata;
+    const { namespace, name, uid } = pod.metadata;
     const patch = { ...(uid ? { metadata: { uid } } : {}), status: { conditions: [condition] } };
     await this.deps.client.patch(PODS, namespace, name, 'strategic', patch, { subresource: 'status' });
   }
 
-  private event(pod: Pod, type: string, reason: string, message: string, action: string): Event {
-    const { namespace = '', name = '' } = pod.metadata;
+  private event(pod: Stored<Pod>, type: string, reason: string, message: string, action: string): Event {
+    const { namespace, name } = pod.metadata;
     const nowMs = this.deps.clock.nowMs();
     // Events are named by time, as in client-go, plus one if the clock returns the same value twice. The microseconds
     // are random, because during a takeover two schedulers report on the same pods.

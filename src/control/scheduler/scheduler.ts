@@ -15,7 +15,7 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Random } from '../../base/random.js';
 import { isNotFound } from '../../api/errors.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { Namespace, Node, Pod, Service as KubeService } from '../../api/types/core-v1.js';
 import type { PodDisruptionBudget } from '../../api/types/policy-v1.js';
 import { NAMESPACES, NETWORKPOLICIES, NODES, PODDISRUPTIONBUDGETS, PODS, SERVICES } from '../../api/resource.js';
@@ -184,18 +184,18 @@ class Scheduler implements Service {
         this.wake();
       };
     this.informers.namespaces.addHandler({
-      onUpsert: waking(({ metadata }: Namespace) => {
+      onUpsert: waking(({ metadata }: Stored<Namespace>) => {
         // Terms with a namespace selector may mean other pods now.
-        if (state.setNamespace(metadata.name ?? '', metadata.labels ?? {})) queue.note('pod-placed');
+        if (state.setNamespace(metadata.name, metadata.labels ?? {})) queue.note('pod-placed');
       }),
       onDelete: ({ metadata }) => void state.setNamespace(metadata.name, undefined),
     });
     this.informers.nodes.addHandler({
-      onUpsert: waking((node: Node) => {
+      onUpsert: waking((node: Stored<Node>) => {
         if (state.upsertNode(node)) queue.note('node-changed');
       }),
-      onDelete: waking(({ metadata }: Node) => {
-        state.removeNode(metadata.name ?? '');
+      onDelete: waking(({ metadata }: Stored<Node>) => {
+        state.removeNode(metadata.name);
         queue.note('node-changed');
       }),
     });
@@ -206,7 +206,7 @@ class Scheduler implements Service {
     this.volumes.onChange(waking(() => queue.note('volume-changed')));
     this.devices.view.onChange(waking(() => queue.note('device-changed')));
     this.informers.pods.addHandler({
-      onUpsert: waking((pod: Pod, previous: Pod | undefined) => pods.upsert(pod, previous)),
+      onUpsert: waking((pod: Stored<Pod>, previous: Stored<Pod> | undefined) => pods.upsert(pod, previous)),
       onDelete: waking((pod: Pod) => pods.remove(pod)),
     });
   }
@@ -335,7 +335,7 @@ class Scheduler implements Service {
 
   private async bind(entry: Entry, nodeName: string): Promise<void> {
     const { pod, key } = entry.info;
-    const { namespace = '', name = '', uid } = pod.metadata;
+    const { namespace, name, uid } = pod.metadata;
     const binding = {
       apiVersion: 'v1',
       kind: 'Binding',
@@ -358,7 +358,7 @@ class Scheduler implements Service {
   /** What was decided is undone, and the pod tried again. */
   private notBound(entry: Entry, nodeName: string, error: unknown, text: string): void {
     const { pod, key } = entry.info;
-    const { namespace = '', name = '' } = pod.metadata;
+    const { namespace, name } = pod.metadata;
     this.metrics.attempted('error');
     // Unless the informer has confirmed it meanwhile: then the write did take place.
     if (this.state.isAssumed(key)) {

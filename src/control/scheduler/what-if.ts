@@ -17,15 +17,15 @@ import { DEFAULT_SCORES } from './scores/default-scores.js';
 import { Search } from './search.js';
 
 export interface Surroundings {
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly Stored<Node>[];
   readonly namespaces: readonly Stored<Namespace>[];
-  readonly policies: readonly NetworkPolicy[];
+  readonly policies: readonly Stored<NetworkPolicy>[];
 }
 
 const NOTHING = { get: () => undefined, list: () => [] };
 
 /** Returns the pod as it would be before it is placed. */
-function unplaced(pod: Pod): PodInfo {
+function unplaced(pod: Stored<Pod>): PodInfo {
   const { nodeName: _, ...spec } = pod.spec ?? { containers: [] };
   return podInfoOf({ metadata: pod.metadata, spec });
 }
@@ -38,7 +38,7 @@ export class WhatIf {
     for (const node of nodes) this.state.upsertNode(node);
     for (const { metadata } of namespaces) this.state.setNamespace(metadata.name, metadata.labels ?? {});
     const unusual = nodes.filter((node) => UNUSUAL_NODES.unusual(node).length > 0);
-    const policiesOf = groupBy(policies, ({ metadata }) => metadata.namespace);
+    const policiesOf = groupBy(policies, ({ metadata }): string | undefined => metadata.namespace);
     this.filters = filtersWith(
       nodeKind({
         nodes: { byIndex: () => unusual },
@@ -49,14 +49,14 @@ export class WhatIf {
   }
 
   /** Adds a pod to the snapshot. A pending pod counts on the node that it is nominated for. */
-  add(pod: Pod): void {
+  add(pod: Stored<Pod>): void {
     if (isFinished(pod)) return;
     if (pod.spec?.nodeName) this.state.setPod(podInfoOf(pod), pod.spec.nodeName);
     else if (pod.status?.nominatedNodeName) this.state.nominations.set(podInfoOf(pod), pod.status.nominatedNodeName);
   }
 
   /** Whether the new pod fits on the node, beside all pods of the snapshot. */
-  fits(pod: Pod, nodeName: string): boolean {
+  fits(pod: Stored<Pod>, nodeName: string): boolean {
     const node = this.state.node(nodeName);
     return node !== undefined && this.searchFor(unplaced(pod))?.accepts(node) === true;
   }
@@ -65,7 +65,7 @@ export class WhatIf {
    * Returns the candidate that the scheduler likes best for a replacement of the pod, provided that it scores higher
    * than the pod's present node. The replacement must fit there both while the pod runs and after it has gone.
    */
-  betterNode(pod: Pod, isCandidate: (nodeName: string) => boolean): string | undefined {
+  betterNode(pod: Stored<Pod>, isCandidate: (nodeName: string) => boolean): string | undefined {
     const { state } = this;
     const placed = state.placedPod(keyOf(pod));
     const present = state.node(pod.spec?.nodeName ?? '');

@@ -16,7 +16,7 @@ describe('the settings of DNS providers', () => {
     const secret = providerSecret(RFC2136);
     const others = [
       { ...secret, type: 'Opaque' },
-      { ...secret, metadata: { namespace: 'shop', name: 'zone' } },
+      { ...secret, metadata: { ...secret.metadata, namespace: 'shop', name: 'zone' } },
     ];
     assert.deepEqual(readProviders(others), { valid: [], problems: [] });
     assert.equal(readProviders([secret]).valid[0]?.zone, 'example.com');

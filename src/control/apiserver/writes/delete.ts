@@ -111,11 +111,7 @@ export function checkPreconditions(
   const { metadata } = present;
   const name = metadata.name ?? '';
   if (uid !== undefined && uid !== metadata.uid) {
-    throw conflict(
-      info,
-      name,
-      `Precondition failed: UID in precondition: ${uid}, UID in object meta: ${metadata.uid ?? ''}`,
-    );
+    throw conflict(info, name, `Precondition failed: UID in precondition: ${uid}, UID in object meta: ${metadata.uid}`);
   }
   if (resourceVersion !== undefined && resourceVersion !== metadata.resourceVersion) {
     throw conflict(

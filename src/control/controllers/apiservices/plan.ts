@@ -1,5 +1,6 @@
 /** The APIService objects of what this server serves itself (kube-aggregator's autoregistration). */
 import { ownValue } from '../../../base/own-value.js';
+import type { Stored } from '../../../api/object.js';
 import type { APIService } from '../../../api/types/apiregistration-v1.js';
 
 export interface GroupVersion {
@@ -68,16 +69,16 @@ export interface ApiServicePlan {
 export function planApiServices(
   builtIn: readonly GroupVersion[],
   custom: readonly GroupVersion[],
-  present: readonly APIService[],
+  present: readonly Stored<APIService>[],
 ): ApiServicePlan {
   const wanted = new Map<string, APIService>();
   for (const each of custom) wanted.set(apiServiceName(each), localApiService(each, true));
   for (const each of builtIn) wanted.set(apiServiceName(each), localApiService(each, false));
-  const names = new Set(present.map(({ metadata }) => metadata.name ?? ''));
+  const names = new Set(present.map(({ metadata }) => metadata.name));
   return {
     create: [...wanted].filter(([name]) => !names.has(name)).map(([, service]) => service),
     remove: present
-      .filter(({ metadata }) => metadata.labels?.[AUTO_MANAGED] === 'true' && !wanted.has(metadata.name ?? ''))
-      .map(({ metadata }) => metadata.name ?? ''),
+      .filter(({ metadata }) => metadata.labels?.[AUTO_MANAGED] === 'true' && !wanted.has(metadata.name))
+      .map(({ metadata }) => metadata.name),
   };
 }

@@ -99,7 +99,7 @@ export function attachDetachController(deps: SharedDeps): Controller {
     }
     const isMounted = (node: string) => isUnmounting(volume, runningNode(deps, node), idleMs);
     const plan = planAttachments(volume, nodes, present, holder, isMounted);
-    for (const { metadata } of plan.detach) await detach(deps, metadata.name ?? '');
+    for (const { metadata } of plan.detach) await detach(deps, metadata.name);
     for (const node of plan.attach) if (volume) await attach(deps, volume, node);
     const text = JSON.stringify(plan.blocked);
     if (plan.blocked.length > 0 && said.get(name) !== text) {

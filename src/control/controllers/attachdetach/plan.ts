@@ -9,6 +9,7 @@
  *
  * So a lost machine's volume is free as soon as the machine has certainly stopped writing, without anybody's help.
  */
+import type { Stored } from '../../../api/object.js';
 import { inUseName, isForOneNode } from '../../../api/storage/attachments.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
@@ -17,7 +18,7 @@ import { isReady } from '../../../api/readiness.js';
 
 export interface AttachPlan {
   readonly attach: readonly string[];
-  readonly detach: readonly VolumeAttachment[];
+  readonly detach: readonly Stored<VolumeAttachment>[];
   /** Nodes that have to wait, with the one they wait for. */
   readonly blocked: readonly { readonly node: string; readonly by: string }[];
 }
@@ -58,7 +59,7 @@ export function isUnmounting(volume: PersistentVolume | undefined, node: Node | 
 export function planAttachments(
   volume: PersistentVolume | undefined,
   users: ReadonlySet<string>,
-  present: readonly VolumeAttachment[],
+  present: readonly Stored<VolumeAttachment>[],
   holder: string,
   isMounted: (node: string) => boolean = () => false,
 ): AttachPlan {

@@ -7,7 +7,7 @@ import { sameJson } from '../../../base/same-json.js';
 import { exactInteger, jsonInteger } from '../../../base/json.js';
 import { compareText } from '../../../base/text-order.js';
 import { conflict, isAlreadyExists, isNotFound } from '../../../api/errors.js';
-import { controllerOf, keyOf, type KubeObject } from '../../../api/object.js';
+import { controllerOf, keyOf, type KubeObject, type Stored } from '../../../api/object.js';
 import { CONTROLLERREVISIONS, type ResourceRef } from '../../../api/resource.js';
 import type { LabelMatcher } from '../../../api/selectors/label.js';
 import type { ControllerRevision } from '../../../api/types/apps-v1.js';
@@ -62,9 +62,9 @@ export function byNumber(a: ControllerRevision, b: ControllerRevision): number {
 
 export interface SettledRevisions {
   /** All revisions of the owner, oldest first, including the newest. */
-  readonly all: readonly ControllerRevision[];
+  readonly all: readonly Stored<ControllerRevision>[];
   /** The revision of the current template. */
-  readonly update: ControllerRevision;
+  readonly update: Stored<ControllerRevision>;
   /** Every revision with the present template; users may make more of them. */
   readonly same: readonly ControllerRevision[];
   readonly collisionCount: number;
@@ -72,7 +72,7 @@ export interface SettledRevisions {
 
 export class RevisionHistory {
   readonly revisions: Informer<ControllerRevision>;
-  private readonly written: SeenWrites<ControllerRevision>;
+  private readonly written: SeenWrites<Stored<ControllerRevision>>;
 
   constructor(
     private readonly deps: SharedDeps,
@@ -92,7 +92,7 @@ export class RevisionHistory {
   }
 
   /** Adopts, finds the revision of the present template, makes it the newest, or creates it. */
-  async settle(owner: TemplateOwner, selects: LabelMatcher, collisions: number): Promise<SettledRevisions> {
+  async settle(owner: Stored<TemplateOwner>, selects: LabelMatcher, collisions: number): Promise<SettledRevisions> {
     const all = await claim<ControllerRevision>({
       client: this.deps.client,
       resource: CONTROLLERREVISIONS,
@@ -128,8 +128,13 @@ export class RevisionHistory {
     return { all: [...all, update], update, same: [update], collisionCount };
   }
 
-  private async create(owner: TemplateOwner, selects: LabelMatcher, number: number | bigint, collisions: number) {
-    const { namespace = '', name: ownerName = '', annotations } = owner.metadata;
+  private async create(
+    owner: Stored<TemplateOwner>,
+    selects: LabelMatcher,
+    number: number | bigint,
+    collisions: number,
+  ) {
+    const { namespace = '', name: ownerName, annotations } = owner.metadata;
     const template = owner.spec?.template;
     for (let collisionCount = collisions; ; collisionCount++) {
       const hash = safeHash(JSON.stringify(normal(dataOf(template))) + (collisionCount === 0 ? '' : collisionCount));
@@ -173,13 +178,13 @@ export class RevisionHistory {
   /** Removes the oldest revisions that nothing uses, beyond the owner's limit. */
   async truncate(
     owner: TemplateOwner,
-    all: readonly ControllerRevision[],
+    all: readonly Stored<ControllerRevision>[],
     inUse: (revision: ControllerRevision) => boolean,
   ): Promise<void> {
     const unused = all.filter((revision) => !inUse(revision));
     const surplus = unused.slice(0, Math.max(0, unused.length - (owner.spec?.revisionHistoryLimit ?? 10)));
     for (const { metadata } of surplus) {
-      const { namespace = '', name = '', uid = '' } = metadata;
+      const { namespace, name, uid } = metadata;
       try {
         await this.deps.client.delete(CONTROLLERREVISIONS, namespace, name, { preconditions: { uid } });
       } catch (error) {

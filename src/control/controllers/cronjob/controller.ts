@@ -40,7 +40,7 @@ class CronJobReconciler {
   readonly controller: Controller;
   private readonly cronJobs: Informer<CronJob>;
   private readonly jobs: Informer<Job>;
-  private readonly writes: SeenWrites<CronJob>;
+  private readonly writes: SeenWrites<Stored<CronJob>>;
 
   constructor(
     private readonly deps: SharedDeps,
@@ -100,7 +100,7 @@ class Run {
     this.jobs = jobs;
   }
 
-  async writeStatus(): Promise<CronJob | undefined> {
+  async writeStatus(): Promise<Stored<CronJob> | undefined> {
     if (this.status.active?.length === 0) delete this.status.active;
     if (isDeepStrictEqual(this.status, this.cronJob.status ?? {})) return undefined;
     try {

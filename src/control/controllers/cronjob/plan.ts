@@ -82,7 +82,7 @@ export function newestRun(
 export const jobName = ({ metadata }: DeepReadonly<CronJob>, scheduledMs: number) =>
   `${metadata.name}-${Math.floor(scheduledMs / 60_000)}`;
 
-export function jobOf(cronJob: CronJob, scheduledMs: number): Job {
+export function jobOf(cronJob: Stored<CronJob>, scheduledMs: number): Job {
   const { metadata, spec } = structuredClone(cronJob.spec?.jobTemplate) ?? {};
   const { namespace } = cronJob.metadata;
   return {

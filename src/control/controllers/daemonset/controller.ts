@@ -173,7 +173,7 @@ class DaemonSetReconciler {
     if (coming.length > 0) return { requeueAfterMs: Math.min(...coming) };
   }
 
-  private podsOf(set: DaemonSet, selects: LabelMatcher): Promise<Pod[]> {
+  private podsOf(set: Stored<DaemonSet>, selects: LabelMatcher): Promise<Stored<Pod>[]> {
     return claim<Pod>({
       client: this.deps.client,
       resource: PODS,
@@ -231,7 +231,7 @@ class DaemonSetReconciler {
     this.expectations.expect(
       key,
       create.length,
-      remove.map(({ metadata }) => metadata.uid ?? ''),
+      remove.map(({ metadata }) => metadata.uid),
     );
     const removing = Promise.all(remove.map((pod) => this.remove(key, set, pod)));
     // Batches of 1, 2, 4, …: when creation fails for a reason common to all, few calls are wasted.
@@ -261,8 +261,8 @@ class DaemonSetReconciler {
     }
   }
 
-  private async remove(key: string, set: DaemonSet, { metadata }: Pod): Promise<Error | undefined> {
-    const { namespace = '', name = '', uid = '' } = metadata;
+  private async remove(key: string, set: DaemonSet, { metadata }: Stored<Pod>): Promise<Error | undefined> {
+    const { namespace, name, uid } = metadata;
     try {
       await this.deps.client.delete(PODS, namespace, name, { preconditions: { uid } });
       this.deps.events(COMPONENT).event(set, 'Normal', 'SuccessfulDelete', `Deleted pod: ${name}`);

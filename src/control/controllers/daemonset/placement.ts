@@ -52,12 +52,12 @@ export interface Fit {
 const NEVER: Fit = { shouldRun: false, shouldContinue: false };
 
 /** Compiled once for all nodes: the template's node name, selector, affinity and tolerations. */
-export function placementOf({ spec: set }: DaemonSet): (node: Node) => Fit {
+export function placementOf({ spec: set }: DaemonSet): (node: Stored<Node>) => Fit {
   const spec = set?.template.spec;
   const tolerations = tolerationsOf(spec);
   const selects = selectsNodes(spec);
   return ({ metadata, spec: nodeSpec }) => {
-    const { name = '', labels = {} } = metadata;
+    const { name, labels = {} } = metadata;
     if (spec?.nodeName && spec.nodeName !== name) return NEVER;
     if (!suitsOperatingSystem(spec, labels)) return NEVER;
     if (selects && !selects({ name, labels })) return NEVER;

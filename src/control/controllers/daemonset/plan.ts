@@ -12,7 +12,7 @@ import { nodeOf, placementOf, type Fit } from './placement.js';
 export interface PlanInput {
   readonly set: Stored<DaemonSet>;
   readonly nodes: readonly Stored<Node>[];
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   /** The hashes of revisions with the present template. */
   readonly updated: ReadonlySet<string>;
   readonly nowMs: number;
@@ -23,7 +23,7 @@ export interface PlanInput {
 export interface DaemonSetPlan {
   /** Names of nodes, one for each pod to create. */
   readonly create: readonly string[];
-  readonly remove: readonly Pod[];
+  readonly remove: readonly Stored<Pod>[];
   /** Failed pods among `remove`. */
   readonly failed: readonly { readonly pod: Pod; readonly node: string }[];
 }
@@ -32,15 +32,15 @@ export interface View {
   readonly node: string;
   readonly fit: Fit;
   /** Oldest first. */
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
 }
 
 /** Every node with its pods; and pods that are for no node, or for one that is gone. */
 export function viewOf({ set, nodes, pods }: PlanInput): {
   readonly views: readonly View[];
-  readonly stray: readonly Pod[];
+  readonly stray: readonly Stored<Pod>[];
 } {
-  const byNode = new Map<string, Pod[]>();
+  const byNode = new Map<string, Stored<Pod>[]>();
   for (const pod of pods) {
     const node = nodeOf(pod) ?? '';
     byNode.set(node, [...(byNode.get(node) ?? []), pod]);
@@ -70,13 +70,13 @@ function byAge(a: Pod, b: Pod): number {
 export function planPods(input: PlanInput): DaemonSetPlan {
   const { views, stray } = viewOf(input);
   const create: string[] = [];
-  const remove: Pod[] = stray.filter(({ metadata }) => !metadata.deletionTimestamp);
+  const remove: Stored<Pod>[] = stray.filter(({ metadata }) => !metadata.deletionTimestamp);
   const failed: { pod: Pod; node: string }[] = [];
   const surging = limitsOf(input.set, desiredOf(views)).maxSurge > 0;
   for (const { node, fit, pods } of views) {
     if (fit.shouldRun && pods.length === 0) create.push(node);
     else if (fit.shouldContinue) {
-      const running: Pod[] = [];
+      const running: Stored<Pod>[] = [];
       for (const pod of pods) {
         if (pod.metadata.deletionTimestamp) continue;
         if (pod.status?.phase === 'Failed') {
@@ -99,7 +99,7 @@ function isAvailable({ set, nowMs }: PlanInput, pod: Pod): boolean {
 }
 
 /** A node keeps one pod; during a surge it keeps an old one and a new one, until the new one is available. */
-function surplusOf(input: PlanInput, running: readonly Pod[], surging: boolean): readonly Pod[] {
+function surplusOf(input: PlanInput, running: readonly Stored<Pod>[], surging: boolean): readonly Stored<Pod>[] {
   if (running.length <= 1) return [];
   if (!surging) return running.slice(1);
   const fresh = running.filter((pod) => isUpdated(input, pod));
@@ -140,11 +140,11 @@ export function planRollout(input: PlanInput): DaemonSetPlan {
 
 interface Generations {
   readonly fresh: Pod | undefined;
-  readonly old: Pod | undefined;
+  readonly old: Stored<Pod> | undefined;
 }
 
 /** The first updated pod and the first old pod on a node that are not being deleted. */
-function generations(input: PlanInput, pods: readonly Pod[]): Generations {
+function generations(input: PlanInput, pods: readonly Stored<Pod>[]): Generations {
   const living = pods.filter(({ metadata }) => !metadata.deletionTimestamp);
   return {
     fresh: living.find((pod) => isUpdated(input, pod)),
@@ -155,8 +155,8 @@ function generations(input: PlanInput, pods: readonly Pod[]): Generations {
 /** Old pods that are not available go at once; of the others as many as may be missing. */
 function planReplace(input: PlanInput, views: readonly View[], maxUnavailable: number): DaemonSetPlan {
   let unavailable = 0;
-  const remove: Pod[] = [];
-  const candidates: Pod[] = [];
+  const remove: Stored<Pod>[] = [];
+  const candidates: Stored<Pod>[] = [];
   for (const { fit, pods } of views) {
     const { fresh, old } = generations(input, pods);
     if (!fresh && !old) {
@@ -175,7 +175,7 @@ function planReplace(input: PlanInput, views: readonly View[], maxUnavailable: n
 
 /** Creates new pods beside the old ones; an old one is deleted when its replacement is available. */
 function planSurge(input: PlanInput, views: readonly View[], maxSurge: number): DaemonSetPlan {
-  const remove: Pod[] = [];
+  const remove: Stored<Pod>[] = [];
   const urgent: string[] = [];
   const candidates: string[] = [];
   let surging = 0;

@@ -120,8 +120,8 @@ class DeploymentReconciler {
     if (next.requeueAfterMs !== undefined) return { requeueAfterMs: next.requeueAfterMs };
   }
 
-  private hasRunningPods({ metadata }: ReplicaSet): boolean {
-    return this.pods.byIndex(BY_CONTROLLER, metadata.uid ?? '').some((pod) => !isPodTerminated(pod));
+  private hasRunningPods({ metadata }: Stored<ReplicaSet>): boolean {
+    return this.pods.byIndex(BY_CONTROLLER, metadata.uid).some((pod) => !isPodTerminated(pod));
   }
 
   private async execute(deployment: Deployment, next: DeploymentPlan): Promise<void> {
@@ -134,7 +134,7 @@ class DeploymentReconciler {
     await this.writeStatus(deployment, next.status, next.revision);
     // Last, because pruning waits for a majority.
     for (const { metadata } of next.remove) {
-      const { namespace = '', name = '', uid = '' } = metadata;
+      const { namespace, name, uid } = metadata;
       try {
         await client.delete(REPLICASETS, namespace, name, {
           preconditions: { uid },

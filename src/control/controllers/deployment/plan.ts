@@ -33,7 +33,7 @@ import {
 export interface DeploymentInput {
   readonly deployment: Stored<Deployment>;
   /** The ReplicaSets that the Deployment controls. */
-  readonly replicaSets: readonly ReplicaSet[];
+  readonly replicaSets: readonly Stored<ReplicaSet>[];
   /** Whether a ReplicaSet other than this one still has pods that run (Recreate waits for them). */
   hasOldPods(fresh: ReplicaSet | undefined): boolean;
   readonly nowMs: number;
@@ -42,7 +42,7 @@ export interface DeploymentInput {
 export interface DeploymentPlan {
   readonly create: ReplicaSet | undefined;
   readonly update: readonly { readonly replicaSet: ReplicaSet; readonly from: number; readonly to: number }[];
-  readonly remove: readonly ReplicaSet[];
+  readonly remove: readonly Stored<ReplicaSet>[];
   /** The Deployment's revision annotation, when it must change. */
   readonly revision: string | undefined;
   readonly status: DeploymentStatus;
@@ -178,7 +178,7 @@ function newReplicaSet(deployment: Stored<Deployment>, revision: bigint): Replic
 }
 
 /** Old ReplicaSets beyond the history limit that are empty and settled, oldest revision first. */
-function surplusHistory({ deployment, old }: ReplicaSetsOf): ReplicaSet[] {
+function surplusHistory({ deployment, old }: ReplicaSetsOf): Stored<ReplicaSet>[] {
   const limit = deployment.spec?.revisionHistoryLimit ?? 10;
   const present = old.filter(({ metadata }) => !metadata.deletionTimestamp);
   const surplus = present.length - limit;
@@ -197,7 +197,7 @@ function surplusHistory({ deployment, old }: ReplicaSetsOf): ReplicaSet[] {
 function result(
   input: DeploymentInput,
   sets: Draft,
-  remove: readonly ReplicaSet[],
+  remove: readonly Stored<ReplicaSet>[],
   status: DeploymentStatus,
 ): DeploymentPlan {
   const { deployment, nowMs } = input;

@@ -1,5 +1,6 @@
 /** Which ReplicaSets of a Deployment are new and old, their revisions and their names. Pure. */
 import { compareText } from '../../../base/text-order.js';
+import type { Stored } from '../../../api/object.js';
 import { parseInt64 } from '../../../api/int64.js';
 import type { Deployment, ReplicaSet } from '../../../api/types/apps-v1.js';
 import type { PodTemplateSpec } from '../../../api/types/core-v1.js';
@@ -40,7 +41,10 @@ export const revisionAfter = (replicaSets: readonly ReplicaSet[]): bigint =>
   replicaSets.map(revisionOf).reduce((most, revision) => (revision > most ? revision : most), 0n) + 1n;
 
 /** The oldest ReplicaSet whose template is the Deployment's, the hash label apart. */
-export function findNew(deployment: Deployment, replicaSets: readonly ReplicaSet[]): ReplicaSet | undefined {
+export function findNew(
+  deployment: Deployment,
+  replicaSets: readonly Stored<ReplicaSet>[],
+): Stored<ReplicaSet> | undefined {
   return [...replicaSets]
     .sort(byAge)
     .find(({ spec }) => sameTemplate(spec?.template, deployment.spec?.template, HASH_LABEL));

@@ -2,6 +2,7 @@
  * The sizes of a Deployment's ReplicaSets: one step of a rolling update, of Recreate, or of scaling several ReplicaSets
  * in proportion. Works on copies that it changes in place; no I/O. Every function says whether it changed a size.
  */
+import type { Stored } from '../../../api/object.js';
 import type { Deployment, ReplicaSet } from '../../../api/types/apps-v1.js';
 import { availableOf, isRolling, keptAvailableOf, limitsOf, size, sizeOf, wished } from './limits.js';
 import { byAge, DESIRED_REPLICAS, MAX_REPLICAS } from './replica-set-history.js';
@@ -9,7 +10,7 @@ import { byAge, DESIRED_REPLICAS, MAX_REPLICAS } from './replica-set-history.js'
 export interface ReplicaSetsOf {
   readonly deployment: Deployment;
   readonly fresh: ReplicaSet | undefined;
-  readonly old: readonly ReplicaSet[];
+  readonly old: readonly Stored<ReplicaSet>[];
 }
 
 const active = (replicaSets: readonly ReplicaSet[]) => replicaSets.filter((rs) => size(rs) > 0);

@@ -2,7 +2,7 @@
 import { isReady } from '../../../api/readiness.js';
 import { remainingMs } from '../../../base/clock.js';
 import { withCondition } from '../../../api/conditions.js';
-import type { DeepReadonly } from '../../../api/object.js';
+import type { DeepReadonly, Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { IntOrString } from '../../../api/types/machinery.js';
 import type { Condition } from '../../../api/types/meta-v1.js';
@@ -17,7 +17,7 @@ export const DISRUPTION_ALLOWED = 'DisruptionAllowed';
 export interface BudgetInput {
   readonly budget: DeepReadonly<PodDisruptionBudget>;
   /** All pods that the budget selects. */
-  readonly pods: readonly DeepReadonly<Pod>[];
+  readonly pods: readonly DeepReadonly<Stored<Pod>>[];
   /** Returns the desired replicas of these pods' controllers; called only if the budget depends on it. */
   readonly scale: () => number;
   readonly nowMs: number;
@@ -42,7 +42,7 @@ export function planBudget({ budget, pods, scale, nowMs }: BudgetInput): BudgetP
   const overdue: DeepReadonly<Pod>[] = [];
   let recheckInMs: number | undefined;
   for (const pod of pods) {
-    const { name = '', deletionTimestamp } = pod.metadata;
+    const { name, deletionTimestamp } = pod.metadata;
     const since = deletionTimestamp ? undefined : budget.status?.disruptedPods?.[name];
     if (since === undefined) continue;
     const left = remainingMs(Date.parse(since), DISRUPTION_TIMEOUT_MS, nowMs);
@@ -54,7 +54,7 @@ export function planBudget({ budget, pods, scale, nowMs }: BudgetInput): BudgetP
     recheckInMs = Math.min(recheckInMs ?? left + 1, left + 1);
   }
   const currentHealthy = pods.filter(
-    (pod) => !pod.metadata.deletionTimestamp && disrupted[pod.metadata.name ?? ''] === undefined && isReady(pod),
+    (pod) => !pod.metadata.deletionTimestamp && disrupted[pod.metadata.name] === undefined && isReady(pod),
   ).length;
   const disruptionsAllowed = expectedPods > 0 ? Math.max(0, currentHealthy - desiredHealthy) : 0;
   const observedGeneration = budget.metadata.generation ?? 0;

@@ -5,7 +5,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { rfc3339 } from '../../../base/clock.js';
-import type { DeepReadonly } from '../../../api/object.js';
+import type { DeepReadonly, Stored } from '../../../api/object.js';
 import type { JobStatus } from '../../../api/types/batch-v1.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { finalType, withCondition, type Verdict } from './conditions.js';
@@ -20,7 +20,7 @@ export interface Account {
   /** The status, which must be written before finalizers are removed. */
   readonly status: JobStatus;
   /** Pods whose finalizer is to be taken off. */
-  readonly release: readonly Pod[];
+  readonly release: readonly Stored<Pod>[];
   /** More pods wait than fit at once. */
   readonly full: boolean;
 }
@@ -40,12 +40,12 @@ export function account(
   };
   const settled = settle({ ...status, succeeded: seen.counted }, seen.tracked, indexed);
   const known = { succeeded: new Set(uncounted.succeeded), failed: new Set(uncounted.failed) };
-  const release: Pod[] = [];
+  const release: Stored<Pod>[] = [];
   const newIndexes = new Set<number>();
   let full = false;
   const pods = indexed ? seen.pods.toSorted((a, b) => (indexOf(a, job) ?? -1) - (indexOf(b, job) ?? -1)) : seen.pods;
   for (const pod of pods) {
-    const uid = pod.metadata.uid ?? '';
+    const uid = pod.metadata.uid;
     if (!seen.tracked.has(uid) || !mayRelease(seen, pod, verdict)) continue;
     if (newIndexes.size + uncounted.succeeded.length + uncounted.failed.length >= MAX_UNCOUNTED) {
       full = true;
@@ -73,7 +73,7 @@ function countIndexes(
   newIndexes: ReadonlySet<number>,
 ): void {
   // These pods were already released, but the status that recorded them was lost in a merge.
-  const lost = pods.filter((pod) => isSucceeded(pod) && !tracked.has(pod.metadata.uid ?? ''));
+  const lost = pods.filter((pod) => isSucceeded(pod) && !tracked.has(pod.metadata.uid));
   const completed = previousIndexes.with(newIndexes).with(lost.flatMap((pod) => indexOf(pod, job) ?? []));
   setNumber(status, 'succeeded', completed.size);
   if (completed.size > 0) status.completedIndexes = completed.toString();

@@ -75,7 +75,7 @@ class JobReconciler {
   private readonly pods: Informer<Pod>;
   private readonly nodes: Informer<Node>;
   private readonly expectations: Expectations;
-  private readonly writes: SeenWrites<Job>;
+  private readonly writes: SeenWrites<Stored<Job>>;
   private readonly released = new ReleasedPods();
   private readonly backoffs = new Map<string, BackoffRecord>();
   private readonly control: PodControl;
@@ -195,7 +195,7 @@ class JobReconciler {
    * Without a majority the finalizer keeps them, as the record that the Job may still be running elsewhere. Resolves
    * with whether any is kept.
    */
-  private async releaseLost(key: string, job: Job, lost: readonly Pod[]): Promise<boolean> {
+  private async releaseLost(key: string, job: Job, lost: readonly Stored<Pod>[]): Promise<boolean> {
     const tracked = lost.filter(isTracked);
     if (tracked.length === 0) return false;
     if (!job.metadata.deletionTimestamp && !(await this.deps.majority.confirm())) return true;
@@ -215,7 +215,7 @@ class JobReconciler {
     return !pods.some((pod) => !isPodTerminated(pod) && isOutOfReach(pod, this.nodes, majority));
   }
 
-  private podsOf(job: Job): Promise<Pod[]> {
+  private podsOf(job: Stored<Job>): Promise<Stored<Pod>[]> {
     const selects = labelMatcher(job.spec?.selector);
     return claim<Pod>({
       client: this.deps.client,
@@ -249,7 +249,7 @@ class JobReconciler {
     const { remove, create, waitMs } = planPods(seen, limits, nowMs);
     const { active, ready, terminating } = seen;
     if (remove.length > 0) {
-      const uids = remove.map(({ metadata }) => metadata.uid ?? '');
+      const uids = remove.map(({ metadata }) => metadata.uid);
       this.expectations.expect(key, 0, uids);
       const errors = await Promise.all(remove.map((pod) => this.removeUncounted(key, job, pod)));
       const deleted = remove.filter((_, i) => errors[i] === undefined);
@@ -267,8 +267,8 @@ class JobReconciler {
   }
 
   /** A pod that was not wanted has not failed: it is let go before it is deleted. */
-  private async removeUncounted(key: string, job: Job, pod: Pod): Promise<Error | undefined> {
-    const uid = pod.metadata.uid ?? '';
+  private async removeUncounted(key: string, job: Job, pod: Stored<Pod>): Promise<Error | undefined> {
+    const uid = pod.metadata.uid;
     const error = (isTracked(pod) ? await this.release(key, pod) : undefined) ?? (await this.control.delete(job, pod));
     if (error) this.expectations.deletedOrFailed(key, uid);
     return error;
@@ -295,8 +295,8 @@ class JobReconciler {
     return { created };
   }
 
-  private async release(key: string, pod: Pod): Promise<Error | undefined> {
-    const uid = pod.metadata.uid ?? '';
+  private async release(key: string, pod: Stored<Pod>): Promise<Error | undefined> {
+    const uid = pod.metadata.uid;
     this.released.add(key, uid);
     const error = await releasePod(this.deps.client, pod);
     if (error) this.released.seen(key, uid);
@@ -337,7 +337,7 @@ class JobReconciler {
     const errors = await Promise.all(release.map((pod) => this.release(key, pod)));
     const tracked = new Set(seen.tracked);
     release.forEach((pod, i) => {
-      if (errors[i] === undefined) tracked.delete(pod.metadata.uid ?? '');
+      if (errors[i] === undefined) tracked.delete(pod.metadata.uid);
     });
     const settled = settle(first, tracked, isIndexed(job));
     const error = errors.find((one) => one !== undefined);

@@ -21,9 +21,9 @@ import { judgeFailure } from './policies.js';
 
 export interface Observation {
   readonly job: Stored<ReadonlyJob>;
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   /** Neither ended nor being deleted. */
-  readonly active: readonly Pod[];
+  readonly active: readonly Stored<Pod>[];
   readonly ready: number;
   readonly terminating: number;
   /** Pods with our finalizer, by uid; without those of which the cache does not show yet that it was taken off. */
@@ -46,15 +46,15 @@ export interface Observation {
 
 export function observe(
   job: Stored<ReadonlyJob>,
-  pods: readonly Pod[],
+  pods: readonly Stored<Pod>[],
   released: ReadonlySet<string>,
   before: BackoffRecord,
 ): Observation {
   const { status } = job;
   const uncounted = status?.uncountedTerminatedPods;
   const known = new Set([...(uncounted?.succeeded ?? []), ...(uncounted?.failed ?? [])]);
-  const uidOf = (pod: Pod) => pod.metadata.uid ?? '';
-  const isOurs = (pod: Pod) => isTracked(pod) && !released.has(uidOf(pod));
+  const uidOf = (pod: Stored<Pod>) => pod.metadata.uid;
+  const isOurs = (pod: Stored<Pod>) => isTracked(pod) && !released.has(uidOf(pod));
   const tracked = new Set(pods.filter(isOurs).map(uidOf));
   const fresh = pods.filter((pod) => {
     return tracked.has(uidOf(pod)) && !known.has(uidOf(pod)) && (!isIndexed(job) || indexOf(pod, job) !== undefined);
@@ -112,7 +112,7 @@ function exhaustsIndex(pod: Pod, job: ReadonlyJob): boolean {
 
 function lastFailedPods(
   job: ReadonlyJob,
-  pods: readonly Pod[],
+  pods: readonly Stored<Pod>[],
   tracked: ReadonlySet<string>,
   { succeededIndexes, failedIndexes }: Indexes,
 ): Map<number, Pod> {
@@ -120,7 +120,7 @@ function lastFailedPods(
   const last = new Map<number, Pod>();
   for (const pod of pods) {
     const index = indexOf(pod, job);
-    if (index === undefined || !tracked.has(pod.metadata.uid ?? '') || !isFailed(pod, job)) continue;
+    if (index === undefined || !tracked.has(pod.metadata.uid) || !isFailed(pod, job)) continue;
     if (succeededIndexes.has(index) || failedIndexes.has(index)) continue;
     const other = last.get(index);
     if (!other || failuresOf(other) <= failuresOf(pod)) last.set(index, pod);

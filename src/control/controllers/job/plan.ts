@@ -1,5 +1,6 @@
 /** What a Job needs next: pods to create, pods to delete, or its end. Pure. */
 import type { BackoffOptions } from '../../../base/backoff.js';
+import type { Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { podsToDelete } from '../replicaset/ranking.js';
 import { remainingMs, remainingMsOfIndex } from './backoff.js';
@@ -24,7 +25,7 @@ export interface PlanLimits {
 }
 
 export interface PodsPlan {
-  readonly remove: readonly Pod[];
+  readonly remove: readonly Stored<Pod>[];
   /** One entry per pod: its completion index, or undefined for a non-indexed Job. */
   readonly create: readonly (number | undefined)[];
   /** The requeue delay in milliseconds, while pods wait for their back-off. */
@@ -143,11 +144,11 @@ function surplus(
   atLeast: number,
   { burst }: PlanLimits,
   nowMs: number,
-): Pod[] {
-  const remove: Pod[] = [];
-  let keep: readonly Pod[] = active;
+): Stored<Pod>[] {
+  const remove: Stored<Pod>[] = [];
+  let keep: readonly Stored<Pod>[] = active;
   if (isIndexed(job)) {
-    const kept = new Map<number, Pod[]>();
+    const kept = new Map<number, Stored<Pod>[]>();
     for (const pod of active) {
       const index = indexOf(pod, job);
       if (index === undefined || succeededIndexes.has(index) || failedIndexes.has(index)) remove.push(pod);

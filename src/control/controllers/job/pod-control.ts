@@ -2,6 +2,7 @@
  * What the Job controller does to pods. Each returns its failure instead of throwing it, so that others still happen.
  */
 import { errorText } from '../../../base/log.js';
+import type { Stored } from '../../../api/object.js';
 import { ApiError, isConflict, isInvalid, isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
 import { PODS } from '../../../api/resource.js';
 import type { Job } from '../../../api/types/batch-v1.js';
@@ -29,8 +30,8 @@ export class PodControl {
     }
   }
 
-  async delete(job: Job, { metadata }: Pod): Promise<Error | undefined> {
-    const { namespace = '', name = '', uid = '' } = metadata;
+  async delete(job: Job, { metadata }: Stored<Pod>): Promise<Error | undefined> {
+    const { namespace, name, uid } = metadata;
     try {
       await this.deps.client.delete(PODS, namespace, name, { preconditions: { uid } });
       this.event(job, 'Normal', 'SuccessfulDelete', `Deleted pod: ${name}`);
@@ -48,8 +49,8 @@ export class PodControl {
 }
 
 /** Lets the pod go; one that is gone, or replaced by another of its name, is let go already. */
-export async function releasePod(client: Client, pod: Pod): Promise<Error | undefined> {
-  const { namespace = '', name = '', uid } = pod.metadata;
+export async function releasePod(client: Client, pod: Stored<Pod>): Promise<Error | undefined> {
+  const { namespace, name, uid } = pod.metadata;
   try {
     try {
       await takeFinalizer(client, pod);
@@ -65,8 +66,8 @@ export async function releasePod(client: Client, pod: Pod): Promise<Error | unde
   }
 }
 
-async function takeFinalizer(client: Client, { metadata }: Pod): Promise<void> {
-  const { namespace = '', name = '', uid, resourceVersion } = metadata;
+async function takeFinalizer(client: Client, { metadata }: Stored<Pod>): Promise<void> {
+  const { namespace, name, uid, resourceVersion } = metadata;
   const finalizers = (metadata.finalizers ?? []).filter((finalizer) => finalizer !== TRACKING_FINALIZER);
   await client.patch(PODS, namespace, name, 'merge', {
     metadata: { uid, resourceVersion, finalizers: finalizers.length > 0 ? finalizers : null },

@@ -33,7 +33,7 @@ export function podOf({ job, lastFailed }: Pick<Observation, 'job' | 'lastFailed
       ...(labels ? { labels } : {}),
       ...(annotations ? { annotations } : {}),
       finalizers: [...(finalizers ?? []).filter((one) => one !== TRACKING_FINALIZER), TRACKING_FINALIZER],
-      ownerReferences: [controllerRef(JOBS, { metadata: { name, uid: job.metadata.uid } })],
+      ownerReferences: [controllerRef(JOBS, job)],
     },
     ...(template.spec ? { spec: template.spec } : {}),
   };

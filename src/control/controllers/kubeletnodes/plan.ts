@@ -1,5 +1,6 @@
 /** The cluster's network settings for nodes with an upstream kubelet. Pure. */
 import { formatCidr, formatIp, parseCidr, parseIp, sizeOf } from '../../../base/ipv4.js';
+import type { Stored } from '../../../api/object.js';
 import { internalIps } from '../../../api/cloud-nodes.js';
 import { isReady } from '../../../api/readiness.js';
 import type { Node, Service } from '../../../api/types/core-v1.js';
@@ -26,12 +27,12 @@ export function commonApiPort(endpoints: readonly ApiEndpoint[]): number | undef
  * `NAME POD_RANGE ADDRESS GATEWAY FIRST_POD LAST_POD`. Addresses are parsed and formatted again: a shell script reads
  * them.
  */
-function nodeLine(node: Node): string[] {
+function nodeLine(node: Stored<Node>): string[] {
   const range = parseCidr(node.spec?.podCIDR ?? '');
   const address = internalIps(node).flatMap((text) => parseIp(text) ?? [])[0];
   if (!range || address === undefined) return [];
   const addresses = [address, range.base + 1, range.base + 2, range.base + sizeOf(range) - 2].map(formatIp);
-  return [`${node.metadata.name ?? ''} ${formatCidr(range)} ${addresses.join(' ')}`];
+  return [`${node.metadata.name} ${formatCidr(range)} ${addresses.join(' ')}`];
 }
 
 const lines = (all: readonly string[]) =>
@@ -42,7 +43,7 @@ const lines = (all: readonly string[]) =>
 
 /** The data of the ConfigMap that native/shell/kubelet-node.sh reads. */
 export function networkData(
-  nodes: readonly Node[],
+  nodes: readonly Stored<Node>[],
   api: readonly ApiEndpoint[],
   clusterCidr: string,
 ): Record<string, string> {

@@ -54,7 +54,7 @@ export function policyWarningsController(deps: SharedDeps): Controller {
     const node = pod?.spec?.nodeName ?? '';
     const policy = pod && upstream.has(node) && !isPodTerminated(pod) && policySelecting(pod, policies.list(namespace));
     if (!policy) return Promise.resolve();
-    const message = `NetworkPolicy ${policy.metadata.name ?? ''} is not enforced on node ${node}, which runs an upstream kubelet. Delete the pod to have it scheduled elsewhere.`;
+    const message = `NetworkPolicy ${policy.metadata.name} is not enforced on node ${node}, which runs an upstream kubelet. Delete the pod to have it scheduled elsewhere.`;
     deps.events('kubelet-nodes').event(pod, 'Warning', 'NetworkPolicyUnenforced', message);
     return Promise.resolve({ requeueAfterMs: REPEAT_MS });
   }

@@ -67,7 +67,7 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
   const { putMap, putStatus, say, forget } = assignmentWriter(deps, wake);
   const hasPools = () => maps.get(POOLS_NAMESPACE, POOLS_NAME) !== undefined;
   const wakeIfAny = () => (ours.size > 0 || (http.gateways.list().length > 0 && hasPools()) ? wake() : undefined);
-  const changed = (service: Service, gone: boolean) => {
+  const changed = (service: Stored<Service>, gone: boolean) => {
     const key = keyOf(service);
     const before = ours.has(key);
     if (gone) forget(service);
@@ -171,7 +171,7 @@ function assignmentWriter(deps: SharedDeps, retry: () => void) {
     }
   }
 
-  async function putStatus(service: Service, assignment: Assignment | undefined): Promise<void> {
+  async function putStatus(service: Stored<Service>, assignment: Assignment | undefined): Promise<void> {
     if (!assignment) return;
     say(service, assignment.shadowing ? 'PortsShadowed' : 'AddressNotAssigned', assignment.problem ?? '');
     const before = (service.status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip);
@@ -186,13 +186,13 @@ function assignmentWriter(deps: SharedDeps, retry: () => void) {
   }
 
   /** Records a warning Event, unless it repeats the last one. */
-  function say(object: Service | ConfigMap, reason: string, problem: string): void {
-    const key = object.metadata.uid ?? '';
+  function say(object: Stored<Service> | Stored<ConfigMap>, reason: string, problem: string): void {
+    const key = object.metadata.uid;
     if (problem === '') lastWarnings.delete(key);
     if (problem === '' || lastWarnings.get(key) === problem) return;
     lastWarnings.set(key, problem);
     events.event(object, 'Warning', reason, problem);
   }
 
-  return { putMap, putStatus, say, forget: ({ metadata }: Service) => lastWarnings.delete(metadata.uid ?? '') };
+  return { putMap, putStatus, say, forget: ({ metadata }: Stored<Service>) => lastWarnings.delete(metadata.uid) };
 }

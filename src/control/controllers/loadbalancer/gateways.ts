@@ -4,14 +4,17 @@
  */
 import { ON_NODES, placeOf } from '../../../api/gateway/addresses.js';
 import { GATEWAY_CONTROLLER } from '../../../api/gateway/attachment.js';
-import { keyOf } from '../../../api/object.js';
+import { keyOf, type Stored } from '../../../api/object.js';
 import type { ConfigMap, Service } from '../../../api/types/core-v1.js';
 import type { Gateway } from '../../../api/types/gateway-v1.js';
 import type { HttpObjects } from './http-ports.js';
 import { GATEWAY_SUFFIX, type AddressPlan } from './plan.js';
 import { familyOf, poolOf, type Pool } from './pools.js';
 
-export function ownGateways({ gateways, gatewayClasses }: Pick<HttpObjects, 'gateways' | 'gatewayClasses'>): Gateway[] {
+export function ownGateways({
+  gateways,
+  gatewayClasses,
+}: Pick<HttpObjects, 'gateways' | 'gatewayClasses'>): Stored<Gateway>[] {
   const own = gatewayClasses.filter(({ spec }) => spec.controllerName === GATEWAY_CONTROLLER);
   const names = new Set(own.map(({ metadata }) => metadata.name));
   return gateways.filter(
@@ -21,11 +24,11 @@ export function ownGateways({ gateways, gatewayClasses }: Pick<HttpObjects, 'gat
 
 /** Returns the Gateways that need an address from a pool, represented as Services. */
 export function standIns(
-  gateways: readonly Gateway[],
+  gateways: readonly Stored<Gateway>[],
   places: ConfigMap | undefined,
   pools: readonly Pool[],
-): ReadonlyMap<Gateway, Service> {
-  const found = new Map<Gateway, Service>();
+): ReadonlyMap<Gateway, Stored<Service>> {
+  const found = new Map<Gateway, Stored<Service>>();
   for (const gateway of pools.length > 0 ? gateways : []) {
     const { metadata, spec, status } = gateway;
     const asked = spec.addresses?.find(({ value }) => value !== undefined && value !== '')?.value;
@@ -48,7 +51,7 @@ export function standIns(
 
 /** Returns the outcome for every Gateway, by uid. Without pools there is nothing to publish. */
 export function placesOf(
-  gateways: readonly Gateway[],
+  gateways: readonly Stored<Gateway>[],
   asking: ReadonlyMap<Gateway, Service>,
   { assignments }: AddressPlan,
   pools: readonly Pool[],
@@ -58,7 +61,7 @@ export function placesOf(
     gateways.map((gateway) => {
       const service = asking.get(gateway);
       const [ip] = (service && assignments.get(keyOf(service))?.ips) ?? [];
-      return [gateway.metadata.uid ?? '', ip !== undefined && poolOf(pools, ip) ? ip : ON_NODES];
+      return [gateway.metadata.uid, ip !== undefined && poolOf(pools, ip) ? ip : ON_NODES];
     }),
   );
 }

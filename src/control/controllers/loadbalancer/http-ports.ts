@@ -1,4 +1,5 @@
 /** Ports of the nodes at which Ingresses and Gateways are served. Pure. */
+import type { Stored } from '../../../api/object.js';
 import { GATEWAY_CONTROLLER } from '../../../api/gateway/attachment.js';
 import { isServed } from '../../../api/skein/ingress-class.js';
 import type { Gateway, GatewayClass } from '../../../api/types/gateway-v1.js';
@@ -7,7 +8,7 @@ import type { Ingress, IngressClass } from '../../../api/types/networking-v1.js'
 export interface HttpObjects {
   readonly ingresses: readonly Ingress[];
   readonly classes: readonly IngressClass[];
-  readonly gateways: readonly Gateway[];
+  readonly gateways: readonly Stored<Gateway>[];
   readonly gatewayClasses: readonly GatewayClass[];
 }
 

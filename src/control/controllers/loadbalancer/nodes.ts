@@ -1,4 +1,5 @@
 /** Nodes as places that traffic from outside can come to. */
+import type { Stored } from '../../../api/object.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { lanNetworksOf, lanOf, zoneOf } from '../../../api/skein/node-lans.js';
 import type { IpNetwork } from '../../../base/ip-address.js';
@@ -23,7 +24,7 @@ export interface NodeState {
   readonly link?: { readonly name: string; readonly networks: readonly IpNetwork[]; readonly created: string };
 }
 
-export function stateOf(node: Node): NodeState {
+export function stateOf(node: Stored<Node>): NodeState {
   const { metadata } = node;
   const ready = isReady(node);
   const addresses = internalIps(node);
@@ -34,7 +35,7 @@ export function stateOf(node: Node): NodeState {
     metadata.deletionTimestamp !== undefined;
   const [link, zone] = [lanOf(node), zoneOf(node)];
   return {
-    name: metadata.name ?? '',
+    name: metadata.name,
     address,
     addresses,
     usable: ready && address !== '' && !excluded,

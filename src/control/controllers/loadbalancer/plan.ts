@@ -16,7 +16,7 @@
  * address's link; if no endpoint is, any ready node there forwards to them, unless the policy is Local.
  */
 import { ADDRESS, POOL, SHARED } from '../../../api/skein/load-balancer-annotations.js';
-import { keyOf } from '../../../api/object.js';
+import { keyOf, type Stored } from '../../../api/object.js';
 import type { Service } from '../../../api/types/core-v1.js';
 import { nodesOnLan } from './lans.js';
 import { canonical, familyOf, firstFree, hasFamily, poolOf, type Family, type Pool } from './pools.js';
@@ -30,7 +30,7 @@ export const GATEWAY_SUFFIX = ' (Gateway)';
 
 export interface Situation {
   /** All Services of type LoadBalancer that this controller manages. */
-  readonly services: readonly Service[];
+  readonly services: readonly Stored<Service>[];
   readonly nodes: readonly NodeState[];
   /** Names of nodes with a ready endpoint, by the Service's key; of IPv6 alone where the key has it after a space. */
   readonly endpoints: ReadonlyMap<string, ReadonlySet<string>>;
@@ -72,7 +72,7 @@ export function planAddresses(situation: Situation): AddressPlan {
 }
 
 const present = ({ status }: Service) => (status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip ? [ip] : []));
-const ageOf = ({ metadata }: Service) => `${metadata.creationTimestamp ?? ''} ${metadata.uid ?? ''}`;
+const ageOf = ({ metadata }: Stored<Service>) => `${metadata.creationTimestamp ?? ''} ${metadata.uid}`;
 const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);
 const annotation = ({ metadata }: Service, names: readonly string[]) =>
   names.map((name) => metadata.annotations?.[name]?.trim()).find((value) => value);

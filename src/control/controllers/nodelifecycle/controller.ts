@@ -126,7 +126,7 @@ export function nodeLifecycleController(
     return counted.zones;
   }
 
-  const isReady = (node: Node) => readyOf(node) === 'True' && judge.judge(node.metadata.name ?? '').state === 'alive';
+  const isReady = (node: Stored<Node>) => readyOf(node) === 'True' && judge.judge(node.metadata.name).state === 'alive';
 
   async function markUnknown(node: Stored<Node>, nowMs: number): Promise<Stored<Node>> {
     const status = unknownStatus(node, nowMs);

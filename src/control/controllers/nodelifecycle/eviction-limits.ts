@@ -12,6 +12,7 @@
  * machines that are gone are replaced in small zones too: the control plane is on every machine, and what is left of a
  * cluster goes on alone.
  */
+import type { Stored } from '../../../api/object.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import type { NodeLife } from './liveness.js';
 
@@ -71,8 +72,8 @@ export class Zones {
   private readonly zones = new Map<string, Zone>();
 
   constructor(
-    nodes: readonly Node[],
-    isReady: (node: Node) => boolean,
+    nodes: readonly Stored<Node>[],
+    isReady: (node: Stored<Node>) => boolean,
     private readonly pace: Pace = {},
   ) {
     for (const node of nodes) {

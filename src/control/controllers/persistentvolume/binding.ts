@@ -9,9 +9,9 @@ import type { Client } from '../../../client/client.js';
 /** The volume's side: it refers to the claim, and is `Bound`. */
 export async function bindVolume(
   client: Client,
-  volume: PersistentVolume,
+  volume: Stored<PersistentVolume>,
   claim: Stored<PersistentVolumeClaim>,
-): Promise<PersistentVolume> {
+): Promise<Stored<PersistentVolume>> {
   let bound = volume;
   const { namespace, name, uid, resourceVersion } = claim.metadata;
   if (!isReservedFor(volume, claim) || !volume.spec?.claimRef?.uid) {
@@ -35,10 +35,10 @@ export async function bindVolume(
 export async function bindClaim(
   client: Client,
   claim: PersistentVolumeClaim,
-  volume: PersistentVolume,
+  volume: Stored<PersistentVolume>,
 ): Promise<PersistentVolumeClaim> {
   let bound = claim;
-  const { name = '' } = volume.metadata;
+  const { name } = volume.metadata;
   if (claim.spec?.volumeName !== name || annotationOf(claim, ANNOTATION.bindCompleted) === undefined) {
     const annotations = {
       ...claim.metadata.annotations,

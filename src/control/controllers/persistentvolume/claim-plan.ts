@@ -12,6 +12,7 @@
  * | … and that has one already (bound by hand, or before claims were looked at) | `select` |
  * | has a class | `provision`, by whoever that names |
  */
+import type { Stored } from '../../../api/object.js';
 import { namesStorageClass, storageClassOf } from '../../../api/quota/usage.js';
 import { NO_ATTRIBUTES_TEXT } from '../../../api/storage/attributes-classes.js';
 import {
@@ -38,7 +39,7 @@ export interface ClaimEvent {
 }
 
 export type ClaimStep =
-  | { readonly type: 'bind'; readonly volume: PersistentVolume }
+  | { readonly type: 'bind'; readonly volume: Stored<PersistentVolume> }
   | { readonly type: 'lost'; readonly said: ClaimEvent }
   | { readonly type: 'wait'; readonly said?: ClaimEvent }
   | { readonly type: 'classify'; readonly className: string }
@@ -46,13 +47,13 @@ export type ClaimStep =
   | { readonly type: 'provision'; readonly provisioner: string; readonly said: ClaimEvent };
 
 export interface ClaimView {
-  volumes(): readonly PersistentVolume[];
-  volume(name: string): PersistentVolume | undefined;
+  volumes(): readonly Stored<PersistentVolume>[];
+  volume(name: string): Stored<PersistentVolume> | undefined;
   storageClass(name: string): StorageClass | undefined;
   /** Name of the newest default class. */
   defaultClass(): string | undefined;
   /** A pod that uses the claim, one with a node before others. */
-  consumer(): Pod | undefined;
+  consumer(): Stored<Pod> | undefined;
   /** A node for a volume of the class that has no consumer; undefined when there is none. */
   anyNode(storageClass: StorageClass): string | undefined;
 }
@@ -147,12 +148,12 @@ function planUnbound(claim: PersistentVolumeClaim, view: ClaimView): ClaimStep {
   return { type: 'provision', provisioner, said: normal('ExternalProvisioning', text) };
 }
 
-function waitForConsumer(consumer: Pod | undefined): ClaimStep {
+function waitForConsumer(consumer: Stored<Pod> | undefined): ClaimStep {
   if (!consumer) {
     const text = 'waiting for first consumer to be created before binding';
     return { type: 'wait', said: normal('WaitForFirstConsumer', text) };
   }
   if (consumer.spec?.nodeName) return { type: 'select', node: consumer.spec.nodeName };
-  const text = `waiting for pod ${consumer.metadata.name ?? ''} to be scheduled`;
+  const text = `waiting for pod ${consumer.metadata.name} to be scheduled`;
   return { type: 'wait', said: normal('WaitForPodScheduled', text) };
 }

@@ -30,7 +30,7 @@ export function volumeReconciler(
     if (!volume) return;
     const { claimRef } = volume.spec ?? {};
     const claim = claimRef && claims.get(claimRef.namespace ?? '', claimRef.name ?? '');
-    const named = deletedClaims.get(claimRef?.uid ?? '');
+    const named = claimRef?.uid ? deletedClaims.get(claimRef.uid) : undefined;
     const sawDeletion = named === '' || named === name;
     const step = planVolume(volume, claim, { isOrphaned: hasLostAllNodes(volume), sawDeletion });
     switch (step.type) {

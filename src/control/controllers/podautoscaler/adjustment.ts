@@ -32,7 +32,7 @@ export interface Surroundings {
   /** Returns the history, starting one with this many replicas if there is none. */
   historyOf(replicas: number): ScalingHistory;
   /** The pods of a selector, and the autoscalers that scale some of them. */
-  select(selector: LabelMatcher): { readonly pods: readonly Pod[]; readonly claimants: readonly string[] };
+  select(selector: LabelMatcher): { readonly pods: readonly Stored<Pod>[]; readonly claimants: readonly string[] };
   /** Whether the pod's state cannot be observed. */
   isOutOfReach(pod: DeepReadonly<Pod>): boolean;
 }

@@ -1,5 +1,5 @@
 /** Which pods of an autoscaled workload count, and how. Pure; after upstream's replica calculator. */
-import type { DeepReadonly } from '../../../api/object.js';
+import type { DeepReadonly, Stored } from '../../../api/object.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { MetricsError, type PodMetrics } from './metrics-reader.js';
@@ -26,7 +26,7 @@ type ReadonlyPod = DeepReadonly<Pod>;
 
 /** `resource` is empty for custom metrics. */
 export function groupPods(
-  pods: readonly ReadonlyPod[],
+  pods: readonly Stored<ReadonlyPod>[],
   metrics: PodMetrics,
   resource: string,
   nowMs: number,
@@ -35,7 +35,7 @@ export function groupPods(
   const groups = { unready: new Set<string>(), missing: new Set<string>(), ignored: new Set<string>() };
   let ready = 0;
   for (const pod of pods) {
-    const { name = '', deletionTimestamp } = pod.metadata;
+    const { name, deletionTimestamp } = pod.metadata;
     const metric = metrics.get(name);
     if (deletionTimestamp || pod.status?.phase === 'Failed') groups.ignored.add(name);
     else if (pod.status?.phase === 'Pending') groups.unready.add(name);
@@ -64,12 +64,12 @@ function isStarting(
 
 /** What pods ask for, in thousandths, by name: all that runs in them for good, or one container. */
 export function requestsOf(
-  pods: readonly ReadonlyPod[],
+  pods: readonly Stored<ReadonlyPod>[],
   container: string,
   resource: string,
 ): ReadonlyMap<string, number> {
   return new Map(
-    pods.map(({ metadata: { name = '' }, spec }) => {
+    pods.map(({ metadata: { name }, spec }) => {
       const sidecars = (spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
       const counted = [...(spec?.containers ?? []), ...sidecars].filter(
         (one) => container === '' || one.name === container,

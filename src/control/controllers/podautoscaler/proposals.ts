@@ -1,5 +1,5 @@
 /** What one metric of an autoscaler proposes. The texts are upstream's. */
-import type { DeepReadonly, LabelSelector } from '../../../api/object.js';
+import type { DeepReadonly, LabelSelector, Stored } from '../../../api/object.js';
 import { parseQuantity, Quantity } from '../../../api/quantity.js';
 import type {
   CrossVersionObjectReference,
@@ -40,7 +40,7 @@ export interface Workload {
   readonly namespace: string;
   readonly selector: string;
   /** The pods that the selector matches. */
-  readonly pods: readonly DeepReadonly<Pod>[];
+  readonly pods: readonly DeepReadonly<Stored<Pod>>[];
   /** How many replicas there are to be. */
   readonly wanted: number;
   /** How many there are. */

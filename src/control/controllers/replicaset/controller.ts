@@ -248,9 +248,9 @@ class ReplicaSetReconciler {
   /** Returns the first failure; what was not done is taken off the expectations. */
   private async execute(
     key: string,
-    replicaSet: ReplicaSet,
+    replicaSet: Stored<ReplicaSet>,
     plan: ReplicaSetPlan,
-    active: readonly Pod[],
+    active: readonly Stored<Pod>[],
   ): Promise<Error | undefined> {
     if (plan.create > 0) {
       this.rejected.creating(replicaSet);
@@ -266,7 +266,7 @@ class ReplicaSetReconciler {
     this.expectations.expect(
       key,
       0,
-      plan.remove.map(({ metadata }) => metadata.uid ?? ''),
+      plan.remove.map(({ metadata }) => metadata.uid),
     );
     const errors = await Promise.all(plan.remove.map((pod) => this.deletePod(key, replicaSet, pod)));
     return errors.find((error) => error !== undefined);
@@ -301,8 +301,8 @@ class ReplicaSetReconciler {
     }
   }
 
-  private async deletePod(key: string, replicaSet: ReplicaSet, { metadata }: Pod): Promise<Error | undefined> {
-    const { namespace = '', name = '', uid = '' } = metadata;
+  private async deletePod(key: string, replicaSet: ReplicaSet, { metadata }: Stored<Pod>): Promise<Error | undefined> {
+    const { namespace, name, uid } = metadata;
     try {
       await this.deps.client.delete(PODS, namespace, name, { preconditions: { uid } });
       this.event(replicaSet, 'Normal', 'SuccessfulDelete', `Deleted pod: ${name}`);
@@ -324,14 +324,14 @@ const asError = (error: unknown) =>
   error instanceof Error ? error : new ApiError(500, 'InternalError', String(error));
 
 /** A new pod from the template. */
-export function podOf(resource: ResourceRef, replicaSet: ReplicaSet): Pod {
+export function podOf(resource: ResourceRef, replicaSet: Stored<ReplicaSet>): Pod {
   const template = structuredClone(replicaSet.spec?.template) ?? {};
   const { labels, annotations, finalizers } = template.metadata ?? {};
   return {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
-      namespace: replicaSet.metadata.namespace ?? '',
+      namespace: replicaSet.metadata.namespace,
       generateName: `${replicaSet.metadata.name}-`,
       ...(labels ? { labels } : {}),
       ...(annotations ? { annotations } : {}),

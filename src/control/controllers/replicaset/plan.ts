@@ -2,7 +2,7 @@
 import { isReady } from '../../../api/readiness.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { sameJson } from '../../../base/same-json.js';
-import type { DeepReadonly } from '../../../api/object.js';
+import type { DeepReadonly, Stored } from '../../../api/object.js';
 import type { ReplicaSet, ReplicaSetCondition, ReplicaSetStatus } from '../../../api/types/apps-v1.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { availableInMs } from '../pod-state.js';
@@ -11,13 +11,13 @@ import { podsToDelete } from './ranking.js';
 
 export interface ReplicaSetPlan {
   readonly create: number;
-  readonly remove: readonly Pod[];
+  readonly remove: readonly Stored<Pod>[];
 }
 
 export interface ManageInput {
   readonly replicaSet: DeepReadonly<ReplicaSet>;
   /** The ReplicaSet's active pods. */
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   /** Active pods of all ReplicaSets with the same controlling owner. */
   readonly related: () => readonly Pod[];
   /** No more pods than this are created or deleted at once. */

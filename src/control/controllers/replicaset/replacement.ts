@@ -2,7 +2,7 @@
  * How a ReplicaSet replaces a pod of a lost node before that pod is evicted (ADR 66). The taint eviction controller
  * marks the pod, and later evicts it or removes the mark. The ReplicaSet neither counts nor deletes a marked pod. Pure.
  */
-import type { DeepReadonly } from '../../../api/object.js';
+import type { DeepReadonly, Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 
 /** The reason in the marked pod's `DisruptionTarget` condition. */
@@ -23,10 +23,10 @@ export const isBeingReplaced = (pod: ReadonlyPod): boolean => markOf(pod) !== un
 export const markedMs = (pod: ReadonlyPod): number => Date.parse(markOf(pod)?.lastTransitionTime ?? '') || 0;
 
 /** Returns the new pod, with a reference to the pod of `active` that was marked last, if there is one. */
-export function asReplacement(pod: Pod, active: readonly Pod[]): Pod {
+export function asReplacement(pod: Pod, active: readonly Stored<Pod>[]): Pod {
   const [original] = active.filter(isBeingReplaced).sort((a, b) => markedMs(b) - markedMs(a));
   if (!original) return pod;
-  const annotations = { ...pod.metadata.annotations, [REPLACES]: original.metadata.uid ?? '' };
+  const annotations = { ...pod.metadata.annotations, [REPLACES]: original.metadata.uid };
   return { ...pod, metadata: { ...pod.metadata, annotations } };
 }
 

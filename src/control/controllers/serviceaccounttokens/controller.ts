@@ -16,7 +16,7 @@ export interface ServiceAccountTokensOptions {
   /** The certificates that vouch for the API, PEM. */
   readonly caPem: string;
   /** A signed token that names the account and the Secret that will hold it. */
-  signSecretToken(account: KubeObject, secretName: string): Promise<string>;
+  signSecretToken(account: Stored, secretName: string): Promise<string>;
   /** Whether a token's key is about to be retired: such a token is replaced. */
   readonly isOutgoingToken?: (token: string) => boolean;
 }

@@ -1,5 +1,5 @@
 /** What Services hold of the cluster's addresses and ports, and who yields. Pure. */
-import type { KubeObject } from '../../../api/object.js';
+import type { Stored } from '../../../api/object.js';
 import type { Service } from '../../../api/types/core-v1.js';
 
 /** `ip 10.96.0.7` or `port 30080`; a number is one Service's, whatever the protocols. */
@@ -17,9 +17,9 @@ export function claimsOf({ spec }: Service): Claim[] {
 }
 
 /** Whether `a` keeps what both hold: the earlier creation, by uid at the same time. */
-export function isElder({ metadata: a }: KubeObject, { metadata: b }: KubeObject): boolean {
+export function isElder({ metadata: a }: Stored, { metadata: b }: Stored): boolean {
   const [one, two] = [a.creationTimestamp ?? '', b.creationTimestamp ?? ''];
-  return one === two ? (a.uid ?? '') < (b.uid ?? '') : one < two;
+  return one === two ? a.uid < b.uid : one < two;
 }
 
 /** The Service with nothing in the place of those. */

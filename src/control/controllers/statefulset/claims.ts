@@ -1,5 +1,6 @@
 /** Creates the claims of a StatefulSet's members, and sets their owners according to the retention policy. */
 import { isDeepStrictEqual } from 'node:util';
+import type { Stored } from '../../../api/object.js';
 import { isAlreadyExists } from '../../../api/errors.js';
 import type { StatefulSet } from '../../../api/types/apps-v1.js';
 import type { PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
@@ -19,7 +20,7 @@ export class MemberClaims {
   }
 
   /** Whether the claims of an earlier pod with this ordinal are about to be collected. */
-  areStale(set: StatefulSet, ordinal: number): boolean {
+  areStale(set: Stored<StatefulSet>, ordinal: number): boolean {
     return claimsOf(set, ordinal).some(({ metadata }) => {
       const present = this.claims.get(metadata.namespace ?? '', metadata.name ?? '');
       return present !== undefined && isStaleClaim(set, present, ordinal);
@@ -27,7 +28,7 @@ export class MemberClaims {
   }
 
   /** Creates what is missing. Throws when a claim is being deleted: a pod on it would be stuck. */
-  async ensure(set: StatefulSet, ordinal: number, report: ClaimReport): Promise<void> {
+  async ensure(set: Stored<StatefulSet>, ordinal: number, report: ClaimReport): Promise<void> {
     for (const claim of claimsOf(set, ordinal)) {
       const { namespace = '', name = '' } = claim.metadata;
       const present = this.claims.get(namespace, name);
@@ -45,7 +46,7 @@ export class MemberClaims {
   }
 
   /** Brings the owners of a member's claims in line with the policy and with whether the member is in range. */
-  async settle(set: StatefulSet, ordinal: number, pod: Pod): Promise<void> {
+  async settle(set: Stored<StatefulSet>, ordinal: number, pod: Stored<Pod>): Promise<void> {
     for (const { metadata } of claimsOf(set, ordinal)) {
       const present = this.claims.get(metadata.namespace ?? '', metadata.name ?? '');
       if (!present || isForeignClaim(set, present, ordinal)) continue;

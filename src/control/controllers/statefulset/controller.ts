@@ -49,7 +49,7 @@ class StatefulSetReconciler {
   private readonly pods: Informer<Pod>;
   private readonly claims: MemberClaims;
   private readonly history: RevisionHistory;
-  private readonly written: SeenWrites<Pod>;
+  private readonly written: SeenWrites<Stored<Pod>>;
   private readonly rejected: RejectedPods;
 
   constructor(
@@ -136,7 +136,7 @@ class StatefulSetReconciler {
     }
   }
 
-  private async settle(key: string, set: StatefulSet, selects: LabelMatcher): Promise<ReconcileResult | void> {
+  private async settle(key: string, set: Stored<StatefulSet>, selects: LabelMatcher): Promise<ReconcileResult | void> {
     const pods = await this.membersOf(set, selects);
     const revisions = await this.history.settle(set, selects, set.status?.collisionCount ?? 0);
     const { update, collisionCount } = revisions;
@@ -164,7 +164,7 @@ class StatefulSetReconciler {
   }
 
   /** Only pods with a member's name can be members, whatever their labels. */
-  private membersOf(set: StatefulSet, selects: LabelMatcher): Promise<Pod[]> {
+  private membersOf(set: Stored<StatefulSet>, selects: LabelMatcher): Promise<Stored<Pod>[]> {
     const named = (pod: Pod) => ordinalOf(set, pod.metadata.name) !== undefined;
     return claim<Pod>({
       client: this.deps.client,
@@ -191,7 +191,7 @@ class StatefulSetReconciler {
    * Runs the actions in order if the set requires it (there is then only one), otherwise in batches. Returns true if it
    * must wait for a claim.
    */
-  private async execute(key: string, set: StatefulSet, actions: readonly Action[]): Promise<boolean> {
+  private async execute(key: string, set: Stored<StatefulSet>, actions: readonly Action[]): Promise<boolean> {
     let stale = false;
     for (let i = 0; i < actions.length; i += BATCH) {
       const outcomes = await Promise.allSettled(
@@ -206,7 +206,7 @@ class StatefulSetReconciler {
   }
 
   /** False when it has to wait. */
-  private async act(key: string, set: StatefulSet, action: Action): Promise<boolean> {
+  private async act(key: string, set: Stored<StatefulSet>, action: Action): Promise<boolean> {
     switch (action.type) {
       case 'create':
         if (this.claims.areStale(set, action.ordinal)) return false;
@@ -222,7 +222,7 @@ class StatefulSetReconciler {
     }
   }
 
-  private async create(key: string, set: StatefulSet, pod: Pod, ordinal: number): Promise<void> {
+  private async create(key: string, set: Stored<StatefulSet>, pod: Pod, ordinal: number): Promise<void> {
     const name = pod.metadata.name ?? '';
     await this.ensureClaims(set, name, ordinal);
     this.rejected.creating(set, name);
@@ -242,7 +242,7 @@ class StatefulSetReconciler {
     }
   }
 
-  private ensureClaims(set: StatefulSet, podName: string, ordinal: number): Promise<void> {
+  private ensureClaims(set: Stored<StatefulSet>, podName: string, ordinal: number): Promise<void> {
     return this.claims.ensure(set, ordinal, ({ metadata }, error) => {
       const what = `Claim ${metadata.name} Pod ${podName}`;
       if (error !== undefined) return this.failed(set, 'create', what, error);
@@ -251,9 +251,9 @@ class StatefulSetReconciler {
     });
   }
 
-  private async mend(key: string, set: StatefulSet, action: Action & { type: 'mend' }): Promise<void> {
+  private async mend(key: string, set: Stored<StatefulSet>, action: Action & { type: 'mend' }): Promise<void> {
     const { pod, ordinal, changed } = action;
-    const name = pod.metadata.name ?? '';
+    const name = pod.metadata.name;
     if (pod.status?.phase === 'Pending' || changed) await this.ensureClaims(set, name, ordinal);
     await this.claims.settle(set, ordinal, pod);
     if (!changed) return;
@@ -272,7 +272,7 @@ class StatefulSetReconciler {
   }
 
   private async remove(key: string, set: StatefulSet, { pod, why }: Action & { type: 'delete' }): Promise<void> {
-    const { namespace = '', name = '', uid = '' } = pod.metadata;
+    const { namespace, name, uid } = pod.metadata;
     try {
       await this.deps.client.delete(PODS, namespace, name, { preconditions: { uid } });
       // The Event is recorded only after the deletion; if the deletion is refused, it would otherwise repeat forever.
@@ -306,7 +306,7 @@ class StatefulSetReconciler {
   }
 }
 
-const revision = (of: ControllerRevision) => ({ name: of.metadata.name ?? '', template: templateOf(of) });
+const revision = (of: Stored<ControllerRevision>) => ({ name: of.metadata.name, template: templateOf(of) });
 
 /** Whether the error means that this partition may not do that, or cannot at the moment. */
 const isRefused = (error: unknown): boolean => error instanceof ApiError && error.code === 503;

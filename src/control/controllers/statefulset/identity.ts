@@ -1,5 +1,5 @@
 /** What makes a pod the member of a StatefulSet with one ordinal: name, labels, host name and claims. Pure. */
-import { controllerOf, type OwnerReference } from '../../../api/object.js';
+import { controllerOf, type OwnerReference, type Stored } from '../../../api/object.js';
 import { STATEFULSETS } from '../../../api/resource.js';
 import type { StatefulSet } from '../../../api/types/apps-v1.js';
 import type { PersistentVolumeClaim, Pod, PodTemplateSpec, Volume } from '../../../api/types/core-v1.js';
@@ -11,7 +11,7 @@ export const POD_INDEX_LABEL = 'apps.kubernetes.io/pod-index';
 
 export const wished = ({ spec }: StatefulSet): number => spec?.replicas ?? 1;
 export const startOf = ({ spec }: StatefulSet): number => spec?.ordinals?.start ?? 0;
-export const nameOf = ({ metadata }: StatefulSet, ordinal: number): string => `${metadata.name ?? ''}-${ordinal}`;
+export const nameOf = ({ metadata }: Stored<StatefulSet>, ordinal: number): string => `${metadata.name}-${ordinal}`;
 
 /** The ordinal in a pod's name; undefined when the name is not one of this set. */
 export function ordinalOf(set: StatefulSet, podName: string | undefined): number | undefined {
@@ -23,16 +23,16 @@ export const isInRange = (set: StatefulSet, ordinal: number): boolean =>
   ordinal >= startOf(set) && ordinal < startOf(set) + wished(set);
 
 /** A new pod for the ordinal, from the template of one revision. */
-export function podOf(set: StatefulSet, template: PodTemplateSpec, revision: string, ordinal: number): Pod {
+export function podOf(set: Stored<StatefulSet>, template: PodTemplateSpec, revision: string, ordinal: number): Pod {
   const { metadata, spec } = structuredClone(template);
   const { labels, annotations, finalizers } = metadata ?? {};
   const pod: Pod = {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
-      namespace: set.metadata.namespace ?? '',
+      namespace: set.metadata.namespace,
       name: nameOf(set, ordinal),
-      generateName: `${set.metadata.name ?? ''}-`,
+      generateName: `${set.metadata.name}-`,
       labels: { ...labels, [REVISION_LABEL]: revision },
       ...(annotations ? { annotations } : {}),
       ...(finalizers ? { finalizers } : {}),
@@ -48,7 +48,7 @@ export function podOf(set: StatefulSet, template: PodTemplateSpec, revision: str
 }
 
 /** The pod with what its identity needs; the pod itself when it has it. */
-export function withIdentity(set: StatefulSet, pod: Pod, ordinal: number): Pod {
+export function withIdentity<T extends Pod>(set: Stored<StatefulSet>, pod: T, ordinal: number): T {
   const name = nameOf(set, ordinal);
   const labels = pod.metadata.labels;
   const present = pod.spec?.volumes ?? [];
@@ -66,7 +66,7 @@ export function withIdentity(set: StatefulSet, pod: Pod, ordinal: number): Pod {
 }
 
 /** The claims' volumes before the others; the given list itself when it has them all. */
-function withClaims(set: StatefulSet, present: Volume[], ordinal: number): Volume[] {
+function withClaims(set: Stored<StatefulSet>, present: Volume[], ordinal: number): Volume[] {
   const claims = (set.spec?.volumeClaimTemplates ?? []).map(({ metadata }) => ({
     name: metadata.name ?? '',
     persistentVolumeClaim: { claimName: claimName(set, metadata.name ?? '', ordinal) },
@@ -80,10 +80,11 @@ function withClaims(set: StatefulSet, present: Volume[], ordinal: number): Volum
   return [...claims, ...present.filter(({ name }) => !names.has(name))];
 }
 
-const claimName = (set: StatefulSet, template: string, ordinal: number) => `${template}-${nameOf(set, ordinal)}`;
+const claimName = (set: Stored<StatefulSet>, template: string, ordinal: number) =>
+  `${template}-${nameOf(set, ordinal)}`;
 
 /** The claims of one member, as they are made when they are missing. */
-export function claimsOf(set: StatefulSet, ordinal: number): PersistentVolumeClaim[] {
+export function claimsOf(set: Stored<StatefulSet>, ordinal: number): PersistentVolumeClaim[] {
   return (set.spec?.volumeClaimTemplates ?? []).map((template) => {
     const { metadata, spec } = structuredClone(template);
     const { annotations, labels, finalizers } = metadata;
@@ -92,7 +93,7 @@ export function claimsOf(set: StatefulSet, ordinal: number): PersistentVolumeCla
       apiVersion: 'v1',
       kind: 'PersistentVolumeClaim',
       metadata: {
-        namespace: set.metadata.namespace ?? '',
+        namespace: set.metadata.namespace,
         name: claimName(set, metadata.name ?? '', ordinal),
         labels: { ...labels, ...set.spec?.selector.matchLabels },
         ...(annotations ? { annotations } : {}),
@@ -109,9 +110,9 @@ export function claimsOf(set: StatefulSet, ordinal: number): PersistentVolumeCla
  * away and claims are deleted on scale-down. `present` holds the current owners; those that are neither are kept.
  */
 export function claimOwners(
-  set: StatefulSet,
+  set: Stored<StatefulSet>,
   ordinal: number,
-  pod: Pod | undefined,
+  pod: Stored<Pod> | undefined,
   present: readonly OwnerReference[],
 ): OwnerReference[] {
   const policy = set.spec?.persistentVolumeClaimRetentionPolicy;
@@ -125,8 +126,8 @@ export function claimOwners(
     others.push({
       apiVersion: 'v1',
       kind: 'Pod',
-      name: pod.metadata.name ?? '',
-      uid: pod.metadata.uid ?? '',
+      name: pod.metadata.name,
+      uid: pod.metadata.uid,
       controller: true,
       blockOwnerDeletion: true,
     });
@@ -136,14 +137,14 @@ export function claimOwners(
 }
 
 /** Whether a claim's owners are managed elsewhere: its controller is neither the set nor its pod. */
-export function isForeignClaim(set: StatefulSet, claim: PersistentVolumeClaim, ordinal: number): boolean {
+export function isForeignClaim(set: Stored<StatefulSet>, claim: PersistentVolumeClaim, ordinal: number): boolean {
   const owner = controllerOf(claim);
   if (!owner || owner.uid === set.metadata.uid) return false;
   return !(owner.kind === 'Pod' && owner.name === nameOf(set, ordinal));
 }
 
 /** Owned by an earlier pod of this name: the collector is about to take it, and a new pod must not get hold of it. */
-export function isStaleClaim(set: StatefulSet, claim: PersistentVolumeClaim, ordinal: number): boolean {
+export function isStaleClaim(set: Stored<StatefulSet>, claim: PersistentVolumeClaim, ordinal: number): boolean {
   return (claim.metadata.ownerReferences ?? []).some(
     ({ kind, name }) => kind === 'Pod' && name === nameOf(set, ordinal),
   );

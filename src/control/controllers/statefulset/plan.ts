@@ -10,6 +10,7 @@
  * | pods beyond the range, highest first | deleted, each when those below are healthy |
  * | rolling update, highest first down to the partition | one that is not of the update's revision is deleted when those above are healthy |
  */
+import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import type { StatefulSet, StatefulSetStatus } from '../../../api/types/apps-v1.js';
 import type { Pod, PodTemplateSpec } from '../../../api/types/core-v1.js';
@@ -23,9 +24,9 @@ export interface Revision {
 }
 
 export interface PlanInput {
-  readonly set: StatefulSet;
+  readonly set: Stored<StatefulSet>;
   /** The StatefulSet's pods. */
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   /** What pods below the partition are made of. */
   readonly current: Revision;
   readonly update: Revision;
@@ -36,10 +37,10 @@ export interface PlanInput {
 export type Action =
   | { readonly type: 'create'; readonly pod: Pod; readonly ordinal: number }
   /** The pod as it should be. Its claims are brought in line with the retention policy as well. */
-  | { readonly type: 'mend'; readonly pod: Pod; readonly ordinal: number; readonly changed: boolean }
+  | { readonly type: 'mend'; readonly pod: Stored<Pod>; readonly ordinal: number; readonly changed: boolean }
   | {
       readonly type: 'delete';
-      readonly pod: Pod;
+      readonly pod: Stored<Pod>;
       readonly ordinal: number;
       readonly why: 'failed' | 'succeeded' | 'surplus' | 'outdated';
     };
@@ -53,7 +54,7 @@ export interface StatefulSetPlan {
 
 interface Member {
   readonly ordinal: number;
-  readonly pod: Pod | undefined;
+  readonly pod: Stored<Pod> | undefined;
 }
 
 /** Pods created in one plan. Their arrival triggers the next plan. */
@@ -172,7 +173,7 @@ function revisionFor({ set, current, update }: PlanInput, ordinal: number): Revi
 function removeCondemned(
   input: PlanInput,
   members: readonly Member[],
-  condemned: readonly { ordinal: number; pod: Pod }[],
+  condemned: readonly { ordinal: number; pod: Stored<Pod> }[],
   actions: Action[],
 ): Progress {
   const ordered = isOrdered(input.set);

@@ -3,7 +3,7 @@
  * {@link planSnapshot}.
  */
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
-import { keyOf, splitKey, type KubeObject } from '../../../api/object.js';
+import { keyOf, splitKey, type KubeObject, type Stored } from '../../../api/object.js';
 import { DEFINITIONS } from '../../../api/customresources/status.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, type ResourceRef } from '../../../api/resource.js';
 import {
@@ -129,7 +129,7 @@ async function execute(deps: SharedDeps, snapshot: VolumeSnapshot, step: Snapsho
       return;
     case 'mark-content': {
       const patch = { metadata: { annotations: { [BEING_DELETED]: 'yes' } } };
-      await unlessGone(client.patch(VOLUMESNAPSHOTCONTENTS, '', step.content.metadata.name ?? '', 'merge', patch));
+      await unlessGone(client.patch(VOLUMESNAPSHOTCONTENTS, '', step.content.metadata.name, 'merge', patch));
       return;
     }
     case 'delete-content':
@@ -180,8 +180,8 @@ async function execute(deps: SharedDeps, snapshot: VolumeSnapshot, step: Snapsho
   }
 }
 
-async function deleteContent({ client }: SharedDeps, content: VolumeSnapshotContent): Promise<void> {
-  const { name = '', uid = '' } = content.metadata;
+async function deleteContent({ client }: SharedDeps, content: Stored<VolumeSnapshotContent>): Promise<void> {
+  const { name, uid } = content.metadata;
   if (!isDeletionRecorded(content)) {
     const patch = { metadata: { annotations: { [DELETION_RECORDED]: uid } } };
     await unlessGone(client.patch(VOLUMESNAPSHOTCONTENTS, '', name, 'merge', patch));

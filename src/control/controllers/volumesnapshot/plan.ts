@@ -13,6 +13,7 @@
  * | its content says something new | that is shown |
  */
 import { isDeepStrictEqual } from 'node:util';
+import type { Stored } from '../../../api/object.js';
 import { newestDefault } from '../../../api/default-object.js';
 import { Quantity } from '../../../api/quantity.js';
 import { boundVolumeOf } from '../../../api/storage/claims.js';
@@ -35,8 +36,8 @@ export type SnapshotStep =
   | { readonly type: 'protect' }
   | { readonly type: 'release' }
   | { readonly type: 'in-use' }
-  | { readonly type: 'mark-content'; readonly content: VolumeSnapshotContent }
-  | { readonly type: 'delete-content'; readonly content: VolumeSnapshotContent }
+  | { readonly type: 'mark-content'; readonly content: Stored<VolumeSnapshotContent> }
+  | { readonly type: 'delete-content'; readonly content: Stored<VolumeSnapshotContent> }
   | { readonly type: 'classify'; readonly className: string }
   | { readonly type: 'create-content'; readonly content: VolumeSnapshotContent }
   | { readonly type: 'claim-content'; readonly content: VolumeSnapshotContent }
@@ -48,7 +49,7 @@ export interface SnapshotView {
   /** Returns the claims in the snapshot's namespace. */
   claims(): readonly PersistentVolumeClaim[];
   volume(name: string): PersistentVolume | undefined;
-  content(name: string): VolumeSnapshotContent | undefined;
+  content(name: string): Stored<VolumeSnapshotContent> | undefined;
   classes(): readonly VolumeSnapshotClass[];
 }
 
@@ -60,7 +61,7 @@ const fail = (message: string): SnapshotStep => ({ type: 'fail', message });
 const contentNameOf = ({ metadata, spec }: VolumeSnapshot): string =>
   spec.source.volumeSnapshotContentName ?? `snapcontent-${metadata.uid}`;
 
-export function planSnapshot(snapshot: VolumeSnapshot, view: SnapshotView): SnapshotStep {
+export function planSnapshot(snapshot: Stored<VolumeSnapshot>, view: SnapshotView): SnapshotStep {
   const { metadata, spec } = snapshot;
   const content = view.content(contentNameOf(snapshot));
   const { finalizers = [] } = metadata;
@@ -88,7 +89,7 @@ export function planSnapshot(snapshot: VolumeSnapshot, view: SnapshotView): Snap
  * Returns a content that was created elsewhere, or that another snapshot has left, in the form that the driver's side
  * needs.
  */
-function claimedBy(snapshot: VolumeSnapshot, content: VolumeSnapshotContent): VolumeSnapshotContent {
+function claimedBy(snapshot: Stored<VolumeSnapshot>, content: VolumeSnapshotContent): VolumeSnapshotContent {
   const { metadata, spec } = content;
   if (metadata.deletionTimestamp) return content;
   const { [BEING_DELETED]: mark, ...annotations } = metadata.annotations ?? {};
@@ -100,14 +101,14 @@ function claimedBy(snapshot: VolumeSnapshot, content: VolumeSnapshotContent): Vo
     spec: {
       ...spec,
       ...(className === undefined ? {} : { volumeSnapshotClassName: className }),
-      volumeSnapshotRef: { ...spec.volumeSnapshotRef, uid: snapshot.metadata.uid ?? '' },
+      volumeSnapshotRef: { ...spec.volumeSnapshotRef, uid: snapshot.metadata.uid },
     },
   };
 }
 
 function planLeaving(
   snapshot: VolumeSnapshot,
-  content: VolumeSnapshotContent | undefined,
+  content: Stored<VolumeSnapshotContent> | undefined,
   view: SnapshotView,
 ): SnapshotStep {
   if (!content || !isContentOf(content, snapshot)) return { type: 'release' };

@@ -28,7 +28,7 @@ export class DeviceBinder {
 
   /** Resolves when the scheduler's own view shows all claims reserved and ready. */
   async bind(
-    pod: Pod,
+    pod: Stored<Pod>,
     allocations: ReadonlyMap<ResourceClaim, AllocationResult>,
     extended: ExtendedClaim | undefined,
     signal: AbortSignal,
@@ -43,7 +43,7 @@ export class DeviceBinder {
       written.push(await this.reserve(pod, stored, allocation));
     }
     if (status || pod.status?.extendedResourceClaimStatus) {
-      const { namespace = '', name = '', uid } = pod.metadata;
+      const { namespace, name, uid } = pod.metadata;
       const patch = { metadata: { uid }, status: { extendedResourceClaimStatus: status } };
       await client.patch(PODS, namespace, name, 'merge', patch, { subresource: 'status' });
     }
@@ -70,7 +70,11 @@ export class DeviceBinder {
     }
   }
 
-  private async reserve(pod: Pod, known: ResourceClaim, allocation: AllocationResult): Promise<Stored<ResourceClaim>> {
+  private async reserve(
+    pod: Stored<Pod>,
+    known: ResourceClaim,
+    allocation: AllocationResult,
+  ): Promise<Stored<ResourceClaim>> {
     const { client } = this.deps;
     const { namespace = '', name = '', uid } = known.metadata;
     for (let tries = 1; ; tries++) {
@@ -101,7 +105,7 @@ export class DeviceBinder {
     const stateOf = (claim: Stored<ResourceClaim>): 'ready' | 'waiting' | Error => {
       const { namespace, name, resourceVersion } = claim.metadata;
       const current = this.view.claims.get(namespace, name);
-      if (current && BigInt(current.metadata.resourceVersion ?? '0') >= BigInt(resourceVersion)) seen.add(claim);
+      if (current && BigInt(current.metadata.resourceVersion) >= BigInt(resourceVersion)) seen.add(claim);
       if (!seen.has(claim)) return 'waiting';
       if (!current || !isReservedFor(current, pod)) return new Error(`claim ${name} lost its reservation`);
       const state = bindingStateOf(current, this.deps.clock.nowMs());

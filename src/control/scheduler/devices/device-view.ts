@@ -23,8 +23,10 @@ export class DeviceView {
   private readonly listeners = new Set<() => void>();
 
   constructor(deps: InformerDeps) {
-    const extendedOf = (claim: ResourceClaim) =>
-      claim.metadata.annotations?.[EXTENDED_CLAIM_ANNOTATION] ? [controllerOf(claim)?.uid ?? ''] : [];
+    const extendedOf = (claim: ResourceClaim) => {
+      const owner = controllerOf(claim);
+      return owner && claim.metadata.annotations?.[EXTENDED_CLAIM_ANNOTATION] ? [owner.uid] : [];
+    };
     const resource = ({ spec }: DeviceClass) => (spec?.extendedResourceName ? [spec.extendedResourceName] : []);
     this.claims = new Informer(deps, RESOURCECLAIMS, { indexes: { extendedOf } });
     this.classes = new Informer(deps, DEVICECLASSES, { indexes: { resource } });
@@ -64,9 +66,9 @@ export class DeviceView {
   }
 
   /** What earlier attempts made for the pod's extended resources. */
-  extendedClaimsOf({ metadata }: Pod): Stored<ResourceClaim>[] {
+  extendedClaimsOf({ metadata }: Stored<Pod>): Stored<ResourceClaim>[] {
     return this.claims
-      .byIndex('extendedOf', metadata.uid ?? '')
+      .byIndex('extendedOf', metadata.uid)
       .filter((one) => one.metadata.namespace === metadata.namespace);
   }
 

@@ -119,7 +119,7 @@ export class DynamicResources {
     if (demand.obstacles.size + leftovers.length === 0) return undefined;
     const giveBack = async () => {
       // Another scheduler may have bound it, or a binding that seemed to fail.
-      if ((await this.deps.client.get(PODS, namespace, pod.metadata.name ?? '')).spec?.nodeName) return;
+      if ((await this.deps.client.get(PODS, namespace, pod.metadata.name)).spec?.nodeName) return;
       for (const claim of demand.obstacles) await binder.giveBack(pod, claim);
       for (const claim of leftovers) await binder.discard(claim);
     };

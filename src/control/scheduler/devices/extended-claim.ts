@@ -1,6 +1,7 @@
 /**
  * Pure: the ResourceClaim that represents those of a pod's extended resources that a DeviceClass provides (KEP-5004).
  */
+import type { Stored } from '../../../api/object.js';
 import { EXTENDED_CLAIM_ANNOTATION } from '../../../api/devices/claims.js';
 import type { ContainerExtendedResourceRequest, Pod } from '../../../api/types/core-v1.js';
 import type { DeviceRequest, ResourceClaim } from '../../../api/types/resource-v1.js';
@@ -15,7 +16,7 @@ export interface ExtendedClaim {
 /**
  * `classes` has the name of a class for each resource. An init container gets the devices of the containers after it.
  */
-export function extendedClaimOf(pod: Pod, classes: ReadonlyMap<string, string>): ExtendedClaim {
+export function extendedClaimOf(pod: Stored<Pod>, classes: ReadonlyMap<string, string>): ExtendedClaim {
   const { initContainers = [], containers = [] } = pod.spec ?? {};
   const all = [...initContainers, ...containers];
   const requests: DeviceRequest[] = [];
@@ -40,7 +41,7 @@ export function extendedClaimOf(pod: Pod, classes: ReadonlyMap<string, string>):
       give(own);
     }
   });
-  const { namespace = '', name = '', uid = '' } = pod.metadata;
+  const { namespace, name, uid } = pod.metadata;
   const metadata = {
     namespace,
     generateName: `${name.slice(0, 200).replace(/\.$/, '')}-extended-resources-`,

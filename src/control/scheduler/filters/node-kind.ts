@@ -2,6 +2,7 @@
  * Keeps pods off nodes that lack what they need: their operating system, the parts of an agent that an upstream kubelet
  * does not have, or a worker's right to NFS.
  */
+import type { Stored } from '../../../api/object.js';
 import { isUpstreamKubelet, OS_LABEL, suitsOperatingSystem } from '../../../api/skein/node-kinds.js';
 import { policySelecting } from '../../../api/policy-selection.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
@@ -27,22 +28,22 @@ export const UNUSUAL_NODES = {
 
 export interface NodeKindDeps {
   readonly nodes: Pick<Lister<Node>, 'byIndex'>;
-  readonly policies: Pick<Lister<NetworkPolicy>, 'list'>;
+  readonly policies: Pick<Lister<Stored<NetworkPolicy>>, 'list'>;
   readonly volumes: Pick<VolumeLister, 'claims' | 'volumes' | 'classes'>;
 }
 
-function usesOwnVolumes(pod: Pod, { claims, volumes, classes }: NodeKindDeps['volumes']): boolean {
+function usesOwnVolumes(pod: Stored<Pod>, { claims, volumes, classes }: NodeKindDeps['volumes']): boolean {
   return claimNamesOf(pod).some((name) => {
-    const claim = claims.get(pod.metadata.namespace ?? '', name);
+    const claim = claims.get(pod.metadata.namespace, name);
     if (!claim) return false;
     if (claim.spec?.volumeName) return volumes.get('', claim.spec.volumeName)?.spec?.csi?.driver === SKEIN_DRIVER;
     return classes.get('', storageClassOf(claim))?.provisioner === SKEIN_DRIVER;
   });
 }
 
-function usesNfs(pod: Pod, { claims, volumes, classes }: NodeKindDeps['volumes']): boolean {
+function usesNfs(pod: Stored<Pod>, { claims, volumes, classes }: NodeKindDeps['volumes']): boolean {
   return claimNamesOf(pod).some((name) => {
-    const claim = claims.get(pod.metadata.namespace ?? '', name);
+    const claim = claims.get(pod.metadata.namespace, name);
     if (!claim) return false;
     if (!claim.spec?.volumeName) return willBeSharedOverNfs(claim, classes.get('', storageClassOf(claim)));
     const volume = volumes.get('', claim.spec.volumeName);
@@ -51,9 +52,9 @@ function usesNfs(pod: Pod, { claims, volumes, classes }: NodeKindDeps['volumes']
 }
 
 export function nodeKind({ nodes, policies, volumes }: NodeKindDeps): Filter {
-  const onUpstreamKubelet = (pod: Pod): Verdict => {
+  const onUpstreamKubelet = (pod: Stored<Pod>): Verdict => {
     if (usesOwnVolumes(pod, volumes)) return NO_VOLUMES;
-    return policySelecting(pod, policies.list(pod.metadata.namespace ?? '')) ? NO_POLICIES : OK;
+    return policySelecting(pod, policies.list(pod.metadata.namespace)) ? NO_POLICIES : OK;
   };
   return {
     name: 'NodeKind',

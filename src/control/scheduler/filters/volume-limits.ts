@@ -1,4 +1,5 @@
 /** A node accepts as many volumes of a CSI driver as the driver reports as its limit (upstream's NodeVolumeLimits). */
+import type { Stored } from '../../../api/object.js';
 import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { NodeInfo } from '../node-info.js';
@@ -9,7 +10,7 @@ import { OK, refuse, type Filter } from './filter.js';
 const FULL = refuse('node(s) exceed max volume count', true);
 
 /** Volumes by driver; those that are to be made count as well. */
-function volumesOf(pod: Pod, view: VolumeLister): Map<string, Set<string>> {
+function volumesOf(pod: Stored<Pod>, view: VolumeLister): Map<string, Set<string>> {
   const found = new Map<string, Set<string>>();
   const add = (driver: string | undefined, name: string) => {
     if (driver === undefined || driver === SKEIN_DRIVER) return;
@@ -18,7 +19,7 @@ function volumesOf(pod: Pod, view: VolumeLister): Map<string, Set<string>> {
   };
   const claims = readPodClaims(pod, view);
   if (!claims || 'barred' in claims) return found;
-  for (const { spec, metadata } of claims.bound) add(spec?.csi?.driver, metadata.name ?? '');
+  for (const { spec, metadata } of claims.bound) add(spec?.csi?.driver, metadata.name);
   for (const { metadata, spec } of claims.open) {
     add(view.classes.get('', spec?.storageClassName ?? '')?.provisioner, `claim ${metadata.uid}`);
   }

@@ -2,6 +2,7 @@
  * The claims of one pod as the scheduler has to treat them (upstream's `GetPodVolumeClaims`), and what a node has for
  * them. Pure.
  */
+import type { Stored } from '../../../api/object.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
 import { labelMatcher } from '../../../api/selectors/label.js';
@@ -30,9 +31,9 @@ import type { VolumeLister } from './volume-view.js';
 
 export interface PodClaims {
   /** Volumes that are bound already. */
-  readonly bound: readonly PersistentVolume[];
+  readonly bound: readonly Stored<PersistentVolume>[];
   /** Claims that wait for the pod to have a node. */
-  readonly open: readonly PersistentVolumeClaim[];
+  readonly open: readonly Stored<PersistentVolumeClaim>[];
 }
 
 /** Why the pod can go nowhere now, in upstream's words. */
@@ -40,10 +41,10 @@ export interface Unschedulable {
   readonly barred: string;
 }
 
-export function readPodClaims(pod: Pod, view: VolumeLister): PodClaims | Unschedulable | undefined {
-  const { namespace = '' } = pod.metadata;
-  const bound: PersistentVolume[] = [];
-  const open: PersistentVolumeClaim[] = [];
+export function readPodClaims(pod: Stored<Pod>, view: VolumeLister): PodClaims | Unschedulable | undefined {
+  const { namespace } = pod.metadata;
+  const bound: Stored<PersistentVolume>[] = [];
+  const open: Stored<PersistentVolumeClaim>[] = [];
   for (const volume of pod.spec?.volumes ?? []) {
     const name = claimNameOf(pod, volume);
     if (name === undefined) continue;
@@ -75,8 +76,11 @@ export function readPodClaims(pod: Pod, view: VolumeLister): PodClaims | Unsched
 
 /** What a node has for the open claims: volumes that are there, and claims for which some are to be made. */
 export interface VolumeOffer {
-  readonly matched: readonly { readonly claim: PersistentVolumeClaim; readonly volume: PersistentVolume }[];
-  readonly toMake: readonly PersistentVolumeClaim[];
+  readonly matched: readonly {
+    readonly claim: Stored<PersistentVolumeClaim>;
+    readonly volume: Stored<PersistentVolume>;
+  }[];
+  readonly toMake: readonly Stored<PersistentVolumeClaim>[];
 }
 
 /**
@@ -84,13 +88,13 @@ export interface VolumeOffer {
  * @param mayProvision whether a node that was selected for a claim may still make its volume.
  */
 export function offerOf(
-  open: readonly PersistentVolumeClaim[],
+  open: readonly Stored<PersistentVolumeClaim>[],
   node: SelectableNode,
   view: VolumeLister,
   mayProvision: (node: string) => boolean,
 ): VolumeOffer | 'volume' | 'room' {
-  const matched: { claim: PersistentVolumeClaim; volume: PersistentVolume }[] = [];
-  const toMake: PersistentVolumeClaim[] = [];
+  const matched: { claim: Stored<PersistentVolumeClaim>; volume: Stored<PersistentVolume> }[] = [];
+  const toMake: Stored<PersistentVolumeClaim>[] = [];
   const taken = new Set(view.taken);
   const place = { name: node.name, labels: node.labels };
   for (const claim of open) {
@@ -101,7 +105,7 @@ export function offerOf(
     const volume =
       selected === undefined ? findMatchingVolume(claim, view.volumes.list(), { node: place, taken }) : undefined;
     if (volume) {
-      taken.add(volume.metadata.name ?? '');
+      taken.add(volume.metadata.name);
       matched.push({ claim, volume });
       continue;
     }
@@ -170,7 +174,7 @@ export function besideUsers(
     });
   const ofUnmade = open
     .filter((claim) => view.classes.get('', storageClassOf(claim))?.provisioner === SKEIN_DRIVER)
-    .map((claim) => usersOf(claim.metadata.name ?? ''));
+    .map((claim) => usersOf(claim.metadata.name));
   const [first, ...others] = [...ofReplicated, ...ofUnmade]
     .map((nodes) => nodes.filter(isAlive))
     .filter((nodes) => nodes.length > 0);
@@ -187,6 +191,5 @@ export const awaitedClaim = (
   isInUse: (claim: string) => boolean,
 ): PersistentVolumeClaim | undefined =>
   open.find(
-    (claim) =>
-      willBeSharedOverNfs(claim, view.classes.get('', storageClassOf(claim))) && isInUse(claim.metadata.name ?? ''),
+    (claim) => willBeSharedOverNfs(claim, view.classes.get('', storageClassOf(claim))) && isInUse(claim.metadata.name),
   );

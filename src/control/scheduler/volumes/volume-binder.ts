@@ -11,6 +11,7 @@
  * volumes for one claim (ADR 49). A minority therefore goes on waiting.
  */
 import type { Clock } from '../../../base/clock.js';
+import type { Stored } from '../../../api/object.js';
 import { isConflict } from '../../../api/errors.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import type { SelectableNode } from '../../../api/selectors/node.js';
@@ -52,12 +53,12 @@ export class VolumeBinder {
    * What the pod still needs on the node; undefined when everything is bound. Synchronous: no other pod gets the same
    * volumes.
    */
-  reserve(pod: Pod, node: SelectableNode): Reservation | undefined {
+  reserve(pod: Stored<Pod>, node: SelectableNode): Reservation | undefined {
     const claims = readPodClaims(pod, this.view);
     if (!claims || 'barred' in claims || claims.open.length === 0) return undefined;
     const offer = offerOf(claims.open, node, this.view, this.nodes.mayProvision);
     if (typeof offer === 'string') return { bind: () => Promise.reject(new Error('the volumes of the pod are taken')) };
-    const names = offer.matched.map(({ volume }) => volume.metadata.name ?? '');
+    const names = offer.matched.map(({ volume }) => volume.metadata.name);
     for (const name of names) this.view.taken.add(name);
     return {
       bind: async (signal) => {
@@ -76,7 +77,7 @@ export class VolumeBinder {
     const { client } = this.deps;
     for (const { claim, volume } of matched) {
       if (isReservedFor(volume, claim) && volume.spec?.claimRef?.uid) continue;
-      const { namespace = '', name = '', uid = '', resourceVersion = '' } = claim.metadata;
+      const { namespace, name, uid, resourceVersion } = claim.metadata;
       const chosen = volume.spec?.claimRef === undefined ? { [ANNOTATION.boundByController]: 'yes' } : {};
       await client.update(PERSISTENTVOLUMES, {
         ...volume,
@@ -89,15 +90,15 @@ export class VolumeBinder {
     }
     const selected = new Map<string, bigint>();
     for (const claim of toMake) {
-      const { uid = '', resourceVersion = '0' } = (await this.select(claim, node)).metadata;
+      const { uid, resourceVersion } = (await this.select(claim, node)).metadata;
       selected.set(uid, BigInt(resourceVersion));
     }
     return selected;
   }
 
-  private async select(claim: PersistentVolumeClaim, node: string): Promise<PersistentVolumeClaim> {
+  private async select(claim: Stored<PersistentVolumeClaim>, node: string): Promise<Stored<PersistentVolumeClaim>> {
     const { client } = this.deps;
-    const { namespace = '', name = '', uid } = claim.metadata;
+    const { namespace, name, uid } = claim.metadata;
     let current = claim;
     for (let tries = 1; annotationOf(current, ANNOTATION.selectedNode) !== node; tries++) {
       const annotations = { ...current.metadata.annotations, [ANNOTATION.selectedNode]: node };
@@ -114,7 +115,7 @@ export class VolumeBinder {
   }
 
   private settled(
-    open: readonly PersistentVolumeClaim[],
+    open: readonly Stored<PersistentVolumeClaim>[],
     node: SelectableNode,
     selected: ReadonlyMap<string, bigint>,
     signal: AbortSignal,
@@ -131,11 +132,11 @@ export class VolumeBinder {
 
   /** @param selected since when claims have their node: later they can have lost it. */
   private stateOf(
-    claim: PersistentVolumeClaim,
+    claim: Stored<PersistentVolumeClaim>,
     node: SelectableNode,
     selected: ReadonlyMap<string, bigint>,
   ): 'open' | 'bound' | Error {
-    const { namespace = '', name = '', uid = '' } = claim.metadata;
+    const { namespace, name, uid } = claim.metadata;
     const current = this.view.claims.get(namespace, name);
     if (current?.metadata.uid !== uid) return new Error(`binding volumes: persistentvolumeclaim "${name}" not found`);
     if (isFullyBound(current)) {
@@ -145,7 +146,7 @@ export class VolumeBinder {
       return new Error(`binding volumes: pv "${volume.metadata.name}" node affinity doesn't match node "${node.name}"`);
     }
     const since = selected.get(uid);
-    const isShown = since !== undefined && BigInt(current.metadata.resourceVersion ?? '0') >= since;
+    const isShown = since !== undefined && BigInt(current.metadata.resourceVersion) >= since;
     if (isShown && annotationOf(current, ANNOTATION.selectedNode) !== node.name) {
       return new Error(`binding volumes: provisioning failed for PVC "${name}"`);
     }

@@ -3,6 +3,7 @@
  * choice lives until its binding is over, one way or the other.
  */
 import type { Service } from '../../../base/lifecycle.js';
+import type { Stored } from '../../../api/object.js';
 import {
   CSIDRIVERS,
   CSINODES,
@@ -16,8 +17,8 @@ import type { CSIDriver, CSINode, CSIStorageCapacity, StorageClass } from '../..
 import { Informer, type Lister } from '../../../client/informer.js';
 
 export interface VolumeLister {
-  readonly claims: Pick<Lister<PersistentVolumeClaim>, 'get'>;
-  readonly volumes: Pick<Lister<PersistentVolume>, 'get' | 'list'>;
+  readonly claims: Pick<Lister<Stored<PersistentVolumeClaim>>, 'get'>;
+  readonly volumes: Pick<Lister<Stored<PersistentVolume>>, 'get' | 'list'>;
   readonly classes: Pick<Lister<StorageClass>, 'get'>;
   /** Absent where no drivers of others count. */
   readonly csiNodes?: Pick<Lister<CSINode>, 'get'>;

@@ -1,5 +1,6 @@
 /** One decision at a time on a cluster described by objects, without clock, API or loop. */
 import { seededRandom } from '../../../../src/base/random.js';
+import type { Stored } from '../../../../src/api/object.js';
 import type { Node, Pod } from '../../../../src/api/types/core-v1.js';
 import type { PodDisruptionBudget } from '../../../../src/api/types/policy-v1.js';
 import { ClusterState } from '../../../../src/control/scheduler/cluster-state.js';
@@ -35,18 +36,18 @@ export class Cluster {
     { filters: DEFAULT_FILTERS, scores: DEFAULT_SCORES, percentageOfNodesToScore: 0 },
   );
 
-  constructor(...nodes: Node[]) {
+  constructor(...nodes: Stored<Node>[]) {
     for (const node of nodes) this.state.upsertNode(node);
   }
 
   /** Puts a pod on a node whatever the rules say. */
-  put(node: string, ...pods: Pod[]): this {
+  put(node: string, ...pods: Stored<Pod>[]): this {
     for (const pod of pods) this.state.setPod(podInfoOf(pod), node);
     return this;
   }
 
   /** The chosen node's name, or upstream's text of the refusal. */
-  place(pod: Pod): string {
+  place(pod: Stored<Pod>): string {
     const placement = this.placer.place(podInfoOf(pod));
     if (placement.ok) return placement.node.name;
     const plan = planPreemption(placement.search, this.lookups, this.random);
@@ -54,13 +55,13 @@ export class Cluster {
   }
 
   /** Room is kept there for the pod. */
-  nominate(node: string, pod: Pod): this {
+  nominate(node: string, pod: Stored<Pod>): this {
     this.state.nominations.set(podInfoOf(pod), node);
     return this;
   }
 
   /** What would have to go: `node: victim, victim`; or why nothing helps. */
-  preempt(pod: Pod): string {
+  preempt(pod: Stored<Pod>): string {
     const placement = this.placer.place(podInfoOf(pod));
     if (placement.ok) return `fits on ${placement.node.name}`;
     const plan = planPreemption(placement.search, this.lookups, this.random);
@@ -69,7 +70,7 @@ export class Cluster {
   }
 
   /** Takes the placed pod of this name away. */
-  take(name: string): Pod {
+  take(name: string): Stored<Pod> {
     const info = this.state.placedPod(`default/${name}`);
     if (!info) throw new Error(`no pod ${name}`);
     this.state.removePod(info.key);
@@ -77,7 +78,7 @@ export class Cluster {
   }
 
   /** Whether the pod may go to that node. */
-  accepts(name: string, pod: Pod): boolean {
+  accepts(name: string, pod: Stored<Pod>): boolean {
     const node = this.state.node(name);
     return node !== undefined && new Search(podInfoOf(pod), this.state, DEFAULT_FILTERS).accepts(node);
   }
@@ -88,26 +89,26 @@ export class Cluster {
   }
 
   /** Places and counts it there. */
-  run(pod: Pod): string {
+  run(pod: Stored<Pod>): string {
     const name = this.place(pod);
     this.put(name, pod);
     return name;
   }
 
   /** The first sentence of a refusal, without the one about preemption. */
-  why(pod: Pod): string {
+  why(pod: Stored<Pod>): string {
     return this.place(pod).replace(/ preemption: .*/, '');
   }
 
   /** The names of the nodes that the filters let through. */
-  fit(pod: Pod): string[] {
+  fit(pod: Stored<Pod>): string[] {
     const info = podInfoOf(pod);
     const filters = DEFAULT_FILTERS.flatMap((filter) => filter.prepare(info, this.state) ?? []);
     return this.state.nodes.filter((node) => filters.every((filter) => filter.check(node).ok)).map(({ name }) => name);
   }
 
   /** One score's value for each node. */
-  score(name: string, pod: Pod): Record<string, number> | undefined {
+  score(name: string, pod: Stored<Pod>): Record<string, number> | undefined {
     const score = DEFAULT_SCORES.find((each) => each.name === name);
     const context = { state: this.state, serviceSelector: () => undefined };
     const values = score?.score(podInfoOf(pod), this.state.nodes, context);

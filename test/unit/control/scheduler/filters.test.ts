@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../src/api/object.js';
 import type { NodeSelectorRequirement, Pod, Taint, Toleration } from '../../../../src/api/types/core-v1.js';
 import { Cluster } from './decisions.js';
 import { node, pod } from './objects.js';
@@ -88,7 +89,7 @@ describe('what keeps a pod from a node', () => {
       wanting({ matchExpressions: [{ key, operator, ...(values.length ? { values } : {}) }] });
     const cluster = two({ n: '5', disk: 'ssd' }, { n: 'many' });
 
-    const cases: [string, Pod, string[]][] = [
+    const cases: [string, Stored<Pod>, string[]][] = [
       ['In', by('disk', 'In', 'hdd', 'ssd'), ['a']],
       ['NotIn, which a missing label satisfies', by('disk', 'NotIn', 'ssd'), ['b']],
       ['Exists', by('disk', 'Exists'), ['a']],
@@ -132,7 +133,7 @@ describe('what keeps a pod from a node', () => {
       const wants = wanting({ matchFields: [{ key: 'metadata.name', operator: 'In', values: ['b'] }] });
       const big = { ...wants, spec: { ...wants.spec, ...pod('q', { cpu: '2' }).spec, affinity: wants.spec?.affinity } };
       assert.equal(
-        full.why(big as Pod),
+        full.why(big as Stored<Pod>),
         "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) didn't satisfy plugin(s) [NodeAffinity].",
       );
       assert.equal(full.place(wants), 'b');
@@ -159,7 +160,7 @@ describe('what keeps a pod from a node', () => {
     it('are free again with their pod, and are the container ports on the host network', () => {
       const cluster = new Cluster(node('a')).put('a', using('holder', at(80)));
       const hosted = using('p', { containerPort: 80 });
-      const onHost = { ...hosted, spec: { ...hosted.spec, hostNetwork: true } } as Pod;
+      const onHost = { ...hosted, spec: { ...hosted.spec, hostNetwork: true } } as Stored<Pod>;
       assert.match(cluster.why(onHost), /1 node\(s\) didn't have free ports for the requested pod ports\.$/);
       cluster.state.removePod('default/holder');
       assert.equal(cluster.place(onHost), 'a');
@@ -341,7 +342,7 @@ describe('what keeps a pod from a node', () => {
       assert.deepEqual(tainted().fit(constrained('p', { nodeTaintsPolicy: 'Honor' })), ['a1']);
       const only = (policy: object) => {
         const wants = constrained('p', policy);
-        return { ...wants, spec: { ...wants.spec, nodeSelector: { zone: 'a' } } } as Pod;
+        return { ...wants, spec: { ...wants.spec, nodeSelector: { zone: 'a' } } } as Stored<Pod>;
       };
       const cluster = zoned().put('a1', constrained('x'));
       assert.deepEqual(cluster.fit(only({})), ['a1']);

@@ -1,12 +1,14 @@
 /** Small makers of the objects that scheduler tests need. */
+import type { Stored } from '../../../../src/api/object.js';
 import type { Node, Pod, PodSpec, Taint } from '../../../../src/api/types/core-v1.js';
+import { stored } from '../../../support/stored.js';
 
 export function node(
   name: string,
   allocatable: Record<string, string> = {},
   extra: { labels?: Record<string, string>; taints?: Taint[]; unschedulable?: boolean } = {},
-): Node {
-  return {
+): Stored<Node> {
+  return stored({
     apiVersion: 'v1',
     kind: 'Node',
     metadata: { name, labels: { 'kubernetes.io/hostname': name, ...extra.labels } },
@@ -15,7 +17,7 @@ export function node(
       ...(extra.unschedulable ? { unschedulable: true } : {}),
     },
     status: { allocatable: { cpu: '4', memory: '8Gi', pods: '110', ...allocatable } },
-  } as Node;
+  } as Node);
 }
 
 export function pod(
@@ -23,12 +25,12 @@ export function pod(
   requests: Record<string, string> = {},
   spec: Partial<PodSpec> = {},
   labels: Record<string, string> = {},
-): Pod {
-  return {
+): Stored<Pod> {
+  return stored({
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: { name, namespace: 'default', labels, uid: `uid-${name}` },
     spec: { containers: [{ name: 'main', image: 'app', resources: { requests } }], ...spec },
     status: { phase: 'Pending' },
-  } as Pod;
+  } as Pod);
 }

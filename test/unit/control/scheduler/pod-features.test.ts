@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../src/api/object.js';
 import type { Node, Pod } from '../../../../src/api/types/core-v1.js';
 import { podInfoOf } from '../../../../src/control/scheduler/pod-info.js';
 import { featureStatus } from '../../../../src/node/kubelet/node-features.js';
 import { Cluster } from './decisions.js';
 import { node, pod } from './objects.js';
+import { stored } from '../../../support/stored.js';
 
 const ALL = {
   userNamespaces: true,
@@ -14,10 +16,10 @@ const ALL = {
   podLimits: true,
 };
 
-function nodeWith(name: string, kubeletVersion: string, features: Partial<typeof ALL>): Node {
+function nodeWith(name: string, kubeletVersion: string, features: Partial<typeof ALL>): Stored<Node> {
   const plain = node(name);
   const status = { ...plain.status, ...featureStatus({ ...ALL, ...features }), nodeInfo: { kubeletVersion } };
-  return { ...plain, status } as Node;
+  return { ...plain, status } as Stored<Node>;
 }
 
 describe('the scheduler and the features of nodes', () => {
@@ -57,7 +59,7 @@ describe('the scheduler and a pod that is being resized', () => {
     const resized = pod('p', { cpu: desired });
     const { name } = resized.spec!.containers[0]!;
     const status = { conditions, containerStatuses: [{ name, resources: { requests: { cpu: actual } } }] };
-    return podInfoOf({ ...resized, metadata: { ...resized.metadata, generation: 3 }, status } as unknown as Pod)
+    return podInfoOf(stored({ ...resized, metadata: { ...resized.metadata, generation: 3 }, status } as unknown as Pod))
       .requests.cpu;
   }
   const infeasible = (observedGeneration: number) => [

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { seededRandom } from '../../../../src/base/random.js';
+import type { Stored } from '../../../../src/api/object.js';
 import type { Pod, PodSpec } from '../../../../src/api/types/core-v1.js';
 import type { PodDisruptionBudget } from '../../../../src/api/types/policy-v1.js';
 import { Cluster } from './decisions.js';
@@ -8,11 +9,14 @@ import { node, pod } from './objects.js';
 const HOST = 'kubernetes.io/hostname';
 
 /** A pod that wants so many of the node's four CPUs. */
-function of(priority: number, name: string, cpu: string, spec: Partial<PodSpec> = {}, labels = {}): Pod {
+function of(priority: number, name: string, cpu: string, spec: Partial<PodSpec> = {}, labels = {}): Stored<Pod> {
   return pod(name, { cpu }, { priority, ...spec }, labels);
 }
 
-const startedAt = (startTime: string, each: Pod): Pod => ({ ...each, status: { ...each.status, startTime } });
+const startedAt = (startTime: string, each: Stored<Pod>): Stored<Pod> => ({
+  ...each,
+  status: { ...each.status, startTime },
+});
 
 function budget(app: string, disruptionsAllowed: number, disrupted: string[] = []): PodDisruptionBudget {
   const disruptedPods = Object.fromEntries(disrupted.map((name) => [name, '2030-01-01T00:00:00Z']));
@@ -173,7 +177,7 @@ describe('preemption chooses victims', () => {
 });
 
 describe('preemption chooses the node', () => {
-  const two = (a: Pod[], b: Pod[]) =>
+  const two = (a: Stored<Pod>[], b: Stored<Pod>[]) =>
     new Cluster(node('a'), node('b'))
       .put('a', ...a)
       .put('b', ...b)
@@ -256,10 +260,13 @@ describe('a pod that was nominated for a node', () => {
 
   it('waits for victims that terminate, unless the node became impossible or they end for another reason', () => {
     const p = of(5, 'p', '4');
-    const going = (reason: string): Pod => {
+    const going = (reason: string): Stored<Pod> => {
       const victim = of(0, 'victim', '4');
       victim.metadata.deletionTimestamp = '2030-01-01T00:00:00Z';
-      return { ...victim, status: { conditions: [{ type: 'DisruptionTarget', status: 'True', reason }] } } as Pod;
+      return {
+        ...victim,
+        status: { conditions: [{ type: 'DisruptionTarget', status: 'True', reason }] },
+      } as Stored<Pod>;
     };
     const cluster = new Cluster(node('a'), node('b')).put('a', going('PreemptionByScheduler'));
     cluster.put('b', of(0, 'other', '4')).nominate('a', p);

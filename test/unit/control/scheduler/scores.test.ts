@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../src/api/object.js';
 import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { enoughNodes } from '../../../../src/control/scheduler/placement.js';
 import { Cluster } from './decisions.js';
 import { node, pod } from './objects.js';
 
-const owned = (name: string, requests: Record<string, string> = {}): Pod => {
+const owned = (name: string, requests: Record<string, string> = {}): Stored<Pod> => {
   const made = pod(name, requests, {}, { app: 'web' });
   made.metadata.ownerReferences = [
     { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web', uid: 'rs-1', controller: true },

@@ -69,7 +69,7 @@ export function due(
  * once.
  */
 export const providerVersions = ({ byDns }: WantedCertificate): string =>
-  [...new Set([...byDns.values()].map(({ secret }) => secret.metadata.resourceVersion ?? ''))].toSorted().join(',');
+  [...new Set([...byDns.values()].map(({ secret }) => secret.metadata.resourceVersion))].toSorted().join(',');
 
 const wait = (ms: number): Due => ({ act: 'wait', ms: Math.min(ms, MAX_WAIT_MS) });
 

@@ -9,6 +9,7 @@ import {
   planApiServices,
 } from '../../../../../src/control/controllers/apiservices/plan.js';
 import { harness, type Harness } from '../harness.js';
+import { stored } from '../../../../support/stored.js';
 
 describe('APIServices of what is served here', () => {
   let h: Harness;
@@ -50,10 +51,10 @@ describe('APIServices of what is served here', () => {
   });
 
   it('leave those alone that users registered', () => {
-    const theirs: APIService = {
+    const theirs = stored<APIService>({
       metadata: { name: 'v1.custom.io' },
       spec: { groupPriorityMinimum: 1, versionPriority: 1 },
-    };
+    });
     assert.deepEqual(planApiServices([], [], [theirs]), { create: [], remove: [] });
   });
 

@@ -2,15 +2,17 @@ import assert from 'node:assert/strict';
 import type { PersistentVolume } from '../../../../../src/api/types/core-v1.js';
 import type { VolumeAttachment } from '../../../../../src/api/types/storage-v1.js';
 import { planAttachments } from '../../../../../src/control/controllers/attachdetach/plan.js';
+import { stored } from '../../../../support/stored.js';
 
 const volume = (mode: 'ReadWriteOnce' | 'ReadWriteMany'): PersistentVolume => ({
   metadata: { name: 'v' },
   spec: { accessModes: [mode], csi: { driver: 'd', volumeHandle: 'h' } },
 });
-const at = (nodeName: string): VolumeAttachment => ({
-  metadata: { name: `at-${nodeName}` },
-  spec: { attacher: 'd', nodeName, source: { persistentVolumeName: 'v' } },
-});
+const at = (nodeName: string) =>
+  stored<VolumeAttachment>({
+    metadata: { name: `at-${nodeName}` },
+    spec: { attacher: 'd', nodeName, source: { persistentVolumeName: 'v' } },
+  });
 
 describe('attachments of a volume', () => {
   const cases: {

@@ -1,21 +1,25 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../../src/api/object.js';
 import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import type { PodDisruptionBudgetSpec, PodDisruptionBudgetStatus } from '../../../../../src/api/types/policy-v1.js';
 import { failSafe, planBudget, staleDisruptionInMs } from '../../../../../src/control/controllers/disruption/plan.js';
+import { stored } from '../../../../support/stored.js';
 
 const NOW = Date.parse('2026-01-01T00:10:00Z');
 const at = (agoMs: number) => new Date(NOW - agoMs).toISOString().replace('.000', '');
 
-function pods(ready: number, unready = 0): Pod[] {
-  return Array.from({ length: ready + unready }, (_, i) => ({
-    metadata: { namespace: 'ns', name: `p${i}` },
-    status: { phase: 'Running' as const, conditions: [{ type: 'Ready', status: i < ready ? 'True' : 'False' }] },
-  }));
+function pods(ready: number, unready = 0): Stored<Pod>[] {
+  return Array.from({ length: ready + unready }, (_, i) =>
+    stored<Pod>({
+      metadata: { namespace: 'ns', name: `p${i}` },
+      status: { phase: 'Running' as const, conditions: [{ type: 'Ready', status: i < ready ? 'True' : 'False' }] },
+    }),
+  );
 }
 
 const plan = (
   spec: Partial<PodDisruptionBudgetSpec>,
-  present: Pod[],
+  present: Stored<Pod>[],
   scale: number,
   status?: PodDisruptionBudgetStatus,
 ) =>
@@ -27,7 +31,7 @@ const plan = (
   });
 
 describe('the plan of a disruption budget', () => {
-  const rows: [string, Partial<PodDisruptionBudgetSpec>, Pod[], number, [number, number, number, number]][] = [
+  const rows: [string, Partial<PodDisruptionBudgetSpec>, Stored<Pod>[], number, [number, number, number, number]][] = [
     // what, spec, pods, scale: expected, desired, current, allowed
     ['a number that must stay is of the pods that are there', { minAvailable: 2 }, pods(3), 9, [3, 2, 3, 1]],
     ['unready pods are not healthy', { minAvailable: 2 }, pods(2, 1), 9, [3, 2, 2, 0]],

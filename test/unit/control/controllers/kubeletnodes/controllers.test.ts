@@ -8,6 +8,7 @@ import { networkData } from '../../../../../src/control/controllers/kubeletnodes
 import { policyWarningsController } from '../../../../../src/control/controllers/kubeletnodes/policy-warnings.js';
 import { stateOf } from '../../../../../src/control/controllers/loadbalancer/nodes.js';
 import { harness, type Harness } from '../harness.js';
+import { stored } from '../../../../support/stored.js';
 
 describe('controllers for upstream kubelets', () => {
   let h: Harness;
@@ -40,16 +41,17 @@ describe('controllers for upstream kubelets', () => {
       conditions: [{ type: 'Ready', status: 'True' }],
     };
     const isUsable = (labels: Record<string, string>) =>
-      stateOf({ metadata: { name: 'n', labels }, status } as Node).usable;
+      stateOf(stored({ metadata: { name: 'n', labels }, status } as Node)).usable;
     assert.deepEqual([isUsable({}), isUsable({ 'skein.dev/kubelet': 'upstream' })], [true, false]);
   });
 
   it('list only well-formed addresses for the script on the nodes', () => {
-    const node = (name: string, address: string): Node => ({
-      metadata: { name },
-      spec: { podCIDR: '10.244.3.0/24' },
-      status: { addresses: [{ type: 'InternalIP', address }] },
-    });
+    const node = (name: string, address: string) =>
+      stored<Node>({
+        metadata: { name },
+        spec: { podCIDR: '10.244.3.0/24' },
+        status: { addresses: [{ type: 'InternalIP', address }] },
+      });
     const api = [
       { ip: '10.0.0.2', port: 6443 },
       { ip: '10.0.0.3', port: 443 },

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../../src/api/object.js';
 import { ADDRESS_HOLDERS } from '../../../../../src/api/skein/address-holders.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../../../src/api/gateway/resources.js';
 import { CONFIGMAPS, ENDPOINTSLICES, EVENTS, NODES, SERVICES } from '../../../../../src/api/resource.js';
@@ -9,19 +10,27 @@ import { loadBalancerController } from '../../../../../src/control/controllers/l
 import { planAddresses, type Situation } from '../../../../../src/control/controllers/loadbalancer/plan.js';
 import { readPools } from '../../../../../src/control/controllers/loadbalancer/pools.js';
 import { harness, type Harness } from '../harness.js';
+import { stored } from '../../../../support/stored.js';
 
 let age = 0;
-const service = (name: string, port = 80, more: Partial<Service['spec']> & object = {}, annotations = {}): Service => ({
-  metadata: { namespace: 'ns', name, uid: name, annotations, creationTimestamp: new Date(++age * 1000).toISOString() },
-  spec: { type: 'LoadBalancer', ports: [{ port }], ...more },
-});
-const holding = (one: Service, ...ips: string[]): Service => ({
+const service = (name: string, port = 80, more: Partial<Service['spec']> & object = {}, annotations = {}) =>
+  stored<Service>({
+    metadata: {
+      namespace: 'ns',
+      name,
+      uid: name,
+      annotations,
+      creationTimestamp: new Date(++age * 1000).toISOString(),
+    },
+    spec: { type: 'LoadBalancer', ports: [{ port }], ...more },
+  });
+const holding = (one: Stored<Service>, ...ips: string[]): Stored<Service> => ({
   ...one,
   status: { loadBalancer: { ingress: ips.map((ip) => ({ ip })) } },
 });
 const pools = (data: Record<string, string>) => readPools({ metadata: {}, data }).pools;
 
-const plan = (services: Service[], more: Partial<Situation> = {}) => {
+const plan = (services: Stored<Service>[], more: Partial<Situation> = {}) => {
   const { assignments, holders } = planAddresses({
     services,
     nodes: ['a', 'b', 'c'].map((name, i) => {
@@ -129,7 +138,7 @@ describe('addresses of load balancers', () => {
     const [four, both] = [pools({ default: '10.1.0.0/29' }), pools({ default: '10.1.0.0/29', six: 'fd01::/120' })];
     const dual = (policy: 'PreferDualStack' | 'RequireDualStack', more = {}) =>
       service('web', 80, { ipFamilyPolicy: policy, ipFamilies: ['IPv6', 'IPv4'], ...more });
-    const of = (web: Service, given: typeof four) => {
+    const of = (web: Stored<Service>, given: typeof four) => {
       const { ips, problem } = plan([web], { pools: given });
       return [ips('web'), problem('web')];
     };

@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../../src/api/object.js';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../../../../../src/api/types/core-v1.js';
 import type { StorageClass } from '../../../../../src/api/types/storage-v1.js';
 import { planClaim } from '../../../../../src/control/controllers/persistentvolume/claim-plan.js';
 import { claim, podWith, refersTo, storageClass, volume } from '../../../api/storage/objects.js';
 
 interface Cluster {
-  readonly volumes?: PersistentVolume[];
+  readonly volumes?: Stored<PersistentVolume>[];
   readonly classes?: StorageClass[];
   readonly standard?: string;
-  readonly consumer?: Pod;
+  readonly consumer?: Stored<Pod>;
 }
 
 function plan(wanted: PersistentVolumeClaim, { volumes = [], classes = [], standard, consumer }: Cluster = {}): string {
@@ -57,7 +58,7 @@ describe('what is done about a claim', () => {
   });
 
   it('lets one wait for its consumer, and for the node of that', () => {
-    const waits = (consumer?: Pod) =>
+    const waits = (consumer?: Stored<Pod>) =>
       plan(claim('c', '1Gi', ofLocal), { classes: local, ...(consumer ? { consumer } : {}) });
     assert.equal(waits(), 'wait Normal WaitForFirstConsumer: waiting for first consumer to be created before binding');
     assert.equal(

@@ -1,7 +1,9 @@
 /** Metrics APIs whose answers a test gives, and pods as the autoscaler sees them. */
+import type { Stored } from '../../../../../src/api/object.js';
 import { ApiError } from '../../../../../src/api/errors.js';
 import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import type { MetricsApi } from '../../../../../src/control/controllers/podautoscaler/metrics-reader.js';
+import { stored } from '../../../../support/stored.js';
 
 export const NOW = Date.parse('2024-06-01T12:00:00Z');
 export const iso = (secondsAgo: number, nowMs = NOW) => new Date(nowMs - secondsAgo * 1_000).toISOString();
@@ -50,10 +52,10 @@ export interface PodState {
   readonly request?: number;
 }
 
-export function podOf(name: string, state: PodState = {}, nowMs = NOW): Pod {
+export function podOf(name: string, state: PodState = {}, nowMs = NOW): Stored<Pod> {
   const { ready = true, phase = 'Running', deleted = false, age = 600, changed = age, request } = state;
   const resources = request === undefined ? {} : { resources: { requests: { cpu: `${request}m` } } };
-  return {
+  return stored<Pod>({
     metadata: { namespace: 'ns', name, labels: { app: 'web' }, ...(deleted ? { deletionTimestamp: iso(1) } : {}) },
     spec: {
       containers: [
@@ -66,5 +68,5 @@ export function podOf(name: string, state: PodState = {}, nowMs = NOW): Pod {
       startTime: iso(age, nowMs),
       conditions: [{ type: 'Ready', status: ready ? 'True' : 'False', lastTransitionTime: iso(changed, nowMs) }],
     },
-  };
+  });
 }

@@ -3,6 +3,7 @@ import { withoutReallocated } from '../../../../../src/api/strategy/reallocation
 import type { Service } from '../../../../../src/api/types/core-v1.js';
 import { doublyGiven } from '../../../../../src/control/controllers/nodeipam/plan.js';
 import { claimsOf, isElder, withoutClaims } from '../../../../../src/control/controllers/serviceallocation/claims.js';
+import { stored } from '../../../../support/stored.js';
 
 const service = {
   kind: 'Service',
@@ -26,7 +27,8 @@ describe('what Services hold', () => {
   });
 
   it('stays with the one created first, by uid at the same time', () => {
-    const of = (creationTimestamp: string, uid: string) => ({ metadata: { name: 'x', creationTimestamp, uid } });
+    const of = (creationTimestamp: string, uid: string) =>
+      stored({ metadata: { namespace: 'ns', name: 'x', creationTimestamp, uid } });
     assert.equal(isElder(of('2026-01-01T00:00:00Z', 'z'), of('2026-01-01T00:00:01Z', 'a')), true);
     assert.equal(isElder(of('2026-01-01T00:00:00Z', 'z'), of('2026-01-01T00:00:00Z', 'a')), false);
   });

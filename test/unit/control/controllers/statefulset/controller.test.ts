@@ -8,18 +8,20 @@ import { statefulSetController } from '../../../../../src/control/controllers/st
 import { plan } from '../../../../../src/control/controllers/statefulset/plan.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../../../src/control/controllers/volumeprotection/controller.js';
 import { endTerminating, harness, runPod, template, type Harness } from '../harness.js';
+import { stored } from '../../../../support/stored.js';
 
-const statefulSet = (replicas: number, spec: Partial<StatefulSetSpec> = {}): StatefulSet => ({
-  metadata: { namespace: 'ns', name: 'web' },
-  spec: {
-    replicas,
-    serviceName: 'svc',
-    selector: { matchLabels: { app: 'web' } },
-    template: template(),
-    updateStrategy: { type: 'RollingUpdate', rollingUpdate: { partition: 0 } },
-    ...spec,
-  },
-});
+const statefulSet = (replicas: number, spec: Partial<StatefulSetSpec> = {}) =>
+  stored<StatefulSet>({
+    metadata: { namespace: 'ns', name: 'web' },
+    spec: {
+      replicas,
+      serviceName: 'svc',
+      selector: { matchLabels: { app: 'web' } },
+      template: template(),
+      updateStrategy: { type: 'RollingUpdate', rollingUpdate: { partition: 0 } },
+      ...spec,
+    },
+  });
 const names = (h: Harness) =>
   h.client
     .all(PODS)
@@ -64,7 +66,7 @@ describe('StatefulSet controller', () => {
 
     const set = statefulSet(2_000_000_000, { podManagementPolicy: 'Parallel', ordinals: { start: 7 } });
     const revision = { name: 'new', template: template() };
-    const outdated: Pod = { metadata: { name: 'web-1000000' }, status: { phase: 'Running' } };
+    const outdated = stored<Pod>({ metadata: { namespace: 'ns', name: 'web-1000000' }, status: { phase: 'Running' } });
     const input = { set, pods: [outdated], current: revision, update: revision, collisionCount: 0, nowMs: 0 };
     const { actions } = plan(input);
     const created = actions.filter(({ type }) => type === 'create').map(({ ordinal }) => ordinal);

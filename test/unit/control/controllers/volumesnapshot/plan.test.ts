@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../../src/api/object.js';
 import { SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
 import {
   DEFAULT_SNAPSHOT_CLASS,
@@ -9,6 +10,7 @@ import {
 } from '../../../../../src/api/storage/snapshots.js';
 import { planSnapshot, type SnapshotView } from '../../../../../src/control/controllers/volumesnapshot/plan.js';
 import { claim, refersTo, volume } from '../../../api/storage/objects.js';
+import { stored } from '../../../../support/stored.js';
 
 const bound = claim('data', '1Gi', { volumeName: 'v' }, { 'pv.kubernetes.io/bind-completed': 'yes' });
 const made = volume('v', '1Gi', { ...refersTo('data'), csi: { driver: SKEIN_DRIVER, volumeHandle: 'v' } });
@@ -17,10 +19,11 @@ const snapshotClass: VolumeSnapshotClass = {
   driver: SKEIN_DRIVER,
   deletionPolicy: 'Delete',
 };
-const snapshot = (spec: Partial<VolumeSnapshot['spec']> = {}, metadata: object = {}): VolumeSnapshot => ({
-  metadata: { namespace: 'ns', name: 's', uid: 'u', finalizers: [SNAPSHOT_FINALIZER], ...metadata },
-  spec: { source: { persistentVolumeClaimName: 'data' }, volumeSnapshotClassName: 'skein', ...spec },
-});
+const snapshot = (spec: Partial<VolumeSnapshot['spec']> = {}, metadata: object = {}) =>
+  stored<VolumeSnapshot>({
+    metadata: { namespace: 'ns', name: 's', uid: 'u', finalizers: [SNAPSHOT_FINALIZER], ...metadata },
+    spec: { source: { persistentVolumeClaimName: 'data' }, volumeSnapshotClassName: 'skein', ...spec },
+  });
 const view = (changes: Partial<SnapshotView> = {}): SnapshotView => ({
   claim: (name) => (name === 'data' ? bound : undefined),
   claims: () => [bound],
@@ -30,10 +33,13 @@ const view = (changes: Partial<SnapshotView> = {}): SnapshotView => ({
   ...changes,
 });
 /** Its content, as the snapshot itself would have it made. */
-function contentOf(one: VolumeSnapshot, status?: VolumeSnapshotContent['status']): VolumeSnapshotContent {
+function contentOf(
+  one: Stored<VolumeSnapshot>,
+  status?: VolumeSnapshotContent['status'],
+): Stored<VolumeSnapshotContent> {
   const step = planSnapshot(one, view());
   assert.equal(step.type, 'create-content');
-  return { ...(step as { content: VolumeSnapshotContent }).content, ...(status ? { status } : {}) };
+  return { ...(step as { content: Stored<VolumeSnapshotContent> }).content, ...(status ? { status } : {}) };
 }
 
 describe('a VolumeSnapshot', () => {
@@ -76,7 +82,7 @@ describe('a VolumeSnapshot', () => {
   });
 
   it('says what it waits for', () => {
-    const cases: [VolumeSnapshot, Partial<SnapshotView>, RegExp][] = [
+    const cases: [Stored<VolumeSnapshot>, Partial<SnapshotView>, RegExp][] = [
       [snapshot({ source: { persistentVolumeClaimName: 'none' } }), {}, /persistentvolumeclaim not found/],
       [snapshot(), { claim: () => claim('data') }, /is not yet bound to a PV/],
       [snapshot(), { volume: () => volume('v', '1Gi', refersTo('data')) }, /not made by a CSI driver/],
@@ -92,7 +98,7 @@ describe('a VolumeSnapshot', () => {
   });
 
   const leaving = snapshot({}, { deletionTimestamp: '2026-01-01T00:00:00Z' });
-  const stepWith = (content: VolumeSnapshotContent, metadata: object = {}, more: Partial<SnapshotView> = {}) =>
+  const stepWith = (content: Stored<VolumeSnapshotContent>, metadata: object = {}, more: Partial<SnapshotView> = {}) =>
     planSnapshot(
       { ...leaving, status: { readyToUse: true } },
       view({ content: () => ({ ...content, metadata: { ...content.metadata, ...metadata } }), ...more }),
@@ -125,7 +131,7 @@ describe('a VolumeSnapshot', () => {
     const { volumeSnapshotClassName: _, ...spec } = made.spec;
     const annotations = { 'snapshot.storage.kubernetes.io/volumesnapshot-being-deleted': 'yes' };
     const left = { ...made, metadata: { name: 'snapcontent-u', annotations }, spec };
-    assert.deepEqual(planSnapshot(snapshot(), view({ content: () => left })), {
+    assert.deepEqual(planSnapshot(snapshot(), view({ content: () => stored(left) })), {
       type: 'claim-content',
       content: { ...made, metadata: { ...made.metadata, annotations: {} } },
     });
