@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { Command } from '../platform/host/command.js';
 import type { Lister } from '../client/informer.js';
 import { createEventRecorder } from '../client/event-recorder.js';
+import type { Stored } from '../api/object.js';
 import type { Node } from '../api/types/core-v1.js';
 import { hasIpv6, isFreePort } from '../node/ingress/free-port.js';
 import { haproxyDirectories } from '../node/ingress/haproxy-process.js';
@@ -32,7 +33,7 @@ export interface IngressSettings {
     MachinePorts;
   readonly nodeName: string;
   readonly command: Command;
-  readonly nodes: Lister<Node>;
+  readonly nodes: Lister<Stored<Node>>;
   readonly hosts: EndpointHosts;
 }
 
@@ -56,7 +57,7 @@ export async function createIngress(deps: NodeDeps, settings: IngressSettings): 
         const names = nodes
           .list()
           .filter((node) => isReady(node) && servesIngresses(node))
-          .map(({ metadata }) => metadata.name ?? '');
+          .map(({ metadata }) => metadata.name);
         return (names.toSorted()[0] ?? nodeName) === nodeName;
       },
     },

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { nodeReference, createEventRecorder } from '../client/event-recorder.js';
 import { launchedCommand } from '../platform/host/launcher.js';
+import type { Stored } from '../api/object.js';
 import type { Node, Pod } from '../api/types/core-v1.js';
 import type { Informer } from '../client/informer.js';
 import { NodeDevices } from '../node/devices/node-devices.js';
@@ -56,7 +57,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
     },
   );
   const machine = { ...facts, pressure: eviction.pressure };
-  const pods = (): Pod[] => kubelet.running().map(({ pod }) => pod);
+  const pods = (): Stored<Pod>[] => kubelet.running().map(({ pod }) => pod);
   const devices = createDevices(deps, { bootId: facts.bootId, pods, onStatusChange: parts.onStatusChange }, settings);
   const { images, kubelet, registration } = createKubelet(
     {
@@ -108,7 +109,7 @@ const words = (list: string) => list.split(/[\s,]+/).filter((word) => word !== '
 
 interface DeviceParts {
   readonly bootId: string;
-  readonly pods: () => readonly Pod[];
+  readonly pods: () => readonly Stored<Pod>[];
   readonly onStatusChange: () => void;
 }
 

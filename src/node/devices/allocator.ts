@@ -3,6 +3,7 @@
  * devices for the life of its pod, even across reboots, unless one is gone by then. An init container's devices are
  * passed on to the containers after it.
  */
+import type { Stored } from '../../api/object.js';
 import type { Container, Pod } from '../../api/types/core-v1.js';
 import { parseQuantity } from '../../api/quantity.js';
 import { errorText } from '../../base/log.js';
@@ -24,14 +25,14 @@ export class Allocator {
   constructor(private readonly deps: Deps) {}
 
   /** Sees to it that each container has its devices. */
-  async prepare(pod: Pod): Promise<void> {
+  async prepare(pod: Stored<Pod>): Promise<void> {
     for (const { spec } of podContainers(pod)) {
       for (const [resource, count] of this.requestsOf(pod, spec)) await this.ensure(pod, spec.name, resource, count);
     }
   }
 
   /** Returns the grants for a container that is about to be created. */
-  async grantsFor(pod: Pod, container: string): Promise<Grant[]> {
+  async grantsFor(pod: Stored<Pod>, container: string): Promise<Grant[]> {
     const spec = podContainers(pod).find((one) => one.spec.name === container)?.spec;
     const grants: Grant[] = [];
     for (const [resource, count] of spec ? this.requestsOf(pod, spec) : []) {
@@ -75,7 +76,7 @@ export class Allocator {
     );
   }
 
-  private async ensure(pod: Pod, container: string, resource: string, count: number) {
+  private async ensure(pod: Stored<Pod>, container: string, resource: string, count: number) {
     const { ledger, bootId, sourceOf } = this.deps;
     try {
       return await this.turns.run(resource, async (): Promise<{ ids: readonly string[]; grant: Grant }> => {
@@ -90,7 +91,7 @@ export class Allocator {
         const ids = await this.choose(pod, container, resource, source, count);
         const grant = await source.allocate(ids);
         const answer = source.isPlugin ? { answer: { grant, bootId } } : {};
-        const made = { pod: pod.metadata.uid ?? '', container, resource, ids, ...answer };
+        const made = { pod: pod.metadata.uid, container, resource, ids, ...answer };
         ledger.allocations = [...ledger.allocations.filter((one) => one !== held), made];
         await ledger.save();
         return { ids, grant };

@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net';
 import { basename, join } from 'node:path';
 import { errorText } from '../../base/log.js';
+import type { Stored } from '../../api/object.js';
 import { deviceIdOf } from '../../api/devices/claims.js';
 import type { ContainerStatus, Pod, PodStatus, ResourceStatus } from '../../api/types/core-v1.js';
 import type { DeviceCounts } from '../kubelet/pod-devices.js';
@@ -105,12 +106,12 @@ export class DeviceManager {
     this.servers[api].accept(socket);
   }
 
-  async prepare(pod: Pod): Promise<void> {
+  async prepare(pod: Stored<Pod>): Promise<void> {
     await this.allocator.prepare(pod);
     await this.claims.prepare(pod);
   }
 
-  async configure(pod: Pod, config: ContainerConfig): Promise<ContainerConfig> {
+  async configure(pod: Stored<Pod>, config: ContainerConfig): Promise<ContainerConfig> {
     // A sandbox without a process of its own outlives a reboot; what drivers prepared does not.
     await this.claims.prepare(pod);
     // A device that was plugged in again may have another name.
@@ -135,8 +136,8 @@ export class DeviceManager {
     return this.inventory.counts();
   }
 
-  withHealth(pod: Pod, status: PodStatus): PodStatus {
-    if (!this.holders().includes(pod.metadata.uid ?? '')) return status;
+  withHealth(pod: Stored<Pod>, status: PodStatus): PodStatus {
+    if (!this.holders().includes(pod.metadata.uid)) return status;
     const add = (container: ContainerStatus): ContainerStatus => {
       const allocatedResourcesStatus = this.healthOf(pod, container.name);
       return allocatedResourcesStatus.length > 0 ? { ...container, allocatedResourcesStatus } : container;
@@ -149,7 +150,7 @@ export class DeviceManager {
     };
   }
 
-  private healthOf(pod: Pod, container: string): ResourceStatus[] {
+  private healthOf(pod: Stored<Pod>, container: string): ResourceStatus[] {
     const allocations = this.ledger.allocations.filter(
       (one) => one.pod === pod.metadata.uid && one.container === container,
     );

@@ -5,6 +5,7 @@
  */
 import { errorText } from '../../base/log.js';
 import { sameJson } from '../../base/same-json.js';
+import type { Stored } from '../../api/object.js';
 import {
   claimNamesOf,
   claimsOfContainer,
@@ -44,7 +45,7 @@ export class DraClaims {
 
   constructor(private readonly deps: Deps) {}
 
-  async prepare(pod: Pod): Promise<void> {
+  async prepare(pod: Stored<Pod>): Promise<void> {
     for (const { name, reference, isGenerated } of claimNamesOf(pod)) {
       try {
         if (name === undefined) throw new Error('it has not been created yet');
@@ -56,7 +57,7 @@ export class DraClaims {
     }
   }
 
-  ofContainer(pod: Pod, container: string): ContainerClaim[] {
+  ofContainer(pod: Stored<Pod>, container: string): ContainerClaim[] {
     return claimsOfContainer(pod, container).flatMap(({ name, request, statusName }) => {
       const claim = this.heldBy(pod, name);
       if (!claim) return [];
@@ -88,11 +89,11 @@ export class DraClaims {
     }
   }
 
-  private heldBy({ metadata }: Pod, name: string): HeldClaim | undefined {
-    return this.deps.ledger.claims.find((one) => one.name === name && one.pods.includes(metadata.uid ?? ''));
+  private heldBy({ metadata }: Stored<Pod>, name: string): HeldClaim | undefined {
+    return this.deps.ledger.claims.find((one) => one.name === name && one.pods.includes(metadata.uid));
   }
 
-  private async prepareClaim(pod: Pod, name: string, isGenerated: boolean): Promise<void> {
+  private async prepareClaim(pod: Stored<Pod>, name: string, isGenerated: boolean): Promise<void> {
     const { drivers, bootId } = this.deps;
     const claim = this.heldBy(pod, name) ?? (await this.take(pod, name, isGenerated));
     await this.write(claim);
@@ -102,9 +103,9 @@ export class DraClaims {
     await this.write({ ...claim, prepared: { devices, bootId } });
   }
 
-  private async take(pod: Pod, name: string, isGenerated: boolean): Promise<HeldClaim> {
+  private async take(pod: Stored<Pod>, name: string, isGenerated: boolean): Promise<HeldClaim> {
     const { client, ledger } = this.deps;
-    const { namespace = '', uid: podUid = '' } = pod.metadata;
+    const { namespace, uid: podUid } = pod.metadata;
     const claim = await client.get(RESOURCECLAIMS, namespace, name);
     const foreign = isGenerated ? foreignClaimText(pod, claim) : undefined;
     if (foreign) throw new Error(foreign);

@@ -11,6 +11,7 @@ import type { Cancel } from '../../base/clock.js';
 import { makeDirectories } from '../../base/directories.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
+import type { Stored } from '../../api/object.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
 import type { DeviceCounts, PodDevices } from '../kubelet/pod-devices.js';
 import type { ContainerConfig } from '../runtime/runtime.js';
@@ -80,11 +81,11 @@ export class NodeDevices implements PodDevices, Service {
     this.loading = this.manager = undefined;
   }
 
-  async prepare(pod: Pod): Promise<void> {
+  async prepare(pod: Stored<Pod>): Promise<void> {
     await (await this.managerFor(pod))?.prepare(pod);
   }
 
-  async configure(pod: Pod, config: ContainerConfig): Promise<ContainerConfig> {
+  async configure(pod: Stored<Pod>, config: ContainerConfig): Promise<ContainerConfig> {
     return (await this.managerFor(pod))?.configure(pod, config) ?? config;
   }
 
@@ -96,7 +97,7 @@ export class NodeDevices implements PodDevices, Service {
     return this.manager?.holders() ?? [];
   }
 
-  withHealth(pod: Pod, status: PodStatus): PodStatus {
+  withHealth(pod: Stored<Pod>, status: PodStatus): PodStatus {
     return this.manager?.withHealth(pod, status) ?? status;
   }
 

@@ -2,6 +2,7 @@
  * The pod resources API, from which monitoring agents learn which container has which device. No CPU or memory is
  * pinned here.
  */
+import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { podContainers } from '../kubelet/pod-model.js';
 import type { DraClaims } from './dra-claims.js';
@@ -11,7 +12,7 @@ import { RpcServer } from './rpc.js';
 import type { DeviceSource } from './source.js';
 
 interface Deps {
-  readonly pods: () => readonly Pod[];
+  readonly pods: () => readonly Stored<Pod>[];
   readonly ledger: Ledger;
   readonly claims: Pick<DraClaims, 'ofContainer'>;
   readonly sources: () => ReadonlyMap<string, DeviceSource>;
@@ -26,7 +27,7 @@ export function podResourcesServer({ pods, ledger, claims, sources }: Deps): Rpc
       ...(nodes.length > 0 ? { topology: { nodes: nodes.map((one) => ({ id: one })) } } : {}),
     };
   };
-  const containerOf = (pod: Pod, name: string) => ({
+  const containerOf = (pod: Stored<Pod>, name: string) => ({
     name,
     devices: ledger.allocations
       .filter((one) => one.pod === pod.metadata.uid && one.container === name)
@@ -37,7 +38,7 @@ export function podResourcesServer({ pods, ledger, claims, sources }: Deps): Rpc
       resources: prepared.map((device) => ({ ...device, cdi: device.cdi.map((one) => ({ name: one })) })),
     })),
   });
-  const describe = (pod: Pod) => ({
+  const describe = (pod: Stored<Pod>) => ({
     name: pod.metadata.name,
     namespace: pod.metadata.namespace,
     containers: podContainers(pod)

@@ -1,6 +1,7 @@
 /** What the node's devices are given, and where plugins expect the kubelet. */
 import type { Clock } from '../../base/clock.js';
 import type { Logger } from '../../base/log.js';
+import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import type { Offer } from './offers.js';
@@ -18,7 +19,7 @@ export interface DevicesDeps {
   readonly clock: Clock;
   readonly log: Logger;
   /** The pods that may still run something here. */
-  readonly pods: () => readonly Pod[];
+  readonly pods: () => readonly Stored<Pod>[];
   /** The Node's extended resources have changed. */
   readonly onStatusChange: () => void;
   /** Records a warning on the Node. */

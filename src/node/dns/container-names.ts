@@ -3,7 +3,7 @@
  * `PROJECT-SERVICE-N`, and the members of its shared networks. A name of the client's own project always wins, and
  * other clients get none of them.
  */
-import { keyOf, type KubeObject } from '../../api/object.js';
+import { keyOf, type KubeObject, type Stored } from '../../api/object.js';
 import { PROJECT_ANNOTATION, PROJECT_LABEL } from '../../api/skein/compose-labels.js';
 import { isSameProject, memberOf, networkLabel, sharedNetworks } from '../../api/skein/compose-networks.js';
 import { composeServiceKeys, replicasOf } from '../../api/skein/compose-replicas.js';
@@ -24,16 +24,16 @@ export interface NameSources {
   readonly isInZone: (name: string) => boolean;
 }
 
-const namesOf = ({ metadata }: Service) => [metadata.name ?? '', ...dnsAliasesOf(metadata)];
+const namesOf = ({ metadata }: Stored<Service>) => [metadata.name, ...dnsAliasesOf(metadata)];
 
 /** `shop-api-#` stands for the names of all replicas. The first alias may be the service's name as written. */
-const patternsOf = (service: Service) =>
+const patternsOf = (service: Stored<Service>) =>
   namesOf(service)
     .slice(0, 2)
     .map((name) => `${service.metadata.annotations?.[PROJECT_ANNOTATION] ?? service.metadata.namespace}-${name}-#`);
 
 export const SERVICE_INDEXES = {
-  names: (service: Service): string[] =>
+  names: (service: Stored<Service>): string[] =>
     service.metadata.labels?.[PROJECT_LABEL] !== undefined && service.metadata.annotations?.[ALL_PORTS] === 'true'
       ? [...namesOf(service), ...patternsOf(service)]
       : [],

@@ -6,7 +6,7 @@ import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import { IMPORT_NAME_LABEL, IMPORTED_LABEL } from '../../api/multicluster.js';
 import { dnsAliasesOf } from '../../api/skein/docker-annotations.js';
-import { keyOf } from '../../api/object.js';
+import { keyOf, type Stored } from '../../api/object.js';
 
 export interface NamedPort {
   readonly name: string;
@@ -39,12 +39,12 @@ const SERVICE_LABEL = 'kubernetes.io/service-name';
 /** `10.1.2.3` as `10-1-2-3`; `2001:db8::1` as `2001-db8--1`. */
 export const dashed = (ip: string) => ip.replaceAll(/[.:]/g, '-');
 
-function serviceRecord({ metadata, spec }: Service): ServiceRecord {
+function serviceRecord({ metadata, spec }: Stored<Service>): ServiceRecord {
   const ips = (spec?.clusterIPs?.length ? spec.clusterIPs : [spec?.clusterIP ?? '']).filter((ip) => ip !== '');
   const external = spec?.type === 'ExternalName';
   return {
-    namespace: metadata.namespace ?? '',
-    name: metadata.name ?? '',
+    namespace: metadata.namespace,
+    name: metadata.name,
     imported: metadata.labels?.[IMPORTED_LABEL] === 'true' ? metadata.labels[IMPORT_NAME_LABEL] : undefined,
     headless: !external && ips.includes('None'),
     clusterIPs: external ? [] : ips.flatMap((ip) => parseAddress(ip) ?? []),
@@ -136,7 +136,7 @@ export class ZoneIndex {
     });
   }
 
-  setService(service: Service): void {
+  setService(service: Stored<Service>): void {
     const record = serviceRecord(service);
     const key = keyOf(service);
     this.removeNames(key);
@@ -167,11 +167,11 @@ export class ZoneIndex {
     for (const alias of record.aliases) removeFrom(this.byAlias, `${record.namespace}/${alias}`, key);
   }
 
-  setSlice(slice: EndpointSlice): void {
+  setSlice(slice: Stored<EndpointSlice>): void {
     this.removeSlice(slice);
     const service = slice.metadata.labels?.[SERVICE_LABEL];
     if (!service) return;
-    const serviceKey = `${slice.metadata.namespace ?? ''}/${service}`;
+    const serviceKey = `${slice.metadata.namespace}/${service}`;
     const sliceKey = keyOf(slice);
     this.slices.set(serviceKey, (this.slices.get(serviceKey) ?? new Map<string, EndpointSlice>()).set(sliceKey, slice));
     this.serviceOfSlice.set(sliceKey, serviceKey);

@@ -18,7 +18,7 @@ import {
 } from '../../api/gateway/cost.js';
 import { GATEWAYS, GRPCROUTES, HTTPROUTES, TLSROUTES } from '../../api/gateway/resources.js';
 import { compareAge, Ledger, namespaceOf } from '../../api/skein/namespace-budget.js';
-import { keyOf, type KubeObject } from '../../api/object.js';
+import { keyOf, type KubeObject, type Stored } from '../../api/object.js';
 import { INGRESSES, type ResourceRef } from '../../api/resource.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import type { AnyRoute, Gateway, GRPCRoute, HTTPRoute, TLSRoute } from '../../api/types/gateway-v1.js';
@@ -37,9 +37,9 @@ import { MAX_ROUTES_PER_OBJECT, type Problem } from './routes.js';
 export interface RoutingObjects {
   readonly ingresses: readonly Ingress[];
   readonly gateways: readonly Gateway[];
-  readonly httpRoutes: readonly HTTPRoute[];
-  readonly grpcRoutes: readonly GRPCRoute[];
-  readonly tlsRoutes: readonly TLSRoute[];
+  readonly httpRoutes: readonly Stored<HTTPRoute>[];
+  readonly grpcRoutes: readonly Stored<GRPCRoute>[];
+  readonly tlsRoutes: readonly Stored<TLSRoute>[];
 }
 
 /** What the objects refer to. */

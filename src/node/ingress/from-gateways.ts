@@ -2,7 +2,7 @@
  * Gateways with their routes to a {@link RoutingTable}. Pure. Which route is attached where is decided by
  * `api/gateway`.
  */
-import { keyOf } from '../../api/object.js';
+import { keyOf, type Stored } from '../../api/object.js';
 import {
   byAge,
   resolveBackend,
@@ -132,7 +132,7 @@ function passthroughsOf({ origin, kind, route, port, hosts }: Placed, services: 
 /** Returns the usable targets, and the share of requests that would go to the others. */
 function targetsOf(
   kind: Placed['kind'],
-  route: AnyRoute,
+  route: Stored<AnyRoute>,
   references: readonly BackendReference[],
   services: GatewayServices,
 ) {

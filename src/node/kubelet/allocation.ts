@@ -3,6 +3,7 @@
  * works with them alone: containers start with them, and other pods are admitted beside them. Pure.
  */
 import { sameJson } from '../../base/same-json.js';
+import type { Stored } from '../../api/object.js';
 import { hasPodLevelResources } from '../../api/skein/node-features.js';
 import type { Container as ContainerSpec, Pod, ResourceRequirements } from '../../api/types/core-v1.js';
 import { statusOf } from './pod-model.js';
@@ -56,7 +57,7 @@ export function reportedAllocation(pod: Pod): Allocation {
   };
 }
 
-export function withAllocation(pod: Pod, allocation: Allocation): Pod {
+export function withAllocation(pod: Stored<Pod>, allocation: Allocation): Stored<Pod> {
   if (!pod.spec || sameJson(desiredAllocation(pod), allocation)) return pod;
   const { initContainers, containers, resources: _desired, ...rest } = pod.spec;
   const granted = (first: number) => (container: ContainerSpec, index: number) => {

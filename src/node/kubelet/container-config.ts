@@ -1,5 +1,6 @@
 /** Converts a container's spec to the configuration that the runtime creates it from. */
 import { join } from 'node:path';
+import type { Stored } from '../../api/object.js';
 import { annotatedList, containerAnnotation, FILLED_VOLUMES, IMAGE_USER } from '../../api/skein/docker-annotations.js';
 import type { Pod, VolumeMount } from '../../api/types/core-v1.js';
 import type { DownwardFacts } from '../volumes/mounts/downward.js';
@@ -20,7 +21,7 @@ import { staysStopped } from './restart-rules.js';
 import { appArmorOf, appArmorProfile, seccompOf, userOf, verifyNonRoot } from './security.js';
 
 export interface ConfigContext {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly start: Extract<Action, { type: 'start' }>;
   readonly image: Image;
   readonly volumes: ReadonlyMap<string, MountedVolume>;
@@ -104,7 +105,7 @@ const nonEmpty = (words: readonly string[] | undefined) => (words && words.lengt
 /** The file that the container writes its termination message to, one for each attempt. */
 async function messageFile({ pod, start, files }: ConfigContext): Promise<{ mount: Mount }> {
   const file = join('containers', pathSegment('container name', start.spec.name), String(start.attempt));
-  const hostPath = await files.write(pod.metadata.uid ?? '', file, '', 0o666);
+  const hostPath = await files.write(pod.metadata.uid, file, '', 0o666);
   const containerPath = start.spec.terminationMessagePath ?? '/dev/termination-log';
   return { mount: { hostPath, containerPath, readOnly: false, relabel: true, propagation: 'private' } };
 }
@@ -194,7 +195,7 @@ async function sourcePath(
   const written = subPathOf(mount, env);
   if (!written) return volume.path;
   try {
-    return await files.subPath(pod.metadata.uid ?? '', {
+    return await files.subPath(pod.metadata.uid, {
       volumeName: mount.name,
       volumePath: volume.path,
       subPath: written,

@@ -1,5 +1,6 @@
 /** Creates sandboxes and containers; an error becomes a {@link Failure} with a retry time, and an event. */
 import { readFile } from 'node:fs/promises';
+import type { Stored } from '../../api/object.js';
 import { AWAIT_ATTACH, AWAIT_ATTACH_SECONDS } from '../../api/skein/docker-annotations.js';
 import { waitAtMost } from '../../base/at-most.js';
 import { backoffMs } from '../../base/backoff.js';
@@ -285,7 +286,7 @@ export class ContainerStarter {
       reference,
       policy: policy ?? (latest ? 'Always' : 'IfNotPresent'),
       owner: state.uid,
-      namespace: pod.metadata.namespace ?? '',
+      namespace: pod.metadata.namespace,
       auths: registryAuths(await this.pullSecrets(pod), reference),
       event: (type, reason, message) => this.deps.event(pod, type, reason, message, spec.name),
     });
@@ -301,12 +302,12 @@ export class ContainerStarter {
     return undefined;
   }
 
-  private async pullSecrets(pod: Pod): Promise<Secret[]> {
+  private async pullSecrets(pod: Stored<Pod>): Promise<Secret[]> {
     const secrets: Secret[] = [];
     for (const { name } of pod.spec?.imagePullSecrets ?? []) {
       if (name === undefined) continue;
       try {
-        const secret = await this.deps.objects.secret(pod.metadata.namespace ?? 'default', name);
+        const secret = await this.deps.objects.secret(pod.metadata.namespace, name);
         if (secret) secrets.push(secret);
       } catch (error) {
         this.deps.log.debug('pull secret not read', { resource: SECRETS.resource, name, error: errorText(error) });

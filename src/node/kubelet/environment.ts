@@ -1,5 +1,6 @@
 /** The environment of a container: service variables, `envFrom`, `env` with its sources and `$(VAR)` expansion. */
 import { ownValue } from '../../base/own-value.js';
+import type { Stored } from '../../api/object.js';
 import type { Container, EnvVar, FileKeySelector, Pod, Service } from '../../api/types/core-v1.js';
 import { podField, resourceField, type DownwardFacts } from '../volumes/mounts/downward.js';
 import type { ObjectSource } from '../volumes/mounts/object-source.js';
@@ -12,13 +13,13 @@ export class ContainerConfigError extends Error {
 export type Environment = readonly (readonly [name: string, value: string])[];
 
 export async function environmentOf(
-  pod: Pod,
+  pod: Stored<Pod>,
   spec: Container,
   objects: ObjectSource,
   facts: DownwardFacts,
   volumes: Context['volumes'] = new Map(),
 ): Promise<Environment> {
-  const namespace = pod.metadata.namespace ?? 'default';
+  const namespace = pod.metadata.namespace;
   const services = await serviceVariables(pod, objects);
   const result = new Map<string, string>();
   const spend = sizeBudget();
@@ -50,7 +51,7 @@ export async function environmentOf(
 }
 
 interface Context {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly spec: Container;
   readonly namespace: string;
   readonly objects: ObjectSource;
@@ -140,8 +141,8 @@ function sizeBudget(): (text: string) => string {
 }
 
 /** `<NAME>_SERVICE_HOST` and its kin, for the API's own service always and for the namespace's unless unwished. */
-async function serviceVariables(pod: Pod, objects: ObjectSource): Promise<Map<string, string>> {
-  const namespace = pod.metadata.namespace ?? 'default';
+async function serviceVariables(pod: Stored<Pod>, objects: ObjectSource): Promise<Map<string, string>> {
+  const namespace = pod.metadata.namespace;
   const services = (await objects.services('default')).filter(({ metadata }) => metadata.name === 'kubernetes');
   if (pod.spec?.enableServiceLinks !== false) {
     const own = await objects.services(namespace);
@@ -154,10 +155,10 @@ async function serviceVariables(pod: Pod, objects: ObjectSource): Promise<Map<st
 
 const variableName = (name: string) => name.toUpperCase().replace(/-/g, '_');
 
-function* linksOf(service: Service): Generator<readonly [string, string]> {
+function* linksOf(service: Stored<Service>): Generator<readonly [string, string]> {
   const { clusterIP, ports = [] } = service.spec ?? {};
   if (!clusterIP || clusterIP === 'None') return;
-  const prefix = variableName(service.metadata.name ?? '');
+  const prefix = variableName(service.metadata.name);
   const host = clusterIP.includes(':') ? `[${clusterIP}]` : clusterIP;
   const [first] = ports;
   if (!first) return;

@@ -16,6 +16,7 @@ import { within, type Tracer } from '../../base/tracing.js';
 import { runQueueWorker } from '../../client/queue-worker.js';
 import { unsupervised, type Supervisor } from '../../client/supervisor.js';
 import { WorkQueue } from '../../client/work-queue.js';
+import type { Stored } from '../../api/object.js';
 import { PODS } from '../../api/resource.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
@@ -241,7 +242,7 @@ export class Kubelet implements Service {
   }
 
   /** The pods of this node as the API has them, newest status included. */
-  list(): Pod[] {
+  list(): Stored<Pod>[] {
     return [...this.states.values()].filter(({ removed }) => !removed).map(({ pod }) => pod);
   }
 
@@ -272,7 +273,7 @@ export class Kubelet implements Service {
   }
 
   /** The pods that may still run something here, with what the runtime last showed of them. */
-  running(): { readonly pod: Pod; readonly containers: Observed['containers'] }[] {
+  running(): { readonly pod: Stored<Pod>; readonly containers: Observed['containers'] }[] {
     return [...this.states.values()]
       .filter(({ removed, admitted }) => admitted && !removed)
       .filter(({ pod, verdict, freed, observed }) => {
@@ -285,7 +286,7 @@ export class Kubelet implements Service {
   }
 
   /** Ends the pod for good, whatever its containers do. It stays in the API as failed. */
-  evict({ metadata: { uid = '' } }: Pod, verdict: Verdict): void {
+  evict({ metadata: { uid } }: Stored<Pod>, verdict: Verdict): void {
     const state = this.states.get(uid);
     if (!state || state.removed || state.verdict) return;
     state.verdict = verdict;
@@ -299,7 +300,7 @@ export class Kubelet implements Service {
   }
 
   /** Stops the pod's containers until the next kubelet starts. */
-  suspend({ metadata: { uid = '' } }: Pod, suspension: Suspension): void {
+  suspend({ metadata: { uid } }: Stored<Pod>, suspension: Suspension): void {
     const state = this.states.get(uid);
     if (!state) return;
     state.suspension = suspension;
@@ -308,7 +309,7 @@ export class Kubelet implements Service {
   }
 
   /** Whether a pod that was suspended runs nothing and uses no claim. */
-  isAtRest({ metadata: { uid = '' } }: Pod): boolean {
+  isAtRest({ metadata: { uid } }: Stored<Pod>): boolean {
     return this.states.get(uid)?.isAtRest ?? true;
   }
 
@@ -319,8 +320,8 @@ export class Kubelet implements Service {
     this.events.event(object, type, reason, message, path);
   }
 
-  private upsert(pod: Pod, previous: Pod | undefined): void {
-    const { uid = '' } = pod.metadata;
+  private upsert(pod: Stored<Pod>, previous: Pod | undefined): void {
+    const { uid } = pod.metadata;
     const state = this.states.get(uid);
     if (!state || state.removed) this.replaceNamesake(pod);
     if (!state) {
@@ -341,15 +342,15 @@ export class Kubelet implements Service {
   }
 
   /** Only one pod has a name at a time, so an earlier one is gone even if its deletion was not reported. */
-  private replaceNamesake({ metadata: { uid = '', name, namespace } }: Pod): void {
+  private replaceNamesake({ metadata: { uid, name, namespace } }: Stored<Pod>): void {
     for (const { pod, uid: other, removed } of this.states.values()) {
       const same = pod.metadata.name === name && pod.metadata.namespace === namespace;
       if (same && other !== uid && !removed) this.gone(pod);
     }
   }
 
-  private gone(pod: Pod): void {
-    const state = this.states.get(pod.metadata.uid ?? '');
+  private gone(pod: Stored<Pod>): void {
+    const state = this.states.get(pod.metadata.uid);
     if (!state) return;
     state.removed = true;
     state.ending.abort(new Error('the pod is gone'));
@@ -387,7 +388,7 @@ export class Kubelet implements Service {
     if (!state) return;
     const isDue = state.pod.metadata.deletionTimestamp !== undefined && !this.released.has(state);
     if (!state.removed && !isDue) return;
-    const { namespace = '', name = '', deletionGracePeriodSeconds = 30 } = state.pod.metadata;
+    const { namespace, name, deletionGracePeriodSeconds = 30 } = state.pod.metadata;
     const pod = orphan(uid, namespace, name, deletionGracePeriodSeconds);
     const { gone } = await this.worker.sync({ ...state, pod, known: pod, removed: true });
     if (!gone) return;
@@ -407,7 +408,7 @@ export class Kubelet implements Service {
     const state = this.states.get(uid);
     if (!state) return;
     const { clock, tracer } = this.deps;
-    const { namespace = '', name = '' } = state.pod.metadata;
+    const { namespace, name } = state.pod.metadata;
     const kind = kindOf(state);
     const began = clock.monotonicMs();
     const span = tracer?.begin('syncPod', { trusted: false, attributes: { 'k8s.pod': `${namespace}/${name}`, kind } });
@@ -496,7 +497,7 @@ export class Kubelet implements Service {
   private async sweep(): Promise<void> {
     if (this.stopped || !this.pods.hasSynced || this.deps.isCurrent?.() === false) return;
     const { sandboxes, containers } = await this.deps.runtime.list();
-    const known = new Map<string, Pod>();
+    const known = new Map<string, Stored<Pod>>();
     for (const { uid, namespace, name } of sandboxes) known.set(uid, orphan(uid, namespace, name, 30));
     for (const { pod, annotations } of containers) {
       const grace = Number(annotations[NOTE.graceSeconds] ?? 30);
@@ -512,6 +513,9 @@ export class Kubelet implements Service {
   }
 }
 
-function orphan(uid: string, namespace: string, name: string, terminationGracePeriodSeconds: number): Pod {
-  return { metadata: { uid, namespace, name }, spec: { containers: [], terminationGracePeriodSeconds } };
+function orphan(uid: string, namespace: string, name: string, terminationGracePeriodSeconds: number): Stored<Pod> {
+  return {
+    metadata: { uid, namespace, name, resourceVersion: '' },
+    spec: { containers: [], terminationGracePeriodSeconds },
+  };
 }

@@ -1,4 +1,5 @@
 /** Hands over the data of a Compose service's containers before the kubelet removes it. */
+import type { Stored } from '../../api/object.js';
 import { SERVICE_LABEL } from '../../api/skein/compose-labels.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -7,7 +8,7 @@ import type { Action } from './plan.js';
 import { instancesOf } from './pod-model.js';
 import type { PodState } from './pod-state.js';
 
-export type KeepData = (pod: Pod, container: LeavingContainer) => Promise<void>;
+export type KeepData = (pod: Stored<Pod>, container: LeavingContainer) => Promise<void>;
 
 /** The volumes of other pods' containers are scratch space, as in Kubernetes. */
 export const keepsData = ({ metadata }: Pod): boolean => metadata.labels?.[SERVICE_LABEL] !== undefined;

@@ -3,6 +3,7 @@
  * deleted. It is not renewed here: the peer that serves it sets `renewTime` to when the node was last heard from.
  */
 import { rfc3339Micro, type Clock } from '../../base/clock.js';
+import type { Stored } from '../../api/object.js';
 import { isAlreadyExists, isNotFound } from '../../api/errors.js';
 import { LEASES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
@@ -13,8 +14,8 @@ const NAMESPACE = 'kube-node-lease';
 const LEASE_SECONDS = 40;
 
 /** Whether it is there; false while its namespace is still to be made. Rejects when the API does. */
-export async function ensureNodeLease(client: Client, clock: Clock, node: Node): Promise<boolean> {
-  const { name = '', uid = '' } = node.metadata;
+export async function ensureNodeLease(client: Client, clock: Clock, node: Stored<Node>): Promise<boolean> {
+  const { name, uid } = node.metadata;
   try {
     await client.get(LEASES, NAMESPACE, name);
     return true;

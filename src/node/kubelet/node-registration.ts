@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { rfc3339, type Cancel, type Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
+import type { Stored } from '../../api/object.js';
 import { isAlreadyExists, isConflict, isNotFound } from '../../api/errors.js';
 import { SHUTTING_DOWN } from '../../api/skein/maintenance.js';
 import { canonicalQuantity } from '../../api/quantity.js';
@@ -58,7 +59,7 @@ const CONFLICT_TRIES = 5;
 
 export class NodeRegistration implements Service {
   readonly name = 'kubelet/node';
-  private current: Node | undefined;
+  private current: Stored<Node> | undefined;
   private writtenMs = 0;
   /** The Node whose Lease has been seen. */
   private leasedUid: string | undefined;
@@ -180,7 +181,7 @@ export class NodeRegistration implements Service {
   }
 
   /** Ensures the Lease once for each Node, and as often as an unchanged status is written. */
-  private async lease(node: Node, late: boolean): Promise<void> {
+  private async lease(node: Stored<Node>, late: boolean): Promise<void> {
     const { uid } = node.metadata;
     if (uid === this.leasedUid && !late) return;
     const there = await ensureNodeLease(this.deps.client, this.deps.clock, node);
@@ -188,13 +189,13 @@ export class NodeRegistration implements Service {
   }
 
   /** After a failed write the Node is always read, because the watch may be behind. */
-  private unchanged(): Node | undefined {
+  private unchanged(): Stored<Node> | undefined {
     const version = this.deps.watchedNode?.()?.metadata.resourceVersion;
     const isKnown = version !== undefined && version === this.current?.metadata.resourceVersion;
     return isKnown && !this.hasFailed ? this.current : undefined;
   }
 
-  private async registered(): Promise<Node> {
+  private async registered(): Promise<Stored<Node>> {
     const { nodeName } = this.options;
     const { architecture } = this.deps.machine;
     try {

@@ -10,6 +10,7 @@
  * | wished, no ready sandbox     | recreate    | kill what belongs to the old one                                  |
  * | wished, sandbox ready        | keep         | init in order, then sidecars gate by started, then app containers |
  */
+import type { Stored } from '../../api/object.js';
 import type { Container as ContainerSpec, Pod } from '../../api/types/core-v1.js';
 import type { Container, Sandbox } from '../runtime/runtime.js';
 import { isOutdated, NOTE, restartTime, type BackoffRule } from './container-notes.js';
@@ -399,7 +400,7 @@ class RunningPlan {
 }
 
 /** The kubelet's words for a container that waits for its restart. */
-export function backoffText(pod: Pod, name: string, waitMs: number): string {
+export function backoffText(pod: Stored<Pod>, name: string, waitMs: number): string {
   return `back-off ${goDuration(waitMs)} restarting failed container=${name} pod=${podText(identityOf(pod))}`;
 }
 

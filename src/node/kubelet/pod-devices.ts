@@ -1,6 +1,7 @@
 /**
  * How the kubelet asks for a pod's devices and for its runtime handler. `node/devices` implements {@link PodDevices}.
  */
+import type { Stored } from '../../api/object.js';
 import { isNotFound } from '../../api/errors.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
 import type { RuntimeClass } from '../../api/types/node-v1.js';
@@ -29,15 +30,15 @@ export interface PodDevices {
    * Allocates and prepares all that the pod asks for, before its sandbox is made. Idempotent. Throws
    * {@link DeviceError}.
    */
-  prepare(pod: Pod): Promise<void>;
+  prepare(pod: Stored<Pod>): Promise<void>;
   /** The container with its devices, just before it is created. Throws {@link DeviceError}. */
-  configure(pod: Pod, config: ContainerConfig): Promise<ContainerConfig>;
+  configure(pod: Stored<Pod>, config: ContainerConfig): Promise<ContainerConfig>;
   /** No container of the pod runs or will run again. Idempotent. */
   release(uid: string): Promise<void>;
   /** The uids of the pods that hold something. */
   holders(): readonly string[];
   /** The status with the health of each container's devices. */
-  withHealth(pod: Pod, status: PodStatus): PodStatus;
+  withHealth(pod: Stored<Pod>, status: PodStatus): PodStatus;
   /** Calls `listener` when the health of a pod's devices changes, until the returned function is called. */
   onChange(listener: (uid: string) => void): () => void;
   counts(): DeviceCounts;

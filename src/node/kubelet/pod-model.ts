@@ -1,5 +1,6 @@
 /** What the kubelet reads out of a pod's spec: kinds of containers, restart rules, ports. */
 import { sameJson } from '../../base/same-json.js';
+import type { Stored } from '../../api/object.js';
 import type { Container as ContainerSpec, ContainerStatus, Pod, PodStatus } from '../../api/types/core-v1.js';
 import type { Container, PodIdentity, Sandbox } from '../runtime/runtime.js';
 
@@ -16,8 +17,8 @@ export interface Observed {
   readonly containers: readonly Container[];
 }
 
-export function identityOf(pod: Pod): PodIdentity {
-  const { namespace = 'default', name = '', uid = '' } = pod.metadata;
+export function identityOf(pod: Stored<Pod>): PodIdentity {
+  const { namespace, name, uid } = pod.metadata;
   return { namespace, name, uid };
 }
 

@@ -1,6 +1,7 @@
 /** What a pod sees of names: its hostname, `/etc/hosts` and resolver settings, as the kubelet makes them. */
 import { parseAddress, quoted } from '../../base/ip-address.js';
 import { hostsEntry, isNameserver, isResolverOption, isResolverWord } from '../../platform/host/resolver-files.js';
+import type { Stored } from '../../api/object.js';
 import { dnsAliasesOf } from '../../api/skein/docker-annotations.js';
 import type { Pod } from '../../api/types/core-v1.js';
 
@@ -24,10 +25,10 @@ const MAX_HOSTNAME = 63;
 /** uname(2) */
 const MAX_KERNEL_HOSTNAME = 64;
 
-export function hostnameOf(pod: Pod, nodeName: string): string {
+export function hostnameOf(pod: Stored<Pod>, nodeName: string): string {
   if (pod.spec?.hostNetwork) return nodeName;
   if (pod.spec?.hostnameOverride) return pod.spec.hostnameOverride;
-  return (pod.spec?.hostname ?? pod.metadata.name ?? '').slice(0, MAX_HOSTNAME).replace(/(?<![-.])[-.]+$/, '');
+  return (pod.spec?.hostname ?? pod.metadata.name).slice(0, MAX_HOSTNAME).replace(/(?<![-.])[-.]+$/, '');
 }
 
 export function domainOf(pod: Pod, clusterDomain: string): string {
@@ -38,7 +39,7 @@ export function domainOf(pod: Pod, clusterDomain: string): string {
 /**
  * What hostname(1) prints: with `setHostnameAsFQDN`, the fully qualified name. Throws if the kernel could not hold it.
  */
-export function kernelHostnameOf(pod: Pod, nodeName: string, clusterDomain: string): string {
+export function kernelHostnameOf(pod: Stored<Pod>, nodeName: string, clusterDomain: string): string {
   const hostname = hostnameOf(pod, nodeName);
   const domain = domainOf(pod, clusterDomain);
   if (pod.spec?.setHostnameAsFQDN !== true || pod.spec.hostNetwork || domain === '') return hostname;
@@ -50,9 +51,9 @@ export function kernelHostnameOf(pod: Pod, nodeName: string, clusterDomain: stri
   );
 }
 
-export function dnsOf(pod: Pod, cluster: ClusterDns, host: DnsSettings): DnsSettings {
+export function dnsOf(pod: Stored<Pod>, cluster: ClusterDns, host: DnsSettings): DnsSettings {
   const policy = pod.spec?.dnsPolicy ?? 'ClusterFirst';
-  const namespace = pod.metadata.namespace ?? 'default';
+  const namespace = pod.metadata.namespace;
   const clustered = policy === 'ClusterFirstWithHostNet' || (policy === 'ClusterFirst' && !pod.spec?.hostNetwork);
   const base: DnsSettings =
     policy === 'None'

@@ -1,4 +1,5 @@
 /** What the kubelet keeps in memory about one pod between its syncs. */
+import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { PodStatus } from '../../api/types/core-v1.js';
 import type { CgroupLimits } from '../runtime/runtime.js';
@@ -41,9 +42,9 @@ export interface HeldStart {
 export interface PodState {
   readonly uid: string;
   /** The pod with this node's newest status, which the API may not have yet, and with the allocated resources. */
-  pod: Pod;
+  pod: Stored<Pod>;
   /** The newest version that the API has shown. */
-  known: Pod;
+  known: Stored<Pod>;
   /** The newest status that this node made. */
   reported: PodStatus | undefined;
   allocation: Allocation;

@@ -5,6 +5,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
+import type { Stored } from '../../api/object.js';
 import { isConflict, isNotFound } from '../../api/errors.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
@@ -186,7 +187,7 @@ export class PodWorker {
    * Whether the node ended it, since a volume may be written to elsewhere: it starts again without a wait as soon as it
    * may.
    */
-  private async isExcused(pod: Pod, { id, exitCode, startedAtMs }: Container): Promise<boolean> {
+  private async isExcused(pod: Stored<Pod>, { id, exitCode, startedAtMs }: Container): Promise<boolean> {
     const known = this.excused.get(id);
     if (known !== undefined || exitCode === 0) return known ?? false;
     try {
@@ -350,10 +351,10 @@ function changesPlan({ spec, status: before }: Pod, { phase, startTime }: PodSta
   return spec?.activeDeadlineSeconds !== undefined && startTime !== before?.startTime;
 }
 
-export function newPodState(pod: Pod, removed: boolean): PodState {
+export function newPodState(pod: Stored<Pod>, removed: boolean): PodState {
   const allocation = reportedAllocation(pod);
   return {
-    uid: pod.metadata.uid ?? '',
+    uid: pod.metadata.uid,
     pod: withAllocation(pod, allocation),
     allocation,
     resize: {

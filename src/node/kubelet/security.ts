@@ -1,6 +1,7 @@
 /** What a pod's and its containers' security contexts come to: the container's own wins, field by field. */
 import { readFile } from 'node:fs/promises';
 import { isAbsolute, join, normalize } from 'node:path';
+import type { Stored } from '../../api/object.js';
 import type { AppArmorProfile, Container, Pod, SeccompProfile } from '../../api/types/core-v1.js';
 import { decodeText } from '../../base/text.js';
 import type { Image } from '../runtime/runtime.js';
@@ -16,7 +17,7 @@ export function userOf(pod: Pod, spec: Container, image: Pick<Image, 'user'>): s
 }
 
 /** Throws {@link ContainerConfigError} where `runAsNonRoot` cannot be kept. */
-export function verifyNonRoot(pod: Pod, spec: Container, image: Pick<Image, 'user'>): void {
+export function verifyNonRoot(pod: Stored<Pod>, spec: Container, image: Pick<Image, 'user'>): void {
   const { runAsNonRoot, runAsUser } = { ...pod.spec?.securityContext, ...spec.securityContext };
   if (runAsNonRoot !== true) return;
   const where = `(pod: "${podText(identityOf(pod))}", container: ${spec.name})`;

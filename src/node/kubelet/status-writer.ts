@@ -9,6 +9,7 @@
 import type { Cancel, Clock } from '../../base/clock.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { sameJson } from '../../base/same-json.js';
+import type { Stored } from '../../api/object.js';
 import { isConflict, isNotFound } from '../../api/errors.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod, PodStatus } from '../../api/types/core-v1.js';
@@ -191,7 +192,7 @@ export class StatusWriter {
    * Writes only over the known version: conditions that others set meanwhile, such as for an eviction, must not be
    * lost.
    */
-  private replaceStatus({ uid, known }: PodState, status: PodStatus): Promise<Pod> {
+  private replaceStatus({ uid, known }: PodState, status: PodStatus): Promise<Stored<Pod>> {
     const { namespace, name } = identityOf(known);
     const { resourceVersion } = known.metadata;
     // A merge patch leaves what it does not name; nothing but ours may stay.
@@ -238,7 +239,7 @@ function removedAmounts(before: PodStatus = {}, { allocatedResources, resources 
 }
 
 /** Takes a version of the pod that the API has shown, unless a newer one is known. */
-export function learn(state: PodState, pod: Pod): void {
+export function learn(state: PodState, pod: Stored<Pod>): void {
   if (Number(pod.metadata.resourceVersion) < Number(state.known.metadata.resourceVersion)) return;
   state.known = pod;
   const allocated = withAllocation(pod, state.allocation);

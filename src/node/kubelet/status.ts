@@ -3,6 +3,7 @@
  * page of the Kubernetes documentation, with the kubelet's reasons and messages.
  */
 import { rfc3339 } from '../../base/clock.js';
+import type { Stored } from '../../api/object.js';
 import { qosClassOf } from '../../api/strategy/qos.js';
 import type {
   ContainerState,
@@ -31,7 +32,7 @@ import { PASSING_CONDITIONS } from './resource-status.js';
 import { hasFinished, isSuperseded, restartsAfter } from './restart-rules.js';
 
 export interface StatusInput {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly observed: Observed;
   readonly probes: ProbeResults;
   readonly nowMs: number;

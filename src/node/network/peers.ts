@@ -10,6 +10,7 @@ import {
   type IpAddress,
   type IpNetwork,
 } from '../../base/ip-address.js';
+import type { Stored } from '../../api/object.js';
 import type { Node } from '../../api/types/core-v1.js';
 import type { Peer } from './model.js';
 import { sameJson } from '../../base/same-json.js';
@@ -54,7 +55,7 @@ function problemOf(cidr: IpNetwork, ranges: PodRanges): string | undefined {
 /**
  * A string result is the reason why the node gets no route; undefined means that it has no address or no pod CIDR yet.
  */
-export function peerOf(node: Node, ranges: PodRanges, ranges6?: PodRanges): Peer | string | undefined {
+export function peerOf(node: Stored<Node>, ranges: PodRanges, ranges6?: PodRanges): Peer | string | undefined {
   const [named] = internalIps(node);
   if (named === undefined || !node.spec?.podCIDR) return undefined;
   const address = internalIp(node);
@@ -64,5 +65,5 @@ export function peerOf(node: Node, ranges: PodRanges, ranges6?: PodRanges): Peer
   if (!podCIDR) return `its pod CIDR ${quoted(node.spec.podCIDR)} is invalid`;
   const podCIDR6 = ranges6 && ipv6CidrOf(node);
   const problem = problemOf(podCIDR, ranges) ?? (podCIDR6 && problemOf(podCIDR6, ranges6));
-  return problem ?? { name: node.metadata.name ?? '', address, podCIDR, ...(podCIDR6 ? { podCIDR6 } : {}) };
+  return problem ?? { name: node.metadata.name, address, podCIDR, ...(podCIDR6 ? { podCIDR6 } : {}) };
 }

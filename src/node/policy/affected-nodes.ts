@@ -15,7 +15,7 @@ export function affectedNodes(world: PolicyWorld, pod: PolicyPod): ReadonlySet<s
   const nodes = new Set<string>();
   const [rules, selectors] = [new Ledger(POLICY_BUDGET), new Ledger(SELECTOR_BUDGET)];
   for (const policy of world.policies) {
-    const namespace = policy.metadata.namespace ?? '';
+    const namespace = policy.metadata.namespace;
     const size = sizeOf(policy);
     if (!rules.charge(namespace, size.rules)) continue;
     const names = DIRECTIONS.some(

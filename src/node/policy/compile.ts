@@ -7,6 +7,7 @@
  */
 import type { IpAddress } from '../../base/ip-address.js';
 import { forgetOldest } from '../../base/oldest-first.js';
+import type { Stored } from '../../api/object.js';
 import { NETWORKPOLICIES } from '../../api/resource.js';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '../../api/types/networking-v1.js';
 import type { ObjectSteps } from '../../client/shared-work.js';
@@ -30,7 +31,7 @@ export const DIRECTIONS = ['ingress', 'egress'] as const;
 
 /** `policies` and `pods` are those of one namespace. The work on its chains is charged to `costliest`. */
 export function* compileRules(
-  policies: readonly NetworkPolicy[],
+  policies: readonly Stored<NetworkPolicy>[],
   pods: readonly PolicyPod[],
   costliest: Subject | undefined,
 ): ObjectSteps<PolicyRules> {
@@ -85,7 +86,7 @@ export function* compileRules(
 }
 
 interface Numbered {
-  readonly policy: NetworkPolicy;
+  readonly policy: Stored<NetworkPolicy>;
   readonly index: number;
 }
 
@@ -131,7 +132,7 @@ const MAX_PARTS_PER_POLICY = 8;
 
 /** `variant` distinguishes the lists of ports that give different parts. */
 function partOf(
-  policy: NetworkPolicy,
+  policy: Stored<NetworkPolicy>,
   direction: Direction,
   family: Family,
   own: readonly NamedPort[],
@@ -156,7 +157,12 @@ function hasNamedIngress(policy: NetworkPolicy): boolean {
   return has;
 }
 
-function compilePart(policy: NetworkPolicy, direction: Direction, family: Family, own: readonly NamedPort[]): Part {
+function compilePart(
+  policy: Stored<NetworkPolicy>,
+  direction: Direction,
+  family: Family,
+  own: readonly NamedPort[],
+): Part {
   const selections = new Map<string, Selection>();
   const setOf = (selection: Selection) => {
     const name = nameOf(selection);
@@ -166,7 +172,7 @@ function compilePart(policy: NetworkPolicy, direction: Direction, family: Family
   const allowances = rulesOf(policy, direction).flatMap(({ peers, ports }): readonly AllowRule[] => {
     const selected = peers
       .filter(({ ipBlock }) => !ipBlock)
-      .map((peer) => selectedPods(peer, policy.metadata.namespace ?? ''));
+      .map((peer) => selectedPods(peer, policy.metadata.namespace));
     const ranges = rangesOf(
       peers.flatMap(({ ipBlock }) => (ipBlock ? [ipBlock] : [])),
       family,

@@ -5,6 +5,7 @@
  */
 import { groupBy } from '../../base/group-by.js';
 import { atOnce } from '../../base/steps.js';
+import type { Stored } from '../../api/object.js';
 import { namespaceOf } from '../../api/skein/namespace-budget.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import type { Problem } from '../../client/problem-reporter.js';
@@ -23,7 +24,7 @@ import type { AddressSet, PolicyTable } from './table.js';
 
 export interface PolicyWorld extends Population {
   readonly node: string;
-  readonly policies: readonly NetworkPolicy[];
+  readonly policies: readonly Stored<NetworkPolicy>[];
 }
 
 export interface Compiled {
@@ -35,7 +36,7 @@ export interface Compiled {
 
 /** What the rules of one namespace are made from. */
 interface Inputs {
-  readonly policies: readonly NetworkPolicy[];
+  readonly policies: readonly Stored<NetworkPolicy>[];
   readonly quarantined: readonly NetworkPolicy[];
   /** The pods on this node that have an address. */
   readonly pods: readonly PolicyPod[];

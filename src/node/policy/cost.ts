@@ -6,6 +6,7 @@
  * too costly to evaluate, it isolates all pods of the namespace.
  */
 import { groupBy } from '../../base/group-by.js';
+import type { Stored } from '../../api/object.js';
 import { compareAge, Ledger, namespaceOf, type Budget } from '../../api/skein/namespace-budget.js';
 import { NETWORKPOLICIES } from '../../api/resource.js';
 import { selectorSize } from '../../api/selectors/size.js';
@@ -174,7 +175,7 @@ class Estimate {
 
 export interface AdmittedPolicies {
   /** The policies that select a pod on this node, or what is enforced in their place. */
-  readonly enforced: readonly NetworkPolicy[];
+  readonly enforced: readonly Stored<NetworkPolicy>[];
   readonly problems: readonly Problem[];
   /** The subject that the work on this namespace is charged to. */
   readonly costliest: Subject | undefined;
@@ -185,7 +186,7 @@ export const subjectOf = (object: NetworkPolicy): Subject => ({ resource: NETWOR
 
 /** `policies` and `pods` are those of one namespace, and the pods are this node's. */
 export function* admitPolicies(
-  policies: readonly NetworkPolicy[],
+  policies: readonly Stored<NetworkPolicy>[],
   pods: readonly PolicyPod[],
   population: Population,
   isQuarantined: IsQuarantined,
@@ -193,10 +194,10 @@ export function* admitPolicies(
   const admission = new Admission(POLICY_BUDGET);
   const selectors = new Ledger(SELECTOR_BUDGET);
   const estimate = new Estimate(pods, population);
-  const enforced: NetworkPolicy[] = [];
+  const enforced: Stored<NetworkPolicy>[] = [];
   const problems: Problem[] = [];
   /** The policies by their policy types: one of each is enough. */
-  const isolatingAll = new Map<string, NetworkPolicy>();
+  const isolatingAll = new Map<string, Stored<NetworkPolicy>>();
   const refusalOf = (policy: NetworkPolicy, selected: readonly PolicyPod[]): Refusal | undefined => {
     const size = sizeOf(policy);
     if (size.rules === 0) return undefined;

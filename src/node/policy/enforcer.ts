@@ -15,7 +15,7 @@ import type { Service } from '../../base/lifecycle.js';
 import type { Logger } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { sameJson } from '../../base/same-json.js';
-import { keyOf } from '../../api/object.js';
+import { keyOf, type Stored } from '../../api/object.js';
 import { NAMESPACES, NETWORKPOLICIES, PODS } from '../../api/resource.js';
 import type { Namespace, Node, Pod } from '../../api/types/core-v1.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
@@ -255,7 +255,7 @@ export class PolicyEnforcer implements Service {
       leftOut = await this.apply();
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
-      const refusal = async (policies: readonly NetworkPolicy[]) => {
+      const refusal = async (policies: readonly Stored<NetworkPolicy>[]) => {
         const steps = new PolicyCompiler().steps({ ...this.world(), policies }, [], this.work.isQuarantined);
         const { table, suspect } = await this.work.run(steps);
         return this.work.charging(suspect, () => this.filter.refusalOf(table));

@@ -4,6 +4,7 @@
  * other policies hold.
  */
 import { parseNetwork, quoted } from '../../base/ip-address.js';
+import type { Stored } from '../../api/object.js';
 import { excessOf } from '../../api/skein/network-policy-limits.js';
 import type { NetworkPolicy } from '../../api/types/networking-v1.js';
 import type { Problem } from '../../client/problem-reporter.js';
@@ -12,11 +13,11 @@ import { DIRECTIONS, isolates, rulesOf } from './compile.js';
 import { isValidPort } from './ports.js';
 
 interface Verdict {
-  readonly enforced: NetworkPolicy;
+  readonly enforced: Stored<NetworkPolicy>;
   readonly problem?: Omit<Problem, 'object'>;
 }
 
-export function withoutRules(policy: NetworkPolicy, reason: string, why: string): Required<Verdict> {
+export function withoutRules(policy: Stored<NetworkPolicy>, reason: string, why: string): Required<Verdict> {
   const policyTypes = DIRECTIONS.filter((one) => isolates(policy, one)).map((one) =>
     one === 'ingress' ? ('Ingress' as const) : ('Egress' as const),
   );
@@ -26,7 +27,7 @@ export function withoutRules(policy: NetworkPolicy, reason: string, why: string)
   };
 }
 
-function judge(policy: NetworkPolicy): Verdict {
+function judge(policy: Stored<NetworkPolicy>): Verdict {
   const reason = 'InvalidNetworkPolicy';
   const excess = excessOf(policy.spec);
   if (excess) return withoutRules(policy, reason, `it ${excess}`);
@@ -49,11 +50,11 @@ export class FaultyPolicies {
   private rejected = new WeakMap<NetworkPolicy, Verdict>();
 
   /** The policy, or what is enforced in its place. */
-  enforceable(policy: NetworkPolicy): NetworkPolicy {
+  enforceable(policy: Stored<NetworkPolicy>): Stored<NetworkPolicy> {
     return this.verdictOf(policy).enforced;
   }
 
-  problemsOf(policies: readonly NetworkPolicy[]): Problem[] {
+  problemsOf(policies: readonly Stored<NetworkPolicy>[]): Problem[] {
     return policies.flatMap((object) => {
       const { problem } = this.verdictOf(object);
       return problem ? [{ object, ...problem }] : [];
@@ -62,8 +63,8 @@ export class FaultyPolicies {
 
   /** Looks for the cause of a failed transaction. False when no policy is at fault. */
   async findRejected(
-    policies: readonly NetworkPolicy[],
-    refusal: (some: readonly NetworkPolicy[]) => Promise<string | undefined>,
+    policies: readonly Stored<NetworkPolicy>[],
+    refusal: (some: readonly Stored<NetworkPolicy>[]) => Promise<string | undefined>,
   ): Promise<boolean> {
     const found = await findRejected(policies, (some) => refusal(some.map((policy) => this.enforceable(policy))));
     for (const [policy, complaint] of found) {
@@ -79,7 +80,7 @@ export class FaultyPolicies {
     this.rejected = new WeakMap();
   }
 
-  private verdictOf(policy: NetworkPolicy): Verdict {
+  private verdictOf(policy: Stored<NetworkPolicy>): Verdict {
     let verdict = this.rejected.get(policy) ?? this.judged.get(policy);
     if (!verdict) this.judged.set(policy, (verdict = judge(policy)));
     return verdict;

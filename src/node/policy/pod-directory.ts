@@ -7,7 +7,7 @@
  */
 import { isPort, parseAddress, type IpAddress } from '../../base/ip-address.js';
 import { sameJson } from '../../base/same-json.js';
-import type { DeepReadonly, LabelSelector } from '../../api/object.js';
+import type { DeepReadonly, LabelSelector, Stored } from '../../api/object.js';
 import { labelMatcher, type LabelMatcher } from '../../api/selectors/label.js';
 import type { Pod } from '../../api/types/core-v1.js';
 
@@ -80,8 +80,8 @@ export class PodDirectory {
   private readonly changes = new Set<PolicyPod>();
 
   /** Returns false when nothing changed that policies depend on. */
-  upsert(pod: Pod): boolean {
-    const uid = pod.metadata.uid ?? '';
+  upsert(pod: Stored<Pod>): boolean {
+    const uid = pod.metadata.uid;
     const over = pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed';
     if (over || pod.spec?.hostNetwork) return this.remove(uid);
     const shown = usableAddresses(pod.status?.podIPs?.map(({ ip }) => ip) ?? []);
@@ -89,7 +89,7 @@ export class PodDirectory {
     const present = this.pods.get(uid);
     const next = {
       uid,
-      namespace: pod.metadata.namespace ?? '',
+      namespace: pod.metadata.namespace,
       node: pod.spec?.nodeName ?? '',
       labels: pod.metadata.labels ?? {},
       // A pod that is shown without its addresses for a moment has them still.

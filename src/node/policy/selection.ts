@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { IpAddress } from '../../base/ip-address.js';
 import { nft, type Nftables } from '../../platform/host/network-languages.js';
-import type { DeepReadonly, LabelSelector } from '../../api/object.js';
+import type { DeepReadonly, LabelSelector, Stored } from '../../api/object.js';
 import { formatLabelSelector } from '../../api/selectors/label.js';
 import type { Namespace } from '../../api/types/core-v1.js';
 import type { NetworkPolicyPeer } from '../../api/types/networking-v1.js';
@@ -29,7 +29,7 @@ export interface Selection {
 }
 
 export interface Population {
-  readonly namespaces: readonly Namespace[];
+  readonly namespaces: readonly Stored<Namespace>[];
   readonly pods: PodDirectory;
   /** Addresses by which other nodes' own programs reach pods here. */
   readonly nodeAddresses: readonly IpAddress[];
@@ -95,9 +95,7 @@ const isSame = (port: NamedPort, { protocol, name }: Pick<NamedPort, 'protocol' 
 export function namespacesOf({ namespaces: wanted }: SelectedPods, { namespaces }: Population): string[] {
   if (typeof wanted === 'string') return [wanted];
   const matcher = matcherOf(wanted);
-  return namespaces
-    .filter(({ metadata }) => matcher.matches(metadata.labels))
-    .map(({ metadata }) => metadata.name ?? '');
+  return namespaces.filter(({ metadata }) => matcher.matches(metadata.labels)).map(({ metadata }) => metadata.name);
 }
 
 function* members(selected: readonly SelectedPods[], population: Population): Iterable<PolicyPod> {

@@ -7,6 +7,7 @@
  * ends, only readiness probes go on: it may serve until its containers stop (KEP-1669).
  */
 import type { Cancel, Clock } from '../../base/clock.js';
+import type { Stored } from '../../api/object.js';
 import {
   AWAIT_PORTS_SECONDS,
   AWAITED_PORTS,
@@ -56,7 +57,7 @@ interface Verdict {
 }
 
 interface Entry {
-  pod: Pod;
+  pod: Stored<Pod>;
   podIp: string;
   readonly container: ProbedContainer;
   readonly workers: Map<ProbeKind, ProbeWorker>;
@@ -95,8 +96,8 @@ export class Prober {
    * The running containers of a pod: begins probing new ones and stops for those not named. With `ending`, nothing can
    * condemn them any more.
    */
-  watch(pod: Pod, podIp: string, containers: readonly ProbedContainer[], ending = false): void {
-    for (const known of this.byPod.get(pod.metadata.uid ?? '') ?? []) {
+  watch(pod: Stored<Pod>, podIp: string, containers: readonly ProbedContainer[], ending = false): void {
+    for (const known of this.byPod.get(pod.metadata.uid) ?? []) {
       if (!containers.some(({ id }) => id === known)) this.drop(known);
     }
     for (const container of containers) {
@@ -113,9 +114,9 @@ export class Prober {
         const [kind = '', outcome = ''] = key.split(' ');
         return {
           container: container.spec.name,
-          namespace: metadata.namespace ?? '',
-          pod: metadata.name ?? '',
-          pod_uid: metadata.uid ?? '',
+          namespace: metadata.namespace,
+          pod: metadata.name,
+          pod_uid: metadata.uid,
           probe_type: `${kind.charAt(0).toUpperCase()}${kind.slice(1)}`,
           result: RESULTS[outcome] ?? outcome,
           count,
@@ -133,7 +134,7 @@ export class Prober {
     for (const id of this.entries.keys()) this.drop(id);
   }
 
-  private begin(pod: Pod, podIp: string, container: ProbedContainer): Entry {
+  private begin(pod: Stored<Pod>, podIp: string, container: ProbedContainer): Entry {
     const { startupProbe, readinessProbe, livenessProbe } = container.spec;
     const { before } = container;
     const entry: Entry = {
@@ -147,7 +148,7 @@ export class Prober {
       failed: undefined,
     };
     this.entries.set(container.id, entry);
-    const { uid = '' } = pod.metadata;
+    const { uid } = pod.metadata;
     const ids = this.byPod.get(uid);
     if (ids) ids.add(container.id);
     else this.byPod.set(uid, new Set([container.id]));
@@ -180,7 +181,7 @@ export class Prober {
       entry.workers.get('startup')?.stop();
       for (const [other, worker] of entry.workers) if (other !== 'startup') worker.hurry();
     } else return;
-    this.deps.onChange(entry.pod.metadata.uid ?? '');
+    this.deps.onChange(entry.pod.metadata.uid);
   }
 
   private async check(entry: Entry, kind: ProbeKind, probe: Probe): Promise<ProbeAnswer> {
@@ -243,7 +244,7 @@ export class Prober {
     if (!entry) return;
     for (const worker of entry.workers.values()) worker.stop();
     this.entries.delete(id);
-    const { uid = '' } = entry.pod.metadata;
+    const { uid } = entry.pod.metadata;
     const ids = this.byPod.get(uid);
     if (ids?.delete(id) && ids.size === 0) this.byPod.delete(uid);
   }

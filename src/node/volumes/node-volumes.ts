@@ -4,6 +4,7 @@ import type { ComponentBase } from '../../client/component.js';
 import { launchedCommand } from '../../platform/host/launcher.js';
 import { readMachineInstance } from '../../platform/host/machine-instance.js';
 import type { Service } from '../../base/lifecycle.js';
+import type { Stored } from '../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../api/resource.js';
 import { VOLUMESNAPSHOTCONTENTS } from '../../api/storage/snapshots.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
@@ -45,7 +46,7 @@ export interface NodeVolumes {
   readonly freezes: Pick<ReplicatedVolumes['freezes'], 'exec'>;
   readonly use: VolumeUsage['of'];
   readonly importFiles: Importer['run'];
-  readonly keepData: (pod: Pod, container: LeavingContainer) => Promise<void>;
+  readonly keepData: (pod: Stored<Pod>, container: LeavingContainer) => Promise<void>;
   /** For features that copy the data of volumes. */
   readonly data: PoolParts &
     Pick<ReplicatedVolumes, 'takeFrozen'> & { stateOf(volume: string): ReturnType<typeof stateOf> };

@@ -6,7 +6,7 @@ import { rfc3339, type Cancel, type Clock } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
 import type { Gauge, Metrics } from '../../base/metrics.js';
-import { keyOf } from '../../api/object.js';
+import { keyOf, type Stored } from '../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../api/resource.js';
 import {
   boundVolumeOf,
@@ -37,10 +37,10 @@ export interface VolumeUsageDeps {
   readonly isFenced?: (volume: string) => Promise<boolean>;
   readonly integrity?: Pick<PoolIntegrity, 'of'>;
   readonly events: EventRecorder;
-  readonly claims: Lister<PersistentVolumeClaim>;
-  readonly volumes: Lister<PersistentVolume>;
+  readonly claims: Lister<Stored<PersistentVolumeClaim>>;
+  readonly volumes: Lister<Stored<PersistentVolume>>;
   /** Returns the usage of third-party volumes; undefined if they are not on this node or the usage is unknown. */
-  readonly otherUse?: (volume: PersistentVolume) => Promise<VolumeUse | undefined>;
+  readonly otherUse?: (volume: Stored<PersistentVolume>) => Promise<VolumeUse | undefined>;
 }
 
 const REASONS: Readonly<Record<string, string>> = {
@@ -129,7 +129,7 @@ export class VolumeUsage implements Service {
     for (const claim of this.deps.claims.list()) {
       const volume = boundVolumeOf(claim, (name) => this.deps.volumes.get('', name));
       if (!volume?.spec?.csi) continue;
-      const { namespace = '', name = '' } = claim.metadata;
+      const { namespace, name } = claim.metadata;
       const labels = { namespace, persistentvolumeclaim: name };
       try {
         const use = await this.useOf(volume);
@@ -151,7 +151,7 @@ export class VolumeUsage implements Service {
     this.shown = seen;
   }
 
-  private async useOf(volume: PersistentVolume): Promise<VolumeUse | undefined> {
+  private async useOf(volume: Stored<PersistentVolume>): Promise<VolumeUse | undefined> {
     const { driver, volumeHandle = '' } = volume.spec?.csi ?? {};
     if (driver !== SKEIN_DRIVER) return this.deps.otherUse?.(volume);
     // A copy of what another machine writes to is not what is used.

@@ -5,6 +5,7 @@
  *
  * One round at a time. What cannot be read counts as enough: nothing is ended on a guess.
  */
+import type { Stored } from '../../../api/object.js';
 import type { FaultReporter } from '../../../api/problems/node-faults.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -34,7 +35,7 @@ export interface EvictionDeps {
   /** Pods that run here, with what the runtime has of them. */
   readonly pods: () => readonly MeteredPod[];
   readonly meter: Pick<PodMeter, 'measure'>;
-  readonly evict: (pod: Pod, verdict: Verdict) => void;
+  readonly evict: (pod: Stored<Pod>, verdict: Verdict) => void;
   /** Removes images that no container uses, all that may go. */
   readonly reclaimImages: () => Promise<void>;
   /** A Warning on the node. */
@@ -177,7 +178,7 @@ export class EvictionManager implements Service {
       this.deps.log.warn('eviction threshold met, but no pod can be evicted', { signal: threshold.signal });
       return;
     }
-    this.victim = { uid: first.pod.metadata.uid ?? '', sinceMs: this.deps.clock.monotonicMs() };
+    this.victim = { uid: first.pod.metadata.uid, sinceMs: this.deps.clock.monotonicMs() };
     const message = evictionMessage(first, threshold, reading);
     this.evictions?.inc({ eviction_signal: threshold.signal });
     this.deps.evict(first.pod, { reason: 'Evicted', message, graceSeconds: GRACE_SECONDS, disruption: true });
@@ -191,7 +192,7 @@ export class EvictionManager implements Service {
     let some = false;
     for (const metered of pods) {
       const { pod } = metered;
-      const uid = pod.metadata.uid ?? '';
+      const uid = pod.metadata.uid;
       const beganMs = clock.monotonicMs();
       if (!hasDiskLimit(pod) || isCritical(pod) || (this.measureAtMs.get(uid) ?? 0) > beganMs) continue;
       const use = await meter.measure(metered, { disk: true });

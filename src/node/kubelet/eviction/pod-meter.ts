@@ -4,11 +4,12 @@ import type { Command } from '../../../platform/host/command.js';
 import type { Container, Runtime } from '../../runtime/runtime.js';
 import { pathSegment } from '../../volumes/safe-paths.js';
 import { identityOf } from '../pod-model.js';
+import type { Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { diskVolumes, type ContainerUse, type PodUse } from './usage.js';
 
 export interface MeteredPod {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly containers: readonly Container[];
 }
 
@@ -63,7 +64,7 @@ export class PodMeter {
     };
   }
 
-  private async volumes(pod: Pod): Promise<Map<string, number>> {
+  private async volumes(pod: Stored<Pod>): Promise<Map<string, number>> {
     const names = diskVolumes(pod);
     const base = join(this.deps.root, 'pods', identityOf(pod).uid, 'volumes', 'kubernetes.io~empty-dir');
     const sizes = new Map<string, number>();

@@ -1,11 +1,12 @@
 /** Which pods a node under pressure evicts first, and with which message: upstream's order and wording. */
+import type { Stored } from '../../../api/object.js';
 import { Quantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { limitOf, resourceOf, type Reading, type Threshold } from './thresholds.js';
 import { bytesOf, diskOf, podDisk, podMemory, requested, type PodUse } from './usage.js';
 
 export interface Candidate {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   /** Undefined when it could not be measured: such pods go first, as upstream has it. */
   readonly use: PodUse | undefined;
 }

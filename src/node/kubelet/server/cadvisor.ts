@@ -2,6 +2,7 @@
  * `/metrics/cadvisor`: containers by the names that cAdvisor gives their figures, as dashboards and rules ask for them.
  */
 import { cpus, totalmem } from 'node:os';
+import type { Stored } from '../../../api/object.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Container, Runtime } from '../../runtime/runtime.js';
@@ -32,7 +33,7 @@ const NOTHING = {
   processes: 0,
 };
 
-async function measure(pod: Pod, container: Container, runtime: Runtime): Promise<Measured[]> {
+async function measure(pod: Stored<Pod>, container: Container, runtime: Runtime): Promise<Measured[]> {
   let use = await readCgroup(container.pid);
   if (!use) {
     // An engine on another machine, or groups that cannot be seen from here.
@@ -41,7 +42,7 @@ async function measure(pod: Pod, container: Container, runtime: Runtime): Promis
     const { memoryBytes, cpuNanoseconds } = stats;
     use = { ...NOTHING, cpuSeconds: cpuNanoseconds / 1e9, memoryBytes, workingSetBytes: memoryBytes };
   }
-  const { namespace = '', name = '' } = pod.metadata;
+  const { namespace, name } = pod.metadata;
   const labels = {
     container: container.name,
     id: use.id,
@@ -119,7 +120,7 @@ const NETWORK: readonly (readonly [name: string, direction: 'received' | 'sent',
 /** Everything that runs, measured now. */
 export async function cadvisorMetrics(pods: PodView, runtime: Runtime): Promise<string> {
   const seen = pods.list().flatMap((pod) => {
-    const found = pods.find(pod.metadata.namespace ?? '', pod.metadata.name ?? '');
+    const found = pods.find(pod.metadata.namespace, pod.metadata.name);
     return found ? [{ pod, observed: found.observed }] : [];
   });
   const running = seen.flatMap(({ pod, observed }) =>
@@ -135,7 +136,7 @@ export async function cadvisorMetrics(pods: PodView, runtime: Runtime): Promise<
     seen.map(async ({ pod, observed }) => {
       const sandbox = newestSandbox(observed);
       if (!sandbox || sandbox.state !== 'ready' || sandbox.hostNetwork || sandbox.pid === 0) return [];
-      const { namespace = '', name = '' } = pod.metadata;
+      const { namespace, name } = pod.metadata;
       const labels = { id: `/${sandbox.id}`, image: 'pause', name: sandbox.id, namespace, pod: name };
       return (await readInterfaces(sandbox.pid)).map((one) => ({ labels: { ...labels, interface: one.name }, one }));
     }),

@@ -13,6 +13,7 @@ import { parseRequestTarget } from '../../../platform/net/request-target.js';
 import type { TlsRenewals } from '../../../base/tls.js';
 import { followRenewals } from '../../../platform/net/tls-renewals.js';
 import { within, type Span, type Tracer } from '../../../base/tracing.js';
+import type { Stored } from '../../../api/object.js';
 import { AWAIT_ATTACH } from '../../../api/skein/docker-annotations.js';
 import { Ledger, overBudgetText, type Budget } from '../../../api/skein/namespace-budget.js';
 import { EXEC_AS, execAsRefusal } from '../../../api/skein/exec-as.js';
@@ -39,7 +40,7 @@ export interface KubeletServerDeps extends NodeViewDeps, Pick<SummaryDeps, 'root
   /** cAdvisor's machine facts, for `/spec`. */
   readonly machineSpec?: () => Promise<object>;
   /** Carries out the import command for a pod that never starts. */
-  readonly importFiles?: (pod: Pod, request: string, streams: RemoteStreams) => Promise<void>;
+  readonly importFiles?: (pod: Stored<Pod>, request: string, streams: RemoteStreams) => Promise<void>;
 }
 
 /**

@@ -28,7 +28,7 @@ const json = (value: unknown) => Promise.resolve(['application/json', stringifyJ
 function containersByState({ pods }: NodeViewDeps): Map<string, number> {
   const counts = new Map<string, number>();
   for (const { metadata } of pods.list()) {
-    for (const { state } of pods.find(metadata.namespace ?? '', metadata.name ?? '')?.observed.containers ?? []) {
+    for (const { state } of pods.find(metadata.namespace, metadata.name)?.observed.containers ?? []) {
       counts.set(state, (counts.get(state) ?? 0) + 1);
     }
   }
@@ -37,7 +37,7 @@ function containersByState({ pods }: NodeViewDeps): Map<string, number> {
 
 const runningPods = ({ pods }: NodeViewDeps) =>
   pods.list().flatMap((pod) => {
-    const { namespace = '', name = '', uid } = pod.metadata;
+    const { namespace, name, uid } = pod.metadata;
     const found = pods.find(namespace, name);
     const running = found?.observed.containers.filter(({ state }) => state === 'running') ?? [];
     return running.length > 0 ? [{ namespace, name, uid, running }] : [];

@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
 import type { Command } from '../../../platform/host/command.js';
+import type { Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Container, ContainerDiskUse, Runtime } from '../../runtime/runtime.js';
 import { localVolumePath } from '../../volumes/mounts/pod-volumes.js';
@@ -19,7 +20,7 @@ export interface PodDiskStats {
 }
 
 export interface RunningPod {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly containers: readonly Container[];
 }
 
@@ -40,8 +41,8 @@ export class PodDiskCache {
 
   constructor(private readonly deps: Deps) {}
 
-  get({ metadata }: Pod): PodDiskStats | undefined {
-    return this.known.get(metadata.uid ?? '');
+  get({ metadata }: Stored<Pod>): PodDiskStats | undefined {
+    return this.known.get(metadata.uid);
   }
 
   /** Counts for the pods whose figures are missing or old, and forgets other pods. Never rejects. */
@@ -64,16 +65,16 @@ export class PodDiskCache {
         const use = await runtime.diskUse(id, true).catch(() => undefined);
         if (use) containers.set(id, use);
       }
-      this.known.set(pod.metadata.uid ?? '', { atMs: clock.nowMs(), containers, volumes });
+      this.known.set(pod.metadata.uid, { atMs: clock.nowMs(), containers, volumes });
     }
   }
 
-  private async countVolumes({ metadata, spec }: Pod): Promise<Map<string, FileSystemStats>> {
+  private async countVolumes({ metadata, spec }: Stored<Pod>): Promise<Map<string, FileSystemStats>> {
     const { root } = this.deps;
     const counted = new Map<string, FileSystemStats>();
     if (root === undefined) return counted;
     const local = (spec?.volumes ?? []).flatMap((volume) => {
-      const path = localVolumePath(join(root, 'pods', metadata.uid ?? ''), volume);
+      const path = localVolumePath(join(root, 'pods', metadata.uid), volume);
       return path === undefined ? [] : [{ name: volume.name, path }];
     });
     if (local.length === 0) return counted;

@@ -1,4 +1,5 @@
 /** The kubelet's pods as its servers see them. */
+import type { Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { ProbeCount } from '../../probes/prober.js';
 import type { PodState } from '../pod-state.js';
@@ -7,7 +8,7 @@ export type FoundPod = Readonly<Pick<PodState, 'pod' | 'observed' | 'held'>>;
 
 /** What the server shows: the kubelet. */
 export interface PodView {
-  list(): Pod[];
+  list(): Stored<Pod>[];
   find(namespace: string, name: string): FoundPod | undefined;
   /** The probe results of running containers so far. */
   probeCounts?(): readonly ProbeCount[];

@@ -1,5 +1,6 @@
 /** Use of CPU and memory by container, and as `/metrics/resource` (Prometheus text). */
 import type { Clock } from '../../../base/clock.js';
+import type { Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { readMachineUse } from './machine-use.js';
@@ -7,7 +8,7 @@ import { metricText, type Sample } from './prometheus-text.js';
 import type { PodView } from './pod-view.js';
 
 export interface Use {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly container: string;
   readonly startedAtMs: number;
   readonly cpuNanoseconds: number;
@@ -16,7 +17,7 @@ export interface Use {
 
 export async function uses(pods: PodView, runtime: Runtime): Promise<Use[]> {
   const running = pods.list().flatMap((pod) => {
-    const { namespace = '', name = '' } = pod.metadata;
+    const { namespace, name } = pod.metadata;
     const containers = pods.find(namespace, name)?.observed.containers ?? [];
     return containers.filter(({ state }) => state === 'running').map((container) => ({ pod, container }));
   });
@@ -32,7 +33,7 @@ export async function uses(pods: PodView, runtime: Runtime): Promise<Use[]> {
 export async function resourceMetrics(pods: PodView, runtime: Runtime, clock: Clock): Promise<string> {
   const [all, machine] = await Promise.all([uses(pods, runtime), readMachineUse()]);
   const at = clock.nowMs();
-  const ofPod = ({ metadata }: Pod) => ({ namespace: metadata.namespace ?? '', pod: metadata.name ?? '' });
+  const ofPod = ({ metadata }: Stored<Pod>) => ({ namespace: metadata.namespace, pod: metadata.name });
   const containers = (of: (use: Use) => number): Sample[] =>
     all.map((use) => ({ labels: { container: use.container, ...ofPod(use.pod) }, value: of(use) }));
   const whole = (of: (use: Use) => number): Sample[] =>

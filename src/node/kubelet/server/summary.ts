@@ -7,6 +7,7 @@ import { basename, dirname, join } from 'node:path';
 import { waitAtMost } from '../../../base/at-most.js';
 import { rfc3339, type Clock } from '../../../base/clock.js';
 import { launchedCommand } from '../../../platform/host/launcher.js';
+import type { Stored } from '../../../api/object.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import { claimNameOf } from '../../../api/storage/claims.js';
 import type { Pod } from '../../../api/types/core-v1.js';
@@ -51,7 +52,7 @@ interface Usage {
 }
 
 interface MeasuredPod {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly containers: readonly { readonly container: Container; readonly usage: Usage }[];
 }
 
@@ -103,7 +104,7 @@ export class StatsSummary {
     };
   }
 
-  private observed({ metadata: { namespace = '', name = '' } }: Pod) {
+  private observed({ metadata: { namespace, name } }: Stored<Pod>) {
     return this.deps.pods.find(namespace, name)?.observed;
   }
 
@@ -261,8 +262,8 @@ export class StatsSummary {
     };
   }
 
-  private volumeStats(pod: Pod, time: string): object[] {
-    const { namespace = '' } = pod.metadata;
+  private volumeStats(pod: Stored<Pod>, time: string): object[] {
+    const { namespace } = pod.metadata;
     const disk = this.disks.get(pod);
     return (pod.spec?.volumes ?? []).flatMap((volume): object[] => {
       const { name } = volume;

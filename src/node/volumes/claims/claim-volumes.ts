@@ -14,7 +14,7 @@
 import { join } from 'node:path';
 import type { Command } from '../../../platform/host/command.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, type ResourceRef } from '../../../api/resource.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import {
   annotationOf,
   claimNameOf,
@@ -59,14 +59,14 @@ export interface ClaimMounter {
    * {@link VolumeError} when it cannot have it now.
    * @param directory below the pod's own directory, for mounts and notes; cleaned with the pod.
    */
-  mount(pod: Pod, volume: Volume, directory: string): Promise<MountedClaim>;
+  mount(pod: Stored<Pod>, volume: Volume, directory: string): Promise<MountedClaim>;
   /**
    * The pod is over: takes back what others than this node had to do for its volumes. Idempotent; throws when that does
    * not work now.
    */
   release(uid: string): Promise<void>;
   /** When this node last ended who writes to one of the pod's volumes, since the right to write was lost; 0: never. */
-  endedAtMs(pod: Pod): Promise<number>;
+  endedAtMs(pod: Stored<Pod>): Promise<number>;
   /** Whether the writers of one of the pod's volumes are frozen. It needs no answer from the API. */
   isFrozen?(pod: Pod): Promise<boolean>;
 }
@@ -105,7 +105,7 @@ export class ClaimVolumes implements ClaimMounter {
     await this.deps.csi?.release(uid);
   }
 
-  async mount(pod: Pod, volume: Volume, directory: string): Promise<MountedClaim> {
+  async mount(pod: Stored<Pod>, volume: Volume, directory: string): Promise<MountedClaim> {
     const { csi } = this.deps;
     if (volume.csi && csi) return csi.publishInline(pod, { ...volume, csi: volume.csi }, directory);
     if (volume.nfs) {
@@ -114,7 +114,7 @@ export class ClaimVolumes implements ClaimMounter {
     }
     const { claim, bound } = await this.boundVolume(pod, volume);
     if (claim.spec?.accessModes?.includes('ReadWriteOncePod')) {
-      await this.deps.exclusive?.take(bound.metadata.name ?? '', pod.metadata.uid ?? '', directory);
+      await this.deps.exclusive?.take(bound.metadata.name, pod.metadata.uid, directory);
     }
     const readOnly = volume.persistentVolumeClaim?.readOnly === true || isReadOnly(claim);
     if (csi && bound.spec?.csi && bound.spec.csi.driver !== SKEIN_DRIVER) {
@@ -126,18 +126,14 @@ export class ClaimVolumes implements ClaimMounter {
       return { path: await this.deps.hostPath({ path: bound.spec.local.path, type: 'BlockDevice' }), readOnly };
     }
     if (isSharedOverNfs(bound)) {
-      const remote = await this.deps.mountShared?.(
-        bound.metadata.name ?? '',
-        bound.spec?.mountOptions ?? [],
-        directory,
-      );
+      const remote = await this.deps.mountShared?.(bound.metadata.name, bound.spec?.mountOptions ?? [], directory);
       if (remote !== undefined) return { path: remote, readOnly, isUnmanaged: true };
     }
     const path = await this.pathOf(bound, directory);
     const security = pod.spec?.securityContext;
     if (bound.spec?.hostPath ?? bound.spec?.nfs) return { path, readOnly, isUnmanaged: true };
     if (!readOnly && security && !isSharedOverNfs(bound)) await applyFsGroup(path, security, join(directory, 'owned'));
-    const name = pathSegment('volume name', bound.metadata.name ?? '');
+    const name = pathSegment('volume name', bound.metadata.name);
     return {
       path,
       readOnly,
@@ -145,8 +141,8 @@ export class ClaimVolumes implements ClaimMounter {
     };
   }
 
-  async endedAtMs(pod: Pod): Promise<number> {
-    const { namespace = '' } = pod.metadata;
+  async endedAtMs(pod: Stored<Pod>): Promise<number> {
+    const { namespace } = pod.metadata;
     const names = (pod.spec?.volumes ?? []).map((volume) => claimNameOf(pod, volume));
     const times = names.map(async (name) => {
       if (name === undefined) return 0;
@@ -164,10 +160,10 @@ export class ClaimVolumes implements ClaimMounter {
   }
 
   private async boundVolume(
-    pod: Pod,
+    pod: Stored<Pod>,
     volume: Volume,
-  ): Promise<{ readonly claim: PersistentVolumeClaim; readonly bound: PersistentVolume }> {
-    const { namespace = '' } = pod.metadata;
+  ): Promise<{ readonly claim: PersistentVolumeClaim; readonly bound: Stored<PersistentVolume> }> {
+    const { namespace } = pod.metadata;
     const name = claimNameOf(pod, volume) ?? '';
     const claim = await this.find(PERSISTENTVOLUMECLAIMS, namespace, name);
     const refuse = (why: string) => new VolumeError(`error processing PVC ${namespace}/${name}: ${why}`);

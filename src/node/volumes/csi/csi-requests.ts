@@ -1,5 +1,6 @@
 /** Builds what a driver is sent about a volume and the pod that uses it. Pure. */
 import { createHash } from 'node:crypto';
+import type { Stored } from '../../../api/object.js';
 import { isForOneNode } from '../../../api/storage/attachments.js';
 import type {
   CSIPersistentVolumeSource,
@@ -38,7 +39,7 @@ export interface SecretRef {
   readonly name: string;
 }
 
-export function persistentVolume(volume: PersistentVolume): CsiVolume {
+export function persistentVolume(volume: Stored<PersistentVolume>): CsiVolume {
   const { metadata, spec } = volume;
   const csi = spec?.csi as CSIPersistentVolumeSource;
   const secret = (ref: { name?: string; namespace?: string } | undefined): SecretRef | undefined =>
@@ -46,7 +47,7 @@ export function persistentVolume(volume: PersistentVolume): CsiVolume {
   return {
     driver: csi.driver,
     handle: csi.volumeHandle,
-    name: metadata.name ?? '',
+    name: metadata.name,
     fsType: csi.fsType ?? '',
     readOnly: csi.readOnly ?? false,
     isBlock: spec?.volumeMode === 'Block',
@@ -63,8 +64,8 @@ export function persistentVolume(volume: PersistentVolume): CsiVolume {
 }
 
 /** A volume that lives as long as its pod. */
-export function inlineVolume(pod: Pod, { name, csi }: Volume & { csi: CSIVolumeSource }): CsiVolume {
-  const { uid = '', namespace = '' } = pod.metadata;
+export function inlineVolume(pod: Stored<Pod>, { name, csi }: Volume & { csi: CSIVolumeSource }): CsiVolume {
+  const { uid, namespace } = pod.metadata;
   const secret = csi.nodePublishSecretRef?.name;
   return {
     driver: csi.driver,
@@ -103,9 +104,9 @@ export function capabilityOf(
 }
 
 /** Facts about the pod, for drivers that ask for them. */
-export function podContext(pod: Pod, volume: CsiVolume, driver: CSIDriver | undefined): Record<string, string> {
+export function podContext(pod: Stored<Pod>, volume: CsiVolume, driver: CSIDriver | undefined): Record<string, string> {
   if (!driver?.spec.podInfoOnMount) return {};
-  const { name = '', namespace = '', uid = '' } = pod.metadata;
+  const { name, namespace, uid } = pod.metadata;
   return {
     'csi.storage.k8s.io/pod.name': name,
     'csi.storage.k8s.io/pod.namespace': namespace,

@@ -17,6 +17,7 @@ import type { Clock } from '../../../base/clock.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { errorText } from '../../../base/log.js';
 import { fallBackOn } from '../../../base/expected-errors.js';
+import type { Stored } from '../../../api/object.js';
 import { CSIDRIVERS, PERSISTENTVOLUMECLAIMS, VOLUMEATTACHMENTS } from '../../../api/resource.js';
 import { attachmentName, inUseName, needsAttachment } from '../../../api/storage/attachments.js';
 import { capacityOf } from '../../../api/storage/claims.js';
@@ -82,12 +83,17 @@ export class CsiVolumes {
   ) {}
 
   /** @param directory for notes of the pod. */
-  publish(pod: Pod, volume: PersistentVolume, readOnly: boolean, directory: string): Promise<PublishedVolume> {
+  publish(
+    pod: Stored<Pod>,
+    volume: Stored<PersistentVolume>,
+    readOnly: boolean,
+    directory: string,
+  ): Promise<PublishedVolume> {
     return this.publishOne(pod, persistentVolume(volume), readOnly, directory);
   }
 
   /** A volume that the pod describes itself. */
-  publishInline(pod: Pod, volume: Volume & { csi: NonNullable<Volume['csi']> }, directory: string) {
+  publishInline(pod: Stored<Pod>, volume: Volume & { csi: NonNullable<Volume['csi']> }, directory: string) {
     return this.publishOne(pod, inlineVolume(pod, volume), false, directory);
   }
 
@@ -103,14 +109,14 @@ export class CsiVolumes {
   }
 
   /** How full a volume is; undefined when it is not on this node, or its driver does not say. */
-  async use({ spec, metadata }: PersistentVolume): Promise<VolumeUse | undefined> {
+  async use({ spec, metadata }: Stored<PersistentVolume>): Promise<VolumeUse | undefined> {
     const driver = this.deps.drivers.find(spec?.csi?.driver ?? '');
     if (!driver?.can.stats || !spec?.csi) return undefined;
     const { paths, clock } = this.deps;
     const isPlace = await paths.isPlaceOf({
       driver: driver.name,
       handle: spec.csi.volumeHandle,
-      name: metadata.name ?? '',
+      name: metadata.name,
     });
     const volumePath = (await mountPoints()).findLast(isPlace);
     if (volumePath === undefined) return undefined;
@@ -127,10 +133,10 @@ export class CsiVolumes {
     return inodes ? { ...use, inodes: { total: inodes.total, free: inodes.available } } : use;
   }
 
-  private async publishOne(pod: Pod, volume: CsiVolume, readOnly: boolean, directory: string) {
+  private async publishOne(pod: Stored<Pod>, volume: CsiVolume, readOnly: boolean, directory: string) {
     const { drivers, client, paths } = this.deps;
     const driver = drivers.find(volume.driver);
-    const target = paths.target(pod.metadata.uid ?? '', volume.name);
+    const target = paths.target(pod.metadata.uid, volume.name);
     // Containers that have the volume start again also while its driver does.
     if (!driver && !(await mountPoints()).includes(target)) {
       throw new VolumeError(`driver name ${volume.driver} not found in the list of registered CSI drivers`);
@@ -165,7 +171,7 @@ export class CsiVolumes {
   }
 
   private async publishNow(
-    pod: Pod,
+    pod: Stored<Pod>,
     volume: CsiVolume,
     {
       driver,
@@ -182,7 +188,7 @@ export class CsiVolumes {
     },
   ): Promise<PublishedVolume> {
     const { paths, clock } = this.deps;
-    const { uid = '' } = pod.metadata;
+    const { uid } = pod.metadata;
     const target = paths.target(uid, volume.name);
     const staging = paths.staging(volume.driver, volume.handle);
     const isReadOnly = readOnly || volume.readOnly;
@@ -320,7 +326,7 @@ export class CsiVolumes {
     return Object.fromEntries(Object.entries(secret.data ?? {}).map(([key, value]) => [key, text(value)]));
   }
 
-  private async podTokens(pod: Pod, declared: CSIDriver | undefined): Promise<Record<string, string>> {
+  private async podTokens(pod: Stored<Pod>, declared: CSIDriver | undefined): Promise<Record<string, string>> {
     const wanted = declared?.spec.tokenRequests ?? [];
     if (wanted.length === 0) return {};
     const { tokens, clock } = this.deps;

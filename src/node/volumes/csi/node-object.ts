@@ -3,6 +3,7 @@
  * its Node the topology labels and the attached volumes that are in use.
  */
 import { sameJson } from '../../../base/same-json.js';
+import type { Stored } from '../../../api/object.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { CSIDRIVERS, CSINODES, NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
@@ -72,7 +73,7 @@ export async function reportInUse(client: Client, nodeName: string, volume: stri
   await client.patch(NODES, '', nodeName, 'merge', { status: { volumesInUse } }, { subresource: 'status' });
 }
 
-async function labelNode(client: Client, { metadata }: Node, drivers: readonly CsiDriver[]): Promise<void> {
+async function labelNode(client: Client, { metadata }: Stored<Node>, drivers: readonly CsiDriver[]): Promise<void> {
   const topology = Object.assign({}, ...drivers.map((driver) => driver.topology)) as Record<string, string>;
   const clash = drivers.find((driver) =>
     Object.entries(driver.topology).some(([key, value]) => topology[key] !== value),
@@ -82,7 +83,7 @@ async function labelNode(client: Client, { metadata }: Node, drivers: readonly C
   const annotation = drivers.length > 0 ? JSON.stringify(ids) : undefined;
   const labels = Object.entries(topology).filter(([key, value]) => metadata.labels?.[key] !== value);
   if (labels.length === 0 && metadata.annotations?.[NODE_IDS] === annotation) return;
-  await client.patch(NODES, '', metadata.name ?? '', 'merge', {
+  await client.patch(NODES, '', metadata.name, 'merge', {
     metadata: { labels: Object.fromEntries(labels), annotations: { [NODE_IDS]: annotation ?? null } },
   });
 }

@@ -6,6 +6,7 @@
  */
 import { readlink } from 'node:fs/promises';
 import { addAbortSignal, type Readable } from 'node:stream';
+import type { Stored } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, capacityOf, COPIES, isReservedFor, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import {
@@ -85,14 +86,14 @@ export class Importer {
     this.filler = new VolumeFiller(deps.command, deps.pool);
   }
 
-  async run(pod: Pod, text: string, { stdin, onStdout, signal }: ImportStreams): Promise<void> {
+  async run(pod: Stored<Pod>, text: string, { stdin, onStdout, signal }: ImportStreams): Promise<void> {
     const reply = (line: ImportReply) => onStdout(Buffer.from(`${JSON.stringify(line)}\n`));
     const progress = { bytes: 0 };
     const stopHeartbeat = this.deps.clock.interval(HEARTBEAT_MS, () => void reply(progress));
     try {
       const request = requestOf(text);
       const target = await this.targetOf(pod, request.claim);
-      const result = await this.alone(pod.metadata.namespace ?? '', target.name, (superseded) =>
+      const result = await this.alone(pod.metadata.namespace, target.name, (superseded) =>
         this.act(request, target, stdin, progress, AbortSignal.any([signal, superseded])),
       );
       // If the volume has moved meanwhile, the result describes files that no pod will see.
@@ -129,13 +130,13 @@ export class Importer {
     }
   }
 
-  private async targetOf({ metadata, spec }: Pod, claimName: string): Promise<Target> {
+  private async targetOf({ metadata, spec }: Stored<Pod>, claimName: string): Promise<Target> {
     const { client, pool, holds } = this.deps;
     const isWritable = spec?.volumes?.some(
       ({ persistentVolumeClaim: source }) => source?.claimName === claimName && !source.readOnly,
     );
     if (!isWritable) throw new Refusal(`the pod cannot write to the claim ${claimName}`);
-    const claim = await client.get(PERSISTENTVOLUMECLAIMS, metadata.namespace ?? '', claimName);
+    const claim = await client.get(PERSISTENTVOLUMECLAIMS, metadata.namespace, claimName);
     if (importMarkOf(claim) === undefined)
       throw new Refusal(`the claim ${claimName} lacks the annotation ${IMPORT_MARK}`);
     if (!claim.spec?.volumeName || claim.spec.accessModes?.every((mode) => mode === 'ReadOnlyMany'))

@@ -20,7 +20,7 @@ import type { Metrics } from '../../../base/metrics.js';
 import type { Random } from '../../../base/random.js';
 import { isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import { isRestoredClaim } from '../../../api/backups/restored-claims.js';
-import { keyOf, splitKey } from '../../../api/object.js';
+import { keyOf, splitKey, type Stored } from '../../../api/object.js';
 import { Quantity } from '../../../api/quantity.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, STORAGECLASSES } from '../../../api/resource.js';
@@ -241,7 +241,7 @@ export function readParameters({ parameters = {} }: StorageClass): Parameters {
 export function volumeFor(
   claim: PersistentVolumeClaim,
   name: string,
-  storageClass: StorageClass,
+  storageClass: Stored<StorageClass>,
   { copies, syncSeconds, failover, isDirectory }: Parameters,
   nodeName: string,
 ): PersistentVolume {
@@ -253,7 +253,7 @@ export function volumeFor(
     ...(isDirectory ? { [DIRECTORY]: 'true' } : {}),
     ...(willBeSharedOverNfs(claim, storageClass) ? { [NFS]: 'true' } : {}),
   };
-  const { namespace = '', name: claimName = '', uid = '', resourceVersion = '' } = metadata;
+  const { namespace = '', name: claimName = '', uid, resourceVersion = '' } = metadata;
   const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In' as const, values: [nodeName] }];
   return {
     apiVersion: 'v1',
@@ -266,9 +266,16 @@ export function volumeFor(
     spec: {
       capacity: { storage: spec?.resources?.requests?.['storage'] ?? Quantity.ZERO.toString() },
       accessModes: [...(spec?.accessModes ?? [])],
-      claimRef: { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name: claimName, uid, resourceVersion },
+      claimRef: {
+        apiVersion: 'v1',
+        kind: 'PersistentVolumeClaim',
+        namespace,
+        name: claimName,
+        ...(uid ? { uid } : {}),
+        resourceVersion,
+      },
       persistentVolumeReclaimPolicy: reclaimPolicy,
-      storageClassName: storageClass.metadata.name ?? '',
+      storageClassName: storageClass.metadata.name,
       volumeMode: 'Filesystem',
       ...(mountOptions ? { mountOptions } : {}),
       csi: {
@@ -306,7 +313,7 @@ async function isHereByNow({ client, nodeName }: Context, name: string): Promise
   }
 }
 
-async function provision(context: Context, claim: PersistentVolumeClaim): Promise<ReconcileResult | void> {
+async function provision(context: Context, claim: Stored<PersistentVolumeClaim>): Promise<ReconcileResult | void> {
   const { client, pool, volumes, nodeName, say } = context;
   if (claim.spec?.volumeName || annotationOf(claim, ANNOTATION.selectedNode) !== nodeName) return;
   const name = nameFor(claim);
@@ -350,7 +357,7 @@ async function checkTopology({ client, nodeName }: Context, storageClass: Storag
   throw new PoolError('ERR_POOL', `node ${nodeName} does not match allowedTopologies`);
 }
 
-async function classOf(client: Client, claim: PersistentVolumeClaim): Promise<StorageClass | undefined> {
+async function classOf(client: Client, claim: PersistentVolumeClaim): Promise<Stored<StorageClass> | undefined> {
   try {
     return await client.get(STORAGECLASSES, '', storageClassOf(claim));
   } catch (error) {
@@ -370,10 +377,10 @@ async function reschedule(client: Client, claim: PersistentVolumeClaim, error: P
 async function expand(
   context: Context,
   claim: PersistentVolumeClaim,
-  volume: PersistentVolume,
+  volume: Stored<PersistentVolume>,
 ): Promise<ReconcileResult> {
   const { client, pool, say } = context;
-  const { name = '' } = volume.metadata;
+  const { name } = volume.metadata;
   const handle = volume.spec?.csi?.volumeHandle ?? '';
   // A machine with a copy leaves it to the one that has the volume itself, which may change meanwhile.
   if (!(await (context.has?.(handle) ?? pool.find(handle)))) return { requeueAfterMs: LOOK_MS };
@@ -401,10 +408,10 @@ async function expand(
   return {};
 }
 
-async function reclaim(context: Context, volume: PersistentVolume | undefined): Promise<void> {
+async function reclaim(context: Context, volume: Stored<PersistentVolume> | undefined): Promise<void> {
   const { client, log, nodeName } = context;
   if (!volume || !isOn(nodeName, volume)) return;
-  const { name = '', uid = '', resourceVersion = '', deletionTimestamp, finalizers = [] } = volume.metadata;
+  const { name, uid, resourceVersion, deletionTimestamp, finalizers = [] } = volume.metadata;
   const deletes = isReclaimedByDeletion(volume);
   if (deletionTimestamp === undefined) {
     if (!deletes || volume.status?.phase !== 'Released' || !isClaimDeleted(volume)) return;

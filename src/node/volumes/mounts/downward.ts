@@ -1,4 +1,5 @@
 /** The downward API: fields of a pod and figures of a container as text (`fieldRef`, `resourceFieldRef`). */
+import type { Stored } from '../../../api/object.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod, ResourceFieldSelector } from '../../../api/types/core-v1.js';
 
@@ -15,17 +16,17 @@ export class DownwardError extends Error {
 }
 
 /** The text of `fieldPath`; undefined while it is not known yet (a pod's address). Throws {@link DownwardError}. */
-export function podField(pod: Pod, fieldPath: string, facts: DownwardFacts): string | undefined {
+export function podField(pod: Stored<Pod>, fieldPath: string, facts: DownwardFacts): string | undefined {
   const { metadata, spec } = pod;
   const keyed = /^metadata\.(labels|annotations)\['([^']+)'\]$/.exec(fieldPath);
   if (keyed) return (keyed[1] === 'labels' ? metadata.labels : metadata.annotations)?.[keyed[2] ?? ''] ?? '';
   switch (fieldPath) {
     case 'metadata.name':
-      return metadata.name ?? '';
+      return metadata.name;
     case 'metadata.namespace':
-      return metadata.namespace ?? '';
+      return metadata.namespace;
     case 'metadata.uid':
-      return metadata.uid ?? '';
+      return metadata.uid;
     case 'metadata.labels':
       return keyValues(metadata.labels);
     case 'metadata.annotations':

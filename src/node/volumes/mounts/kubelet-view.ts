@@ -7,6 +7,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { lstat, mkdir, readdir, rmdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import type { Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -55,8 +56,8 @@ export class KubeletView {
   }
 
   /** Never rejects: a pod runs without its view, and the next refresh of its volumes tries again. */
-  async show(pod: Pod, places: Places, known: () => Promise<readonly string[]>): Promise<void> {
-    const { uid = '' } = pod.metadata;
+  async show(pod: Stored<Pod>, places: Places, known: () => Promise<readonly string[]>): Promise<void> {
+    const { uid } = pod.metadata;
     this.pods.set(uid, places);
     if (!this.readers.has(uid) && this.isReader(pod)) {
       this.readers.add(uid);

@@ -1,5 +1,5 @@
 /** Reads the objects that containers and volumes refer to, from what this peer has: also when it is alone. */
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import { CONFIGMAPS, SECRETS, SERVICES, type ResourceRef } from '../../../api/resource.js';
 import type { ConfigMap, Secret, Service } from '../../../api/types/core-v1.js';
 import type { Client } from '../../../client/client.js';
@@ -7,7 +7,7 @@ import type { Client } from '../../../client/client.js';
 export interface ObjectSource {
   configMap(namespace: string, name: string): Promise<ConfigMap | undefined>;
   secret(namespace: string, name: string): Promise<Secret | undefined>;
-  services(namespace: string): Promise<readonly Service[]>;
+  services(namespace: string): Promise<readonly Stored<Service>[]>;
 }
 
 export function objectSource(client: Client): ObjectSource {

@@ -1,4 +1,5 @@
 /** The files of configMap, secret, downwardAPI and projected volumes. */
+import type { Stored } from '../../../api/object.js';
 import type {
   ConfigMap,
   DownwardAPIVolumeFile,
@@ -18,7 +19,7 @@ import { VolumeError } from '../volume-error.js';
 export class VolumeBusyError extends VolumeError {}
 
 export interface PayloadContext {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly objects: ObjectSource;
   readonly facts: DownwardFacts;
   readonly tokens: TokenSource;
@@ -74,7 +75,7 @@ async function configMapFiles(
   mode: number,
   { pod, objects }: PayloadContext,
 ): Promise<Payload> {
-  const found = await objects.configMap(pod.metadata.namespace ?? 'default', name);
+  const found = await objects.configMap(pod.metadata.namespace, name);
   if (!found && optional !== true) throw new VolumeError(`configmap "${name}" not found`);
   const refuse = (key: string) => new VolumeError(`configmap references non-existent config key: ${key}`);
   return pick(configMapData(found), items, mode, optional, refuse);
@@ -94,7 +95,7 @@ async function secretFiles(
   mode: number,
   { pod, objects }: PayloadContext,
 ): Promise<Payload> {
-  const found: Secret | undefined = await objects.secret(pod.metadata.namespace ?? 'default', name);
+  const found: Secret | undefined = await objects.secret(pod.metadata.namespace, name);
   if (!found && optional !== true) throw new VolumeError(`secret "${name}" not found`);
   const data = new Map(
     Object.entries(found?.data ?? {}).map(([key, value]) => [key, Buffer.from(value, 'base64')] as const),

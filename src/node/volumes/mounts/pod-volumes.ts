@@ -9,6 +9,7 @@ import { dirname, join, normalize } from 'node:path';
 import { ifMissing, unlessMissing } from '../../../base/expected-errors.js';
 import { runOrThrow } from '../../../platform/host/command.js';
 import { launchedCommand } from '../../../platform/host/launcher.js';
+import type { Stored } from '../../../api/object.js';
 import { annotatedList, COPIED_VOLUMES } from '../../../api/skein/docker-annotations.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod, Volume } from '../../../api/types/core-v1.js';
@@ -61,11 +62,11 @@ export interface PodVolumesDeps {
 /** What the kubelet keeps in files for its pods. On the machine's disk ({@link PodVolumes}), or simulated. */
 export interface PodFiles {
   /** Sets up all volumes of the pod, or refreshes them. Throws {@link VolumeError} for the first that fails. */
-  mount(pod: Pod, facts: DownwardFacts): Promise<ReadonlyMap<string, MountedVolume>>;
+  mount(pod: Stored<Pod>, facts: DownwardFacts): Promise<ReadonlyMap<string, MountedVolume>>;
   /** The host path that a container about to be created mounts for a `subPath`. */
   subPath(uid: string, mount: SubPathMount): Promise<string>;
   /** See {@link ClaimMounter.endedAtMs}. */
-  endedAtMs(pod: Pod): Promise<number>;
+  endedAtMs(pod: Stored<Pod>): Promise<number>;
   /** Writes a file of the pod's own, in place: containers have the file itself mounted. Returns its path. */
   write(uid: string, file: string, text: string, mode: number, options?: { readonly flush: boolean }): Promise<string>;
   /** What {@link write} wrote; empty when it cannot be read. */
@@ -137,7 +138,7 @@ export class PodVolumes implements PodFiles {
    * Fails with upstream's text. Tokens and files of API objects are brought up to date whatever volume before them has
    * failed.
    */
-  async mount(pod: Pod, facts: DownwardFacts): Promise<ReadonlyMap<string, MountedVolume>> {
+  async mount(pod: Stored<Pod>, facts: DownwardFacts): Promise<ReadonlyMap<string, MountedVolume>> {
     const mounted = new Map<string, MountedVolume>();
     let failure: VolumeError | undefined;
     for (const volume of pod.spec?.volumes ?? []) {
@@ -174,7 +175,7 @@ export class PodVolumes implements PodFiles {
     }
   }
 
-  endedAtMs(pod: Pod): Promise<number> {
+  endedAtMs(pod: Stored<Pod>): Promise<number> {
     return this.deps.claims?.endedAtMs(pod) ?? Promise.resolve(0);
   }
 
@@ -241,15 +242,15 @@ export class PodVolumes implements PodFiles {
     return readdir(join(this.options.root, 'pods')).catch(ifMissing([]));
   }
 
-  private async mountOne(pod: Pod, volume: Volume, facts: DownwardFacts): Promise<MountedVolume> {
+  private async mountOne(pod: Stored<Pod>, volume: Volume, facts: DownwardFacts): Promise<MountedVolume> {
     const name = pathSegment('volume name', volume.name);
     if (this.deps.claims && (volume.persistentVolumeClaim || volume.ephemeral || volume.csi || volume.nfs)) {
-      const directory = join(this.claimsDirectory(pod.metadata.uid ?? ''), name);
+      const directory = join(this.claimsDirectory(pod.metadata.uid), name);
       await mkdir(directory, { recursive: true, mode: 0o750 });
       return this.deps.claims.mount(pod, volume, directory);
     }
     if (volume.hostPath) return { path: await hostPath(volume.hostPath), readOnly: false };
-    const path = localVolumePath(this.podDirectory(pod.metadata.uid ?? ''), volume);
+    const path = localVolumePath(this.podDirectory(pod.metadata.uid), volume);
     if (path === undefined) {
       const named = Object.keys(volume).find((key) => key !== 'name') ?? 'unknown';
       throw new VolumeError(`no volume plugin matched: the volume type ${named} is not supported on this node`);

@@ -4,6 +4,7 @@
  * while the API is unreachable starts its pods with the tokens on its disk.
  */
 import type { Clock } from '../../../base/clock.js';
+import type { Stored } from '../../../api/object.js';
 import { SERVICEACCOUNTS } from '../../../api/resource.js';
 import type { TokenRequest } from '../../../api/types/authentication-v1.js';
 import type { Pod } from '../../../api/types/core-v1.js';
@@ -14,7 +15,7 @@ export interface TokenSource {
    * A token for the pod's service account, bound to the pod: `present` as long as it is good enough, else a new one.
    * Rejects when there is neither.
    */
-  token(pod: Pod, wanted: WantedToken, present: string | undefined): Promise<string>;
+  token(pod: Stored<Pod>, wanted: WantedToken, present: string | undefined): Promise<string>;
 }
 
 export interface WantedToken {
@@ -39,7 +40,7 @@ export class ServiceAccountTokens implements TokenSource {
     private readonly deps: { readonly client: Client; readonly clock: Clock; readonly tokenKeys?: TokenKeys },
   ) {}
 
-  async token(pod: Pod, wanted: WantedToken, present: string | undefined): Promise<string> {
+  async token(pod: Stored<Pod>, wanted: WantedToken, present: string | undefined): Promise<string> {
     const { clock, tokenKeys } = this.deps;
     const times = present === undefined ? undefined : timesOf(present, pod, wanted);
     if (present !== undefined && times && clock.nowMs() < refreshAtMs(times) && (tokenKeys?.isCurrent(present) ?? true))
@@ -52,8 +53,11 @@ export class ServiceAccountTokens implements TokenSource {
     }
   }
 
-  private async request({ metadata, spec }: Pod, { audience, expirationSeconds }: WantedToken): Promise<string> {
-    const { namespace = 'default', name = '', uid = '' } = metadata ?? {};
+  private async request(
+    { metadata, spec }: Stored<Pod>,
+    { audience, expirationSeconds }: WantedToken,
+  ): Promise<string> {
+    const { namespace, name, uid } = metadata;
     const request: TokenRequest = {
       apiVersion: 'authentication.k8s.io/v1',
       kind: 'TokenRequest',
@@ -83,7 +87,7 @@ const refreshAtMs = ({ issuedMs, dueMs }: TokenTimes) =>
   issuedMs + Math.min((dueMs - issuedMs) * REFRESH_SHARE, MAX_AGE_SECONDS * 1000);
 
 /** Returns the times in a token on disk; undefined if it belongs to another pod or account, or cannot be read. */
-function timesOf(token: string, { metadata, spec }: Pod, { audience }: WantedToken): TokenTimes | undefined {
+function timesOf(token: string, { metadata, spec }: Stored<Pod>, { audience }: WantedToken): TokenTimes | undefined {
   try {
     const text = Buffer.from(token.split('.')[1] ?? '', 'base64url').toString();
     const claims = JSON.parse(text) as {

@@ -1,5 +1,6 @@
 /** Says on a claim what a failover would lose, and what the last one left behind. It writes only what has changed. */
 import { rfc3339, type Clock } from '../../../base/clock.js';
+import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
 import { COPIED, FAILED_OVER, nodesOfVolume, POD_CANNOT_FOLLOW } from '../../../api/storage/claims.js';
@@ -42,9 +43,9 @@ export class ClaimConditions {
   ) {}
 
   /** For the writer. */
-  async tellLag(known: PersistentVolume, behindMs: number | undefined): Promise<void> {
+  async tellLag(known: Stored<PersistentVolume>, behindMs: number | undefined): Promise<void> {
     const { nodes, users, volumes } = this.deps;
-    const volume = volumes.get('', known.metadata.name ?? '') ?? known;
+    const volume = volumes.get('', known.metadata.name) ?? known;
     const { syncMs, copies } = settingsOf(volume);
     const reports = reportsOf(volume);
     const others = nodesOfVolume(volume).filter((home) => home !== this.node);

@@ -9,7 +9,11 @@ export function warnClaim(
   text: string,
 ): void {
   if (!volume?.spec?.claimRef) return;
-  const { namespace = '', name = '', uid = '' } = volume.spec.claimRef;
-  const claim = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { namespace, name, uid } };
+  const { namespace = '', name = '', uid } = volume.spec.claimRef;
+  const claim = {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { namespace, name, ...(uid ? { uid } : {}) },
+  };
   events.event(claim, 'Warning', reason, text);
 }

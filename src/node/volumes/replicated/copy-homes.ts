@@ -1,5 +1,6 @@
 /** Where the copies of a group belong according to the cluster's objects, and the record of where they are. */
 import type { Clock } from '../../../base/clock.js';
+import type { Stored } from '../../../api/object.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume } from '../../../api/storage/claims.js';
 import { reportsOf } from '../../../api/storage/holder-reports.js';
@@ -14,7 +15,7 @@ import type { WriteLeases } from './write-leases.js';
 export interface CopyHomesDeps {
   readonly client: Client;
   readonly clock: Clock;
-  readonly nodes: Lister<Node>;
+  readonly nodes: Lister<Stored<Node>>;
   readonly leases: Pick<WriteLeases, 'least'>;
   /** Whether the volume's StorageClass lets a node have a copy; any node unless given. */
   readonly allowsCopy?: (volume: PersistentVolume, node: Node) => boolean;
@@ -25,7 +26,7 @@ export interface CopyHomesDeps {
 /** A volume whose newest data this node has. */
 export interface Original {
   readonly volume: string;
-  readonly object: PersistentVolume;
+  readonly object: Stored<PersistentVolume>;
   readonly tracker: CopyTracker;
 }
 
@@ -92,7 +93,7 @@ export class CopyHomes {
     await this.note(object, kept, current);
   }
 
-  async note(volume: PersistentVolume, others: readonly string[], reached: readonly string[]): Promise<void> {
+  async note(volume: Stored<PersistentVolume>, others: readonly string[], reached: readonly string[]): Promise<void> {
     const homes = [this.node, ...others].sort().join();
     const behind = others
       .filter((other) => !reached.includes(other))
@@ -100,7 +101,7 @@ export class CopyHomes {
       .join();
     if (homes === nodesOfVolume(volume).sort().join() && behind === (annotationOf(volume, BEHIND) ?? '')) return;
     const metadata = { annotations: { [COPIES]: homes, [BEHIND]: behind || null } };
-    await this.deps.client.patch(PERSISTENTVOLUMES, '', volume.metadata.name ?? '', 'merge', { metadata });
+    await this.deps.client.patch(PERSISTENTVOLUMES, '', volume.metadata.name, 'merge', { metadata });
   }
 
   private allows(volume: PersistentVolume, node: Node): boolean {

@@ -1,4 +1,5 @@
 /** Which machines get copies of a volume. Pure. */
+import type { Stored } from '../../../api/object.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { zoneOf } from '../../../api/skein/node-lans.js';
 import { isReady, readyCondition } from '../../../api/readiness.js';
@@ -48,9 +49,9 @@ export interface WantedCopies {
   readonly follows?: (node: string) => boolean;
 }
 
-export function planCopies(wanted: WantedCopies, nodes: readonly Node[], nowMs: number): CopyPlan {
+export function planCopies(wanted: WantedCopies, nodes: readonly Stored<Node>[], nowMs: number): CopyPlan {
   const { homes, self, copies, refusals, isUrgent = false, isAllowed = () => true, follows = () => false } = wanted;
-  const byName = new Map(nodes.map((node) => [node.metadata.name ?? '', node]));
+  const byName = new Map(nodes.map((node) => [node.metadata.name, node]));
   const ask = <T>(question: (node: Node) => T, name: string) => {
     const node = byName.get(name);
     return node && question(node);
@@ -72,7 +73,7 @@ export function planCopies(wanted: WantedCopies, nodes: readonly Node[], nowMs: 
   const kept = others.filter((home) => !givenUp.includes(home));
   const free = nodes
     .filter((node) => isReady(node) && !node.spec?.unschedulable && takesVolumeCopies(node) && isAllowed(node))
-    .map(({ metadata: { name = '' } }) => name)
+    .map(({ metadata: { name } }) => name)
     .filter((name) => name !== self && !homes.includes(name));
   const chosen: string[] = [];
   const choose = (among: readonly string[]) => {

@@ -4,6 +4,7 @@
  * members that no pod uses any more are released afterwards.
  */
 import type { Clock } from '../../../base/clock.js';
+import type { Stored } from '../../../api/object.js';
 import { isShuttingDown } from '../../../api/skein/maintenance.js';
 import { GROUP } from '../../../api/storage/lease-notes.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
@@ -33,7 +34,7 @@ export interface CopyRoundsDeps {
 
 /** A volume while this node holds it. Times are monotonic. */
 export interface Progress extends Original {
-  object: PersistentVolume;
+  object: Stored<PersistentVolume>;
   term: number;
   /** The volumes that a copy must have of the same instant, itself included. */
   group: readonly string[];

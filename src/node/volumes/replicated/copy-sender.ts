@@ -5,6 +5,7 @@
 import { withTimeout, type Clock } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import type { Stored } from '../../../api/object.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import type { Lister } from '../../../client/informer.js';
 import type { CopyTracker } from './copy-tracker.js';
@@ -19,7 +20,7 @@ import type { WriteLeases } from './write-leases.js';
 export interface CopySenderDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  readonly nodes: Lister<Node>;
+  readonly nodes: Lister<Stored<Node>>;
   readonly leases: Pick<WriteLeases, 'surpass'>;
   readonly snapshots: () => Promise<SnapshotStore>;
   readonly transport: CopyTransport;

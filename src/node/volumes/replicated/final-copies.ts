@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import type { Stored } from '../../../api/object.js';
 import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
@@ -20,14 +21,14 @@ import { joined } from '../../../api/storage/claim-groups.js';
 export interface FinalCopiesDeps {
   readonly clock: Clock;
   readonly log: Logger;
-  readonly volumes: Lister<PersistentVolume>;
+  readonly volumes: Lister<Stored<PersistentVolume>>;
   readonly leases: Pick<WriteLeases, 'returned' | 'leaseOf'>;
   /** Whether the volume itself is on this machine, not only snapshots of it. */
   readonly isHere: (volume: string) => Promise<boolean>;
 }
 
 interface Delivery extends Original, Member {
-  object: PersistentVolume;
+  object: Stored<PersistentVolume>;
   /** The number of machines that have the volume, according to the PersistentVolume. */
   noted: number;
   /** When the machines that have the snapshot were last asked whether they still do. */

@@ -4,6 +4,7 @@
  */
 import type { Readable } from 'node:stream';
 import { withTimeout, type Clock } from '../../../base/clock.js';
+import type { Stored } from '../../../api/object.js';
 import { isNotFound } from '../../../api/errors.js';
 import { isReady } from '../../../api/readiness.js';
 import { LEASES } from '../../../api/resource.js';
@@ -173,9 +174,9 @@ export class LocalReplica {
    * Recovers the last holder after its disk was rolled back: fetches the newest snapshot that a ready machine has, if
    * that is newer, and creates the volume from it. Resolves with that machine. Throws if a machine does not respond.
    */
-  async catchUp(volume: PersistentVolume, lease: Lease): Promise<string | undefined> {
+  async catchUp(volume: Stored<PersistentVolume>, lease: Lease): Promise<string | undefined> {
     const { clock, disk, nodes, transport, stopWriters } = this.deps;
-    const { name = '' } = volume.metadata;
+    const { name } = volume.metadata;
     const best = await this.newestElsewhere(volume, lineageOf(lease));
     const isNewer = async (number: SnapshotNumber) =>
       (await disk.list(name)).every((own) => compareNumbers(own, number) < 0);
@@ -316,13 +317,13 @@ export class LocalReplica {
     return rest;
   }
 
-  private async newestElsewhere(volume: PersistentVolume, lineage: Lineage) {
+  private async newestElsewhere(volume: Stored<PersistentVolume>, lineage: Lineage) {
     const { clock, nodes, transport } = this.deps;
     const homes = nodesOfVolume(volume).filter((home) => home !== this.node && isReady(nodes.get('', home)));
     const abort = new AbortController();
     const cancel = clock.timer(ASK_MS, () => abort.abort(new Error('a machine with a copy does not answer')));
     const ask = async (home: string) =>
-      (await transport.list(home, volume.metadata.name ?? '', abort.signal)).map((number) => ({ home, number }));
+      (await transport.list(home, volume.metadata.name, abort.signal)).map((number) => ({ home, number }));
     const found = await Promise.all(homes.map(ask)).finally(cancel);
     return found
       .flat()

@@ -11,6 +11,7 @@
  * With {@link GIVE_UP} on the Lease, nobody waits for the lost data any more, and any copy may take the volume.
  */
 import { errorText } from '../../../base/log.js';
+import type { Stored } from '../../../api/object.js';
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
@@ -116,8 +117,8 @@ async function reconcile(deps: LostVolumesDeps, node: string, name: string): Pro
   await deps.replica.retire(name, lease);
 }
 
-async function handleMissing(deps: LostVolumesDeps, node: string, volume: PersistentVolume, lease: Lease) {
-  const { name = '' } = volume.metadata;
+async function handleMissing(deps: LostVolumesDeps, node: string, volume: Stored<PersistentVolume>, lease: Lease) {
+  const { name } = volume.metadata;
   const others = nodesOfVolume(volume).filter((home) => home !== node);
   if (isGivenUp(lease, node) && others.length > 0) {
     const late = others.filter((other) => annotationOf(volume, BEHIND)?.split(',').includes(other));
@@ -131,8 +132,8 @@ async function handleMissing(deps: LostVolumesDeps, node: string, volume: Persis
   return { requeueAfterMs: LOOK_MS };
 }
 
-async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: PersistentVolume, lease: Lease) {
-  const { name = '' } = volume.metadata;
+async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: Stored<PersistentVolume>, lease: Lease) {
+  const { name } = volume.metadata;
   const first = await deps.leases.resume(name, false);
   // A clone leaves the volume alone while the original renews. A Lease that this agent still holds is about to be
   // dropped.

@@ -52,7 +52,7 @@ export class MovedCopies implements Service {
     const { disk, leases, log, replica, volumes } = this.deps;
     const before = this.surplus;
     this.surplus = new Map();
-    for (const name of volumes.list().map(({ metadata }) => metadata.name ?? '')) {
+    for (const name of volumes.list().map(({ metadata }) => metadata.name)) {
       const [volume, lease] = [volumes.get('', name), leases.leaseOf(name)];
       if (!volume || !lease || !this.isSafeElsewhere(volume, lease)) continue;
       try {

@@ -6,6 +6,7 @@
 import { rfc3339, type Cancel, type Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
+import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { BEHIND, nodesOfVolume } from '../../../api/storage/claims.js';
@@ -34,9 +35,9 @@ export interface RedundancyDeps {
   readonly clock: Clock;
   readonly log: Logger;
   readonly events: EventRecorder;
-  readonly nodes: Lister<Node>;
-  readonly volumes: Lister<PersistentVolume>;
-  readonly informer: Lister<Lease>;
+  readonly nodes: Lister<Stored<Node>>;
+  readonly volumes: Lister<Stored<PersistentVolume>>;
+  readonly informer: Lister<Stored<Lease>>;
   readonly disk: Pick<ReplicaDisk, 'list' | 'hasVolume'>;
   readonly integrity: Pick<PoolIntegrity, 'of' | 'verify'>;
   readonly health: PoolHealth;
@@ -103,7 +104,7 @@ export class Redundancy implements Service {
     const { informer, nodes, volumes } = this.deps;
     if (!nodes.get('', this.node)) return [];
     return informer.list().flatMap((lease) => {
-      const name = volumeOfLease(lease.metadata.name ?? '') ?? '';
+      const name = volumeOfLease(lease.metadata.name) ?? '';
       const volume = volumes.get('', name);
       if (!volume || !nodesOfVolume(volume).includes(this.node)) return [];
       const state = copyStateOf(volume, lease, (node) => isReady(nodes.get('', node)));

@@ -11,6 +11,7 @@
  * | the last writer of an unused volume cannot send | a copy adopts the volume, and sends it |
  * | a pod waits at a copy that does not catch up | it is evicted |
  */
+import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { isSharedOverNfs, nodesOfVolume } from '../../../api/storage/claims.js';
 import type { CopyState } from '../../../api/storage/current-copies.js';
@@ -25,7 +26,7 @@ export interface Situation {
   readonly volume: PersistentVolume;
   readonly lease: Lease;
   readonly state: CopyState;
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly Stored<Node>[];
   /** The newest snapshot on this machine. */
   readonly newest: SnapshotNumber | undefined;
   /** Whether the writer has reported a verification since this machine found its own damage. */
@@ -75,7 +76,7 @@ function planForCopy(situation: Situation): Repair | undefined {
   const final = state.isHeld || isIncomplete(lease) ? undefined : finalSnapshotOf(lease);
   if (!final || !newest || compareNumbers(final, newest) !== 0 || state.current[0] !== node) return undefined;
   if (writers === 'Damaged') return { type: 'adopt', afterMs: 0 };
-  const isFree = (one: Node) =>
-    isReady(one) && takesVolumeCopies(one) && !nodesOfVolume(volume).includes(one.metadata.name ?? '');
+  const isFree = (one: Stored<Node>) =>
+    isReady(one) && takesVolumeCopies(one) && !nodesOfVolume(volume).includes(one.metadata.name);
   return writers || (!isWriterReady && nodes.some(isFree)) ? { type: 'adopt', afterMs: ADOPT_MS } : undefined;
 }

@@ -6,6 +6,7 @@ import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
+import type { Stored } from '../../../api/object.js';
 import { isSharedOverNfs, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import { COPIED_AT, copiedAtOf, copiedAtText, FOLLOWERS } from '../../../api/storage/lease-notes.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
@@ -33,7 +34,7 @@ export interface ReplicatorDeps extends PartsDeps {
   /** Whether the pool completes no writes now, so that the copies fall no further behind. */
   readonly isStalled?: () => boolean;
   /** Told again and again how far behind the copies may be, in milliseconds; undefined while there is none. */
-  readonly onLag: (volume: PersistentVolume, behindMs: number | undefined) => Promise<void>;
+  readonly onLag: (volume: Stored<PersistentVolume>, behindMs: number | undefined) => Promise<void>;
 }
 
 /** `no-machine`: none can take a copy now. `refused`: those that could have accepted none for a long time. */
@@ -210,7 +211,7 @@ export class Replicator implements Service {
       .map((names) => names.flatMap((name) => this.deps.volumes.get('', name) ?? []))
       .map((volumes) => volumes.filter((one) => !isSharedOverNfs(one) && !isBeingReclaimed(one)))
       .filter((volumes) => volumes.length > 1 && this.homes.canShare(volumes))
-      .map((volumes) => volumes.map(({ metadata }) => metadata.name ?? ''));
+      .map((volumes) => volumes.map(({ metadata }) => metadata.name));
   }
 
   /** False in the middle of a failover, and while this node has still to take a member back, as after a reboot. */

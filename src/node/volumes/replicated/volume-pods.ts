@@ -1,6 +1,6 @@
 /** The pods of this node that use a volume: where else they could run, and sending them there. */
 import { isConflict, isNotFound } from '../../../api/errors.js';
-import { controllerOf } from '../../../api/object.js';
+import { controllerOf, type Stored } from '../../../api/object.js';
 import { canMove } from '../../../api/placement/move.js';
 import { mayRunOn } from '../../../api/placement/node-rules.js';
 import { PODS } from '../../../api/resource.js';
@@ -14,7 +14,7 @@ export interface VolumePodsDeps {
   readonly nodes: Lister<Node>;
   readonly volumes: Lister<PersistentVolume>;
   /** The pods of this node. */
-  readonly pods: Lister<Pod>;
+  readonly pods: Lister<Stored<Pod>>;
 }
 
 const uses = (pod: Pod, { spec, status }: PersistentVolume) =>
@@ -34,7 +34,7 @@ export class VolumePods {
   constructor(private readonly deps: VolumePodsDeps) {}
 
   /** The pods of a volume that is shared over NFS do not care where it is, so it has none. */
-  of(volume: PersistentVolume): Pod[] {
+  of(volume: PersistentVolume): Stored<Pod>[] {
     if (isSharedOverNfs(volume)) return [];
     return this.deps.pods
       .list(volume.spec?.claimRef?.namespace)
@@ -70,7 +70,7 @@ export class VolumePods {
    */
   async evict(volume: PersistentVolume, isForced: boolean): Promise<void> {
     for (const pod of this.of(volume)) {
-      const { namespace = '', name = '', uid = '', deletionTimestamp } = pod.metadata;
+      const { namespace, name, uid, deletionTimestamp } = pod.metadata;
       if (!controllerOf(pod) || (deletionTimestamp && !isForced)) continue;
       const options = { preconditions: { uid }, ...(isForced ? { gracePeriodSeconds: 0 } : {}) };
       await this.deps.client.delete(PODS, namespace, name, options).catch((error: unknown) => {

@@ -7,6 +7,7 @@ import type { Clock } from '../../../base/clock.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
+import type { Stored } from '../../../api/object.js';
 import { isNotFound } from '../../../api/errors.js';
 import { Quantity } from '../../../api/quantity.js';
 import { annotationOf, capacityOf, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
@@ -107,7 +108,7 @@ export function snapshotter(deps: SnapshotterDeps, node: string): Controller {
 async function adopt(
   deps: SnapshotterDeps,
   node: string,
-  content: VolumeSnapshotContent,
+  content: Stored<VolumeSnapshotContent>,
   snapshotHandle: string,
 ): Promise<ReconcileResult | void> {
   const { client, clock, data, log } = deps;
@@ -119,7 +120,7 @@ async function adopt(
   if (placed.status?.readyToUse) return;
   const status = { snapshotHandle, creationTime: clock.nowMs() * 1e6, readyToUse: true };
   await client.updateStatus(VOLUMESNAPSHOTCONTENTS, { ...placed, status });
-  log.info('adopted a retained snapshot', { snapshot: snapshotHandle, content: content.metadata.name ?? '' });
+  log.info('adopted a retained snapshot', { snapshot: snapshotHandle, content: content.metadata.name });
 }
 
 async function reportMissing(
@@ -137,11 +138,11 @@ async function reportMissing(
 async function take(
   deps: SnapshotterDeps,
   node: string,
-  content: VolumeSnapshotContent,
+  content: Stored<VolumeSnapshotContent>,
   volume: PersistentVolume | undefined,
 ): Promise<ReconcileResult | void> {
   const { client, clock, data, log } = deps;
-  const { name = '' } = content.metadata;
+  const { name } = content.metadata;
   const { volumeHandle = '' } = content.spec.source;
   if (!volumeHandle) return;
   // The volume may move to this node before any node has taken the snapshot.
@@ -183,12 +184,12 @@ async function take(
 async function spread(
   deps: SnapshotterDeps,
   node: string,
-  content: VolumeSnapshotContent,
+  content: Stored<VolumeSnapshotContent>,
   volume: PersistentVolume,
 ): Promise<ReconcileResult | void> {
   const { client, clock, data, log } = deps;
   if (annotationOf(volume, COPIES) === undefined) return;
-  const { name = '' } = content.metadata;
+  const { name } = content.metadata;
   const present = nodesOfSnapshot(content);
   const missing = nodesOfVolume(volume).filter((home) => !present.includes(home));
   if (missing.length === 0) return;
@@ -210,10 +211,10 @@ async function spread(
 async function remove(
   deps: SnapshotterDeps,
   node: string,
-  content: VolumeSnapshotContent,
+  content: Stored<VolumeSnapshotContent>,
 ): Promise<ReconcileResult | void> {
   const { client, data } = deps;
-  const { name = '', finalizers = [] } = content.metadata;
+  const { name, finalizers = [] } = content.metadata;
   if (!finalizers.includes(CONTENT_FINALIZER)) return;
   // Machines that were taken out of the cluster are not waited for. This node is there as soon as any are known.
   const homes = nodesOfSnapshot(content).filter((home) => deps.nodes.get('', home) ?? !deps.nodes.get('', node));

@@ -1,4 +1,5 @@
 /** Where the content of a new volume comes from: `dataSource` of its claim, a snapshot or another claim. */
+import type { Stored } from '../../../api/object.js';
 import { isNotFound } from '../../../api/errors.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
 import { boundVolumeOf, capacityOf, nodesOfVolume, requestOf, SKEIN_DRIVER } from '../../../api/storage/claims.js';
@@ -20,13 +21,13 @@ const refuse = (text: string) => new PoolError('ERR_POOL', text);
 /** Undefined for a volume that begins empty. Throws {@link PoolError} for a source that cannot be used, or not yet. */
 export async function findSource(
   client: Client,
-  claim: PersistentVolumeClaim,
+  claim: Stored<PersistentVolumeClaim>,
   volumes: Lister<PersistentVolume>,
 ): Promise<VolumeSource | undefined> {
   const source = claim.spec?.dataSourceRef ?? claim.spec?.dataSource;
   if (!source) return undefined;
   const { apiGroup = '', kind, name } = source;
-  const namespace = claim.metadata.namespace ?? '';
+  const namespace = claim.metadata.namespace;
   if ((claim.spec?.dataSourceRef?.namespace || namespace) !== namespace)
     throw refuse('a data source in another namespace is not supported');
   try {

@@ -4,6 +4,7 @@
  */
 import { mkdir, opendir } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Stored } from '../../../api/object.js';
 import { PROJECT_LABEL } from '../../../api/skein/compose-labels.js';
 import { annotatedList, FILLED_VOLUMES } from '../../../api/skein/docker-annotations.js';
 import { anonymousClaimName, anonymousDirectory, containerDataPrefix } from '../../../api/storage/container-data.js';
@@ -42,12 +43,12 @@ export interface ContainerDataDeps {
 }
 
 /** 400d1ee9 made an emptyDir of each anonymous volume. Later releases list theirs with a path. */
-function emptyDirsOf({ metadata, spec }: Pod, container: string, dataDir: string): Directory[] {
+function emptyDirsOf({ metadata, spec }: Stored<Pod>, container: string, dataDir: string): Directory[] {
   const filled = annotatedList(metadata, FILLED_VOLUMES);
   return (spec?.containers.find(({ name }) => name === container)?.volumeMounts ?? []).flatMap(
     ({ name, mountPath }) => {
       const volume = spec?.volumes?.find((one) => one.name === name && one.emptyDir && !one.emptyDir.medium);
-      const hostPath = volume && localVolumePath(join(dataDir, 'pods', metadata.uid ?? ''), volume);
+      const hostPath = volume && localVolumePath(join(dataDir, 'pods', metadata.uid), volume);
       return hostPath && !filled.includes(`${name}:${mountPath}`) ? [{ hostPath, containerPath: mountPath }] : [];
     },
   );
@@ -87,9 +88,13 @@ async function makeRoom(
   return { bytes: wanted, isPlain: true };
 }
 
-export async function keepContainerData(deps: ContainerDataDeps, pod: Pod, container: LeavingContainer): Promise<void> {
+export async function keepContainerData(
+  deps: ContainerDataDeps,
+  pod: Stored<Pod>,
+  container: LeavingContainer,
+): Promise<void> {
   const { pool, trash, command } = deps;
-  const { namespace = '', uid = '', labels } = pod.metadata;
+  const { namespace, uid, labels } = pod.metadata;
   const directories: Directory[] = [];
   for (const one of [...container.volumes, ...(container.isLast ? emptyDirsOf(pod, container.name, deps.dataDir) : [])])
     if (await hasFiles(one.hostPath)) directories.push(one);

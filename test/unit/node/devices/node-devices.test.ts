@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as turnOfTheDisk } from 'node:timers/promises';
 import { silentLogger } from '../../../../src/base/log.js';
 import { seededRandom } from '../../../../src/base/random.js';
+import type { Stored } from '../../../../src/api/object.js';
 import { RESOURCECLAIMS, RESOURCESLICES } from '../../../../src/api/resource.js';
 import type { Container, Pod } from '../../../../src/api/types/core-v1.js';
 import { NodeDevices } from '../../../../src/node/devices/node-devices.js';
@@ -14,6 +15,7 @@ import type { ContainerConfig } from '../../../../src/node/runtime/runtime.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
 import { MemoryClient } from '../../../simulator/memory-client.js';
 import { ask, TestDevicePlugin, TestDraDriver } from './plugins.js';
+import { stored } from '../../../support/stored.js';
 
 const WIDGET = 'example.com/widget';
 const DRIVER = 'dra.example.com';
@@ -22,10 +24,11 @@ const container = (name: string, count: number, resource = WIDGET): Container =>
   name,
   resources: { limits: { [resource]: String(count) } },
 });
-const podOf = (name: string, spec: Pod['spec'] & object): Pod => ({
-  metadata: { namespace: 'ns', name, uid: name },
-  spec,
-});
+const podOf = (name: string, spec: Pod['spec'] & object) =>
+  stored<Pod>({
+    metadata: { namespace: 'ns', name, uid: name },
+    spec,
+  });
 const podWith = (name: string, count: number, resource = WIDGET) =>
   podOf(name, { containers: [container('c', count, resource)] });
 
@@ -36,7 +39,7 @@ describe('the devices of a node', function () {
   let client: MemoryClient;
   let devices: NodeDevices;
   let events: string[];
-  let pods: Pod[];
+  let pods: Stored<Pod>[];
   let plugins: { stop(): Promise<void> }[];
 
   const make = (settings: Partial<DevicesSettings> = {}) =>
@@ -92,11 +95,11 @@ describe('the devices of a node', function () {
     assert.ok(what(), what.toString());
   }
   const count = (resource = WIDGET) => Object.values(devices.counts().get(resource) ?? {}).join('/');
-  const configure = (pod: Pod, name = 'c') =>
+  const configure = (pod: Stored<Pod>, name = 'c') =>
     devices.configure(pod, { name, env: [], mounts: [], groups: [] } as unknown as ContainerConfig);
-  const pathsOf = async (pod: Pod, name = 'c') =>
+  const pathsOf = async (pod: Stored<Pod>, name = 'c') =>
     (await configure(pod, name)).devices?.nodes.map((node) => node.containerPath);
-  const healthOf = (pod: Pod) => {
+  const healthOf = (pod: Stored<Pod>) => {
     const containerStatuses = [{ name: 'c', image: '', imageID: '', ready: true, restartCount: 0 }];
     return devices.withHealth(pod, { containerStatuses }).containerStatuses?.[0]?.allocatedResourcesStatus;
   };

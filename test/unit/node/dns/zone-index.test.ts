@@ -1,13 +1,15 @@
 import assert from 'node:assert/strict';
 import type { EndpointSlice } from '../../../../src/api/types/discovery-v1.js';
 import { ZoneIndex } from '../../../../src/node/dns/zone-index.js';
+import { stored } from '../../../support/stored.js';
 
-const service = (clusterIP: string) => ({ metadata: { namespace: 'shop', name: 'db' }, spec: { clusterIP } });
-const slice = (name: string, ip: string): EndpointSlice => ({
-  metadata: { namespace: 'shop', name, labels: { 'kubernetes.io/service-name': 'db' } },
-  addressType: 'IPv4',
-  endpoints: [{ addresses: [ip] }],
-});
+const service = (clusterIP: string) => stored({ metadata: { namespace: 'shop', name: 'db' }, spec: { clusterIP } });
+const slice = (name: string, ip: string) =>
+  stored<EndpointSlice>({
+    metadata: { namespace: 'shop', name, labels: { 'kubernetes.io/service-name': 'db' } },
+    addressType: 'IPv4',
+    endpoints: [{ addresses: [ip] }],
+  });
 
 describe('the index of the DNS zone', () => {
   it('has endpoints only while their Service is headless, whichever comes first', () => {

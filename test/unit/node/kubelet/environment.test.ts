@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { ContainerConfigError, environmentOf, expand, expandAll } from '../../../../src/node/kubelet/environment.js';
 import type { DownwardFacts } from '../../../../src/node/volumes/mounts/downward.js';
 import type { ObjectSource } from '../../../../src/node/volumes/mounts/object-source.js';
+import { stored } from '../../../support/stored.js';
 
 describe('expansion of variables', () => {
   const lookup = (name: string) => (name === 'A' ? 'x' : undefined);
@@ -15,7 +16,12 @@ describe('expansion of variables', () => {
   it('refuses variables that double each other', async () => {
     const env = Array.from({ length: 60 }, (_, i) => ({ name: `V${i}`, value: `$(V${i - 1})$(V${i - 1})` }));
     const objects = { services: () => Promise.resolve([]) } as unknown as ObjectSource;
-    const made = environmentOf({ metadata: {} }, { name: 'c', env }, objects, {} as DownwardFacts);
+    const made = environmentOf(
+      stored({ metadata: { namespace: 'default' } }),
+      { name: 'c', env },
+      objects,
+      {} as DownwardFacts,
+    );
     await assert.rejects(made, ContainerConfigError);
   });
 

@@ -5,14 +5,15 @@ import { containerConfig } from '../../../../src/node/kubelet/container-config.j
 import { objectSource } from '../../../../src/node/volumes/mounts/object-source.js';
 import type { MountedVolume } from '../../../../src/node/volumes/mounts/pod-volumes.js';
 import { harness } from '../../control/controllers/harness.js';
+import { stored } from '../../../support/stored.js';
 
 async function isFilled(source: Omit<Volume, 'name'>, mounted: Partial<MountedVolume> = {}): Promise<boolean> {
   const spec = { name: 'c', image: 'web:1', volumeMounts: [{ name: 'data', mountPath: '/data' }] };
   const { mounts } = await containerConfig({
-    pod: {
+    pod: stored({
       metadata: { namespace: 'n', name: 'p', uid: 'u', annotations: { [FILLED_VOLUMES]: 'data' } },
       spec: { containers: [spec], volumes: [{ name: 'data', ...source }] },
-    },
+    }),
     start: { type: 'start', spec, kind: 'app', attempt: 0, backoffMs: 0, sandboxId: 's' },
     image: { id: 'sha256:1', user: '', tags: [], digests: [], sizeBytes: 1 },
     volumes: new Map([['data', { path: '/volume', readOnly: false, ...mounted }]]),

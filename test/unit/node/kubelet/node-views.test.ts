@@ -13,11 +13,12 @@ import { sendNodeView } from '../../../../src/node/kubelet/server/node-views.js'
 import { sendSystemLog } from '../../../../src/node/kubelet/server/system-logs.js';
 import type { Container, Runtime } from '../../../../src/node/runtime/runtime.js';
 import type { PodView } from '../../../../src/node/kubelet/server/pod-view.js';
+import { stored } from '../../../support/stored.js';
 
-const pod = {
+const pod = stored({
   metadata: { name: 'p', namespace: 'default', uid: 'u' },
   spec: { containers: [{ name: 'c', image: 'i' }] },
-} as Pod;
+} as Pod);
 const containers = [
   { id: 'x', name: 'c', state: 'running', image: 'i:1', startedAtMs: 5_000, pid: process.pid },
   { id: 'y', name: 'c', state: 'exited', image: 'i:1', startedAtMs: 1_000, pid: 0 },

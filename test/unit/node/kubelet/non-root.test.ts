@@ -2,10 +2,11 @@ import assert from 'node:assert/strict';
 import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { verifyNonRoot } from '../../../../src/node/kubelet/security.js';
 import { idsOf } from '../../../../src/node/runtime/process/supervised-process.js';
+import { stored } from '../../../support/stored.js';
 
 describe('runAsNonRoot', () => {
   const spec = { name: 'c', securityContext: { runAsNonRoot: true } };
-  const pod = { metadata: { name: 'p' }, spec: { containers: [spec] } } as Pod;
+  const pod = stored({ metadata: { namespace: 'default', name: 'p' }, spec: { containers: [spec] } } as Pod);
 
   it("refuses every spelling of root in the image's USER", () => {
     for (const user of ['', '0', '00', '0:1', '4294967296']) {

@@ -12,12 +12,14 @@ import type {
 import { admitSecurity, PLAIN_NODE } from '../../../../src/node/kubelet/node-security.js';
 import { kernelHostnameOf } from '../../../../src/node/kubelet/pod-network-files.js';
 import { appArmorOf, isLone, seccompOf, userOf } from '../../../../src/node/kubelet/security.js';
+import { stored } from '../../../support/stored.js';
 
 const container = (securityContext: SecurityContext = {}): Container => ({ name: 'c', securityContext });
-const pod = (securityContext: PodSecurityContext = {}, spec: Partial<Pod['spec']> = {}): Pod => ({
-  metadata: { name: 'p', namespace: 'n' },
-  spec: { containers: [container()], securityContext, ...spec },
-});
+const pod = (securityContext: PodSecurityContext = {}, spec: Partial<Pod['spec']> = {}) =>
+  stored<Pod>({
+    metadata: { name: 'p', namespace: 'n' },
+    spec: { containers: [container()], securityContext, ...spec },
+  });
 
 describe('security contexts', () => {
   it('take the group alone with the user of the image', () => {

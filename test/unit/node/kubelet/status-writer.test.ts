@@ -1,12 +1,13 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../../src/base/log.js';
+import type { Stored } from '../../../../src/api/object.js';
 import type { Pod, PodStatus } from '../../../../src/api/types/core-v1.js';
 import type { Client } from '../../../../src/client/client.js';
 import { newPodState } from '../../../../src/node/kubelet/pod-worker.js';
 import { StatusWriter } from '../../../../src/node/kubelet/status-writer.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
 
-const podNamed = (name: string): Pod => ({
+const podNamed = (name: string): Stored<Pod> => ({
   apiVersion: 'v1',
   kind: 'Pod',
   metadata: { name, namespace: 'default', uid: name, resourceVersion: '1' },

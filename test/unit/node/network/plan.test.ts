@@ -5,6 +5,7 @@ import { mtusOf } from '../../../../src/node/network/mtu.js';
 import { peerOf } from '../../../../src/node/network/peers.js';
 import { planNetwork, sysctlKeys } from '../../../../src/node/network/plan.js';
 import { planIptablesRemoval } from '../../../../src/node/network/packet-filter.js';
+import { stored } from '../../../support/stored.js';
 
 const settings: NetworkSettings = {
   clusterCidr: '10.244.0.0/16',
@@ -256,7 +257,11 @@ COMMIT
   it('names nodes whose network makes no sense, and refuses such a one of its own', () => {
     const refusal = (podCIDR: string, address: string = near.address) =>
       peerOf(
-        { metadata: { name: 'n2' }, spec: { podCIDR }, status: { addresses: [{ type: 'InternalIP', address }] } },
+        stored({
+          metadata: { name: 'n2' },
+          spec: { podCIDR },
+          status: { addresses: [{ type: 'InternalIP', address }] },
+        }),
         { cluster: settings.clusterCidr, own: self.podCIDR },
       );
     assert.deepEqual(refusal(near.podCIDR), near);

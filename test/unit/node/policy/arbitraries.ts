@@ -1,9 +1,10 @@
 /** Small random clusters: few names and labels, so that selectors meet pods. */
 import fc from 'fast-check';
-import type { LabelSelector } from '../../../../src/api/object.js';
+import type { LabelSelector, Stored } from '../../../../src/api/object.js';
 import type { ContainerPort, Namespace, Pod } from '../../../../src/api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '../../../../src/api/types/networking-v1.js';
 import type { Cluster, Packet } from './reference.js';
+import { stored } from '../../../support/stored.js';
 
 export const NODES = ['n1', 'n2'];
 const NAMESPACES = ['x', 'y', 'z'];
@@ -50,7 +51,7 @@ const peer: fc.Arbitrary<NetworkPolicyPeer> = fc.oneof(
 
 const few = <T>(one: fc.Arbitrary<T>) => fc.array(one, { maxLength: 2 });
 
-const policy = (index: number): fc.Arbitrary<NetworkPolicy> =>
+const policy = (index: number): fc.Arbitrary<Stored<NetworkPolicy>> =>
   fc
     .record({
       namespace: fc.constantFrom(...NAMESPACES),
@@ -59,9 +60,11 @@ const policy = (index: number): fc.Arbitrary<NetworkPolicy> =>
       egress: few(fc.record({ to: few(peer), ports: few(port) })),
       policyTypes: fc.constantFrom<('Ingress' | 'Egress')[]>(['Ingress'], ['Egress'], ['Ingress', 'Egress']),
     })
-    .map(({ namespace, ...spec }) => ({ metadata: { name: `p${index}`, namespace, uid: `policy-${index}` }, spec }));
+    .map(({ namespace, ...spec }) =>
+      stored<NetworkPolicy>({ metadata: { name: `p${index}`, namespace, uid: `policy-${index}` }, spec }),
+    );
 
-const pod = (index: number): fc.Arbitrary<Pod> =>
+const pod = (index: number): fc.Arbitrary<Stored<Pod>> =>
   fc
     .record({
       namespace: fc.constantFrom(...NAMESPACES),
@@ -77,11 +80,13 @@ const pod = (index: number): fc.Arbitrary<Pod> =>
         ],
       ),
     })
-    .map(({ namespace, nodeName, labels: own, hostNetwork, ports }) => ({
-      metadata: { name: `pod${index}`, namespace, uid: `pod-${index}`, labels: own },
-      spec: { nodeName, hostNetwork, containers: [{ name: 'c', ports }] },
-      status: { podIPs: [{ ip: `10.244.1.${index + 2}` }, { ip: `fd00::${index + 2}` }] },
-    }));
+    .map(({ namespace, nodeName, labels: own, hostNetwork, ports }) =>
+      stored<Pod>({
+        metadata: { name: `pod${index}`, namespace, uid: `pod-${index}`, labels: own },
+        spec: { nodeName, hostNetwork, containers: [{ name: 'c', ports }] },
+        status: { podIPs: [{ ip: `10.244.1.${index + 2}` }, { ip: `fd00::${index + 2}` }] },
+      }),
+    );
 
 const each = <T>(count: number, one: (index: number) => fc.Arbitrary<T>): fc.Arbitrary<T[]> =>
   fc.tuple(...Array.from({ length: count }, (_, index) => one(index)));
@@ -90,9 +95,9 @@ export const clusters: fc.Arbitrary<Cluster> = fc.record({
   policies: fc.nat({ max: 5 }).chain((count) => each(count, policy)),
   pods: each(6, pod),
   namespaces: fc.tuple(labels, labels, labels).map((all) =>
-    all.map((own, index): Namespace => {
+    all.map((own, index): Stored<Namespace> => {
       const name = NAMESPACES[index] ?? '';
-      return { metadata: { name, labels: { ...own, 'kubernetes.io/metadata.name': name } } };
+      return stored<Namespace>({ metadata: { name, labels: { ...own, 'kubernetes.io/metadata.name': name } } });
     }),
   ),
 });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { requireAddress } from '../../../../src/base/ip-address.js';
 import fc from 'fast-check';
+import type { Stored } from '../../../../src/api/object.js';
 import type { Namespace, Pod } from '../../../../src/api/types/core-v1.js';
 import { PolicyCompiler } from '../../../../src/node/policy/compiler.js';
 import { PodDirectory } from '../../../../src/node/policy/pod-directory.js';
@@ -8,6 +9,7 @@ import { ALL_CASES, PORT_NAMES } from '../../../integration/policy/cases.js';
 import { clusters, NODES, packetsOf } from './arbitraries.js';
 import { passes } from './interpreter.js';
 import { allowed, type Cluster } from './reference.js';
+import { stored } from '../../../support/stored.js';
 
 /** A node's view of one cluster after another. */
 class View {
@@ -76,15 +78,17 @@ describe('NetworkPolicies as a table', () => {
     it(`has the truth of: ${what}`, () => {
       const cluster: Cluster = {
         policies: policies(addressesOf),
-        namespaces: ['x', 'y', 'z'].map((ns): Namespace => ({ metadata: { name: ns, labels: { ns, ...labels[ns] } } })),
-        pods: names.map(({ ns, pod }): Pod => {
+        namespaces: ['x', 'y', 'z'].map((ns) =>
+          stored<Namespace>({ metadata: { name: ns, labels: { ns, ...labels[ns] } } }),
+        ),
+        pods: names.map(({ ns, pod }): Stored<Pod> => {
           const name = `${ns}/${pod}`;
           const ports = Object.entries(PORT_NAMES).map(([port, own]) => ({ name: own, containerPort: Number(port) }));
-          return {
+          return stored<Pod>({
             metadata: { name: pod, namespace: ns, uid: name, labels: { pod, ...labels[name] } },
             spec: { nodeName: pod === 'a' ? 'n1' : 'n2', containers: [{ name: 'c', ports }] },
             status: { podIPs: addressesOf(name).map((ip) => ({ ip })) },
-          };
+          });
         }),
       };
       const tables = NODES.map((node) => new View(node).table(cluster));

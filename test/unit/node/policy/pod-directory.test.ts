@@ -1,12 +1,14 @@
 import assert from 'node:assert/strict';
 import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { PodDirectory } from '../../../../src/node/policy/pod-directory.js';
+import { stored } from '../../../support/stored.js';
 
-const pod = (uid: string, ...ips: string[]): Pod => ({
-  metadata: { name: uid, namespace: 'x', uid },
-  spec: { nodeName: 'here', containers: [] },
-  status: { phase: 'Running', podIPs: ips.map((ip) => ({ ip })) },
-});
+const pod = (uid: string, ...ips: string[]) =>
+  stored<Pod>({
+    metadata: { name: uid, namespace: 'x', uid },
+    spec: { nodeName: 'here', containers: [] },
+    status: { phase: 'Running', podIPs: ips.map((ip) => ({ ip })) },
+  });
 
 describe('the directory of pods', () => {
   it('keeps the address of a pod that is shown without one, until somebody else has it', () => {

@@ -1,5 +1,6 @@
 /** NetworkPolicies as their documentation reads, packet by packet: slow, plain, and without any code of the product but for labels. */
 import ipaddr from 'ipaddr.js';
+import type { Stored } from '../../../../src/api/object.js';
 import { labelMatcher } from '../../../../src/api/selectors/label.js';
 import type { Namespace, Pod } from '../../../../src/api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '../../../../src/api/types/networking-v1.js';
@@ -12,9 +13,9 @@ export interface Packet {
 }
 
 export interface Cluster {
-  readonly policies: readonly NetworkPolicy[];
-  readonly namespaces: readonly Namespace[];
-  readonly pods: readonly Pod[];
+  readonly policies: readonly Stored<NetworkPolicy>[];
+  readonly namespaces: readonly Stored<Namespace>[];
+  readonly pods: readonly Stored<Pod>[];
 }
 
 const podAt = ({ pods }: Cluster, address: string) =>

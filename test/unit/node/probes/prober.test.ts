@@ -5,8 +5,9 @@ import type { ProbeAnswer } from '../../../../src/node/probes/checks.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
 import { eventually } from '../../../support/eventually.js';
 import { freePort } from '../../../support/ports.js';
+import { stored } from '../../../support/stored.js';
 
-const POD: Pod = { metadata: { name: 'p', uid: 'u' } };
+const POD = stored<Pod>({ metadata: { namespace: 'default', name: 'p', uid: 'u' } });
 const exec = { exec: { command: ['check'] } };
 
 describe('prober', () => {

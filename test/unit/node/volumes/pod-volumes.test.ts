@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ConfigMap, Pod, Volume } from '../../../../src/api/types/core-v1.js';
 import { PodVolumes } from '../../../../src/node/volumes/mounts/pod-volumes.js';
+import { stored } from '../../../support/stored.js';
 
 const FACTS = { nodeName: 'a', hostIps: ['192.0.2.1'], podIps: [], allocatable: { cpu: '2' } };
 
@@ -30,10 +31,11 @@ describe('pod volumes', () => {
   });
   afterEach(() => rm(root, { recursive: true, force: true }));
 
-  const pod = (...list: Volume[]): Pod => ({
-    metadata: { name: 'p', namespace: 'default', uid: 'u-1', labels: { app: 'web' } },
-    spec: { containers: [], volumes: list },
-  });
+  const pod = (...list: Volume[]) =>
+    stored<Pod>({
+      metadata: { name: 'p', namespace: 'default', uid: 'u-1', labels: { app: 'web' } },
+      spec: { containers: [], volumes: list },
+    });
   const mount = async (volume: Volume) => (await volumes.mount(pod(volume), FACTS)).get(volume.name)?.path ?? '';
 
   it('keeps files of API objects up to date behind a volume that fails', async () => {

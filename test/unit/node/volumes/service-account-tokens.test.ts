@@ -5,11 +5,12 @@ import type { Pod } from '../../../../src/api/types/core-v1.js';
 import type { Client } from '../../../../src/client/client.js';
 import { ServiceAccountTokens } from '../../../../src/node/volumes/mounts/service-account-tokens.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
+import { stored } from '../../../support/stored.js';
 
-const POD: Pod = {
+const POD = stored<Pod>({
   metadata: { name: 'p', namespace: 'ns', uid: 'u-1' },
   spec: { serviceAccountName: 'robot', containers: [] },
-};
+});
 const WANTED = { audience: undefined, expirationSeconds: 3600 };
 
 describe('tokens of projected volumes', () => {

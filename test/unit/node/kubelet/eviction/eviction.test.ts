@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { silentLogger } from '../../../../../src/base/log.js';
+import type { Stored } from '../../../../../src/api/object.js';
 import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import { PrometheusMetrics } from '../../../../../src/platform/observability/metrics.js';
 import { brokenDiskLimit } from '../../../../../src/node/kubelet/eviction/disk-limits.js';
@@ -9,6 +10,7 @@ import { parseThresholds, passed, type Readings } from '../../../../../src/node/
 import type { PodUse } from '../../../../../src/node/kubelet/eviction/usage.js';
 import type { Verdict } from '../../../../../src/node/kubelet/plan.js';
 import { ManualClock } from '../../../../simulator/manual-clock.js';
+import { stored } from '../../../../support/stored.js';
 
 const MI = 2 ** 20;
 const GI = 2 ** 30;
@@ -18,10 +20,11 @@ const use = (memoryBytes: number, writtenBytes = 0, volumes: Record<string, numb
   volumes: new Map(Object.entries(volumes)),
 });
 
-const pod = (name: string, spec: Partial<Pod['spec']> & object = {}, requests: Record<string, string> = {}): Pod => ({
-  metadata: { name, namespace: 'default', uid: name },
-  spec: { containers: [{ name: 'web', image: 'web:1', resources: { requests } }], ...spec },
-});
+const pod = (name: string, spec: Partial<Pod['spec']> & object = {}, requests: Record<string, string> = {}) =>
+  stored<Pod>({
+    metadata: { name, namespace: 'default', uid: name },
+    spec: { containers: [{ name: 'web', image: 'web:1', resources: { requests } }], ...spec },
+  });
 
 describe('eviction thresholds', () => {
   it('are shares, amounts, or both', () => {
@@ -119,7 +122,7 @@ describe('limits of what a pod writes', () => {
 describe('eviction manager', () => {
   let clock: ManualClock;
   let readings: Readings;
-  let pods: Pod[];
+  let pods: Stored<Pod>[];
   let uses: Record<string, PodUse>;
   let evicted: [string | undefined, Verdict][];
   let events: string[];

@@ -7,6 +7,7 @@ import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import { StatsSummary } from '../../../../../src/node/kubelet/server/summary.js';
 import type { Container, Runtime } from '../../../../../src/node/runtime/runtime.js';
 import { ManualClock } from '../../../../simulator/manual-clock.js';
+import { stored } from '../../../../support/stored.js';
 
 interface Summary {
   node: { fs?: { capacityBytes: number; usedBytes: number; inodes: number } };
@@ -14,7 +15,7 @@ interface Summary {
 }
 
 describe('the summary of a node', () => {
-  const pod: Pod = {
+  const pod = stored<Pod>({
     metadata: { name: 'db-0', namespace: 'shop', uid: 'u' },
     spec: {
       containers: [],
@@ -25,7 +26,7 @@ describe('the summary of a node', () => {
         { name: 'config', configMap: { name: 'c' } },
       ],
     },
-  };
+  });
   const use = { usedBytes: 30, capacityBytes: 100, availableBytes: 70, inodes: { total: 10, free: 4 } };
   const deps = {
     pods: { list: () => [pod], find: () => undefined },

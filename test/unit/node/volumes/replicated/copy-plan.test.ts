@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../../src/api/object.js';
 import type { Node } from '../../../../../src/api/types/core-v1.js';
 import {
   copiesAfter,
@@ -6,17 +7,19 @@ import {
   REPLACE_MS,
   type Refusals,
 } from '../../../../../src/node/volumes/replicated/copy-plan.js';
+import { stored } from '../../../../support/stored.js';
 
 const NOW = Date.parse('2026-01-01T01:00:00Z');
-const node = (name: string, ready = true, forMs = 0): Node => ({
-  metadata: { name },
-  status: {
-    conditions: [
-      { type: 'Ready', status: ready ? 'True' : 'Unknown', lastTransitionTime: new Date(NOW - forMs).toISOString() },
-    ],
-  },
-});
-const plan = (homes: string[], nodes: Node[], refusals: Refusals = { all: [], lasting: [] }) =>
+const node = (name: string, ready = true, forMs = 0) =>
+  stored<Node>({
+    metadata: { name },
+    status: {
+      conditions: [
+        { type: 'Ready', status: ready ? 'True' : 'Unknown', lastTransitionTime: new Date(NOW - forMs).toISOString() },
+      ],
+    },
+  });
+const plan = (homes: string[], nodes: Stored<Node>[], refusals: Refusals = { all: [], lasting: [] }) =>
   planCopies({ homes, self: 'a', copies: 1, refusals }, nodes, NOW);
 const THREE = [node('c'), node('b'), node('a')];
 
@@ -36,10 +39,11 @@ describe('where copies of a volume go', () => {
   });
 
   it('is another zone where there is one, unless its machine refuses copies', () => {
-    const inZone = (name: string, zone: string): Node => ({
-      ...node(name),
-      metadata: { name, labels: { 'topology.kubernetes.io/zone': zone } },
-    });
+    const inZone = (name: string, zone: string) =>
+      stored<Node>({
+        ...node(name),
+        metadata: { name, labels: { 'topology.kubernetes.io/zone': zone } },
+      });
     const nodes = [inZone('a', 'here'), inZone('b', 'here'), inZone('c', 'there')];
     assert.deepEqual(plan(['a'], nodes).targets, ['c']);
     assert.deepEqual(plan(['a'], nodes, { all: ['c'], lasting: [] }).targets, ['b']);
@@ -52,10 +56,11 @@ describe('where copies of a volume go', () => {
   });
 
   it('is a worker only with its label, also if the volume was written there before', () => {
-    const worker = (labels: object): Node => ({
-      ...node('b'),
-      metadata: { name: 'b', labels: { 'skein.dev/kubelet': 'worker', ...labels } },
-    });
+    const worker = (labels: object) =>
+      stored<Node>({
+        ...node('b'),
+        metadata: { name: 'b', labels: { 'skein.dev/kubelet': 'worker', ...labels } },
+      });
     for (const homes of [['a'], ['a', 'b']]) {
       const without = plan(homes, [node('a'), worker({}), node('c')]);
       assert.deepEqual([without.targets, copiesAfter(without, [])], [['c'], []]);

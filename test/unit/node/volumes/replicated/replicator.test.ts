@@ -7,6 +7,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { silentLogger } from '../../../../../src/base/log.js';
 import { noMetrics } from '../../../../../src/base/metrics.js';
 import { seededRandom } from '../../../../../src/base/random.js';
+import type { Stored } from '../../../../../src/api/object.js';
 import { PERSISTENTVOLUMES } from '../../../../../src/api/resource.js';
 import { annotationOf, BEHIND, COPIES, nodesOfVolume, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
 import type { Node } from '../../../../../src/api/types/core-v1.js';
@@ -20,12 +21,13 @@ import { MemoryClient } from '../../../../simulator/memory-client.js';
 import { NodeClient } from '../../../../../src/client/node-calls/client.js';
 import { methodServer } from '../../../../../src/client/node-calls/server.js';
 import { PEER } from '../../../../support/node-calls.js';
+import { stored } from '../../../../support/stored.js';
 
 describe('copies of volumes', () => {
   let clock: ManualClock;
   let server: Server;
   let replicator: Replicator;
-  let other: Node;
+  let other: Stored<Node>;
   /** What the other machine has got, and what it does with the next. */
   let arrived: number[];
   let receive: (number: SnapshotNumber) => Promise<void>;
@@ -36,7 +38,7 @@ describe('copies of volumes', () => {
   let term: number;
   let taken: SnapshotNumber[];
   /** Further machines, which take so long over each copy. */
-  let slow: Node[];
+  let slow: Stored<Node>[];
   let slowMs: number;
   let isLost: boolean;
   let behindMs: number | undefined;
@@ -46,10 +48,11 @@ describe('copies of volumes', () => {
   /** Whether a pod here has the volume; otherwise it was given back with this snapshot. */
   let returned: SnapshotNumber | undefined;
 
-  const node = (status: 'True' | 'Unknown'): Node => ({
-    metadata: { name: 'b' },
-    status: { conditions: [{ type: 'Ready', status, lastTransitionTime: new Date(clock.nowMs()).toISOString() }] },
-  });
+  const node = (status: 'True' | 'Unknown') =>
+    stored<Node>({
+      metadata: { name: 'b' },
+      status: { conditions: [{ type: 'Ready', status, lastTransitionTime: new Date(clock.nowMs()).toISOString() }] },
+    });
 
   beforeEach(async () => {
     clock = new ManualClock();
@@ -158,7 +161,7 @@ describe('copies of volumes', () => {
       spec: { csi: { volumeAttributes: { copies: '2' } } },
     });
     other = node('True');
-    slow = [{ ...other, metadata: { name: 'c' } }];
+    slow = [stored<Node>({ ...other, metadata: { name: 'c' } })];
   }
   const notes = () => client.all(PERSISTENTVOLUMES)[0]?.metadata.annotations;
 
@@ -176,7 +179,7 @@ describe('copies of volumes', () => {
 
   it('end at a worker that the pod has left, even if no other machine takes them', async () => {
     await client.patch(PERSISTENTVOLUMES, '', 'v', 'merge', { metadata: { annotations: { [COPIES]: 'a,b' } } });
-    other = { ...node('True'), metadata: { name: 'b', labels: { 'skein.dev/kubelet': 'worker' } } };
+    other = stored<Node>({ ...node('True'), metadata: { name: 'b', labels: { 'skein.dev/kubelet': 'worker' } } });
     await pass(2_000);
     assert.deepEqual([arrived, notes()?.[COPIES]], [[], 'a']);
   });
