@@ -92,7 +92,7 @@ function checkMirrorPod(pod: Pod, node: string, lookups: AdmissionLookups, refus
   const present = lookups.get('', 'nodes', '', node);
   if (!present) throw refuse(`node ${quoted(node)} not found`);
   if (owner.uid !== present.metadata.uid) {
-    throw refuse(`node ${node} UID mismatch: expected ${owner.uid} got ${present.metadata.uid ?? ''}`);
+    throw refuse(`node ${node} UID mismatch: expected ${owner.uid} got ${present.metadata.uid}`);
   }
   if (pod.spec.serviceAccountName) throw cannot('a service account');
   const { secrets, configMaps, claims } = podReferences(pod);

@@ -10,7 +10,7 @@ export const ALL_SERVICE_ACCOUNTS_GROUP = 'system:serviceaccounts';
 export interface ObjectClaim {
   readonly name: string;
   /** Absent for a node that a pod names but that is not there. */
-  readonly uid?: string;
+  readonly uid?: string | undefined;
 }
 
 /** The claim `kubernetes.io`. */
@@ -45,7 +45,7 @@ export interface Binding {
 
 const claimOf = ({ metadata }: { readonly metadata: KubeObject['metadata'] }): ObjectClaim => ({
   name: metadata.name ?? '',
-  uid: metadata.uid ?? '',
+  uid: metadata.uid,
 });
 
 export interface ClaimsRequest {

@@ -2,7 +2,7 @@
 import { SignJWT, type JWTPayload } from 'jose';
 import { SIGNING_ALGORITHM, type ServiceAccountKeys } from './signing-keys.js';
 import { accountUser, type TokenClaims } from './claims.js';
-import type { KubeObject } from '../../api/object.js';
+import type { Stored } from '../../api/object.js';
 
 /** The issuer in tokens of Secrets. */
 export const LEGACY_ISSUER = 'kubernetes/serviceaccount';
@@ -21,8 +21,8 @@ export class TokenIssuer {
   }
 
   /** The token of a `kubernetes.io/service-account-token` Secret: no audience, counts while the Secret holds it. */
-  issueForSecret(account: KubeObject, secretName: string): Promise<string> {
-    const { namespace = '', name = '', uid = '' } = account.metadata;
+  issueForSecret(account: Stored, secretName: string): Promise<string> {
+    const { namespace = '', name, uid } = account.metadata;
     return this.sign({
       iss: LEGACY_ISSUER,
       [LEGACY_CLAIM.namespace]: namespace,

@@ -69,7 +69,7 @@ export class TokenRequests {
     if (!account) throw notFound(SERVICE_ACCOUNTS, name);
     const meant = request.metadata?.uid;
     if (meant && meant !== account.metadata.uid) {
-      const why = `the UID in the token request (${meant}) does not match the UID of the service account (${account.metadata.uid ?? ''})`;
+      const why = `the UID in the token request (${meant}) does not match the UID of the service account (${account.metadata.uid})`;
       throw conflict({ group: 'authentication.k8s.io', resource: 'TokenRequest' }, name, why);
     }
     const spec = request.spec ?? {};
@@ -83,7 +83,7 @@ export class TokenRequests {
         ...request.metadata,
         name,
         namespace,
-        uid: account.metadata.uid ?? '',
+        ...(account.metadata.uid ? { uid: account.metadata.uid } : {}),
         creationTimestamp: rfc3339(nowMs),
       },
       spec: { ...spec, audiences, expirationSeconds: asked },
@@ -163,7 +163,7 @@ function bindingOf(
   const find = (resource: string, at: string): KubeObject => {
     const found = lookups.get('', resource, at, name);
     if (!found) throw notFound({ group: '', resource }, name);
-    const { uid = '' } = found.metadata;
+    const { uid } = found.metadata;
     if (ref.uid && ref.uid !== uid) {
       throw conflict(
         { group: '', resource: kind },
@@ -191,7 +191,7 @@ function bindingOf(
       return { secret: find('secrets', namespace) };
     case 'Node': {
       const { metadata } = find('nodes', '');
-      return { node: { name, uid: metadata.uid ?? '' } };
+      return { node: { name, uid: metadata.uid } };
     }
     default: {
       const [group, version] = core ? ['', apiVersion] : apiVersion.split('/');

@@ -80,12 +80,16 @@ function isGone(object: KubeObject, nowMs: number): boolean {
   return deletionTimestamp !== undefined && Date.parse(deletionTimestamp) < nowMs - DELETION_LEEWAY_MS;
 }
 
+const isClaimed = (uid: string | undefined, claimed: ObjectClaim) => uid !== undefined && uid === claimed.uid;
+
 function accountProblem(namespace: string, account: ObjectClaim, lookups: ObjectLookups, nowMs: number) {
   const present = lookups.get('', 'serviceaccounts', namespace, account.name);
   if (!present) return `serviceaccounts "${account.name}" not found`;
   if (isGone(present, nowMs)) return `service account ${namespace}/${account.name} has been deleted`;
-  const { uid = '' } = present.metadata;
-  return uid === account.uid ? undefined : `service account UID (${uid}) does not match claim (${String(account.uid)})`;
+  const { uid } = present.metadata;
+  return isClaimed(uid, account)
+    ? undefined
+    : `service account UID (${uid}) does not match claim (${String(account.uid)})`;
 }
 
 /** Why a bound token does not count any more, in upstream's words; undefined when it does. */
@@ -96,9 +100,9 @@ export function boundProblem(claims: BoundClaims, lookups: ObjectLookups, nowMs:
   const bound = (resource: string, at: string, what: string, object: ObjectClaim) => {
     const present = lookups.get('', resource, at, object.name);
     if (!present || isGone(present, nowMs)) return INVALIDATED;
-    const { uid = '' } = present.metadata;
+    const { uid } = present.metadata;
     const title = what === 'secret' ? what : what.slice(0, 1).toUpperCase() + what.slice(1);
-    return uid === object.uid
+    return isClaimed(uid, object)
       ? undefined
       : `${title} UID (${uid}) does not match service account ${what} ref claim (${String(object.uid)})`;
   };

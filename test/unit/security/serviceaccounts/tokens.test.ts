@@ -6,6 +6,7 @@ import { Authenticator } from '../../../../src/security/authn/authenticator.js';
 import { createServiceAccounts } from '../../../../src/security/serviceaccounts/service-accounts.js';
 import { KEYS_CONFIG_MAP, ServiceAccountKeys } from '../../../../src/security/serviceaccounts/signing-keys.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
+import { stored } from '../../../support/stored.js';
 
 const SECRET = new Uint8Array(32).fill(7);
 const HOUR_MS = 3_600_000;
@@ -150,7 +151,7 @@ describe('service account tokens', () => {
   it('of a Secret count while it holds them', async () => {
     const one = peer(clock);
     one.put('serviceaccounts', ACCOUNT);
-    const token = await one.accounts.issuer.issueForSecret(ACCOUNT, 's');
+    const token = await one.accounts.issuer.issueForSecret(stored(ACCOUNT), 's');
     const holding = (text: string) => ({
       metadata: { name: 's', namespace: 'ns' },
       data: { token: Buffer.from(text).toString('base64') },
