@@ -1,4 +1,5 @@
 /** The receivers that the Secrets describe. Pure. */
+import type { Stored } from '../../api/object.js';
 import { MAX_RECEIVERS, receiverNameOf } from '../../api/alerts/objects.js';
 import { InvalidReceiver, receiverOf, type Receiver } from '../../api/alerts/receiver.js';
 import type { Secret } from '../../api/types/core-v1.js';
@@ -17,11 +18,11 @@ export interface Configured {
 }
 
 /** Returns them with the oldest first. */
-export function configuredIn(secrets: readonly Secret[]): Configured[] {
+export function configuredIn(secrets: readonly Stored<Secret>[]): Configured[] {
   return secrets
     .toSorted((a, b) => compareText(a.metadata.creationTimestamp, b.metadata.creationTimestamp))
     .map((secret, i) => {
-      const { uid: id = '', resourceVersion: version = '', creationTimestamp = '' } = secret.metadata;
+      const { uid: id, resourceVersion: version, creationTimestamp = '' } = secret.metadata;
       const common = { id, name: receiverNameOf(secret), version, addedMs: Date.parse(creationTimestamp) || 0 };
       if (i >= MAX_RECEIVERS) return { ...common, invalid: `there are more than ${MAX_RECEIVERS} receivers` };
       try {

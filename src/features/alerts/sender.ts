@@ -4,6 +4,7 @@
  * It reads only this peer's store and keeps its ledger in memory, so it sends even while no write succeeds. A message
  * is recorded after the receiver has accepted it: a sender that dies in between causes a duplicate, never a gap.
  */
+import type { Stored } from '../../api/object.js';
 import { ALERTS_ANNOTATION, ALERTS_NAMESPACE, RECORD_PREFIX } from '../../api/alerts/objects.js';
 import { CONFIGMAPS, NAMESPACES, NODES } from '../../api/resource.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
@@ -85,7 +86,7 @@ export class Sender {
     }
   }
 
-  private records(): ConfigMap[] {
+  private records(): Stored<ConfigMap>[] {
     const all = this.deps.replica.list(CONFIGMAPS, ALERTS_NAMESPACE);
     return all.filter(({ metadata }) => metadata.name?.startsWith(RECORD_PREFIX));
   }
@@ -101,7 +102,7 @@ export class Sender {
       else this.deps.log.warn('ignoring a damaged record of alerts', { name: record.metadata.name });
     }
     const others = records.filter((record) => !isOwn(record));
-    this.includes = Object.fromEntries(others.map((record) => [record.metadata.name ?? '', versionOf(record)]));
+    this.includes = Object.fromEntries(others.map((record) => [record.metadata.name, versionOf(record)]));
   }
 
   private evaluate(): void {
@@ -152,7 +153,7 @@ export class Sender {
     // A peer that is still registered may be writing its record on the other side of a partition.
     const peers = replica.registry?.peers.map(({ name }) => RECORD_PREFIX + name);
     for (const other of this.records()) {
-      const { name = '', resourceVersion = '' } = other.metadata;
+      const { name, resourceVersion } = other.metadata;
       if (peers?.includes(name) === false && includes[name] === versionOf(other))
         await client.delete(CONFIGMAPS, ALERTS_NAMESPACE, name, { preconditions: { resourceVersion } });
     }

@@ -1,4 +1,5 @@
 /** Reads the receivers and the sender's reports from this peer's store. Every peer loads this file. */
+import type { Stored } from '../../api/object.js';
 import { ALERTS_NAMESPACE, isReceiverSecret, receiverNameOf, RECORD_PREFIX } from '../../api/alerts/objects.js';
 import { SECRETS } from '../../api/resource.js';
 import type { ConfigMap, Secret } from '../../api/types/core-v1.js';
@@ -8,7 +9,7 @@ import type { Replica } from '../../store/replication/replica.js';
 
 export type AlertStore = ObjectReader & Pick<Replica, 'registry' | 'view'>;
 
-export const receiverSecrets = (store: ObjectReader): Secret[] =>
+export const receiverSecrets = (store: ObjectReader): Stored<Secret>[] =>
   store.list(SECRETS, ALERTS_NAMESPACE).filter(isReceiverSecret);
 
 export const recordBy = (store: ObjectReader, peer: string) =>
@@ -40,7 +41,7 @@ export function alertWarnings(store: AlertStore): string[] {
   if (!record) return [`peer ${sender} has not begun to send alerts: if this lasts, upgrade it`];
   const failures = new Map(Object.entries(textsIn(record, 'failures')));
   return secrets.flatMap((secret) => {
-    const failure = failures.get(secret.metadata.uid ?? '');
+    const failure = failures.get(secret.metadata.uid);
     return failure ? [`alert receiver ${receiverNameOf(secret)} fails: ${failure}`] : [];
   });
 }

@@ -113,9 +113,10 @@ function restoreObjects(
   const born = () => ({ uid: uuid(random), creationTimestamp: rfc3339(clock.nowMs()) });
   const secretName = `restore-${name}`;
   const owner = { apiVersion: BACKUP_API_VERSION, kind: BACKUPRESTORES.kind };
+  const metadata = { name, generation: 1, ...born() };
   const object: BackupRestore = {
     ...owner,
-    metadata: { name, generation: 1, ...born() },
+    metadata,
     spec: { target: { ...place, secretName }, backup: backup.id, minNodes },
     status: {
       phase: minNodes > 1 ? 'WaitingForNodes' : 'RestoringVolumes',
@@ -125,7 +126,7 @@ function restoreObjects(
     },
   };
   const secret = secretWith(secretName, credentials);
-  const ownerReferences = [{ ...owner, name, uid: object.metadata.uid ?? '' }];
+  const ownerReferences = [{ ...owner, name, uid: metadata.uid }];
   return [
     { ...BACKUPRESTORES, object },
     { ...SECRETS, object: { ...secret, metadata: { ...secret.metadata, ...born(), ownerReferences } } },

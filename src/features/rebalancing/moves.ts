@@ -1,4 +1,5 @@
 /** The writes of a move, and its Events. Each patch is conditional on the version of the pod that was judged. */
+import type { Stored } from '../../api/object.js';
 import { ApiError, isConflict, isNotFound } from '../../api/errors.js';
 import { formatMove, MOVE, MOVE_ATTEMPTED, type MoveMark } from '../../api/skein/rebalancing.js';
 import { PODS, REPLICASETS } from '../../api/resource.js';
@@ -46,7 +47,7 @@ export class Moves {
   }
 
   async take(step: Step, { pod, mark, workload }: Progress): Promise<void> {
-    const { name = '', namespace = '', uid = '' } = pod.metadata;
+    const { name, namespace, uid } = pod.metadata;
     const record = (type: 'Normal' | 'Warning', reason: string, message: string) =>
       this.events.event(workload?.deployment ?? pod, type, reason, message);
     const setPhase = (phase: MoveMark['phase']) => this.annotate(pod, MOVE, formatMove({ ...mark, phase }));
@@ -74,7 +75,7 @@ export class Moves {
   }
 
   /** A dry run of an eviction asks the pod's disruption budget exactly as a drain would. */
-  private evictionRefusal({ metadata: { namespace = '', name = '' } }: Pod): Promise<string | undefined> {
+  private evictionRefusal({ metadata: { namespace, name } }: Stored<Pod>): Promise<string | undefined> {
     const eviction = {
       apiVersion: 'policy/v1',
       kind: 'Eviction',
@@ -88,15 +89,15 @@ export class Moves {
 
   /** Admission may refuse the pod, or change it so that it no longer suits the node. */
   private creationRefusal(pod: Pod, to: string, scheduler: Pick<WhatIf, 'fits'>): Promise<string | undefined> {
-    const judge = (admitted: Pod) =>
+    const judge = (admitted: Stored<Pod>) =>
       admitted.spec?.nodeName === to && scheduler.fits(admitted, to)
         ? tieOf(admitted.spec)
         : 'the new pod does not fit';
     return this.creator.create(PODS, pod, { dryRun: true }).then(judge, refusalIn);
   }
 
-  private async annotate({ metadata }: Pod, key: string, value: string | null): Promise<void> {
-    const { namespace = '', name = '', uid, resourceVersion } = metadata;
+  private async annotate({ metadata }: Stored<Pod>, key: string, value: string | null): Promise<void> {
+    const { namespace, name, uid, resourceVersion } = metadata;
     const patch = { metadata: { uid, resourceVersion, annotations: { [key]: value } } };
     await this.deps.client.patch(PODS, namespace, name, 'merge', patch);
   }

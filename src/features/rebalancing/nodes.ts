@@ -1,4 +1,5 @@
 /** Which nodes take part in rebalancing, and when the whole cluster must be left alone. */
+import type { Stored } from '../../api/object.js';
 import { inMaintenance, isMarkedByWorker } from '../../api/skein/maintenance.js';
 import { isReady, readyCondition } from '../../api/readiness.js';
 import type { Node } from '../../api/types/core-v1.js';
@@ -24,12 +25,12 @@ export class SettledNodes {
   private since = new Map<string, { readonly readyAt: string | undefined; readonly sinceMs: number }>();
 
   /** Returns the names of the nodes that have been in each call's `nodes`, and available, for {@link SETTLE_MS}. */
-  observe(nodes: readonly Node[], monotonicMs: number): Set<string> {
+  observe(nodes: readonly Stored<Node>[], monotonicMs: number): Set<string> {
     const before = this.since;
     this.since = new Map();
     const settled = new Set<string>();
     for (const node of nodes.filter(isAvailable)) {
-      const name = node.metadata.name ?? '';
+      const name = node.metadata.name;
       const readyAt = readyCondition(node)?.lastTransitionTime;
       const known = before.get(name);
       const sinceMs = known && known.readyAt === readyAt ? known.sinceMs : monotonicMs;

@@ -1,4 +1,5 @@
 /** Which pod of a workload moves next, and to which node. Pure. */
+import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { podsToDelete } from '../../control/controllers/replicaset/ranking.js';
 import type { WhatIf } from '../../control/scheduler/what-if.js';
@@ -12,13 +13,13 @@ export interface Uneven {
   readonly workload: Workload;
   readonly spread: Spread;
   /** One pod that may move from each of the most crowded nodes. It is empty if there is an obstacle. */
-  readonly movable: readonly Pod[];
+  readonly movable: readonly Stored<Pod>[];
   readonly obstacle: string | undefined;
 }
 
 export interface Move {
   readonly workload: Workload;
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly to: string;
 }
 
@@ -31,7 +32,8 @@ export function assess(workload: Workload, topology: Topology, nowMs: number): U
   if (obstacle !== undefined) return { workload, spread, movable: [], obstacle };
   const free = workload.pods.filter((pod) => reasonToStay(pod, nowMs) === undefined);
   const occupied = new Set(free.map(({ spec }) => spec?.nodeName));
-  const on = (node: string | undefined, pods: readonly Pod[]) => pods.filter(({ spec }) => spec?.nodeName === node);
+  const on = (node: string | undefined, pods: readonly Stored<Pod>[]) =>
+    pods.filter(({ spec }) => spec?.nodeName === node);
   const movable = crowded
     .filter((node) => occupied.has(node))
     .slice(0, MAX_SOURCES)

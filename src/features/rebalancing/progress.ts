@@ -2,6 +2,7 @@
  * The next step of a move whose new pod exists. The step follows from the objects alone, so another peer can continue
  * the move after a failover. Pure.
  */
+import type { Stored } from '../../api/object.js';
 import { isInForce, type MoveMark } from '../../api/skein/rebalancing.js';
 import type { ReplicaSet } from '../../api/types/apps-v1.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -18,25 +19,25 @@ const MARGIN_MS = 60_000;
 
 const steadySeconds = ({ spec }: ReplicaSet) => Math.max(STEADY_SECONDS, spec?.minReadySeconds ?? 0);
 
-export const firstMark = (replaced: Pod, replicaSet: ReplicaSet, nowMs: number): MoveMark => ({
+export const firstMark = (replaced: Stored<Pod>, replicaSet: ReplicaSet, nowMs: number): MoveMark => ({
   phase: 'starting',
-  replaces: replaced.metadata.uid ?? '',
+  replaces: replaced.metadata.uid,
   until: nowMs + START_MS + steadySeconds(replicaSet) * 1000 + MARGIN_MS,
 });
 
 export type Step =
   | { readonly type: 'wait' }
   /** The old pod may go, if its disruption budget agrees. */
-  | { readonly type: 'finish'; readonly old: Pod }
+  | { readonly type: 'finish'; readonly old: Stored<Pod> }
   /** The new pod must go. `retry` is the old pod if the failure says nothing about the workload. */
-  | { readonly type: 'abandon'; readonly reason: string; readonly retry?: Pod }
+  | { readonly type: 'abandon'; readonly reason: string; readonly retry?: Stored<Pod> }
   /** The new pod has ended, and nothing else would delete it. */
   | { readonly type: 'delete'; readonly reason: string }
   /** The new pod is an ordinary replica now, because the ReplicaSet has grown or lost another pod. */
-  | { readonly type: 'release'; readonly retry?: Pod };
+  | { readonly type: 'release'; readonly retry?: Stored<Pod> };
 
 export interface Progress {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly mark: MoveMark;
   readonly workload: Workload | undefined;
   /** What has happened to the cluster or to the new pod's node that ends the move. */

@@ -36,7 +36,7 @@ const SLICE = 500;
 const MAX_FOLLOWED = 20;
 
 export interface RebalancerView {
-  readonly nodes: Lister<Node>;
+  readonly nodes: Lister<Stored<Node>>;
   readonly pods: SealedInformer<Pod>;
   readonly replicaSets: SealedInformer<ReplicaSet>;
   readonly deployments: SealedInformer<Deployment>;
@@ -131,17 +131,19 @@ export class Rebalancer {
     return isMoving;
   }
 
-  private workloadOf(pod: Pod): Workload | undefined {
+  private workloadOf(pod: Stored<Pod>): Workload | undefined {
     const { namespaces, deployments, replicaSets, pods } = this.view;
-    const { namespace = '' } = pod.metadata;
-    const replicaSet = replicaSets.get(namespace, controllerOf(pod)?.name ?? '');
+    const { namespace } = pod.metadata;
+    const owner = controllerOf(pod);
+    if (!owner) return undefined;
+    const replicaSet = replicaSets.get(namespace, owner.name);
     const deployment = replicaSet && deployments.get(namespace, controllerOf(replicaSet)?.name ?? '');
     if (!replicaSet || !deployment) return undefined;
     return workloadsOf({
       namespaces: [namespaces.get('', namespace) ?? []].flat(),
       deployments: [deployment],
       replicaSets: [replicaSet],
-      pods: pods.byIndex(BY_CONTROLLER, controllerOf(pod)?.uid ?? ''),
+      pods: pods.byIndex(BY_CONTROLLER, owner.uid),
     })[0];
   }
 
@@ -164,7 +166,7 @@ export class Rebalancer {
     });
     for (const { workload, movable } of due) {
       await clock.sleep(0, signal);
-      const { uid, namespace = '' } = workload.replicaSet.metadata;
+      const { uid, namespace } = workload.replicaSet.metadata;
       this.askedMs.set(uid, clock.monotonicMs());
       const move = this.tenants.run(namespace, () => {
         // The workload may have changed since the snapshot.
@@ -181,7 +183,7 @@ export class Rebalancer {
   }
 
   /** Returns the workloads to ask the scheduler about, the one that has waited longest first. */
-  private async due(pods: Sealed<Pod>, topology: Topology, signal: AbortSignal): Promise<Uneven[]> {
+  private async due(pods: Sealed<Stored<Pod>>, topology: Topology, signal: AbortSignal): Promise<Uneven[]> {
     const { clock } = this.deps;
     const { deployments, replicaSets, namespaces } = this.view;
     const nowMs = clock.nowMs();

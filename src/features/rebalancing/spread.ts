@@ -5,6 +5,7 @@
  * only if it lowers one of the two sums and raises neither, so a series of moves ends and never repeats a placement. A
  * node without a zone counts as a zone of its own.
  */
+import type { Stored } from '../../api/object.js';
 import { zoneOf } from '../../api/topology.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 
@@ -14,12 +15,12 @@ export class Topology {
   readonly zoneCount: number;
 
   constructor(
-    all: readonly Node[],
+    all: readonly Stored<Node>[],
     /** The names of the nodes that pods may move to. */
     readonly targets: ReadonlySet<string>,
   ) {
     // A label's value cannot contain a space.
-    this.zones = new Map(all.map((node) => [node.metadata.name ?? '', zoneOf(node) ?? `node ${node.metadata.name}`]));
+    this.zones = new Map(all.map((node) => [node.metadata.name, zoneOf(node) ?? `node ${node.metadata.name}`]));
     this.zoneCount = new Set([...targets].map((name) => this.zones.get(name))).size;
   }
 }

@@ -33,7 +33,7 @@ export function rebalancingStatus(
 ): RebalancingStatus {
   const nodes = store.list(NODES);
   const topology = new Topology(nodes, new Set(nodes.filter(isAvailable).map(({ metadata }) => metadata.name)));
-  const all = <T extends KubeObject>({ group, resource }: ResourceRef<T>) => sealed<T>(store.list({ group, resource }));
+  const all = <T extends KubeObject>(resource: ResourceRef<T>) => sealed(store.list(resource));
   const lists = {
     deployments: all(DEPLOYMENTS),
     replicaSets: all(REPLICASETS),
@@ -49,7 +49,7 @@ export function rebalancingStatus(
     enabled: isSwitchedOn(store.get(key) as ConfigMap | undefined),
     ...(paused === undefined ? {} : { paused }),
     uneven: uneven.slice(0, MAX_LISTED).map((one) => {
-      const { namespace = '', name = '' } = one.workload.deployment.metadata;
+      const { namespace, name } = one.workload.deployment.metadata;
       return { namespace, name, replicas: Object.fromEntries(one.spread.onNode), state: stateOf(one) };
     }),
     omitted: Math.max(0, uneven.length - MAX_LISTED),

@@ -1,5 +1,5 @@
 /** Which workloads and pods may be moved, and why the others may not. Pure. */
-import { controllerOf, type KubeObject } from '../../api/object.js';
+import { controllerOf, type KubeObject, type Stored } from '../../api/object.js';
 import { MOVE_ATTEMPTED, moveOf, REBALANCE } from '../../api/skein/rebalancing.js';
 import type { Deployment, ReplicaSet } from '../../api/types/apps-v1.js';
 import type { Namespace, Pod, PodSpec, Volume } from '../../api/types/core-v1.js';
@@ -20,18 +20,18 @@ const SAFE_TO_EVICT = 'cluster-autoscaler.kubernetes.io/safe-to-evict';
 /** One ReplicaSet of a Deployment. */
 export interface Workload {
   readonly namespace: Namespace | undefined;
-  readonly deployment: Deployment;
-  readonly replicaSet: ReplicaSet;
+  readonly deployment: Stored<Deployment>;
+  readonly replicaSet: Stored<ReplicaSet>;
   /** The pods that are neither finished nor being deleted. */
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   readonly hasTerminating: boolean;
 }
 
 export interface WorkloadObjects {
   readonly namespaces: readonly Namespace[];
-  readonly deployments: readonly Deployment[];
-  readonly replicaSets: readonly ReplicaSet[];
-  readonly pods: readonly Pod[];
+  readonly deployments: readonly Stored<Deployment>[];
+  readonly replicaSets: readonly Stored<ReplicaSet>[];
+  readonly pods: readonly Stored<Pod>[];
 }
 
 /** Returns the workloads with more than one pod. */
@@ -41,7 +41,8 @@ export function workloadsOf(objects: WorkloadObjects): Workload[] {
   const podsOf = groupBy(objects.pods, (pod) => controllerOf(pod)?.uid);
   return objects.replicaSets.flatMap((replicaSet) => {
     const { uid, namespace } = replicaSet.metadata;
-    const deployment = deployments.get(controllerOf(replicaSet)?.uid);
+    const owner = controllerOf(replicaSet);
+    const deployment = owner && deployments.get(owner.uid);
     // An owner reference is only a claim, and holds only within one namespace.
     const all = (podsOf.get(uid) ?? []).filter(({ metadata }) => metadata.namespace === namespace);
     if (!deployment || deployment.metadata.namespace !== namespace || all.length < 2) return [];

@@ -1,5 +1,5 @@
 /** The state of the cluster from which reboots are decided, as of one revision of this peer's replica. */
-import { controllerOf, type KubeObject } from '../../api/object.js';
+import { controllerOf, type KubeObject, type Stored } from '../../api/object.js';
 import { NODES, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
 import { writeLeaseName } from '../../api/storage/claims.js';
 import type { Lease } from '../../api/types/coordination-v1.js';
@@ -20,9 +20,9 @@ export interface ClusterState {
   readonly nowMs: number;
   /** The registered peers. */
   readonly peers: readonly Voter[];
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly Stored<Node>[];
   /** Calls `work` for each namespace, with its pods that have not ended. */
-  readonly scanPods: <R>(work: (pods: readonly Pod[], namespace: string) => readonly R[]) => Scan<R>;
+  readonly scanPods: <R>(work: (pods: readonly Stored<Pod>[], namespace: string) => readonly R[]) => Scan<R>;
   readonly volumes: readonly { readonly volume: PersistentVolume; readonly lease: Lease | undefined }[];
   /** Returns the controller of an object, if it is of a built-in kind that replaces pods. */
   readonly controllerOf: (object: KubeObject) => KubeObject | undefined;
@@ -38,8 +38,8 @@ const CONTROLLERS: ReadonlyMap<string, { readonly group: string; readonly resour
   ['ReplicationController', { group: '', resource: 'replicationcontrollers' }],
 ]);
 
-export const nameOf = ({ metadata }: KubeObject): string => metadata.name ?? '';
-export const nodeNamed = ({ nodes }: Pick<ClusterState, 'nodes'>, name: string): Node | undefined =>
+export const nameOf = ({ metadata }: Stored): string => metadata.name;
+export const nodeNamed = ({ nodes }: Pick<ClusterState, 'nodes'>, name: string): Stored<Node> | undefined =>
   nodes.find((node) => nameOf(node) === name);
 
 export const replicasOf = (cluster: ClusterState, pod: Pod): number | undefined =>
@@ -57,7 +57,7 @@ export function readClusterState(deps: ClusterStateDeps): ClusterState {
   const tenants = new TenantWork(deps, 'reboots');
   const lists = { pods: sealed(replica.list(PODS)) };
   const voters = replica.view?.voters ?? [];
-  const leaseOf = (volume: PersistentVolume) => {
+  const leaseOf = (volume: Stored<PersistentVolume>) => {
     const name = writeLeaseName(nameOf(volume));
     return replica.get({ group: 'coordination.k8s.io', resource: 'leases', namespace: 'kube-system', name }) as
       Lease | undefined;

@@ -6,7 +6,7 @@
  * command only shortly after its answer, so a coordinator that was cut off or frozen cannot reboot it later.
  */
 import { ApiError, isConflict, isNotFound } from '../../api/errors.js';
-import { keyOf } from '../../api/object.js';
+import { keyOf, type Stored } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import { NODES, PODS } from '../../api/resource.js';
 import { REBOOT_BLOCKED } from '../../api/skein/reboots.js';
@@ -109,17 +109,17 @@ export class Coordinator {
   private async drain({ id, sinceMs }: Round, drain: Drain | undefined): Promise<void> {
     const { client } = this.deps;
     const refusals = new Map<string, string>();
-    const noteRefusal = (pod: Pod) => (error: unknown) => {
+    const noteRefusal = (pod: Stored<Pod>) => (error: unknown) => {
       if (!(error instanceof ApiError)) throw error;
       if (isNotFound(error) || isConflict(error)) return;
       const reason = error.toStatus().details?.causes?.[0]?.message ?? error.message;
-      refusals.set(pod.metadata.uid ?? '', reason.slice(0, 300));
+      refusals.set(pod.metadata.uid, reason.slice(0, 300));
     };
     const creator = client.actingAs?.(REPLICA_SET_IDENTITY) ?? client;
     for (const { pod, replicaSet } of drain?.duplicate ?? [])
       await creator.create(PODS, surgePodFor(pod, replicaSet, id, sinceMs + SURGE_POD_MS)).catch(noteRefusal(pod));
     for (const pod of drain?.evict ?? []) {
-      const { namespace = '', name = '', uid } = pod.metadata;
+      const { namespace, name, uid } = pod.metadata;
       const eviction = {
         apiVersion: 'policy/v1',
         kind: 'Eviction',
@@ -137,7 +137,7 @@ export class Coordinator {
     const drained = round?.phase === 'draining' ? round.queue[0]?.node : undefined;
     for (const { pod, patch } of abandonedSurgePods(cluster, drained)) {
       await client
-        .patch(PODS, pod.metadata.namespace ?? '', nameOf(pod), 'merge', patch)
+        .patch(PODS, pod.metadata.namespace, nameOf(pod), 'merge', patch)
         .catch((error: unknown) => log.debug('a spare pod stays', { pod: keyOf(pod), error: errorText(error) }));
     }
   }
@@ -158,7 +158,7 @@ export class Coordinator {
     const due = cluster.nodes.filter(isDue);
     if (due.length === 0) return {};
     if (automaticPause(last, cluster) !== undefined) return { requeueAfterMs: DUE_MS };
-    const blocked = new Map<Node, readonly string[]>();
+    const blocked = new Map<Stored<Node>, readonly string[]>();
     for (const object of due.filter(isReady)) {
       const node = nameOf(object);
       const check = checkDrain(cluster, node);

@@ -4,7 +4,7 @@
  * A pod stays, and restarts after the boot, if nothing would replace it on another node. A workload
  * loses one ready pod at a time, also if it has no disruption budget.
  */
-import { controllerOf, keyOf, splitKey } from '../../api/object.js';
+import { controllerOf, keyOf, splitKey, type Stored } from '../../api/object.js';
 import { isReplaceable } from '../../api/placement/move.js';
 import { isReady } from '../../api/readiness.js';
 import type { ReplicaSet } from '../../api/types/apps-v1.js';
@@ -29,9 +29,9 @@ export const ARRIVAL_PATIENCE_MS = 3 * 60_000;
 const CORDON_DELAY_MS = 10_000;
 
 export interface Drain {
-  readonly evict: readonly Pod[];
+  readonly evict: readonly Stored<Pod>[];
   /** The only replicas that need a second pod before they can go. */
-  readonly duplicate: readonly { readonly pod: Pod; readonly replicaSet: ReplicaSet }[];
+  readonly duplicate: readonly { readonly pod: Stored<Pod>; readonly replicaSet: Stored<ReplicaSet> }[];
   /** Empty when the node is drained. */
   readonly waitingFor: readonly string[];
 }
@@ -77,7 +77,12 @@ export function planDrain(cluster: ClusterState, check: DrainCheck, options: Dra
   };
 }
 
-function drainOfNamespace(pods: readonly Pod[], cluster: ClusterState, check: DrainCheck, options: DrainOptions) {
+function drainOfNamespace(
+  pods: readonly Stored<Pod>[],
+  cluster: ClusterState,
+  check: DrainCheck,
+  options: DrainOptions,
+) {
   const { node, elapsedMs, allowDowntime, refusals, readyBefore = [] } = options;
   const here = pods.filter(({ spec }) => spec?.nodeName === node);
   const hasReturned = (pod: Pod) => createdMs(pod) > cluster.nowMs - elapsedMs + CORDON_DELAY_MS;
@@ -85,15 +90,19 @@ function drainOfNamespace(pods: readonly Pod[], cluster: ClusterState, check: Dr
   const byOwner = groupBy(pods, ownerOf);
   const own = readyBefore.filter(({ key }) => splitKey(key).namespace === here[0]?.metadata.namespace);
   const formerSizes = new Map(own.map(({ owner, readyOfOwner }) => [owner, readyOfOwner]));
-  const drain = { evict: [] as Pod[], duplicate: [] as Drain['duplicate'][number][], waitingFor: [] as string[] };
+  const drain = {
+    evict: [] as Stored<Pod>[],
+    duplicate: [] as Drain['duplicate'][number][],
+    waitingFor: [] as string[],
+  };
   const losing = new Set<string>();
-  const refusalOf = ({ metadata }: Pod) => {
-    const refusal = refusals.get(metadata.uid ?? '');
+  const refusalOf = ({ metadata }: Stored<Pod>) => {
+    const refusal = refusals.get(metadata.uid);
     return refusal === undefined ? '' : ` (${refusal})`;
   };
 
   /** Returns what the eviction of a ready pod waits for. */
-  const obstacleOf = (pod: Pod): string | undefined => {
+  const obstacleOf = (pod: Stored<Pod>): string | undefined => {
     const owner = controllerOf(pod);
     const siblings = (byOwner.get(ownerOf(pod)) ?? []).filter((one) => one !== pod);
     const ready = siblings.filter(isServing).length;

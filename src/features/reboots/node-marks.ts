@@ -3,6 +3,7 @@
  *
  * All of it follows from the round alone, so whatever a crash or a merge has left on a Node is removed again.
  */
+import type { Stored } from '../../api/object.js';
 import { formatMaintenance, inMaintenance, MAINTENANCE, maintenanceOf } from '../../api/skein/maintenance.js';
 import { REBOOT_BLOCKED, REBOOT_BOOT, REBOOT_CORDON, REBOOT_FAILED, requiresReboot } from '../../api/skein/reboots.js';
 import type { Node } from '../../api/types/core-v1.js';
@@ -15,7 +16,7 @@ import { LIMITS_MS } from './round.js';
 const MARK_MARGIN_MS = 60_000;
 
 /** Returns the merge patch that gives the Node the cordon and the annotations that it should have, if it needs one. */
-export function marksPatch(node: Node, round: Round | undefined, nowMs: number): object | undefined {
+export function marksPatch(node: Stored<Node>, round: Round | undefined, nowMs: number): object | undefined {
   const { annotations = {}, resourceVersion } = node.metadata;
   const [target] = round?.queue ?? [];
   const turn = target?.node === nameOf(node) ? round : undefined;
@@ -44,12 +45,12 @@ export function marksPatch(node: Node, round: Round | undefined, nowMs: number):
 }
 
 /** The condition outlasts the window, so that a short one raises the alert too. */
-export function unblockingPatch(node: Node, round: Round | undefined, nowMs: number): object | undefined {
+export function unblockingPatch(node: Stored<Node>, round: Round | undefined, nowMs: number): object | undefined {
   const hasTurn = isActive(round) && round.queue[0]?.node === nameOf(node);
   return hasTurn || !requiresReboot(node) ? conditionPatch(node, REBOOT_BLOCKED, undefined, nowMs) : undefined;
 }
 
-export function failurePatch(node: Node, round: Round | undefined, nowMs: number): object | undefined {
+export function failurePatch(node: Stored<Node>, round: Round | undefined, nowMs: number): object | undefined {
   const failure = round?.failures.find((one) => one.node === nameOf(node));
   return conditionPatch(node, REBOOT_FAILED, failure, nowMs);
 }

@@ -1,4 +1,5 @@
 /** What an administrator asks of any peer: to start a round, to show it, and to cancel it. */
+import type { Stored } from '../../api/object.js';
 import { ApiError, badRequest, isConflict, notFound } from '../../api/errors.js';
 import { isUpstreamKubelet } from '../../api/skein/node-kinds.js';
 import { isReady } from '../../api/readiness.js';
@@ -44,13 +45,13 @@ function parseRequest(body: Buffer): RebootRequest {
 }
 
 /** Workers go first and the sequencer last, so that its role moves only once. */
-function orderOf({ replica }: RoundDeps, { nodes, peers }: ClusterState): Node[] {
+function orderOf({ replica }: RoundDeps, { nodes, peers }: ClusterState): Stored<Node>[] {
   const sequencer = replica.registry?.peers.find(({ id }) => id === replica.view?.epoch.leader)?.name;
   const rank = (name: string) => Number(peers.some((peer) => peer.name === name)) + Number(name === sequencer);
   return nodes.toSorted((a, b) => rank(nameOf(a)) - rank(nameOf(b)) || (nameOf(a) < nameOf(b) ? -1 : 1));
 }
 
-function chosenNode(cluster: ClusterState, name: string): Node {
+function chosenNode(cluster: ClusterState, name: string): Stored<Node> {
   const node = nodeNamed(cluster, name);
   if (node) return node;
   if (cluster.peers.some((peer) => peer.name === name && peer.isWitness))
@@ -58,7 +59,7 @@ function chosenNode(cluster: ClusterState, name: string): Node {
   throw notFound(NODES, name);
 }
 
-function answerOf(deps: RoundDeps, node: Node): Promise<Answer> {
+function answerOf(deps: RoundDeps, node: Stored<Node>): Promise<Answer> {
   if (isUpstreamKubelet(node.metadata.labels)) return Promise.resolve({ problem: 'it runs no skein agent' });
   return isReady(node) ? askMachine(deps, nameOf(node)) : Promise.resolve({ problem: 'it is not ready' });
 }
@@ -85,7 +86,7 @@ async function chooseTargets(deps: RoundDeps, cluster: ClusterState, names: Rebo
 }
 
 /** Returns what keeps a machine that needs a reboot from getting it, if no round is in progress. */
-function delaysOf(last: Round | undefined, cluster: ClusterState, node: Node): string[] {
+function delaysOf(last: Round | undefined, cluster: ClusterState, node: Stored<Node>): string[] {
   const pause = automaticPause(last, cluster);
   return [
     ...(isDue(node) ? [] : ['its window']),

@@ -2,7 +2,7 @@
  * A Deployment with one replica gets a second pod before its first is evicted. Its ReplicaSet keeps both for as long as
  * the new pod's mark says, as in a rebalancing move (ADR 63). Pure.
  */
-import { controllerOf } from '../../api/object.js';
+import { controllerOf, type Stored } from '../../api/object.js';
 import { formatMove, isInForce, MOVE, moveOf } from '../../api/skein/rebalancing.js';
 import { REPLICASETS } from '../../api/resource.js';
 import type { Deployment, ReplicaSet } from '../../api/types/apps-v1.js';
@@ -18,18 +18,18 @@ const MAX_PREFIX_LENGTH = 55;
 const MAX_ABANDONED = 110;
 
 /** Returns the ReplicaSet of a pod that is its only replica, if its Deployment lets two pods run at once. */
-export function surgingSetOf({ controllerOf: ownerOf }: ClusterState, pod: Pod): ReplicaSet | undefined {
+export function surgingSetOf({ controllerOf: ownerOf }: ClusterState, pod: Pod): Stored<ReplicaSet> | undefined {
   if (controllerOf(pod)?.kind !== 'ReplicaSet' || claimsOf(pod).length > 0) return undefined;
-  const replicaSet = ownerOf(pod) as ReplicaSet | undefined;
+  const replicaSet = ownerOf(pod) as Stored<ReplicaSet> | undefined;
   if (replicaSet?.spec?.replicas !== 1 || controllerOf(replicaSet)?.kind !== 'Deployment') return undefined;
   const deployment = ownerOf(replicaSet) as Deployment | undefined;
   return deployment && limitsOf(deployment).maxSurge > 0 ? replicaSet : undefined;
 }
 
 /** The name is the same for each attempt of a round, so a new pod that fails is not created again and again. */
-export function surgePodFor(old: Pod, replicaSet: ReplicaSet, round: string, until: number): Pod {
+export function surgePodFor(old: Stored<Pod>, replicaSet: Stored<ReplicaSet>, round: string, until: number): Pod {
   const { metadata, ...rest } = podOf(REPLICASETS, replicaSet);
-  const { uid = '' } = old.metadata;
+  const { uid } = old.metadata;
   const name = `${metadata.generateName?.slice(0, MAX_PREFIX_LENGTH)}${uid.slice(0, 5)}${round.slice(0, 3)}`;
   const annotations = { ...metadata.annotations, [MOVE]: formatMove({ phase: 'draining', replaces: uid, until }) };
   return { ...rest, metadata: { ...metadata, name, annotations } };
@@ -39,7 +39,7 @@ export function surgePodFor(old: Pod, replicaSet: ReplicaSet, round: string, unt
 export const abandonedSurgePods = ({ scanPods, nowMs }: ClusterState, drained: string | undefined) =>
   scanPods((pods) => abandonedAmong(pods, drained, nowMs).slice(0, MAX_ABANDONED)).results;
 
-function abandonedAmong(pods: readonly Pod[], drained: string | undefined, nowMs: number) {
+function abandonedAmong(pods: readonly Stored<Pod>[], drained: string | undefined, nowMs: number) {
   const byUid = new Map(pods.map((pod) => [pod.metadata.uid, pod]));
   return pods.flatMap((pod) => {
     const mark = moveOf(pod);

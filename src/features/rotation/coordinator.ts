@@ -136,7 +136,7 @@ export class RotationCoordinator implements Service {
     const { replica, keyring, membership, clock, random } = this.deps;
     const lacking = this.lackingMajority();
     if (lacking !== undefined) return { ok: false, reason: `${lacking}: keys are rotated only with one` };
-    const known = { peers: this.peers(), nodes: keylessNodes(replica).map(({ metadata }) => metadata.name ?? '') };
+    const known = { peers: this.peers(), nodes: keylessNodes(replica).map(({ metadata }) => metadata.name) };
     if (isRunning(rotation) === (order.peers !== undefined))
       return {
         ok: false,

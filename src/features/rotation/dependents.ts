@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { NODES, SECRETS } from '../../api/resource.js';
 import { CA_HASH_ANNOTATION } from '../../api/skein/key-rotation.js';
 import { isUpstreamKubelet } from '../../api/skein/node-kinds.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { CertificateSigningRequest } from '../../api/types/certificates-v1.js';
 import type { ConfigMap, Secret } from '../../api/types/core-v1.js';
 import { isWorkerNode } from '../../api/workers/nodes.js';
@@ -35,7 +35,7 @@ const text = (base64: unknown) => Buffer.from(typeof base64 === 'string' ? base6
 const holdsOwnCertificate = ({ metadata }: KubeObject) =>
   isUpstreamKubelet(metadata.labels) || isWorkerNode({ metadata });
 
-export const keylessNodes = (store: Store): KubeObject[] => store.list(NODES).filter(holdsOwnCertificate);
+export const keylessNodes = (store: Store): Stored[] => store.list(NODES).filter(holdsOwnCertificate);
 
 export function dependentsOf({ phase, to, peers }: Rotation, { store, caPem, isOutgoing }: DependentsDeps): Dependents {
   if (phase === 'distribute') {
@@ -57,7 +57,7 @@ export function dependentsOf({ phase, to, peers }: Rotation, { store, caPem, isO
       .map(({ metadata }) => `a new token in Secret ${metadata.namespace}/${metadata.name}`),
     nodes: keylessNodes(store)
       .filter(({ metadata }) => metadata.annotations?.[CA_HASH_ANNOTATION] !== to)
-      .map(({ metadata }) => metadata.name ?? ''),
+      .map(({ metadata }) => metadata.name),
   };
 }
 

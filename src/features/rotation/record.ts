@@ -8,7 +8,7 @@ import { CAPABILITIES } from '../../api/capabilities.js';
 import { ApiError, conflict } from '../../api/errors.js';
 import { NODES, SECRETS } from '../../api/resource.js';
 import type { RotationPeer, RotationPhase, RotationStage } from '../../api/skein/key-rotation.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { Secret } from '../../api/types/core-v1.js';
 import { isOfOtherCa } from '../../api/workers/nodes.js';
 import {
@@ -118,7 +118,7 @@ const RESEAL_CHARS = 1024 * 1024;
 /**
  * Secrets that were last written before the record: a witness may have them encrypted with a key from before its phase.
  */
-export function staleSecrets(store: Pick<ObjectReader, 'get' | 'list'>): KubeObject[] {
+export function staleSecrets(store: Pick<ObjectReader, 'get' | 'list'>): Stored[] {
   const since = Number(store.get(ROTATION_OBJECT)?.metadata.resourceVersion);
   return store.list(SECRETS).filter(({ metadata }) => Number(metadata.resourceVersion) < since);
 }
@@ -126,7 +126,7 @@ export function staleSecrets(store: Pick<ObjectReader, 'get' | 'list'>): KubeObj
 function reseal(transaction: WriteTransaction): void {
   let chars = 0;
   for (const secret of staleSecrets(readerOf(transaction)).slice(0, RESEAL_COUNT)) {
-    const { namespace = '', name = '' } = secret.metadata;
+    const { namespace = '', name } = secret.metadata;
     transaction.put({ group: '', resource: 'secrets', namespace, name }, secret);
     chars += JSON.stringify(secret).length;
     if (chars > RESEAL_CHARS) return;

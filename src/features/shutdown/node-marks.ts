@@ -1,4 +1,5 @@
 /** Writes what a shutdown leaves on the Node, and removes it after the boot. */
+import type { Stored } from '../../api/object.js';
 import { isConflict } from '../../api/errors.js';
 import { formatMaintenance, inMaintenance, MAINTENANCE, maintenanceOf } from '../../api/skein/maintenance.js';
 import { isReady } from '../../api/readiness.js';
@@ -14,8 +15,8 @@ const CONFLICT_TRIES = 10;
 const RETRY = { baseMs: 200, maxMs: 10_000 };
 
 /** The write names the version that was read, so that it never replaces a mark that another client has just set. */
-function writeMark({ client }: ShutdownDeps, { metadata }: Node, mark: string | null): Promise<Node> {
-  const { name = '', resourceVersion } = metadata;
+function writeMark({ client }: ShutdownDeps, { metadata }: Stored<Node>, mark: string | null): Promise<Node> {
+  const { name, resourceVersion } = metadata;
   return client.patch(NODES, '', name, 'merge', {
     metadata: { resourceVersion, annotations: { [MAINTENANCE]: mark } },
   });
@@ -54,9 +55,9 @@ export async function reportReturn(
   }
 }
 
-async function writeCondition({ client, clock }: ShutdownDeps, node: Node, problem: Problem | undefined) {
+async function writeCondition({ client, clock }: ShutdownDeps, node: Stored<Node>, problem: Problem | undefined) {
   if (conditionOf(node)?.message === problem?.message) return node;
-  const { name = '', resourceVersion } = node.metadata;
+  const { name, resourceVersion } = node.metadata;
   const conditions = (node.status?.conditions ?? []).filter(({ type }) => type !== ORDERLY_SHUTDOWN);
   const lastTransitionTime = rfc3339(clock.nowMs());
   if (problem) conditions.push({ type: ORDERLY_SHUTDOWN, status: 'False', ...problem, lastTransitionTime });

@@ -1,5 +1,5 @@
 /** What a shutdown does with each pod, and how it divides its time. Pure. */
-import { controllerOf } from '../../api/object.js';
+import { controllerOf, type Stored } from '../../api/object.js';
 import { canMove } from '../../api/placement/move.js';
 import type { Node, PersistentVolume, Pod } from '../../api/types/core-v1.js';
 import { isTerminalPhase } from '../../node/kubelet/pod-model.js';
@@ -48,7 +48,7 @@ export interface Situation {
   /** The other nodes. */
   readonly others: readonly Node[];
   /** The volumes of the pod's claims; undefined if any of them is not known. */
-  readonly volumes: readonly PersistentVolume[] | undefined;
+  readonly volumes: readonly Stored<PersistentVolume>[] | undefined;
   /** Without a majority, no StatefulSet replaces a pod and no volume changes its node. */
   readonly hasMajority: boolean;
 }

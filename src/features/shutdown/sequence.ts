@@ -7,7 +7,7 @@
 import { isConflict, isNotFound } from '../../api/errors.js';
 import { isShuttingDown } from '../../api/skein/maintenance.js';
 import { KUBELET_LABEL } from '../../api/skein/node-kinds.js';
-import { keyOf } from '../../api/object.js';
+import { keyOf, type Stored } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import { PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
 import { claimNamesOf } from '../../api/storage/claims.js';
@@ -101,7 +101,7 @@ export class Shutdown {
     await this.until(() => !this.others.some(isReady) || (isTainted() && this.elapsedMs >= COMPANY_MS), deadlineMs);
   }
 
-  private async stopPods(pods: readonly Pod[], deadlineMs: number): Promise<void> {
+  private async stopPods(pods: readonly Stored<Pod>[], deadlineMs: number): Promise<void> {
     const { kubelet } = this.parts;
     const bound = await this.boundVolumes(Math.min(LOOKUP_MS, (deadlineMs - this.elapsedMs) / 4));
     const running = kubelet.running().filter(({ containers }) => containers.some(({ state }) => state === 'running'));
@@ -115,10 +115,10 @@ export class Shutdown {
     await this.until(() => pods.every((pod) => kubelet.isAtRest(pod)), deadlineMs);
   }
 
-  private stopPod(pod: Pod, situation: Situation, deadlineMs: number): void {
+  private stopPod(pod: Stored<Pod>, situation: Situation, deadlineMs: number): void {
     const { kubelet } = this.parts;
     const unmovable = { ...situation, volumes: undefined };
-    const fate = this.tenants.run(pod.metadata.namespace ?? '', () => fateOf(pod, situation)) ?? fateOf(pod, unmovable);
+    const fate = this.tenants.run(pod.metadata.namespace, () => fateOf(pod, situation)) ?? fateOf(pod, unmovable);
     const graceSeconds = graceSecondsWithin(deadlineMs - this.elapsedMs);
     if (fate === 'fail') kubelet.evict(pod, TERMINATED);
     // A container may be starting at this moment, which only the kubelet can tell.
@@ -128,12 +128,16 @@ export class Shutdown {
   }
 
   /** A pod that cannot be deleted stays suspended. */
-  private async move(pod: Pod, volumes: readonly PersistentVolume[], gracePeriodSeconds: number): Promise<void> {
-    const { namespace = '', name = '', uid = '' } = pod.metadata;
+  private async move(
+    pod: Stored<Pod>,
+    volumes: readonly Stored<PersistentVolume>[],
+    gracePeriodSeconds: number,
+  ): Promise<void> {
+    const { namespace, name, uid } = pod.metadata;
     try {
       await this.deps.client.delete(PODS, namespace, name, { gracePeriodSeconds, preconditions: { uid } });
       this.moved.pods.add(uid);
-      for (const { metadata } of volumes) this.moved.volumes.add(metadata.name ?? '');
+      for (const { metadata } of volumes) this.moved.volumes.add(metadata.name);
     } catch (error) {
       if (isNotFound(error) || isConflict(error)) return;
       this.deps.log.warn('cannot move a pod; it stays on this node', { pod: keyOf(pod), error: errorText(error) });
@@ -141,9 +145,9 @@ export class Shutdown {
   }
 
   /** Returns volumes by the key of their claim. It reads this machine's copy, so a pod's claims cost no request. */
-  private async boundVolumes(withinMs: number): Promise<ReadonlyMap<string, PersistentVolume>> {
+  private async boundVolumes(withinMs: number): Promise<ReadonlyMap<string, Stored<PersistentVolume>>> {
     const { client, clock, log } = this.deps;
-    let volumes: readonly PersistentVolume[] = [];
+    let volumes: readonly Stored<PersistentVolume>[] = [];
     const reading = client.list(PERSISTENTVOLUMES, { resourceVersion: '0' }).then(
       ({ items }) => (volumes = items),
       (error: unknown) => log.warn('cannot read the volumes, so their pods stay', { error: errorText(error) }),
@@ -184,7 +188,7 @@ export class Shutdown {
     const { kubelet, volumes, roles } = this.parts;
     if (!this.others.some(isReady)) return true;
     if (roles?.holdsAny() && this.others.some((node) => isReady(node) && !isWorker(node))) return false;
-    if (kubelet.list().some(({ metadata }) => this.moved.pods.has(metadata.uid ?? ''))) return false;
+    if (kubelet.list().some(({ metadata }) => this.moved.pods.has(metadata.uid))) return false;
     const holders = volumes.leases.holders();
     return !roles || !this.hasMajority || [...this.moved.volumes].every((volume) => holders.get(volume) !== '');
   }

@@ -1,4 +1,5 @@
 /** Follows the nodes that are away, and decides which problems are effects of that. Pure. */
+import type { Stored } from '../../../api/object.js';
 import { inMaintenance, isMarkedByWorker, MAX_MAINTENANCE_MS } from '../../../api/skein/maintenance.js';
 import { workloadOf } from '../../../api/problems/owner.js';
 import type { Node } from '../../../api/types/core-v1.js';
@@ -17,7 +18,7 @@ const REPLACEMENT_MS = 5 * MINUTE_MS;
 const MAX_NAMESPACES = 250;
 
 export interface Whereabouts {
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly Stored<Node>[];
   readonly problems: readonly Problem[];
   /** From the previous check and from this one, because a lost node's pods are evicted within seconds. */
   readonly placements: readonly Placements[];
@@ -29,8 +30,7 @@ export interface Whereabouts {
  */
 export function followAbsences(before: readonly Absence[], seen: Whereabouts, nowMs: number): Absence[] {
   const known = new Map(before.map((absence) => [absence.node, absence]));
-  const namesOf = (holds: (node: Node) => boolean) =>
-    seen.nodes.filter(holds).map(({ metadata }) => metadata.name ?? '');
+  const namesOf = (holds: (node: Node) => boolean) => seen.nodes.filter(holds).map(({ metadata }) => metadata.name);
   const [workers, selfMarked] = [new Set(namesOf(isWorkerNode)), new Set(namesOf(isMarkedByWorker))];
   const isOverdue = (node: string) =>
     selfMarked.has(node) && elapsedMs(known.get(node)?.sinceMs ?? nowMs, nowMs) >= MAX_MAINTENANCE_MS;
@@ -68,7 +68,7 @@ function contentsOf(placements: readonly Placements[]): (node: string) => Pick<A
     const workloads = [...new Set(pods.map((pod) => oneLine(nameOf(workloadOf(pod)), 80)))];
     const namespaces = new Set([
       ...claims.map((claim) => claim.slice(0, claim.indexOf('/'))),
-      ...pods.map(({ metadata }) => metadata.namespace ?? ''),
+      ...pods.map(({ metadata }) => metadata.namespace),
     ]);
     const held = [
       pods.length > 0 && `It ran ${counted(pods.length, 'pod')} of ${someOf(workloads, 5)}`,

@@ -3,6 +3,7 @@
  * that fails does not stop the others. Problems that a namespace's users can cause at will (a failing command, a claim
  * that is deleted or Lost) are only warnings.
  */
+import type { Stored } from '../../../api/object.js';
 import type { BackupName, Manifest, Problem, SavedVolume } from '../../../api/backups/catalog.js';
 import { claimClassifier, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
 import { BackupError, BACKUPRESTORES, type BackupRestore, type Part } from '../../../api/backups/resources.js';
@@ -97,15 +98,14 @@ export class BackupRun {
     // The claim itself is not trusted for this, because any user could write to it.
     const restores = objectsOf<BackupRestore>(objects, BACKUPRESTORES);
     const awaited = new Set(restores.flatMap(({ status }) => status?.claims ?? []).map(({ uid }) => uid));
-    const due: PersistentVolumeClaim[] = [];
-    for (const claim of objectsOf<PersistentVolumeClaim>(objects, PERSISTENTVOLUMECLAIMS)) {
+    const due: Stored<PersistentVolumeClaim>[] = [];
+    for (const claim of objectsOf<Stored<PersistentVolumeClaim>>(objects, PERSISTENTVOLUMECLAIMS)) {
       const data = dataOf(claim);
-      if (data === 'restoring' && awaited.has(claim.metadata.uid ?? ''))
-        this.report(claim, 'it is still being restored');
+      if (data === 'restoring' && awaited.has(claim.metadata.uid)) this.report(claim, 'it is still being restored');
       if (data === 'lost') this.warn(claim, 'it has lost its PersistentVolume, so it has no data to save');
       if (data === 'saved') due.push(claim);
     }
-    for (const [namespace, claims] of groupBy(due, ({ metadata }) => metadata.namespace ?? '')) {
+    for (const [namespace, claims] of groupBy(due, ({ metadata }) => metadata.namespace)) {
       const pods = await this.deps.client.list(PODS, { namespace });
       for (const group of claimGroups(claims, pods.items)) await this.saveGroup(group);
     }
@@ -145,7 +145,7 @@ export class BackupRun {
   }
 
   /** A Terminating claim that a pod still uses is not deleted yet. False when the API cannot tell. */
-  private async isDeleted({ metadata: { namespace = '', name = '', uid } }: PersistentVolumeClaim): Promise<boolean> {
+  private async isDeleted({ metadata: { namespace, name, uid } }: Stored<PersistentVolumeClaim>): Promise<boolean> {
     const { client } = this.deps;
     try {
       const { metadata } = await client.get(PERSISTENTVOLUMECLAIMS, namespace, name);
@@ -159,9 +159,9 @@ export class BackupRun {
   }
 
   /** Resolves with the failures. */
-  private async runHooksFor(saved: PersistentVolumeClaim): Promise<string[]> {
+  private async runHooksFor(saved: Stored<PersistentVolumeClaim>): Promise<string[]> {
     const { client } = this.deps;
-    const { namespace = '', name: claim = '' } = saved.metadata;
+    const { namespace, name: claim } = saved.metadata;
     const failures: string[] = [];
     for (const pod of (await client.list(PODS, { namespace })).items) {
       const failure = claimNamesOf(pod).includes(claim) ? await this.runHookOf(pod) : undefined;
@@ -170,9 +170,9 @@ export class BackupRun {
     return failures;
   }
 
-  private async saveClaim(saved: PersistentVolumeClaim): Promise<void> {
+  private async saveClaim(saved: Stored<PersistentVolumeClaim>): Promise<void> {
     const { client } = this.deps;
-    const { namespace = '', name: claim = '' } = saved.metadata;
+    const { namespace, name: claim } = saved.metadata;
     const failures = await this.runHooksFor(saved);
     // The files are still worth having. One problem for each claim keeps the manifest small.
     if (failures[0] !== undefined) this.warn(saved, failures[0]);
@@ -219,16 +219,16 @@ export class BackupRun {
     }
   }
 
-  private leaseOf({ metadata }: PersistentVolume): Promise<Lease | undefined> {
-    return this.deps.client.get(LEASES, 'kube-system', writeLeaseName(metadata.name ?? '')).catch((error: unknown) => {
+  private leaseOf({ metadata }: Stored<PersistentVolume>): Promise<Lease | undefined> {
+    return this.deps.client.get(LEASES, 'kube-system', writeLeaseName(metadata.name)).catch((error: unknown) => {
       if (!isNotFound(error)) throw error;
       return undefined;
     });
   }
 
-  private async runHookOf(pod: Pod): Promise<string | undefined> {
+  private async runHookOf(pod: Stored<Pod>): Promise<string | undefined> {
     const { clock, actions, signal } = this.deps;
-    const { uid = '', namespace = '' } = pod.metadata;
+    const { uid, namespace } = pod.metadata;
     if (this.hooks.has(uid)) return this.hooks.get(uid);
     const [spentMs, beganMs] = [this.hookMs.get(namespace) ?? 0, clock.monotonicMs()];
     const leftMs = NAMESPACE_HOOK_SECONDS * 1000 - spentMs;
@@ -259,19 +259,19 @@ export class BackupRun {
   }
 
   /** The reason may name the target, which is not for the namespace's users to see. */
-  private report(claim: PersistentVolumeClaim, message: string): void {
+  private report(claim: Stored<PersistentVolumeClaim>, message: string): void {
     const text = `Backup ${this.name.id} of this claim is incomplete; the BackupSchedule ${this.name.schedule} says why`;
     this.record(claim, { message }, 'BackupIncomplete', text);
   }
 
   /** A command's output may hold secrets, so it is not in the Event either. */
-  private warn(claim: PersistentVolumeClaim, message: string): void {
+  private warn(claim: Stored<PersistentVolumeClaim>, message: string): void {
     const text = `Backup ${this.name.id} has a warning about this claim, such as a command that failed; the BackupSchedule ${this.name.schedule} says more`;
     this.record(claim, { message, isWarning: true }, 'BackupWarning', text);
   }
 
-  private record(claim: PersistentVolumeClaim, problem: Problem, reason: string, text: string): void {
-    this.problems.push({ namespace: claim.metadata.namespace ?? '', claim: claim.metadata.name ?? '', ...problem });
+  private record(claim: Stored<PersistentVolumeClaim>, problem: Problem, reason: string, text: string): void {
+    this.problems.push({ namespace: claim.metadata.namespace, claim: claim.metadata.name, ...problem });
     this.deps.events.event({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...claim }, 'Warning', reason, text);
   }
 }

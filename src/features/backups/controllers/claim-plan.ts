@@ -2,6 +2,7 @@
  * What a claim that waits for its data needs next. The scheduler chooses its node as for any new claim, and that node
  * makes the PersistentVolume once the data has arrived; so no pod starts before. Pure.
  */
+import type { Stored } from '../../../api/object.js';
 import type { RestoredClaim } from '../../../api/backups/resources.js';
 import { isUpstreamKubelet, KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { isReady } from '../../../api/readiness.js';
@@ -22,7 +23,7 @@ export type RestoreStep =
 export interface ClaimSurroundings {
   readonly claim: PersistentVolumeClaim | undefined;
   readonly storageClass: StorageClass | undefined;
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly Stored<Node>[];
   /** The pods in the claim's namespace. */
   readonly pods: readonly Pod[];
   readonly sets: readonly StatefulSet[];
@@ -73,6 +74,6 @@ function nodeFor(
   );
   if (usable.some(({ metadata }) => metadata.name === former)) return former;
   const peers = usable.filter(({ metadata }) => metadata.labels?.[KUBELET_LABEL] === undefined);
-  const names = peers.map(({ metadata }) => metadata.name ?? '').sort(compareText);
+  const names = peers.map(({ metadata }) => metadata.name).sort(compareText);
   return names[formerNodes.indexOf(former) % names.length];
 }

@@ -2,6 +2,7 @@
  * Applies a schedule's retention after a backup. It removes nothing unless a majority confirms, and logs why it keeps
  * or removes each backup.
  */
+import type { Stored } from '../../../api/object.js';
 import { listed, type StoredBackup } from '../../../api/backups/catalog.js';
 import {
   BACKUPRESTORES,
@@ -30,7 +31,7 @@ export const firstFew = (texts: readonly string[], separator = '; '): string =>
 /** `id` and `result` are those of the backup that has just ended. Never rejects. */
 export async function cleanUp(
   deps: BackupControllerDeps,
-  schedule: BackupSchedule,
+  schedule: Stored<BackupSchedule>,
   target: OpenTarget,
   id: string,
   result: Run['result'],
@@ -67,12 +68,12 @@ export async function cleanUp(
 
 async function judge(
   { client, clock, actions, events, log }: BackupControllerDeps,
-  schedule: BackupSchedule,
+  schedule: Stored<BackupSchedule>,
   target: OpenTarget,
   backups: readonly StoredBackup[],
   { id, result }: { readonly id: string; readonly result: Run['result'] },
 ): Promise<Verdict[]> {
-  const name = schedule.metadata.name ?? '';
+  const name = schedule.metadata.name;
   // The backup may have taken hours, in which the policy was changed.
   const { spec } = await client.get(BACKUPSCHEDULES, '', name);
   const restores = (await client.list(BACKUPRESTORES)).items.filter((one) => !isFinished(one));

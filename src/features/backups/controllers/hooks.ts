@@ -1,4 +1,5 @@
 /** The command that a pod wants run before its volumes are saved. It runs in that pod and nowhere else. Pure. */
+import type { Stored } from '../../../api/object.js';
 import { BACKUP_ANNOTATION, BackupError } from '../../../api/backups/resources.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 
@@ -17,8 +18,8 @@ export const NAMESPACE_HOOK_SECONDS = 3_600;
 const MAX_COMMAND_LENGTH = 8_192;
 
 /** Undefined for a pod that has none, or is not running. Throws {@link BackupError}. */
-export function hookOf({ metadata, spec, status }: Pod): Hook | undefined {
-  const { namespace = '', name = '', annotations = {}, deletionTimestamp } = metadata;
+export function hookOf({ metadata, spec, status }: Stored<Pod>): Hook | undefined {
+  const { namespace, name, annotations = {}, deletionTimestamp } = metadata;
   const text = annotations[BACKUP_ANNOTATION.command];
   if (text === undefined || status?.phase !== 'Running' || !spec?.nodeName || deletionTimestamp) return undefined;
   const container = annotations[BACKUP_ANNOTATION.container] ?? spec.containers[0]?.name ?? '';

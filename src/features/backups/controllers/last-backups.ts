@@ -3,7 +3,7 @@
  * whatever kept the claim out of newer ones: a failure, the annotation to skip it, or the loss of its volume.
  */
 import { volumeFile, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { Stored } from '../../../api/object.js';
 import { isUsable } from './retention.js';
 
 /** Resolves with undefined if it cannot be read. */
@@ -16,12 +16,12 @@ export type ManifestOf = (backup: StoredBackup) => Promise<Manifest | undefined>
 export async function lastBackups(
   own: readonly StoredBackup[],
   expired: ReadonlySet<StoredBackup>,
-  claims: readonly KubeObject[],
+  claims: readonly Stored[],
   manifestOf: ManifestOf,
 ): Promise<Map<StoredBackup, string[]>> {
   const atRisk = new Set([...expired].flatMap(({ files }) => files));
   const named = claims.map(
-    ({ metadata: { namespace = '', name = '' } }) => [volumeFile(namespace, name), `${namespace}/${name}`] as const,
+    ({ metadata: { namespace = '', name } }) => [volumeFile(namespace, name), `${namespace}/${name}`] as const,
   );
   const wanted = new Map(named.filter(([file]) => atRisk.has(file)));
   /** Found in a backup that may be outdated as a whole, like one out of a minority. The next usable one is kept too. */

@@ -4,7 +4,7 @@
  */
 import { BackupError } from '../../../api/backups/resources.js';
 import { isNotFound } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import type { ResourceRef } from '../../../api/resource.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { EventRecorder } from '../../../client/event-recorder.js';
@@ -24,7 +24,7 @@ export interface ObjectControllerOptions<T extends KubeObject> {
   /** Whether a change of an object starts a step at once. Its creation always does. */
   readonly followsChanges: boolean;
   /** `signal` is aborted when the controller stops or the object is deleted. */
-  readonly step: (object: T, signal: AbortSignal) => Promise<ReconcileResult | void>;
+  readonly step: (object: Stored<T>, signal: AbortSignal) => Promise<ReconcileResult | void>;
 }
 
 export function objectController<T extends KubeObject>(

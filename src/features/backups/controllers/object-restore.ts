@@ -7,7 +7,7 @@ import { isOf, objectsOf, type StoredObject } from '../../../api/backups/content
 import { BackupError, type BackupRestore, type RestoredClaim } from '../../../api/backups/resources.js';
 import { isRestoredClaim } from '../../../api/backups/restored-claims.js';
 import { ApiError, isAlreadyExists, isNotFound } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import { blobsOf, RECORD_LABEL, recordOf, toConfigMap } from '../../../api/registry/records.js';
 import {
   CONFIGMAPS,
@@ -88,7 +88,7 @@ export class ObjectRestore {
   constructor(
     private readonly client: Client,
     private readonly target: OpenTarget,
-    private readonly restore: BackupRestore,
+    private readonly restore: Stored<BackupRestore>,
   ) {}
 
   async run(backup: StoredBackup): Promise<void> {
@@ -106,7 +106,7 @@ export class ObjectRestore {
       throw new BackupError(`the namespace ${toNamespace} is still being deleted`);
     if (home.isNew) await this.setMetadata(NAMESPACES, home.object, [], managersOf(original));
     if (spec.claim === undefined) await this.restoreImages(stored, manifest, home.object);
-    const { objects, warnings } = planNamespace(stored, manifest, metadata.name ?? '', spec);
+    const { objects, warnings } = planNamespace(stored, manifest, metadata.name, spec);
     this.warnings.push(...problemsOf(manifest, spec).map(restoreWarning), ...warnings);
     const created: PlannedObject[] = [];
     for (const planned of objects) if (await this.create(planned)) created.push(planned);
@@ -117,9 +117,9 @@ export class ObjectRestore {
   private async restoreImages(
     stored: readonly StoredObject[],
     { images }: Manifest,
-    { metadata }: KubeObject,
+    { metadata }: Stored,
   ): Promise<void> {
-    const { name: namespace = '', uid = '' } = metadata;
+    const { name: namespace, uid } = metadata;
     const records = objectsOf<ConfigMap>(stored, CONFIGMAPS).flatMap((map) => recordOf(map) ?? []);
     const own = records.filter(({ repository }) => repository.namespace === this.restore.spec.namespace);
     if (own.length === 0 || !images) return;

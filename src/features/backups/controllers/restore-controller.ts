@@ -8,6 +8,7 @@
  * | `WaitingForNodes` | nothing, until `minNodes` are ready |
  * | `RestoringVolumes` | each claim's data is sent to its node; failures are retried. It fails in the end if an archive was unusable, or no claim got its data |
  */
+import type { Stored } from '../../../api/object.js';
 import { candidates, type StoredBackup } from '../../../api/backups/catalog.js';
 import {
   BACKUPRESTORES,
@@ -49,7 +50,7 @@ interface Progress {
   readonly bound: Set<string>;
 }
 
-const update = ({ client }: BackupControllerDeps, restore: BackupRestore, status: BackupRestoreStatus) =>
+const update = ({ client }: BackupControllerDeps, restore: Stored<BackupRestore>, status: BackupRestoreStatus) =>
   writeStatus(client, BACKUPRESTORES, restore, status);
 
 export function restoreController(deps: BackupControllerDeps, informer: Informer<BackupRestore>): Controller {
@@ -57,7 +58,7 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
   const progress = new Map<string | undefined, Progress>();
   informer.addHandler({ onDelete: ({ metadata }) => void progress.delete(metadata.uid) });
 
-  async function advance(restore: BackupRestore, signal: AbortSignal): Promise<ReconcileResult | void> {
+  async function advance(restore: Stored<BackupRestore>, signal: AbortSignal): Promise<ReconcileResult | void> {
     const phase = restore.status?.phase;
     if (phase === 'Completed' || phase === 'Failed') return void progress.delete(restore.metadata.uid);
     const state = progress.get(restore.metadata.uid) ?? {
@@ -101,7 +102,7 @@ function passedOver(backups: readonly StoredBackup[], { id, cluster }: StoredBac
   return [`newer backups that lack some of it or have a warning about it: ${newer.length}; name one with --backup`];
 }
 
-async function choose(deps: BackupControllerDeps, restore: BackupRestore, signal: AbortSignal): Promise<void> {
+async function choose(deps: BackupControllerDeps, restore: Stored<BackupRestore>, signal: AbortSignal): Promise<void> {
   const { client, actions } = deps;
   const backup = await chooseBackup(
     client,
@@ -112,7 +113,11 @@ async function choose(deps: BackupControllerDeps, restore: BackupRestore, signal
   await update(deps, restore, { phase: 'RestoringObjects', backup, message: `restoring from backup ${backup}` });
 }
 
-async function restoreObjects(deps: BackupControllerDeps, restore: BackupRestore, signal: AbortSignal): Promise<void> {
+async function restoreObjects(
+  deps: BackupControllerDeps,
+  restore: Stored<BackupRestore>,
+  signal: AbortSignal,
+): Promise<void> {
   const { client, clock, actions } = deps;
   const target = await actions.open(restore.spec.target, signal);
   const work = new ObjectRestore(client, target, restore);
@@ -138,7 +143,7 @@ async function restoreObjects(deps: BackupControllerDeps, restore: BackupRestore
 
 async function fail(
   deps: BackupControllerDeps,
-  restore: BackupRestore,
+  restore: Stored<BackupRestore>,
   message: string,
   status: BackupRestoreStatus = {},
 ): Promise<void> {
@@ -147,7 +152,7 @@ async function fail(
   events.event(restore, 'Warning', 'RestoreFailed', message);
 }
 
-async function awaitNodes(deps: BackupControllerDeps, restore: BackupRestore): Promise<void> {
+async function awaitNodes(deps: BackupControllerDeps, restore: Stored<BackupRestore>): Promise<void> {
   const { client } = deps;
   const { minNodes = 1 } = restore.spec;
   const ready = (await client.list(NODES)).items.filter(holdsVolumes).length;
@@ -170,7 +175,7 @@ async function select(
 
 async function restoreVolumes(
   deps: BackupControllerDeps,
-  restore: BackupRestore,
+  restore: Stored<BackupRestore>,
   state: Progress,
   signal: AbortSignal,
 ): Promise<void> {
@@ -204,7 +209,7 @@ async function restoreVolumes(
 
 async function finish(
   deps: BackupControllerDeps,
-  restore: BackupRestore,
+  restore: Stored<BackupRestore>,
   { bound, unusable }: Progress,
   restored: string,
 ): Promise<void> {
@@ -247,7 +252,7 @@ async function surroundings({ client }: BackupControllerDeps, wanted: readonly R
 
 async function load(
   deps: BackupControllerDeps,
-  restore: BackupRestore,
+  restore: Stored<BackupRestore>,
   wanted: RestoredClaim,
   node: string,
   state: Progress,

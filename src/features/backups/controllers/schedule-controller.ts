@@ -4,6 +4,7 @@
  * Both sides of a network partition run this. Adding to a repository is safe from anywhere; only the side with a
  * majority creates one, makes complete backups, or removes anything.
  */
+import type { Stored } from '../../../api/object.js';
 import { backupId, problemText, type Manifest, type Problem } from '../../../api/backups/catalog.js';
 import {
   BackupError,
@@ -36,7 +37,7 @@ const REASON = { backup: 'Backup', trial: 'TrialRestore' } as const;
 
 type Outcome = Pick<Run, 'result' | 'message' | 'backup' | 'warnings'> & { readonly status?: BackupScheduleStatus };
 
-const update = ({ client }: BackupControllerDeps, schedule: BackupSchedule, status: BackupScheduleStatus) =>
+const update = ({ client }: BackupControllerDeps, schedule: Stored<BackupSchedule>, status: BackupScheduleStatus) =>
   writeStatus(client, BACKUPSCHEDULES, schedule, status);
 
 export function scheduleController(deps: BackupControllerDeps, informer: Informer<BackupSchedule>): Controller {
@@ -44,7 +45,7 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
   /** The URLs of the targets that a run is using. */
   const busy = new Set<string>();
 
-  async function step(schedule: BackupSchedule, signal: AbortSignal): Promise<ReconcileResult | void> {
+  async function step(schedule: Stored<BackupSchedule>, signal: AbortSignal): Promise<ReconcileResult | void> {
     const next = planSchedule(schedule, clock.nowMs());
     switch (next.type) {
       case 'invalid':
@@ -65,7 +66,12 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
     }
   }
 
-  async function start(schedule: BackupSchedule, kind: RunKind, request: string | undefined, stopped: AbortSignal) {
+  async function start(
+    schedule: Stored<BackupSchedule>,
+    kind: RunKind,
+    request: string | undefined,
+    stopped: AbortSignal,
+  ) {
     const { url } = schedule.spec.target;
     const nowMs = clock.nowMs();
     const backup = kind === 'backup' ? backupId(nowMs, safeSuffix(deps.random)) : schedule.status?.lastGoodBackup;
@@ -91,7 +97,7 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
     }
   }
 
-  async function finish(schedule: BackupSchedule, kind: RunKind, run: Run, { status, ...outcome }: Outcome) {
+  async function finish(schedule: Stored<BackupSchedule>, kind: RunKind, run: Run, { status, ...outcome }: Outcome) {
     const isGood = outcome.result === 'Succeeded';
     const failures = isGood ? 0 : (run.failures ?? 0) + 1;
     await update(deps, schedule, {
@@ -145,7 +151,7 @@ async function majoritySettled({ actions, majority, clock }: BackupControllerDep
 
 async function backUp(
   deps: BackupControllerDeps,
-  schedule: BackupSchedule,
+  schedule: Stored<BackupSchedule>,
   run: Run,
   signal: AbortSignal,
 ): Promise<Outcome> {
@@ -155,7 +161,7 @@ async function backUp(
   const target = await actions.open(spec.target, signal);
   await ensureRepository(deps, schedule, target);
   await target.removeStaleLocks();
-  const name = { id: run.backup ?? '', cluster: actions.clusterId, schedule: metadata.name ?? '' };
+  const name = { id: run.backup ?? '', cluster: actions.clusterId, schedule: metadata.name };
   const outcome = await new BackupRun({ ...deps, target, signal }, name)
     .run(spec.withCA === true)
     .then((manifest) => outcomeOf(manifest, run), failed);
@@ -170,7 +176,7 @@ async function backUp(
  */
 async function ensureRepository(
   deps: BackupControllerDeps,
-  schedule: BackupSchedule,
+  schedule: Stored<BackupSchedule>,
   target: OpenTarget,
 ): Promise<void> {
   const { actions } = deps;

@@ -1,6 +1,6 @@
 /** Status writes of work that takes hours, during which the object may change. */
 import { conflict } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { Stored } from '../../../api/object.js';
 import type { ResourceRef } from '../../../api/resource.js';
 import { sameJson } from '../../../base/same-json.js';
 import type { Client } from '../../../client/client.js';
@@ -12,10 +12,10 @@ import type { Client } from '../../../client/client.js';
 export async function writeStatus(
   client: Client,
   resource: ResourceRef,
-  { metadata }: KubeObject,
+  { metadata }: Stored,
   fields: object,
 ): Promise<void> {
-  const { name = '', uid } = metadata;
+  const { name, uid } = metadata;
   const current = await client.get(resource, '', name);
   if (current.metadata.uid !== uid) throw conflict(resource, name, 'it was replaced');
   const entries = Object.entries({ ...(current.status as object | undefined), ...fields });

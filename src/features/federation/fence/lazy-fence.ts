@@ -74,7 +74,7 @@ export function createFence(
       release: (uid) => claims.release(uid),
       isFrozen: async (pod) => (await claims.isFrozen?.(pod)) === true,
       async endedAtMs(pod) {
-        const fencedAtMs = await (await fenceIfUsed())?.endedAtMs(pod.metadata.namespace ?? '');
+        const fencedAtMs = await (await fenceIfUsed())?.endedAtMs(pod.metadata.namespace);
         return Math.max(fencedAtMs ?? 0, await claims.endedAtMs(pod));
       },
     },

@@ -4,6 +4,7 @@
  */
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
+import type { Stored } from '../../../api/object.js';
 import { FENCING_NAMESPACE, PERMIT_ANSWER, permitLeaseName, PERMITS } from '../../../api/federation/fencing.js';
 import { LEASES, NODES } from '../../../api/resource.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
@@ -58,7 +59,7 @@ export class PermitIssuer implements Service {
     return items.map(({ metadata }) => metadata.name);
   }
 
-  private async answer(lease: Lease, previous: Lease | undefined): Promise<void> {
+  private async answer(lease: Stored<Lease>, previous: Lease | undefined): Promise<void> {
     const request = requestOf(lease);
     if (!request || request.wants.length === 0 || answerOf(lease)?.nonce === request.nonce) return;
     // A request that was there before this controller may be from before a power failure.
@@ -70,7 +71,7 @@ export class PermitIssuer implements Service {
     const answer: PermitAnswer = { nonce: request.nonce, permits };
     const patch = { metadata: { annotations: { [PERMIT_ANSWER]: JSON.stringify(answer) } } };
     try {
-      await this.deps.client.patch(LEASES, FENCING_NAMESPACE, lease.metadata.name ?? '', 'merge', patch);
+      await this.deps.client.patch(LEASES, FENCING_NAMESPACE, lease.metadata.name, 'merge', patch);
     } catch (error) {
       this.deps.log.debug('cannot answer a request for permits', {
         lease: lease.metadata.name,

@@ -1,5 +1,6 @@
 /** Where a cluster keeps registers: in Leases, which change only with a majority of its peers. */
 import { createHash } from 'node:crypto';
+import type { Stored } from '../../../api/object.js';
 import { ApiError, isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
 import { FENCING_NAMESPACE } from '../../../api/federation/fencing.js';
 import { LEASES } from '../../../api/resource.js';
@@ -29,7 +30,7 @@ export const registerLeaseName = (key: string): string => `register-${key}`;
 export const tooManyRegisters = (): ApiError =>
   new ApiError(403, 'Forbidden', `this site keeps at most ${MAX_REGISTERS} leases for one cluster`);
 
-export async function findLease(client: Client, name: string): Promise<Lease | undefined> {
+export async function findLease(client: Client, name: string): Promise<Stored<Lease> | undefined> {
   try {
     return await client.get(LEASES, FENCING_NAMESPACE, name);
   } catch (error) {

@@ -1,4 +1,5 @@
 /** A cluster's links and link tokens, as Secrets in kube-system. */
+import type { Stored } from '../../../api/object.js';
 import { isAlreadyExists, isConflict, isNotFound } from '../../../api/errors.js';
 import { LINK_LABEL, LINK_NAMESPACE, LINK_SECRET_TYPE } from '../../../api/skein/links.js';
 import { SECRETS } from '../../../api/resource.js';
@@ -13,11 +14,11 @@ const MAX_CONFLICTS = 10;
 const valueOf = ({ data }: Secret) => parseStored(Buffer.from(data?.['record'] ?? '', 'base64').toString());
 const dataOf = (value: object) => ({ record: Buffer.from(JSON.stringify(value)).toString('base64') });
 
-const recordsOf = (secrets: readonly Secret[]) =>
+const recordsOf = (secrets: readonly Stored<Secret>[]) =>
   new Map(
     secrets
       .filter(({ type, metadata }) => type === LINK_SECRET_TYPE && metadata.name?.startsWith(PREFIX))
-      .map((secret) => [(secret.metadata.name ?? '').slice(PREFIX.length), valueOf(secret)]),
+      .map((secret) => [secret.metadata.name.slice(PREFIX.length), valueOf(secret)]),
   );
 
 export class SecretStore implements RecordStore {

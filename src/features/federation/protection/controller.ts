@@ -4,6 +4,7 @@
  */
 import { ServiceGroup, type Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
+import type { Stored } from '../../../api/object.js';
 import { withCondition } from '../../../api/conditions.js';
 import { isNotFound } from '../../../api/errors.js';
 import { FENCING_NAMESPACE, stateLeaseName } from '../../../api/federation/fencing.js';
@@ -40,8 +41,8 @@ import { Protector } from './protector.js';
 import { confirmMajority, STATE_OF, stateIn, writeState, type State } from './state.js';
 
 /** The first state of a protection, or why it cannot begin. */
-function firstState({ metadata, spec }: Protection, links: Links, nowMs: number): State | string {
-  const { name = '', uid = '' } = metadata;
+function firstState({ metadata, spec }: Stored<Protection>, links: Links, nowMs: number): State | string {
+  const { name, uid } = metadata;
   const { peer, witness, mode, copyOf } = spec;
   const link = links.get(peer);
   if (link?.kind !== 'cluster') return `there is no link to a cluster named ${peer}`;
@@ -78,7 +79,7 @@ export function protectionController(environment: FederationEnvironment, data: P
     workers: 4,
   });
 
-  const queue = ({ metadata }: Protection) => controller.queue.add(metadata.name ?? '');
+  const queue = ({ metadata }: Stored<Protection>) => controller.queue.add(metadata.name);
   const queueState = ({ metadata }: Lease) => controller.queue.add(metadata.labels?.[STATE_OF] ?? '');
   protections.addHandler({ onUpsert: queue, onDelete: queue });
   states.addHandler({
@@ -143,8 +144,8 @@ export function protectionController(environment: FederationEnvironment, data: P
   return new ServiceGroup('protection', services, log);
 }
 
-async function begin({ client, clock, links }: FederationEnvironment, protection: Protection): Promise<void> {
-  const { name = '', finalizers = [], deletionTimestamp, resourceVersion } = protection.metadata;
+async function begin({ client, clock, links }: FederationEnvironment, protection: Stored<Protection>): Promise<void> {
+  const { name, finalizers = [], deletionTimestamp, resourceVersion } = protection.metadata;
   const others = finalizers.filter((one) => one !== PROTECTION_FINALIZER);
   const wanted = deletionTimestamp ? others : [...others, PROTECTION_FINALIZER];
   if (wanted.length !== finalizers.length) {
@@ -224,8 +225,8 @@ const definitionInstaller = (environment: FederationEnvironment) =>
 function phaseReporter(environment: FederationEnvironment, metrics: ProtectionMetrics) {
   const { log } = environment;
   const events = createEventRecorder(environment, { component: 'protection' });
-  return (protection: Protection, { phase, epoch }: State, reason: string): void => {
-    const namespace = protection.metadata.name ?? '';
+  return (protection: Stored<Protection>, { phase, epoch }: State, reason: string): void => {
+    const namespace = protection.metadata.name;
     const isUnplanned = ['FailedOver', 'Forced', 'Superseded'].includes(reason);
     log[isUnplanned ? 'warn' : 'info']('a protected namespace changed its phase', { namespace, phase, epoch, reason });
     events.event(protection, isUnplanned ? 'Warning' : 'Normal', reason, `${phase} in epoch ${epoch}`);

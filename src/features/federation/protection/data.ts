@@ -5,6 +5,7 @@
  * it applies, also by a new holder of the role, so progress must be kept in API objects or on disk. An error is shown
  * in the status, and the call is repeated.
  */
+import type { Stored } from '../../../api/object.js';
 import type { PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { Link } from '../links/link.js';
 
@@ -55,7 +56,7 @@ export interface ProtectedData {
    */
   offer(
     scope: DataScope,
-    claims: readonly PersistentVolumeClaim[],
+    claims: readonly Stored<PersistentVolumeClaim>[],
     final: boolean,
   ): Promise<ReadonlyMap<string, ClaimSource>>;
   /**

@@ -1,7 +1,7 @@
 /** The objects that the home of a namespace sends, computed again only when one of them has changed. */
 import { ApiError, isNotFound } from '../../../api/errors.js';
 import type { Overrides, Protection } from '../../../api/federation/protection.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import { NAMESPACES, type ResourceRef } from '../../../api/resource.js';
 import type { Client } from '../../../client/client.js';
 import { shortHash } from '../lease/register-store.js';
@@ -22,7 +22,7 @@ export async function find<T extends KubeObject>(
   client: Client,
   kind: ResourceRef<T>,
   name: string,
-): Promise<T | undefined> {
+): Promise<Stored<T> | undefined> {
   try {
     return await client.get<T>(kind, '', name);
   } catch (error) {

@@ -3,7 +3,7 @@
  * another peer.
  */
 import { SITE_TAKEOVER_MS } from '../../../api/federation/fencing.js';
-import { controllerOf } from '../../../api/object.js';
+import { controllerOf, type Stored } from '../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS } from '../../../api/resource.js';
 import type { PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import type { PermitIssuer } from '../lease/permit-issuer.js';
@@ -46,9 +46,9 @@ export async function offerVolumes(context: Context, final: boolean): Promise<st
   const { environment, namespace, protection, data } = context;
   const { items } = await environment.client.list(PERSISTENTVOLUMECLAIMS, { namespace });
   const empty = protection.spec.emptyClaims ?? [];
-  const travels = (object: PersistentVolumeClaim) =>
+  const travels = (object: Stored<PersistentVolumeClaim>) =>
     !object.metadata.deletionTimestamp &&
-    !empty.includes(object.metadata.name ?? '') &&
+    !empty.includes(object.metadata.name) &&
     controllerOf(object)?.kind !== 'Pod' &&
     !isLocal({ kind: PERSISTENTVOLUMECLAIMS, object });
   const claims = [...(await data.offer(scopeOf(context), items.filter(travels).slice(0, MAX_OFFERED_CLAIMS), final))];

@@ -1,5 +1,6 @@
 /** The metrics of protections, exported by the peer that runs the controllers. */
 import type { Counter, Gauge, Metrics } from '../../../base/metrics.js';
+import type { Stored } from '../../../api/object.js';
 import { conditionOf, isServing, STANDBY_READY, type Protection } from '../../../api/federation/protection.js';
 
 export class ProtectionMetrics {
@@ -36,8 +37,8 @@ export class ProtectionMetrics {
     ]);
   }
 
-  show(protection: Protection): void {
-    const labels = { namespace: protection.metadata.name ?? '' };
+  show(protection: Stored<Protection>): void {
+    const labels = { namespace: protection.metadata.name };
     for (const [gauge, valueOf] of this.gauges) {
       const value = valueOf(protection);
       if (value === undefined) gauge.remove(labels);

@@ -6,6 +6,7 @@
 import { waitAtMost } from '../../../base/at-most.js';
 import { errorText } from '../../../base/log.js';
 import { sameJson } from '../../../base/same-json.js';
+import type { Stored } from '../../../api/object.js';
 import { FENCING_NAMESPACE, stateLeaseName } from '../../../api/federation/fencing.js';
 import {
   DEFAULT_MAX_DATA_AGE_SECONDS,
@@ -37,7 +38,7 @@ export interface ProtectorDeps {
   readonly data: ProtectedData;
   readonly issuer: PermitIssuer;
   /** The phase has changed. */
-  readonly onPhase: (protection: Protection, state: State, reason: string) => void;
+  readonly onPhase: (protection: Stored<Protection>, state: State, reason: string) => void;
 }
 
 export class Protector implements Context {
@@ -57,11 +58,11 @@ export class Protector implements Context {
 
   constructor(
     private readonly deps: ProtectorDeps,
-    public protection: Protection,
-    private lease: Lease,
+    public protection: Stored<Protection>,
+    private lease: Stored<Lease>,
   ) {
     ({ environment: this.environment, data: this.data } = deps);
-    this.namespace = protection.metadata.name ?? '';
+    this.namespace = protection.metadata.name;
     this.state = stateIn(lease);
     this.exporter = new Exporter(this.environment.client, this.namespace);
     this.contacts = new Contacts(this, deps.issuer);
@@ -69,7 +70,7 @@ export class Protector implements Context {
   }
 
   get leaseUid(): string {
-    return this.lease.metadata.uid ?? '';
+    return this.lease.metadata.uid;
   }
 
   get link(): Link | undefined {
@@ -110,7 +111,7 @@ export class Protector implements Context {
     throw new Error('another controller has changed the state');
   }
 
-  private adopt(lease: Lease): void {
+  private adopt(lease: Stored<Lease>): void {
     const before = this.state;
     this.lease = lease;
     this.state = stateIn(lease);
@@ -233,7 +234,7 @@ export class Protector implements Context {
   private async endIfAgreed(): Promise<boolean> {
     const { environment, protection, state, contacts, namespace } = this;
     const { client } = environment;
-    const { deletionTimestamp, finalizers = [], uid = '', resourceVersion } = protection.metadata;
+    const { deletionTimestamp, finalizers = [], uid, resourceVersion } = protection.metadata;
     const isAlone = contacts.absent !== undefined;
     if (deletionTimestamp === undefined) {
       const isEnded = (contacts.isCurrent && contacts.report?.ending) || (isAlone && !state.bundle);

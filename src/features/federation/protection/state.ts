@@ -3,6 +3,7 @@
  * majority of the registered peers and by compare-and-set, so the state has one history however the cluster is
  * partitioned.
  */
+import type { Stored } from '../../../api/object.js';
 import { isNotFound } from '../../../api/errors.js';
 import { FENCED, FENCING_NAMESPACE, NO_DEADLINE, stateLeaseName } from '../../../api/federation/fencing.js';
 import type { Phase, ProtectionSpec } from '../../../api/federation/protection.js';
@@ -81,7 +82,7 @@ export interface State {
 export const stateIn = (lease: Lease): State => JSON.parse(lease.metadata.annotations?.[STATE] ?? '') as State;
 
 /** Creates the Lease, or replaces the given version of it. */
-export function writeState(client: Client, namespace: string, state: State, present?: Lease): Promise<Lease> {
+export function writeState(client: Client, namespace: string, state: State, present?: Lease): Promise<Stored<Lease>> {
   const labels = {
     [STATE_OF]: namespace,
     ...(state.fenced ? { [FENCED]: namespace } : {}),
@@ -110,5 +111,5 @@ export async function confirmedState(client: Client, namespace: string): Promise
   return stateIn(await confirmedLease(client, namespace));
 }
 
-export const confirmedLease = (client: Client, namespace: string): Promise<Lease> =>
+export const confirmedLease = (client: Client, namespace: string): Promise<Stored<Lease>> =>
   client.patch(LEASES, FENCING_NAMESPACE, stateLeaseName(namespace), 'merge', {});

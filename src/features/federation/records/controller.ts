@@ -6,7 +6,7 @@ import { ServiceGroup, type Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import { isServing, PROTECTIONS } from '../../../api/federation/protection.js';
 import { GATEWAYS, GRPCROUTES, HTTPROUTES, TLSROUTES } from '../../../api/gateway/resources.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { Stored } from '../../../api/object.js';
 import { INGRESSES, NODES, SECRETS, SERVICES } from '../../../api/resource.js';
 import type { Secret } from '../../../api/types/core-v1.js';
 import type { AnyRoute } from '../../../api/types/gateway-v1.js';
@@ -80,8 +80,8 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
     waitFor: [protections, ingresses, services, nodes],
     reconcile,
   });
-  const wake = ({ metadata }: KubeObject) => {
-    const namespace = metadata.namespace ?? metadata.name ?? '';
+  const wake = ({ metadata }: Stored) => {
+    const namespace = metadata.namespace ?? metadata.name;
     if (attempts.has(namespace) || protections.get('', namespace)) controller.queue.add(namespace);
   };
   const wakeAll = () => protections.list().forEach(wake);
@@ -98,7 +98,7 @@ function recordsController(environment: Environment, network: DnsNetwork, provid
       kind: PROTECTIONS.kind,
     };
     const home = {
-      protection: protection.spec.copyOf?.uid ?? protection.metadata.uid ?? '',
+      protection: protection.spec.copyOf?.uid ?? protection.metadata.uid,
       epoch: protection.status?.epoch ?? 0,
       created: protection.metadata.creationTimestamp ?? '',
     };

@@ -1,6 +1,6 @@
 /** What this peer knows of exports, its own cluster's and those of linked ones, and of the objects made for imports. */
 import { IMPORTED_LABEL } from '../../../api/multicluster.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import { ENDPOINTSLICES, NAMESPACES, SERVICES } from '../../../api/resource.js';
 import type { Namespace, Service as KubeService } from '../../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
@@ -58,14 +58,14 @@ export class Catalog implements Service {
   }
 
   start(): Promise<void> {
-    const follow = <T extends KubeObject>(informer: Informer<T>, matters: (object: T) => boolean) => {
-      const tell = (object: T | undefined) => {
-        if (object && matters(object)) this.changed(object.metadata.namespace ?? object.metadata.name ?? '');
+    const follow = <T extends KubeObject>(informer: Informer<T>, matters: (object: Stored<T>) => boolean) => {
+      const tell = (object: Stored<T> | undefined) => {
+        if (object && matters(object)) this.changed(object.metadata.namespace ?? object.metadata.name);
       };
       informer.addHandler({ onUpsert: (object, previous) => (tell(object), tell(previous)), onDelete: tell });
     };
     const isExported = ({ metadata }: KubeObject, name = '') => !!this.exports.get(metadata.namespace ?? '', name);
-    follow(this.namespaces, ({ metadata }) => this.granted.has(metadata.name ?? ''));
+    follow(this.namespaces, ({ metadata }) => this.granted.has(metadata.name));
     follow(this.services, (one) => isImported(one) || isExported(one, one.metadata.name));
     follow(this.slices, (one) => isImported(one) || isExported(one, one.metadata.labels?.[SERVICE_NAME_LABEL]));
     follow(this.exports, () => true);
@@ -90,7 +90,7 @@ export class Catalog implements Service {
     return () => this.listeners.delete(listener);
   }
 
-  slicesOf(namespace: string, service: string): EndpointSlice[] {
+  slicesOf(namespace: string, service: string): Stored<EndpointSlice>[] {
     return this.slices.byIndex('service', `${namespace}/${service}`);
   }
 
@@ -98,7 +98,7 @@ export class Catalog implements Service {
   verdicts(namespace: string): ReadonlyMap<string, Verdict> {
     const known = this.verdictsOf.get(namespace);
     if (known) return known;
-    const nameOf = ({ metadata }: KubeObject) => metadata.name ?? '';
+    const nameOf = ({ metadata }: Stored) => metadata.name;
     const verdicts = new Map(
       this.exports
         .byIndex('inNamespace', namespace)
@@ -136,8 +136,8 @@ export class Catalog implements Service {
       .map(([link]) => link.clusterId);
   }
 
-  private judge(namespace: string, serviceExport: ServiceExport, index: number): Verdict {
-    const name = serviceExport.metadata.name ?? '';
+  private judge(namespace: string, serviceExport: Stored<ServiceExport>, index: number): Verdict {
+    const name = serviceExport.metadata.name;
     const service = this.services.get(namespace, name);
     if (index >= MAX_EXPORTS) {
       return { reason: 'TooManyExports', message: `a namespace can export at most ${MAX_EXPORTS} Services` };

@@ -2,6 +2,7 @@
  * What an export discloses to other clusters about a Service, whether it may, and how several exports of one name
  * become one import. Pure.
  */
+import type { Stored } from '../../../api/object.js';
 import { dns1035Label, dns1123Label, labelValue, qualifiedName } from '../../../api/names.js';
 import type { Service } from '../../../api/types/core-v1.js';
 import { isPort } from '../../../base/ip-address.js';
@@ -87,7 +88,7 @@ export function affinityOf(
 
 export const createdMsOf = ({ metadata }: ServiceExport): number => Date.parse(metadata.creationTimestamp ?? '') || 0;
 
-export function judge(serviceExport: ServiceExport, service: Service | undefined, ready: boolean): Verdict {
+export function judge(serviceExport: ServiceExport, service: Stored<Service> | undefined, ready: boolean): Verdict {
   const unfit = (message: string) => ({ reason: 'InvalidServiceType', message });
   if (!service?.spec) return { reason: 'NoService', message: 'there is no Service of this name' };
   const { spec } = service;
@@ -108,7 +109,7 @@ export function judge(serviceExport: ServiceExport, service: Service | undefined
     const message = `exported labels and annotations must be valid, outside skein.dev/, and at most ${MAX_METADATA_LENGTH} characters each`;
     return { reason: 'InvalidMetadata', message };
   }
-  const name = service.metadata.name ?? '';
+  const name = service.metadata.name;
   const createdMs = createdMsOf(serviceExport);
   const exported = parseExported({
     name,

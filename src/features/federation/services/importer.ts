@@ -3,6 +3,7 @@
  * IP is the import's address and which every node's proxy serves like any other. It also reports on this cluster's
  * ServiceExports.
  */
+import type { Stored } from '../../../api/object.js';
 import { withCondition } from '../../../api/conditions.js';
 import { IMPORT_NAME_LABEL, IMPORTED_LABEL } from '../../../api/multicluster.js';
 import { ENDPOINTSLICES, SERVICES } from '../../../api/resource.js';
@@ -158,9 +159,13 @@ export class Importer implements Service {
     }
   }
 
-  private async syncService(owner: ServiceImport, merged: Merged, present: KubeService | undefined): Promise<void> {
+  private async syncService(
+    owner: Stored<ServiceImport>,
+    merged: Merged,
+    present: KubeService | undefined,
+  ): Promise<void> {
     const { client } = this.deps;
-    const { name = '', namespace = '' } = owner.metadata;
+    const { name, namespace } = owner.metadata;
     const labels = { ...present?.metadata.labels, [IMPORTED_LABEL]: 'true', [IMPORT_NAME_LABEL]: name };
     const metadata = {
       ...present?.metadata,
@@ -196,7 +201,7 @@ export class Importer implements Service {
       .map(({ metadata, endpoints, ports }) =>
         importedSlice(
           owner,
-          { clusterId, origin: metadata.name ?? '', isProxied: false },
+          { clusterId, origin: metadata.name, isProxied: false },
           { endpoints: endpoints ?? [], ports: ports ?? [] },
         ),
       );

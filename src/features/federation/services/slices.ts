@@ -1,7 +1,7 @@
 /** The EndpointSlices behind an import, and the writes that bring them about. */
 import { isAlreadyExists, isConflict, isNamespaceTerminating, isNotFound } from '../../../api/errors.js';
 import { IMPORT_NAME_LABEL, IMPORTED_LABEL, SOURCE_CLUSTER_LABEL } from '../../../api/multicluster.js';
-import type { KubeObject, OwnerReference } from '../../../api/object.js';
+import type { OwnerReference, Stored } from '../../../api/object.js';
 import { apiVersionOf, ENDPOINTSLICES, type ResourceRef } from '../../../api/resource.js';
 import type { EndpointSlice } from '../../../api/types/discovery-v1.js';
 import { sameJson } from '../../../base/same-json.js';
@@ -19,13 +19,13 @@ const [CONTROLLER, GATEWAY] = ['imports.skein.dev', 'gateways.skein.dev'];
 export const proxyNodeOf = ({ metadata, endpoints }: EndpointSlice): string | undefined =>
   metadata.labels?.[MANAGED_BY] === GATEWAY ? (endpoints?.[0]?.nodeName ?? '') : undefined;
 
-export const ownedBy = ({ metadata: { name = '', uid = '' } }: ServiceImport): OwnerReference[] => [
+export const ownedBy = ({ metadata: { name, uid } }: Stored<ServiceImport>): OwnerReference[] => [
   { apiVersion: apiVersionOf(SERVICEIMPORTS), kind: SERVICEIMPORTS.kind, name, uid, controller: true },
 ];
 
 /** `origin` distinguishes the slices of one import and cluster. */
 export function importedSlice(
-  owner: ServiceImport,
+  owner: Stored<ServiceImport>,
   {
     clusterId,
     origin,
@@ -33,7 +33,7 @@ export function importedSlice(
   }: { readonly clusterId: string; readonly origin: string; readonly isProxied: boolean },
   content: Pick<EndpointSlice, 'endpoints' | 'ports'>,
 ): EndpointSlice {
-  const { name = '', namespace = '' } = owner.metadata;
+  const { name, namespace } = owner.metadata;
   const labels = {
     [IMPORTED_LABEL]: 'true',
     [IMPORT_NAME_LABEL]: name,
@@ -60,8 +60,8 @@ export async function unlessStale<T>(write: Promise<T>): Promise<T | undefined> 
   }
 }
 
-export async function remove(client: Client, resource: ResourceRef, { metadata }: KubeObject): Promise<void> {
-  const { namespace = '', name = '', uid = '', deletionTimestamp } = metadata;
+export async function remove(client: Client, resource: ResourceRef, { metadata }: Stored): Promise<void> {
+  const { namespace = '', name, uid, deletionTimestamp } = metadata;
   if (!deletionTimestamp) await unlessStale(client.delete(resource, namespace, name, { preconditions: { uid } }));
 }
 
@@ -74,10 +74,10 @@ const contentOf = ({ metadata: { labels, ownerReferences }, endpoints, ports }: 
 
 export async function syncSlices(
   client: Client,
-  present: readonly EndpointSlice[],
+  present: readonly Stored<EndpointSlice>[],
   wanted: readonly EndpointSlice[],
 ): Promise<void> {
-  const left = new Map(present.map((slice) => [slice.metadata.name, slice]));
+  const left = new Map<string | undefined, Stored<EndpointSlice>>(present.map((slice) => [slice.metadata.name, slice]));
   for (const slice of wanted) {
     const before = left.get(slice.metadata.name);
     left.delete(slice.metadata.name);

@@ -1,4 +1,5 @@
 /** Where a volume of this cluster is. */
+import type { Stored } from '../../../api/object.js';
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { boundVolumeOf, isReservedFor, nodesOfVolume } from '../../../api/storage/claims.js';
 import { groupOf } from '../../../api/storage/lease-notes.js';
@@ -10,7 +11,7 @@ import { unlessAbsent } from './records.js';
 export async function volumeOfClaim(
   client: Client,
   claim: PersistentVolumeClaim | undefined,
-): Promise<PersistentVolume | undefined> {
+): Promise<Stored<PersistentVolume> | undefined> {
   if (!claim?.spec?.volumeName) return undefined;
   const volume = await client.get(PERSISTENTVOLUMES, '', claim.spec.volumeName).catch(unlessAbsent);
   return boundVolumeOf(claim, () => volume);
@@ -20,7 +21,7 @@ export async function volumeOfClaim(
 export async function reservedVolumeOf(
   client: Client,
   claim: PersistentVolumeClaim,
-): Promise<PersistentVolume | undefined> {
+): Promise<Stored<PersistentVolume> | undefined> {
   const { items } = await client.list(PERSISTENTVOLUMES);
   return items.find((volume) => isReservedFor(volume, claim) && !volume.metadata.deletionTimestamp);
 }
@@ -28,11 +29,11 @@ export async function reservedVolumeOf(
 /** The node with the newest data, the term of the volume's write Lease, and the first volume of its group. */
 export async function holderOf(
   client: Client,
-  volume: PersistentVolume,
+  volume: Stored<PersistentVolume>,
 ): Promise<{ readonly node: string; readonly term: number; readonly group?: string }> {
-  const name = leaseNameOf(volume.metadata.name ?? '');
+  const name = leaseNameOf(volume.metadata.name);
   const lease = await client.get(LEASES, LEASE_NAMESPACE, name).catch(unlessAbsent);
-  const [group] = groupOf(lease).length > 0 ? [volume.metadata.name ?? '', ...groupOf(lease)].sort() : [];
+  const [group] = groupOf(lease).length > 0 ? [volume.metadata.name, ...groupOf(lease)].sort() : [];
   return {
     node: lastHolderOf(lease) ?? nodesOfVolume(volume)[0] ?? '',
     term: lease?.spec?.leaseTransitions ?? 0,

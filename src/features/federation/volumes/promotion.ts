@@ -3,6 +3,7 @@
  * had.
  */
 import { createHash } from 'node:crypto';
+import type { Stored } from '../../../api/object.js';
 import { isAlreadyExists } from '../../../api/errors.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
 import { isReady } from '../../../api/readiness.js';
@@ -78,8 +79,8 @@ export async function promoteCopy(
   return undefined;
 }
 
-async function removeClaim(client: Client, claim: PersistentVolumeClaim, replaceable: readonly string[]) {
-  const { namespace = '', name = '', uid = '', deletionTimestamp } = claim.metadata;
+async function removeClaim(client: Client, claim: Stored<PersistentVolumeClaim>, replaceable: readonly string[]) {
+  const { namespace, name, uid, deletionTimestamp } = claim.metadata;
   if (deletionTimestamp) return;
   const volume = (await volumeOfClaim(client, claim))?.metadata.name;
   // This volume's data was never copied to the other cluster.
@@ -91,11 +92,11 @@ async function removeClaim(client: Client, claim: PersistentVolumeClaim, replace
 /** Keeps the claim's content as the VolumeSnapshot `CLAIM-unsent-EPOCH-HASH`. */
 export async function keepUnsent(
   client: Client,
-  claim: PersistentVolumeClaim,
+  claim: Stored<PersistentVolumeClaim>,
   epoch: number,
   protectionId: string,
 ): Promise<Pending> {
-  const { namespace = '', name: claimName = '', uid } = claim.metadata;
+  const { namespace, name: claimName, uid } = claim.metadata;
   // Epochs begin again when a namespace is protected again.
   const suffix = `-unsent-${epoch}-${hashOf(uid, protectionId).slice(0, 5)}`;
   const name = claimName.slice(0, MAX_NAME_LENGTH - suffix.length).replace(/\.$/, '') + suffix;

@@ -3,6 +3,7 @@ import { withTimeout } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { ownValue } from '../../../base/own-value.js';
 import { uuid } from '../../../base/random.js';
+import type { Stored } from '../../../api/object.js';
 import { isUpstreamKubelet } from '../../../api/skein/node-kinds.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
 import { isReady } from '../../../api/readiness.js';
@@ -35,17 +36,21 @@ export class ProtectedVolumes implements Omit<ProtectedData, 'prefetch'> {
     this.deps = { ...deps, records: new VolumeRecords(deps.client) };
   }
 
-  async offer({ namespace, link, epoch }: DataScope, claims: readonly PersistentVolumeClaim[], isFinal: boolean) {
+  async offer(
+    { namespace, link, epoch }: DataScope,
+    claims: readonly Stored<PersistentVolumeClaim>[],
+    isFinal: boolean,
+  ) {
     const { client, random, records } = this.deps;
     await this.stopFollowing(namespace);
     const sources = new Map<string, ClaimSource>();
     const copied: { claim: string; volume: string; source: Source }[] = [];
     for (const claim of claims) {
-      const { name = '' } = claim.metadata;
+      const { name } = claim.metadata;
       const volume = await (claim.spec?.volumeName ? volumeOfClaim : reservedVolumeOf)(client, claim);
       if (volume && hasCopies(volume)) {
         const source = { ...(await holderOf(client, volume)), syncMs: settingsOf(volume).syncMs };
-        copied.push({ claim: name, volume: volume.metadata.name ?? '', source });
+        copied.push({ claim: name, volume: volume.metadata.name, source });
       } else if (volume ?? claim.status?.phase === 'Lost') {
         const why = `volumes of the class ${JSON.stringify(storageClassOf(claim))} have no copies`;
         sources.set(name, { type: 'uncopied', why: volume ? why : 'its PersistentVolume is lost' });
@@ -127,7 +132,7 @@ export class ProtectedVolumes implements Omit<ProtectedData, 'prefetch'> {
     const { client, nodes, log } = this.deps;
     const sentClaims = this.swept.get(namespace) ?? new Map<string, string>();
     this.swept.set(namespace, sentClaims);
-    const tell = async ({ metadata: { name = '' } }: Node) => {
+    const tell = async ({ metadata: { name } }: Stored<Node>) => {
       const claims = [...keepers].flatMap(([claim, names]) => (names.includes(name) ? claim : [])).sort();
       if (sentClaims.get(name) === claims.join()) return;
       sentClaims.set(name, claims.join());

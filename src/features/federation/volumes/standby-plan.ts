@@ -1,5 +1,6 @@
 /** Which claims a standby takes copies of, and on which nodes. Pure. */
 import { errorText } from '../../../base/log.js';
+import type { Stored } from '../../../api/object.js';
 import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { parseQuantity, type Quantity } from '../../../api/quantity.js';
 import { evaluatorOf, quotaCounts, storageClassOf } from '../../../api/quota/usage.js';
@@ -77,11 +78,11 @@ export interface Placed {
 export function chooseNode(
   wanted: { readonly group: string; readonly earlier: string | undefined; readonly storageClass: StorageClass },
   placed: readonly Placed[],
-  nodes: readonly Node[],
+  nodes: readonly Stored<Node>[],
 ): string | undefined {
   const names = nodes
     .filter((node) => isStandbyNode(node) && allowsNode(wanted.storageClass, node.metadata.labels))
-    .map(({ metadata }) => metadata.name ?? '')
+    .map(({ metadata }) => metadata.name)
     .sort();
   const neighbor = placed.find(({ group, node }) => group === wanted.group && names.includes(node))?.node;
   const load = (name: string) => placed.filter(({ node }) => node === name).length;

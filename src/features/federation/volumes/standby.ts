@@ -3,6 +3,7 @@ import { withTimeout } from '../../../base/clock.js';
 import { ownValue } from '../../../base/own-value.js';
 import { groupBy } from '../../../base/group-by.js';
 import { compareText } from '../../../base/text-order.js';
+import type { Stored } from '../../../api/object.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
 import { isReady } from '../../../api/readiness.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, RESOURCEQUOTAS, STORAGECLASSES } from '../../../api/resource.js';
@@ -41,7 +42,7 @@ interface Due extends Member {
 }
 
 interface Surroundings {
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly Stored<Node>[];
   /** The claims that exist in this cluster, as in a former home. */
   readonly live: readonly PersistentVolumeClaim[];
 }

@@ -3,6 +3,7 @@
  * more.
  */
 import { rfc3339 } from '../../../base/clock.js';
+import type { Stored } from '../../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../../api/registry/names.js';
 import { RECORD_LABEL, RECORD_NAMESPACE, UNUSED_SINCE } from '../../../api/registry/records.js';
 import {
@@ -62,7 +63,7 @@ export function registryImagesController(deps: SharedDeps, retentionDays: number
     ...sets.map((set) => imagesIn(set.all(), ({ spec }) => spec?.template?.spec)),
   ];
 
-  const mark = ({ metadata: { name = '', resourceVersion } }: ConfigMap, since: string | null) =>
+  const mark = ({ metadata: { name, resourceVersion } }: Stored<ConfigMap>, since: string | null) =>
     client.patch(CONFIGMAPS, RECORD_NAMESPACE, name, 'merge', {
       metadata: { resourceVersion, annotations: { [UNUSED_SINCE]: since } },
     });
@@ -79,7 +80,7 @@ export function registryImagesController(deps: SharedDeps, retentionDays: number
     for (const map of plan.unused) await mark(map, rfc3339(clock.nowMs()));
     // A push that came in between fails the precondition.
     for (const {
-      metadata: { name = '', resourceVersion = '' },
+      metadata: { name, resourceVersion },
     } of plan.expired)
       await client.delete(CONFIGMAPS, RECORD_NAMESPACE, name, { preconditions: { resourceVersion } });
     return { requeueAfterMs: INTERVAL_MS };

@@ -1,4 +1,5 @@
 /** Which images of the cluster's registry are in use, and which have been unused for too long. Pure. */
+import type { Stored } from '../../../api/object.js';
 import { isDigest, parseClusterImage, parseImageName, SHARED_NAMESPACE } from '../../../api/registry/names.js';
 import { recordOf, UNUSED_SINCE, type ManifestRecord } from '../../../api/registry/records.js';
 import type { ConfigMap, PodSpec } from '../../../api/types/core-v1.js';
@@ -9,10 +10,10 @@ export type UsedImage = NonNullable<ReturnType<typeof parseImageName>>;
 
 export interface CollectionPlan {
   /** Records whose annotation is to be set, or removed. */
-  readonly unused: readonly ConfigMap[];
-  readonly usedAgain: readonly ConfigMap[];
+  readonly unused: readonly Stored<ConfigMap>[];
+  readonly usedAgain: readonly Stored<ConfigMap>[];
   /** Tags first. */
-  readonly expired: readonly ConfigMap[];
+  readonly expired: readonly Stored<ConfigMap>[];
 }
 
 const keyOf = (path: string, reference: string) => `${path} ${reference}`;
@@ -49,14 +50,14 @@ function subjectOf(tag: string): string | undefined {
 
 /** `taggedMs` is how long an unused image with a tag is kept. */
 export function planCollection(
-  maps: readonly ConfigMap[],
+  maps: readonly Stored<ConfigMap>[],
   images: readonly UsedImage[],
   nowMs: number,
   taggedMs: number,
 ): CollectionPlan {
   const manifests = new Map<
     string,
-    { readonly map: ConfigMap; readonly record: ManifestRecord; readonly tags: ConfigMap[] }
+    { readonly map: Stored<ConfigMap>; readonly record: ManifestRecord; readonly tags: Stored<ConfigMap>[] }
   >();
   const targets = new Map<string, string>();
   for (const map of maps) {
@@ -64,7 +65,7 @@ export function planCollection(
     if (record?.kind === 'manifest')
       manifests.set(keyOf(record.repository.path, record.digest), { map, record, tags: [] });
   }
-  const orphanedTags: ConfigMap[] = [];
+  const orphanedTags: Stored<ConfigMap>[] = [];
   const used = new Set<string>();
   for (const map of maps) {
     const record = recordOf(map);
@@ -83,7 +84,7 @@ export function planCollection(
   for (const { record } of manifests.values())
     for (const { digest } of record.manifests) used.add(keyOf(record.repository.path, digest));
 
-  const plan = { unused: [] as ConfigMap[], usedAgain: [] as ConfigMap[], expired: orphanedTags };
+  const plan = { unused: [] as Stored<ConfigMap>[], usedAgain: [] as Stored<ConfigMap>[], expired: orphanedTags };
   for (const [key, { map, tags }] of manifests) {
     const sinceMs = Date.parse(map.metadata.annotations?.[UNUSED_SINCE] ?? '');
     if (used.has(key)) plan.usedAgain.push(...(Number.isNaN(sinceMs) ? [] : [map]));

@@ -1,6 +1,7 @@
 /**
  * What a worker reports to the cluster besides its Node's status: its liveness, through its Lease, and its annotations.
  */
+import type { Stored } from '../../../api/object.js';
 import { isNotFound } from '../../../api/errors.js';
 import { LEASES, NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
@@ -13,7 +14,7 @@ import { ensureNodeLease } from '../../../node/kubelet/node-lease.js';
 export interface HeartbeatDeps extends ControllerDeps {
   readonly client: Client;
   readonly isConnected: () => boolean;
-  readonly node: () => Node | undefined;
+  readonly node: () => Stored<Node> | undefined;
   readonly annotations: () => Readonly<Record<string, string>>;
 }
 
@@ -62,7 +63,7 @@ export class Heartbeat implements Service {
     this.controller.queue.add(ANNOTATIONS);
   }
 
-  private async renew(node: Node) {
+  private async renew(node: Stored<Node>) {
     const { client, clock } = this.deps;
     try {
       const spec = { renewTime: rfc3339Micro(clock.nowMs()) };

@@ -2,6 +2,7 @@
  * A worker's membership of its cluster, put together: the link to a peer, the mirror that it fills, and the client over
  * both.
  */
+import type { Stored } from '../../../api/object.js';
 import { groupResourceOf, LEASES, NODES } from '../../../api/resource.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { CA_ANNOTATION, MESH_ANNOTATION } from '../../../api/workers/nodes.js';
@@ -112,8 +113,8 @@ export class WorkerSession {
     return this.firstSync.promise;
   }
 
-  get node(): Node | undefined {
-    return this.mirror.get(NODES.resource, '', this.credentials.identity.nodeName) as Node | undefined;
+  get node(): Stored<Node> | undefined {
+    return this.mirror.get(NODES.resource, '', this.credentials.identity.nodeName) as Stored<Node> | undefined;
   }
 
   /** Publishes how other nodes make a tunnel to this one. */

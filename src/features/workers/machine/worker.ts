@@ -53,7 +53,7 @@ export async function createWorker(base: ComponentBase, { config, identity, addr
     events.on('peers', listener);
     return () => void events.off('peers', listener);
   };
-  const pods = () => new Set(Array.from(mirror.list(PODS.resource).objects, ({ metadata }) => metadata.uid ?? ''));
+  const pods = () => new Set([...mirror.list(PODS.resource).objects].flatMap(({ metadata }) => metadata.uid ?? []));
   const tokens: SavedTokens = new SavedTokens({ ...base, pods }, join(directory, 'tokens.json'));
   const links = new WorkerChannels(workerIdOfKey(publicKeyOf(identity.joinKeyPem)), (envelope) => link.post(envelope));
   const session: WorkerSession = new WorkerSession(

@@ -24,9 +24,7 @@ export const feedInfo = (
           .map((host) => `${host}:${apiPort}`)
       : [],
   ),
-  removed: replica
-    .list(REVOKED_PEERS)
-    .flatMap(({ metadata, node }) => (nodes.get('', node) ? [metadata.name ?? ''] : [])),
+  removed: replica.list(REVOKED_PEERS).flatMap(({ metadata, node }) => (nodes.get('', node) ? [metadata.name] : [])),
   peers: peers.map(({ id, name, liveness, attributes, observedHosts }) => ({
     id,
     name,

@@ -1,4 +1,5 @@
 /** Makers of settled clusters for the tests of rebalancing. */
+import type { Stored } from '../../../../src/api/object.js';
 import { DEPLOYMENTS, REPLICASETS } from '../../../../src/api/resource.js';
 import type { Deployment, ReplicaSet } from '../../../../src/api/types/apps-v1.js';
 import type { Node, Pod, PodSpec } from '../../../../src/api/types/core-v1.js';
@@ -9,12 +10,13 @@ import { assess, planMove } from '../../../../src/features/rebalancing/plan.js';
 import { Topology } from '../../../../src/features/rebalancing/spread.js';
 import type { Workload } from '../../../../src/features/rebalancing/workloads.js';
 import { node } from '../../control/scheduler/objects.js';
+import { stored } from '../../../support/stored.js';
 
 export const NOW = Date.UTC(2026, 0, 2);
 export const readySince = (ms: number) => [{ type: 'Ready', status: 'True', lastTransitionTime: rfc3339(ms) }];
 const LONG_READY = readySince(NOW - 86_400_000);
 
-export function readyNode(...args: Parameters<typeof node>): Node {
+export function readyNode(...args: Parameters<typeof node>): Stored<Node> {
   const made = node(...args);
   return { ...made, status: { ...made.status, conditions: LONG_READY } };
 }
@@ -25,12 +27,12 @@ export function workload(name: string, on: readonly string[], more: Partial<PodS
   const replicas = on.length;
   const podSpec = { containers: [{ name: 'c', image: 'app:1' }], ...more };
   const spec = { replicas, selector: { matchLabels: labels }, template: { metadata: { labels }, spec: podSpec } };
-  const deployment: Deployment = {
+  const deployment = stored<Deployment>({
     metadata: { namespace: 'default', name, uid: `d-${name}` },
     spec,
     status: { replicas, updatedReplicas: replicas, availableReplicas: replicas },
-  };
-  const replicaSet: ReplicaSet = {
+  });
+  const replicaSet = stored<ReplicaSet>({
     metadata: {
       namespace: 'default',
       name,
@@ -38,26 +40,32 @@ export function workload(name: string, on: readonly string[], more: Partial<PodS
       ownerReferences: [controllerRef(DEPLOYMENTS, deployment)],
     },
     spec,
-  };
+  });
   const ownerReferences = [controllerRef(REPLICASETS, replicaSet)];
-  const pods = on.map((nodeName, i): Pod => ({
-    metadata: { namespace: 'default', name: `${name}-${i}`, uid: `${name}-${i}`, labels, ownerReferences },
-    spec: { ...podSpec, nodeName },
-    status: { phase: 'Running', conditions: LONG_READY },
-  }));
+  const pods = on.map((nodeName, i) =>
+    stored<Pod>({
+      metadata: { namespace: 'default', name: `${name}-${i}`, uid: `${name}-${i}`, labels, ownerReferences },
+      spec: { ...podSpec, nodeName },
+      status: { phase: 'Running', conditions: LONG_READY },
+    }),
+  );
   return { namespace: undefined, deployment, replicaSet, pods, hasTerminating: false };
 }
 
-export const topologyOf = (nodes: readonly Node[]) =>
+export const topologyOf = (nodes: readonly Stored<Node>[]) =>
   new Topology(nodes, new Set(nodes.map(({ metadata }) => metadata.name ?? '')));
 
-export function schedulerOf(nodes: readonly Node[], workloads: readonly Workload[]): WhatIf {
+export function schedulerOf(nodes: readonly Stored<Node>[], workloads: readonly Workload[]): WhatIf {
   const scheduler = new WhatIf({ nodes, namespaces: [], policies: [] });
   for (const pod of workloads.flatMap(({ pods }) => pods)) scheduler.add(pod);
   return scheduler;
 }
 
-export function firstMove(nodes: readonly Node[], workloads: readonly Workload[], topology = topologyOf(nodes)) {
+export function firstMove(
+  nodes: readonly Stored<Node>[],
+  workloads: readonly Workload[],
+  topology = topologyOf(nodes),
+) {
   const scheduler = schedulerOf(nodes, workloads);
   for (const one of workloads) {
     const uneven = assess(one, topology, NOW);

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
+import type { Stored } from '../../../../src/api/object.js';
 import { formatMaintenance, MAINTENANCE } from '../../../../src/api/skein/maintenance.js';
 import { formatMove, MOVE, MOVE_ATTEMPTED, REBALANCE } from '../../../../src/api/skein/rebalancing.js';
 import type { DeploymentSpec } from '../../../../src/api/types/apps-v1.js';
@@ -21,11 +22,13 @@ const requesting = (cpu: string) => ({ containers: [{ name: 'c', resources: { re
 const after = (workloads: readonly Workload[], { pod, to }: Move) =>
   workloads.map((one) => ({
     ...one,
-    pods: one.pods.map((each) => (each === pod ? ({ ...pod, spec: { ...pod.spec, nodeName: to } } as Pod) : each)),
+    pods: one.pods.map((each) =>
+      each === pod ? ({ ...pod, spec: { ...pod.spec, nodeName: to } } as Stored<Pod>) : each,
+    ),
   }));
 
 /** Returns where the first workload's pods end. */
-function outcome(nodes: readonly Node[], ...given: Workload[]): string {
+function outcome(nodes: readonly Stored<Node>[], ...given: Workload[]): string {
   let workloads = given;
   for (let move; (move = firstMove(nodes, workloads));) workloads = after(workloads, move);
   return (workloads[0] as Workload).pods
@@ -48,7 +51,7 @@ describe('the plan of rebalancing', function () {
   });
 
   it("follows the scheduler's filters and scores", () => {
-    const [a, b] = NODES as [Node, Node];
+    const [a, b] = NODES as [Stored<Node>, Stored<Node>];
     const crowded = workload('web', CROWDED);
     for (const effect of ['NoSchedule', 'PreferNoSchedule'] as const)
       assert.equal(outcome([a, b, readyNode('c', {}, { taints: [{ key: 'k', effect }] })], crowded), 'aaabbb');
@@ -82,7 +85,10 @@ describe('the plan of rebalancing', function () {
     ...plain,
     deployment: { ...plain.deployment, spec: { ...plain.deployment.spec, ...spec } as DeploymentSpec },
   });
-  const withPods = (change: (pod: Pod, i: number) => Pod) => ({ ...plain, pods: plain.pods.map(change) });
+  const withPods = (change: (pod: Stored<Pod>, i: number) => Stored<Pod>) => ({
+    ...plain,
+    pods: plain.pods.map(change),
+  });
   const moved = { [MOVE]: formatMove({ phase: 'ready', replaces: 'x', until: 0 }) };
   const STAYING: readonly (readonly [string, RegExp, Workload])[] = [
     ['a claim', /volume v/, withVolume({ persistentVolumeClaim: { claimName: 'x' } })],
@@ -231,7 +237,7 @@ describe('the plan of rebalancing', function () {
 
 describe('the nodes of rebalancing', () => {
   it('settle after five minutes without a break', () => {
-    const [a, b, c] = NODES as [Node, Node, Node];
+    const [a, b, c] = NODES as [Stored<Node>, Stored<Node>, Stored<Node>];
     const settled = new SettledNodes();
     assert.equal(settled.observe([a, readyNode('b', {}, { unschedulable: true }), c], 0).size, 0);
     assert.equal(settled.observe(NODES, SETTLE_MS - 1).size, 0);

@@ -1,6 +1,7 @@
 /** The rebalancer's steps together with the ReplicaSet's plan, with anything else happening in between. */
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
+import type { Stored } from '../../../../src/api/object.js';
 import { isReady } from '../../../../src/api/readiness.js';
 import { formatMove, MOVE, moveOf, type MoveMark } from '../../../../src/api/skein/rebalancing.js';
 import type { ReplicaSet } from '../../../../src/api/types/apps-v1.js';
@@ -9,18 +10,22 @@ import { moveAmong } from '../../../../src/control/controllers/replicaset/move.j
 import { planPods } from '../../../../src/control/controllers/replicaset/plan.js';
 import { firstMark, nextStep, type Progress } from '../../../../src/features/rebalancing/progress.js';
 import { annotated, NOW, readySince, workload } from './objects.js';
+import { stored } from '../../../support/stored.js';
 
 const WEB = workload('web', 'aaabbb'.split(''));
-const OLD = WEB.pods[0] as Pod;
+const OLD = WEB.pods[0] as Stored<Pod>;
 const MARK = firstMark(OLD, WEB.replicaSet, NOW);
-const marked = (pod: Pod, mark: MoveMark) => annotated(pod, { [MOVE]: formatMove(mark) });
-const NEW = marked({ metadata: { name: 'new', uid: 'new' }, spec: { containers: [], nodeName: 'c' } }, MARK);
-const running = (pod: Pod, sinceMs: number): Pod => ({
+const marked = (pod: Stored<Pod>, mark: MoveMark) => annotated(pod, { [MOVE]: formatMove(mark) });
+const NEW = marked(
+  stored<Pod>({ metadata: { namespace: 'default', name: 'new', uid: 'new' }, spec: { containers: [], nodeName: 'c' } }),
+  MARK,
+);
+const running = (pod: Stored<Pod>, sinceMs: number): Stored<Pod> => ({
   ...pod,
   status: { phase: 'Running', conditions: readySince(sinceMs) },
 });
 
-const step = (pod: Pod, afterMs: number, more: Partial<Progress> = {}) =>
+const step = (pod: Stored<Pod>, afterMs: number, more: Partial<Progress> = {}) =>
   nextStep({
     pod,
     mark: MARK,
@@ -31,7 +36,7 @@ const step = (pod: Pod, afterMs: number, more: Partial<Progress> = {}) =>
   });
 
 /** `knowsMoves` is false for the controller of an earlier release. */
-function removed(pods: readonly Pod[], replicas: number, nowMs: number, knowsMoves = true) {
+function removed(pods: readonly Stored<Pod>[], replicas: number, nowMs: number, knowsMoves = true) {
   const replicaSet = { ...WEB.replicaSet, spec: { ...WEB.replicaSet.spec, replicas } } as ReplicaSet;
   const move = knowsMoves ? moveAmong(pods, replicas, nowMs) : undefined;
   return planPods({ replicaSet, pods, related: () => pods, burst: 500, nowMs, move }).remove;
@@ -47,7 +52,7 @@ describe('a move', function () {
   });
 
   it('is abandoned after a crash, a timeout or an interruption, and is retried soon only after the last', () => {
-    const crashed = { ...NEW, status: { containerStatuses: [{ restartCount: 1 }] } } as Pod;
+    const crashed = { ...NEW, status: { containerStatuses: [{ restartCount: 1 }] } } as Stored<Pod>;
     assert.deepEqual(step(crashed, 0), { type: 'abandon', reason: 'a container of the new pod has crashed' });
     assert.deepEqual(step(NEW, 310_000), { type: 'abandon', reason: 'the new pod was not ready in time' });
     assert.deepEqual(step(running(NEW, NOW), 10_000, { interruption: 'why' }), {
@@ -101,7 +106,7 @@ describe('a move', function () {
     fc.assert(
       fc.property(fc.array(happening, { maxLength: 20 }), (history) => {
         let [pods, replicas, nowMs] = [[...WEB.pods, NEW], 6, NOW];
-        const change = (uid: string | undefined, how: (pod: Pod) => Pod) =>
+        const change = (uid: string | undefined, how: (pod: Stored<Pod>) => Stored<Pod>) =>
           (pods = pods.map((pod) => (pod.metadata.uid === uid ? how(pod) : pod)));
         const reconcile = (knowsMoves: boolean) => {
           const floor = Math.min(replicas, pods.filter(isReady).length);

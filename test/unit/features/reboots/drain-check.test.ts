@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../src/api/object.js';
 import { formatMaintenance, MAINTENANCE } from '../../../../src/api/skein/maintenance.js';
 import type { Pod } from '../../../../src/api/types/core-v1.js';
 import { planDrain } from '../../../../src/features/reboots/drain.js';
 import { readyPodsOn } from '../../../../src/features/reboots/recovery.js';
 import { checkDrain } from '../../../../src/features/reboots/drain-check.js';
 import { cluster, MINUTE, node, NOW, peers, pod, replicas, volume, type State } from './states.js';
+import { stored } from '../../../support/stored.js';
 
 const DB = pod('db', 'a', 'StatefulSet/db', { claim: 'data' });
 
@@ -73,14 +75,14 @@ describe('the drain before a reboot', () => {
   const web = (name: string, nodeName: string, options = {}) => pod(name, nodeName, 'ReplicaSet/web', options);
   const isDrained = (state: State) => drain(state).waitingFor.length === 0;
 
-  const ofTenant = (one: Pod): Pod => ({ ...one, metadata: { ...one.metadata, namespace: 'tenant' } });
+  const ofTenant = (one: Stored<Pod>): Stored<Pod> => ({ ...one, metadata: { ...one.metadata, namespace: 'tenant' } });
 
   it("does not take another namespace's pod for a replica, whatever owner that names", () => {
     assert.deepEqual(drain({ pods: [web('w1', 'a'), ofTenant(web('w2', 'b'))] }).evict, []);
   });
 
   it('goes on beside a namespace that cannot be checked, which counts as downtime', () => {
-    const malformed = { ...ofTenant(web('x', 'a')), spec: { nodeName: 'a', volumes: 1 } } as unknown as Pod;
+    const malformed = stored({ ...ofTenant(web('x', 'a')), spec: { nodeName: 'a', volumes: 1 } } as unknown as Pod);
     const pods = [malformed, web('w1', 'a'), web('w2', 'b')];
     assert.deepEqual(drain({ pods }).evict, ['w1']);
     assert.match(objections({ pods }).join(), /^downtime: the pods of namespace tenant cannot be checked/);
@@ -93,17 +95,17 @@ describe('the drain before a reboot', () => {
     assert.ok(isDrained({ pods: [web('w1', 'a')], nodes: [node('a'), node('b', { cordoned: true })] }));
   });
 
-  const withSpec = (one: Pod, spec: Partial<Pod['spec']>): Pod => ({
+  const withSpec = (one: Stored<Pod>, spec: Partial<Pod['spec']>): Stored<Pod> => ({
     ...one,
     spec: { containers: [], ...one.spec, ...spec },
   });
-  const labelled = (name: string) => ({ ...node(name), metadata: { name, labels: { host: name } } });
+  const labelled = (name: string) => stored({ ...node(name), metadata: { name, labels: { host: name } } });
 
   it('leaves a pod that fits on no other node, and calls that downtime', () => {
     const nodes = ['a', 'b', 'c'].map(labelled);
     const tainted = { ...node('b'), spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' as const }] } };
     const hostPath = {
-      metadata: {},
+      metadata: { name: 'host', uid: 'host', resourceVersion: '1' },
       spec: { hostPath: { path: '/srv/db' }, claimRef: { namespace: 'ns', name: 'data' } },
     };
     const template = { spec: { nodeName: 'a' } };
@@ -138,7 +140,7 @@ describe('the drain before a reboot', () => {
 
   it("paces an operator's pods, and waits for their successors", () => {
     const pg = (name: string, nodeName: string, options = {}) => pod(name, nodeName, 'Cluster/pg', options);
-    const state = (...others: Pod[]) => ({
+    const state = (...others: Stored<Pod>[]) => ({
       pods: [pg('p2', 'a'), pg('p3', 'c'), ...others],
       controllerOf: () => undefined,
     });
@@ -181,7 +183,7 @@ describe('the drain before a reboot', () => {
   });
 
   it('starts a second pod of a Deployment with one replica first, if its strategy allows that', () => {
-    const only = (type: string, pods: Pod[]) => {
+    const only = (type: string, pods: Stored<Pod>[]) => {
       const replicaSet = { metadata: pod('rs', '', 'Deployment/web').metadata, spec: { replicas: 1 } };
       const deployment = { metadata: {}, spec: { replicas: 1, strategy: { type } } };
       return { pods, controllerOf: (object: object) => (object === replicaSet ? deployment : replicaSet) };
@@ -201,7 +203,7 @@ describe('the drain before a reboot', () => {
   });
 
   it('waits up to 3 minutes for new pods that can become ready', () => {
-    const created = (one: Pod, agoMs: number, conditions = one.status?.conditions ?? []): Pod => ({
+    const created = (one: Stored<Pod>, agoMs: number, conditions = one.status?.conditions ?? []): Stored<Pod> => ({
       ...one,
       metadata: { ...one.metadata, creationTimestamp: new Date(NOW - agoMs).toISOString() },
       status: { conditions },

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../../src/api/object.js';
 import { formatMaintenance, inMaintenance, MAINTENANCE } from '../../../../src/api/skein/maintenance.js';
 import { REBOOT_BOOT } from '../../../../src/api/skein/reboots.js';
 import type { Node } from '../../../../src/api/types/core-v1.js';
@@ -6,11 +7,12 @@ import { failurePatch, marksPatch } from '../../../../src/features/reboots/node-
 import type { Round } from '../../../../src/features/reboots/record.js';
 import { mergePatch } from '../../../simulator/merge-patch.js';
 import { MINUTE, node, NOW, round } from './states.js';
+import { stored } from '../../../support/stored.js';
 
-function through(start: Node, ...phases: (Round['phase'] | undefined)[]): Node {
+function through(start: Stored<Node>, ...phases: (Round['phase'] | undefined)[]): Stored<Node> {
   return phases.reduce((before, phase) => {
     const state = phase && round(phase);
-    const patched = mergePatch(structuredClone(before), marksPatch(before, state, NOW) ?? {}, false) as Node;
+    const patched = stored(mergePatch(structuredClone(before), marksPatch(before, state, NOW) ?? {}, false) as Node);
     assert.equal(marksPatch(patched, state, NOW), undefined, 'one patch is enough');
     return patched;
   }, start);
@@ -46,7 +48,7 @@ describe('what a round of reboots writes on a Node', () => {
 
   it('reports a failure as a condition until it is dismissed', () => {
     const failed = round('failed', { failures: [{ node: 'a', reason: 'NotReturned', message: 'look' }] });
-    const reported = mergePatch(node('a'), failurePatch(node('a'), failed, NOW), false) as Node;
+    const reported = stored(mergePatch(node('a'), failurePatch(node('a'), failed, NOW), false) as Node);
     const condition = { type: 'RebootFailed', status: 'True', reason: 'NotReturned', message: 'look' };
     assert.deepEqual(reported.status?.conditions?.[1], { ...condition, lastTransitionTime: '2026-01-03T03:00:00Z' });
     assert.deepEqual(

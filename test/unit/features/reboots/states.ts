@@ -1,21 +1,24 @@
 /** Small states of a cluster, for the pure parts of reboots. */
+import type { Stored } from '../../../../src/api/object.js';
 import { BEHIND, COPIES, SKEIN_DRIVER } from '../../../../src/api/storage/claims.js';
 import type { Node, Pod } from '../../../../src/api/types/core-v1.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import { sealed, TenantWork } from '../../../../src/client/tenant-work.js';
 import type { ClusterState } from '../../../../src/features/reboots/cluster-state.js';
 import type { Round } from '../../../../src/features/reboots/record.js';
+import { stored } from '../../../support/stored.js';
 
 export const NOW = Date.parse('2026-01-03T03:00:00Z');
 export const MINUTE = 60_000;
 
 const ready = (isReady: boolean) => ({ conditions: [{ type: 'Ready', status: isReady ? 'True' : 'False' }] });
 
-export const node = (name: string, { isReady = true, cordoned = false, annotations = {} } = {}): Node => ({
-  metadata: { name, labels: { 'kubernetes.io/hostname': name }, annotations, resourceVersion: '7' },
-  spec: cordoned ? { unschedulable: true } : {},
-  status: ready(isReady),
-});
+export const node = (name: string, { isReady = true, cordoned = false, annotations = {} } = {}) =>
+  stored<Node>({
+    metadata: { name, labels: { 'kubernetes.io/hostname': name }, annotations, resourceVersion: '7' },
+    spec: cordoned ? { unschedulable: true } : {},
+    status: ready(isReady),
+  });
 
 /** `owner` is `Kind/name`, or empty for a pod without a controller. */
 export function pod(
@@ -23,15 +26,15 @@ export function pod(
   nodeName: string,
   owner: string,
   { isReady = true, claim = '', ending = false } = {},
-): Pod {
+): Stored<Pod> {
   const [kind = '', ownerName = ''] = owner.split('/');
   const ownerReferences = owner ? [{ apiVersion: 'v1', kind, name: ownerName, uid: owner, controller: true }] : [];
   const volumes = claim ? [{ name: 'v', persistentVolumeClaim: { claimName: claim } }] : [];
-  return {
+  return stored<Pod>({
     metadata: { namespace: 'ns', name, uid: name, ownerReferences, ...(ending && { deletionTimestamp: 'soon' }) },
     spec: { nodeName, containers: [], volumes },
     status: ready(isReady),
-  };
+  });
 }
 
 /** The volume of the claim `ns/data`. It is not replicated if `copies` is absent. */
@@ -61,14 +64,14 @@ export const peers = (names: string): ClusterState['peers'] =>
 
 export const replicas = (count: number) => ({ controllerOf: () => ({ metadata: {}, spec: { replicas: count } }) });
 
-export type State = Partial<ClusterState> & { readonly pods?: readonly Pod[] };
+export type State = Partial<ClusterState> & { readonly pods?: readonly Stored<Pod>[] };
 
 export const cluster = ({ pods = [], ...changes }: State = {}): ClusterState => ({
   nowMs: NOW,
   peers: peers('a b c'),
   nodes: [node('a'), node('b'), node('c')],
   scanPods: (work) =>
-    new TenantWork({ log: silentLogger }, 'reboots').scan({ own: sealed<Pod>(pods) }, ({ own }, name) =>
+    new TenantWork({ log: silentLogger }, 'reboots').scan({ own: sealed<Stored<Pod>>(pods) }, ({ own }, name) =>
       work(own, name),
     ),
   volumes: [],

@@ -15,6 +15,7 @@ import {
   type Fate,
   type Situation,
 } from '../../../../src/features/shutdown/plan.js';
+import { stored } from '../../../support/stored.js';
 
 const node = (status = 'True', spec: object = {}): Node => ({
   metadata: { name: 'b', labels: { 'kubernetes.io/hostname': 'b' } },
@@ -30,22 +31,26 @@ const pod = (kind?: string, spec: object = {}): Pod => ({
   spec: { containers: [], ...spec },
 });
 
-const replicated = (annotations: Record<string, string>): PersistentVolume => ({
-  metadata: { annotations },
-  spec: { csi: { driver: SKEIN_DRIVER, volumeHandle: 'v' } },
-});
+const replicated = (annotations: Record<string, string>) =>
+  stored<PersistentVolume>({
+    metadata: { annotations },
+    spec: { csi: { driver: SKEIN_DRIVER, volumeHandle: 'v' } },
+  });
 
-const tiedTo = (name: string, driver: string): PersistentVolume => ({
-  metadata: {},
-  spec: {
-    csi: { driver, volumeHandle: 'v' },
-    nodeAffinity: {
-      required: {
-        nodeSelectorTerms: [{ matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: [name] }] }],
+const tiedTo = (name: string, driver: string) =>
+  stored<PersistentVolume>({
+    metadata: {},
+    spec: {
+      csi: { driver, volumeHandle: 'v' },
+      nodeAffinity: {
+        required: {
+          nodeSelectorTerms: [
+            { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: [name] }] },
+          ],
+        },
       },
     },
-  },
-});
+  });
 
 describe('the fate of a pod at a shutdown', () => {
   const [replica, member] = [pod('ReplicaSet'), pod('StatefulSet')];
@@ -77,7 +82,7 @@ describe('the fate of a pod at a shutdown', () => {
     [
       'a pod with a hostPath claim',
       member,
-      { volumes: [{ metadata: {}, spec: { hostPath: { path: '/d' } } }] },
+      { volumes: [stored({ metadata: {}, spec: { hostPath: { path: '/d' } } })] },
       'keep',
     ],
   ];

@@ -15,6 +15,7 @@ import {
 } from '../../../../src/features/workers/peer/catch-up-queue.js';
 import { FeedHub } from '../../../../src/features/workers/peer/feed-hub.js';
 import { clusterWithWorkers, type WorkerCluster } from './setup.js';
+import { stored } from '../../../support/stored.js';
 
 const SERVICE_BYTES = 200_000;
 const SERVICE_COUNT = 15;
@@ -173,7 +174,7 @@ describe("a worker's heartbeat", () => {
     await cluster.create(NAMESPACES, 'kube-node-lease');
     const node = (await client.get(NODES, '', 'w1')) as Node;
     let isConnected = true;
-    const deps = { ...cluster, isConnected: () => isConnected, node: () => node, annotations: () => ({}) };
+    const deps = { ...cluster, isConnected: () => isConnected, node: () => stored(node), annotations: () => ({}) };
     const heartbeat = new Heartbeat(deps, 'w1');
     const ageMs = async () =>
       clock.nowMs() - Date.parse((await client.get(LEASES, 'kube-node-lease', 'w1')).spec?.renewTime ?? '');

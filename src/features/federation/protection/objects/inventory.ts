@@ -3,7 +3,7 @@ import { compareText } from '../../../../base/text-order.js';
 import { isNotFound } from '../../../../api/errors.js';
 import type { Overrides } from '../../../../api/federation/protection.js';
 import { IMPORTED_LABEL } from '../../../../api/multicluster.js';
-import { controllerOf, type KubeObject } from '../../../../api/object.js';
+import { controllerOf, type KubeObject, type Stored } from '../../../../api/object.js';
 import * as kinds from '../../../../api/resource.js';
 import { groupResourceOf, type ResourceRef } from '../../../../api/resource.js';
 import type { CustomResourceDefinition } from '../../../../api/types/apiextensions-v1.js';
@@ -30,16 +30,16 @@ import { byName, rbacRefusal, type RoleLookup } from './rbac.js';
 /** Label of an object that stays in its cluster. Workloads cannot have it: nothing may run in a standby. */
 export const LOCAL = 'federation.skein.dev/local';
 
-export interface Item {
+export interface Item<T extends KubeObject = KubeObject> {
   readonly kind: ResourceRef;
-  readonly object: KubeObject;
+  readonly object: T;
 }
 
 export interface Inventory extends RoleLookup {
   readonly namespace: string;
   readonly kinds: readonly ResourceRef[];
   readonly definitions: ReadonlyMap<string, CustomResourceDefinition>;
-  readonly items: readonly Item[];
+  readonly items: readonly Item<Stored>[];
 }
 
 /** Lists from this peer's memory. To get the newest state, make a consistent read first. */
@@ -47,7 +47,7 @@ export async function listAll<T extends KubeObject>(
   client: Client,
   kind: ResourceRef<T>,
   namespace?: string,
-): Promise<readonly T[]> {
+): Promise<readonly Stored<T>[]> {
   try {
     return (await client.list<T>(kind, { resourceVersion: '0', ...(namespace ? { namespace } : {}) })).items;
   } catch (error) {
@@ -60,7 +60,7 @@ export async function listAll<T extends KubeObject>(
 export async function takeInventory(client: Client, namespace: string): Promise<Inventory> {
   const { items: definitions } = await client.list(kinds.CUSTOMRESOURCEDEFINITIONS);
   const all = [...definitions.flatMap((one) => kindOfDefinition(one) ?? []), ...BUILT_IN];
-  const items: Item[] = [];
+  const items: Item<Stored>[] = [];
   for (const kind of all) for (const object of await listAll(client, kind, namespace)) items.push({ kind, object });
   return {
     namespace,

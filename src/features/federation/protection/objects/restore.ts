@@ -3,7 +3,7 @@
  * replaced.
  */
 import { ApiError, isAlreadyExists, isInvalid } from '../../../../api/errors.js';
-import type { KubeObject } from '../../../../api/object.js';
+import type { Stored } from '../../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, SERVICEACCOUNTS, SERVICES } from '../../../../api/resource.js';
 import { requestOf } from '../../../../api/storage/claims.js';
 import type { PersistentVolumeClaim, Service, ServiceAccount } from '../../../../api/types/core-v1.js';
@@ -13,7 +13,7 @@ import type { Item } from './inventory.js';
 import { identityOf, objectKey } from './kinds.js';
 
 /** Creates the object without its owners, which the garbage collector would not find yet. */
-export async function createItem(client: Client, { kind, object }: Item, options?: WriteOptions): Promise<KubeObject> {
+export async function createItem(client: Client, { kind, object }: Item, options?: WriteOptions): Promise<Stored> {
   const { ownerReferences: _, ...metadata } = object.metadata;
   try {
     return await client.create(kind, { ...object, metadata }, options);
@@ -27,7 +27,7 @@ export async function createItem(client: Client, { kind, object }: Item, options
 }
 
 /** Claims and ServiceAccounts stay in a former home, so what may have changed meanwhile is copied onto them. */
-async function refresh(client: Client, { kind, object }: Item): Promise<KubeObject> {
+async function refresh(client: Client, { kind, object }: Item): Promise<Stored> {
   const { namespace = '', name = '', labels, annotations } = object.metadata;
   const present = await client.get(kind, namespace, name);
   if (present.metadata.deletionTimestamp) throw new ApiError(409, 'Conflict', 'its predecessor is still being deleted');
@@ -56,7 +56,7 @@ export async function restore(client: Client, arrivals: readonly Arrival[]): Pro
         if (!isAlreadyExists(error)) throw error;
         return refresh(client, arrival);
       });
-      uids.set(objectKey(arrival.object), made.metadata.uid ?? '');
+      uids.set(objectKey(arrival.object), made.metadata.uid);
     } catch (error) {
       // The cluster itself is in trouble: everything is tried again.
       if (error instanceof ApiError && error.code > 500) throw error;

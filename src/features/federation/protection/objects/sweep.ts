@@ -4,7 +4,7 @@
  * saved nor made by a controller, unless it runs pods.
  */
 import { ApiError, isConflict, isNotFound } from '../../../../api/errors.js';
-import type { KubeObject } from '../../../../api/object.js';
+import type { KubeObject, Stored } from '../../../../api/object.js';
 import { PERSISTENTVOLUMECLAIMS, SERVICEACCOUNTS, STATEFULSETS } from '../../../../api/resource.js';
 import type { Client } from '../../../../client/client.js';
 import {
@@ -18,7 +18,7 @@ import {
 } from './inventory.js';
 import { displayName, identityOf, isCustom, isWorkload, objectKey } from './kinds.js';
 
-function removable(inventory: Inventory, saved: ReadonlySet<string>): Item[] {
+function removable(inventory: Inventory, saved: ReadonlySet<string>): Item<Stored>[] {
   return inventory.items.filter((item) => {
     const { kind, object } = item;
     if (kind === PERSISTENTVOLUMECLAIMS || kind === SERVICEACCOUNTS || isLocal(item) || isClusterBound(item))
@@ -28,8 +28,8 @@ function removable(inventory: Inventory, saved: ReadonlySet<string>): Item[] {
   });
 }
 
-async function remove(client: Client, { kind, object }: Item, claimOwners: ReadonlySet<string>): Promise<void> {
-  const { namespace = '', name = '', uid = '', finalizers = [], deletionTimestamp } = object.metadata;
+async function remove(client: Client, { kind, object }: Item<Stored>, claimOwners: ReadonlySet<string>): Promise<void> {
+  const { namespace = '', name, uid, finalizers = [], deletionTimestamp } = object.metadata;
   // An operator would treat the deletion as the user's intent, and delete what the object represents, which the new
   // home still uses.
   if (isCustom(kind) && finalizers.some((one) => one !== 'orphan')) {

@@ -137,7 +137,7 @@ describe('the restore of a cluster onto new machines', () => {
 describe('a claim that waits for its data', () => {
   const wanted = { namespace: 'shop', name: 'data-db-1', uid: 'u', node: 'old-2', part };
   const node = (name: string, labels = {}) => ({
-    metadata: { name, labels },
+    metadata: { name, uid: name, resourceVersion: '1', labels },
     status: { conditions: [{ type: 'Ready', status: 'True' }] },
   });
   const selected = (name: string, uid = 'u') => ({

@@ -6,17 +6,19 @@ import {
   classProblem,
   quotaProblems,
 } from '../../../../../src/features/federation/volumes/standby-plan.js';
+import { stored } from '../../../../support/stored.js';
 
 const claim = (name: string, storage: string, storageClassName = 'copied'): PersistentVolumeClaim => ({
   metadata: { name },
   spec: { storageClassName, resources: { requests: { storage } } },
 });
 const storageClass = { metadata: { name: 'copied' }, provisioner: SKEIN_DRIVER };
-const node = (name: string, more: Partial<Node> = {}): Node => ({
-  metadata: { name },
-  status: { conditions: [{ type: 'Ready', status: 'True' }] },
-  ...more,
-});
+const node = (name: string, more: Partial<Node> = {}) =>
+  stored<Node>({
+    metadata: { name },
+    status: { conditions: [{ type: 'Ready', status: 'True' }] },
+    ...more,
+  });
 
 describe("a standby's plan for copies", () => {
   it('needs a class that can make a volume from a copy', () => {
