@@ -1,7 +1,7 @@
 /** What `skein ls` and `skein volume list` share: they combine several kinds, of which a user may read only some. */
 import { Option, type Command } from 'commander';
 import { isForbidden, isNotFound } from '../api/errors.js';
-import type { KubeObject } from '../api/object.js';
+import type { KubeObject, Stored } from '../api/object.js';
 import type { ResourceRef } from '../api/resource.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from './connection.js';
 import type { CliContext } from './context.js';
@@ -31,13 +31,16 @@ export async function openListing<Main extends KubeObject>(
     return (await client.list<T>(resource, options)).items.map((item) => ({ ...item, kind: resource.kind }));
   };
   let namespace = flags.namespace ?? '';
-  const items: Main[] = await list<Main>(main, namespace).catch((error: unknown) => {
+  const items: Stored<Main>[] = await list<Main>(main, namespace).catch((error: unknown) => {
     if (!isForbidden(error) || namespace !== '') throw error;
     namespace = own;
     return list<Main>(main, namespace);
   });
   /** Undefined if it is forbidden, and empty for a kind that is not defined. */
-  const related = <T extends KubeObject>(resource: ResourceRef<T>, within = namespace): Promise<T[] | undefined> =>
+  const related = <T extends KubeObject>(
+    resource: ResourceRef<T>,
+    within = namespace,
+  ): Promise<Stored<T>[] | undefined> =>
     list<T>(resource, within).catch((error: unknown) => {
       if (isNotFound(error)) return [];
       if (isForbidden(error)) return undefined;

@@ -3,6 +3,7 @@
  * backup. A volume's location is immutable, so its PersistentVolume is recreated under the same name, and the claim
  * finds it again.
  */
+import type { Stored } from '../api/object.js';
 import { isNotFound } from '../api/errors.js';
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../api/resource.js';
 import { COPIES, nodesOfVolume, writeLeaseName } from '../api/storage/claims.js';
@@ -25,16 +26,16 @@ export function movesOf(texts: readonly string[]): ReadonlyMap<string, string> {
 /** The volume as it is, or at its new home. */
 export async function moved(
   client: Client,
-  volume: PersistentVolume,
+  volume: Stored<PersistentVolume>,
   moves: ReadonlyMap<string, string>,
-): Promise<PersistentVolume> {
+): Promise<Stored<PersistentVolume>> {
   const homes = nodesOfVolume(volume);
   const nodes = await Promise.all(homes.map((home) => find(() => client.get(NODES, '', home))));
   if (nodes.some(isReady)) return volume;
   const home = homes.map((one) => moves.get(one)).find((one) => one !== undefined);
   if (home === undefined) throw notThere(homes[0] ?? '');
   if (!isReady(await client.get(NODES, '', home))) throw new CliError(`node ${home} is not ready`);
-  const { name = '', uid = '', labels, finalizers = [] } = volume.metadata;
+  const { name, uid, labels, finalizers = [] } = volume.metadata;
   const annotations = { ...volume.metadata.annotations };
   const hasCopies = annotations[COPIES] !== undefined;
   if (hasCopies) annotations[COPIES] = home;

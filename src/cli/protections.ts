@@ -1,4 +1,5 @@
 /** What `skein protect`, `unprotect`, `move` and `status` share. */
+import type { Stored } from '../api/object.js';
 import { isNotFound } from '../api/errors.js';
 import { ENDING, FENCING_NAMESPACE } from '../api/federation/fencing.js';
 import { conditionOf, PROTECTIONS, STANDBY_READY, type Protection } from '../api/federation/protection.js';
@@ -12,7 +13,7 @@ import { columns } from './printers/columns.js';
 
 const POLL_MS = 500;
 
-export async function findProtection(client: Client, namespace: string): Promise<Protection | undefined> {
+export async function findProtection(client: Client, namespace: string): Promise<Stored<Protection> | undefined> {
   try {
     return await client.get(PROTECTIONS, '', namespace);
   } catch (error) {
@@ -21,7 +22,7 @@ export async function findProtection(client: Client, namespace: string): Promise
   }
 }
 
-export async function requireProtection(client: Client, namespace: string): Promise<Protection> {
+export async function requireProtection(client: Client, namespace: string): Promise<Stored<Protection>> {
   const protection = await findProtection(client, namespace);
   if (!protection) throw new CliError(`namespace "${namespace}" is not protected`);
   return protection;
@@ -87,11 +88,11 @@ export async function pollUntil(
 export const readinessOf = (protection: Protection): string =>
   conditionOf(protection, STANDBY_READY)?.message ?? '<unknown>';
 
-export function protectionTable(protections: readonly Protection[]): string {
+export function protectionTable(protections: readonly Stored<Protection>[]): string {
   const rows = protections.map((protection) => {
     const { metadata, spec, status = {} } = protection;
     const role = status.role === undefined ? '<unknown>' : `${status.role} (${status.phase})`;
-    return [metadata.name ?? '', spec.mode, role, spec.peer, `${status.epoch ?? '<unknown>'}`, readinessOf(protection)];
+    return [metadata.name, spec.mode, role, spec.peer, `${status.epoch ?? '<unknown>'}`, readinessOf(protection)];
   });
   return columns([['PROTECTED', 'MODE', 'ROLE', 'PEER', 'EPOCH', 'STANDBY'], ...rows]);
 }

@@ -87,7 +87,7 @@ export function configureRun(command: Command, context: CliContext): void {
       if (found.status?.invalid) throw new CliError(found.status.invalid);
       const request = newRequest();
       const annotations = { [flags.trial ? BACKUP_ANNOTATION.trial : BACKUP_ANNOTATION.run]: request };
-      await client.patch(BACKUPSCHEDULES, '', found.metadata.name ?? '', 'merge', { metadata: { annotations } });
+      await client.patch(BACKUPSCHEDULES, '', found.metadata.name, 'merge', { metadata: { annotations } });
       await awaitRun(client, context, found, request, flags.trial === true);
     });
 }

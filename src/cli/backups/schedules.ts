@@ -1,7 +1,7 @@
 /** Finds BackupSchedules, and follows their runs. */
 import { BACKUP_ANNOTATION, BACKUPSCHEDULES, type BackupSchedule } from '../../api/backups/resources.js';
 import { isNotFound } from '../../api/errors.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { ResourceRef } from '../../api/resource.js';
 import type { Client } from '../../client/client.js';
 import { isUnreachable } from '../../client/http-connection.js';
@@ -13,7 +13,7 @@ const POLL_MS = 250;
 /** How long to wait for an agent that restarts. */
 const MAX_UNREACHABLE_MS = 60_000;
 
-export async function allSchedules(client: Client): Promise<readonly BackupSchedule[]> {
+export async function allSchedules(client: Client): Promise<readonly Stored<BackupSchedule>[]> {
   try {
     return (await client.list(BACKUPSCHEDULES)).items;
   } catch (error) {
@@ -23,7 +23,7 @@ export async function allSchedules(client: Client): Promise<readonly BackupSched
 }
 
 /** The one that is named, or the only one. */
-export async function scheduleNamed(client: Client, name: string | undefined): Promise<BackupSchedule> {
+export async function scheduleNamed(client: Client, name: string | undefined): Promise<Stored<BackupSchedule>> {
   const found = (await allSchedules(client)).filter(({ metadata }) => name === undefined || metadata.name === name);
   if (found.length > 1)
     throw new UsageError(`name one of the schedules: ${found.map(({ metadata }) => metadata.name).join(', ')}`);

@@ -1,7 +1,7 @@
 /** `skein describe`: every field of an object, and its events. */
 import type { Command } from 'commander';
 import { ApiError, isNotFound } from '../../api/errors.js';
-import type { KubeObject } from '../../api/object.js';
+import type { Stored } from '../../api/object.js';
 import { EVENTS } from '../../api/resource.js';
 import type { Event } from '../../api/types/core-v1.js';
 import type { HttpClient } from '../../client/http-client.js';
@@ -59,7 +59,7 @@ async function describeAll(args: readonly string[], flags: Flags, context: CliCo
 }
 
 interface Found {
-  readonly objects: readonly KubeObject[];
+  readonly objects: readonly Stored[];
   readonly missing: readonly ApiError[];
 }
 
@@ -72,7 +72,7 @@ async function objectsOf(
   const all = async (labelSelector?: string) =>
     (await client.list(resource, { namespace, ...(labelSelector === undefined ? {} : { labelSelector }) })).items;
   if (names.length === 0) return { objects: await all(selector), missing: [] };
-  const objects: KubeObject[] = [];
+  const objects: Stored[] = [];
   const missing: ApiError[] = [];
   for (const name of names) {
     try {
@@ -89,8 +89,8 @@ async function objectsOf(
 }
 
 /** The events of an object, oldest first. Nodes have theirs under their name instead of their uid, in any namespace. */
-async function eventsOf(client: HttpClient, object: KubeObject): Promise<Event[]> {
-  const { name = '', namespace = '' } = object.metadata;
+async function eventsOf(client: HttpClient, object: Stored): Promise<Event[]> {
+  const { name, namespace = '' } = object.metadata;
   const fieldSelector = [`involvedObject.name=${name}`, `involvedObject.kind=${object.kind ?? ''}`].join(',');
   const { items } = await client.list(EVENTS, { namespace, fieldSelector });
   const uid = object.metadata.uid;

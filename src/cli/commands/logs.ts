@@ -2,7 +2,7 @@
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { isNotFound } from '../../api/errors.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import { PODS } from '../../api/resource.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { pathOf, type HttpClient } from '../../client/http-client.js';
@@ -166,9 +166,9 @@ async function podNamed(client: HttpClient, namespace: string, name: string, con
 }
 
 /** Running pods first, then by name. */
-const byReadiness = (a: Pod, b: Pod) =>
+const byReadiness = (a: Stored<Pod>, b: Stored<Pod>) =>
   Number(b.status?.phase === 'Running') - Number(a.status?.phase === 'Running') ||
-  ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1);
+  (a.metadata.name < b.metadata.name ? -1 : 1);
 
 /** The pods of a workload or of a Service, as a label selector. */
 function selectorOf({ spec }: KubeObject): string | undefined {

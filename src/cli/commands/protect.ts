@@ -9,7 +9,7 @@ import {
   type Protection,
   type ProtectionSpec,
 } from '../../api/federation/protection.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import { apiVersionOf, NAMESPACES } from '../../api/resource.js';
 import type { Client } from '../../client/client.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
@@ -104,8 +104,8 @@ async function protect(namespace: string, flags: Flags, context: CliContext): Pr
   );
 }
 
-async function change(client: Client, { metadata, spec }: Protection, flags: Flags): Promise<void> {
-  const { name = '', deletionTimestamp } = metadata;
+async function change(client: Client, { metadata, spec }: Stored<Protection>, flags: Flags): Promise<void> {
+  const { name, deletionTimestamp } = metadata;
   const { standby = spec.peer, witness = spec.witness, exclusive } = flags;
   if (deletionTimestamp) throw new CliError(`the protection of "${name}" is being ended`);
   if (standby !== spec.peer || witness !== spec.witness || (exclusive && spec.mode !== 'Exclusive')) {

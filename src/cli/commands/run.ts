@@ -6,7 +6,7 @@ import type { Pod } from '../../api/types/core-v1.js';
 import { safeSuffix, systemRandom } from '../../base/random.js';
 import { DEFAULT_STORAGE_CLASS } from '../../compose/translate/claims.js';
 import { objectName } from '../../compose/translate/names.js';
-import type { KubeObject } from '../../api/object.js';
+import type { Stored } from '../../api/object.js';
 import type { DeployedProject } from '../compose/operations/deployed.js';
 import { OneOffSession } from '../compose/operations/one-off-session.js';
 import { setUp, type Setup } from '../../compose/deploy/one-off-setup.js';
@@ -126,7 +126,7 @@ async function runPod(
   const [timeoutMs, interrupted] = [timeoutOf(flags), new AbortController()];
   const { signal } = interrupted;
   const stopListening = context.onInterrupt?.((exitCode) => interrupted.abort(new SilentExit(exitCode)));
-  const owned: KubeObject[] = [];
+  const owned: Stored[] = [];
   let isKept = false;
   try {
     const pod = await http.create(PODS, wanted);

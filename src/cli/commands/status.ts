@@ -1,5 +1,6 @@
 /** `skein status`: the cluster's state as the queried peer sees it. */
 import { Option, type Command } from 'commander';
+import type { Stored } from '../../api/object.js';
 import { releaseOf } from '../../api/features/version.js';
 import type { ProblemList } from '../../api/problems/problem.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
@@ -44,7 +45,7 @@ export interface ClusterStatus {
   /** Added here from `GET /skein/v1/network`. */
   readonly network?: NetworkReport;
   /** Added here from the Protection objects. */
-  readonly protections?: readonly Protection[];
+  readonly protections?: readonly Stored<Protection>[];
   /** Added here: replicated volumes without a current copy. */
   readonly uncopiedVolumes?: readonly UncopiedVolume[];
   readonly backups?: readonly BackupHealth[];

@@ -16,7 +16,7 @@ import {
 } from '../../api/backups/namespace-plan.js';
 import { unboundClaim } from '../../api/backups/restored-claims.js';
 import { ApiError, isAlreadyExists, isNotFound } from '../../api/errors.js';
-import { controllerOf, type KubeObject } from '../../api/object.js';
+import { controllerOf, type KubeObject, type Stored } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import { NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, type ResourceRef } from '../../api/resource.js';
 import { ANNOTATION } from '../../api/storage/claims.js';
@@ -81,12 +81,12 @@ async function readHistory(client: HttpClient, namespace: string) {
     else if (!isMadeAgain(`${group}/${resource}`))
       gaps.push(`${resource}/${name} ${kind ? 'is no longer in the history' : 'is of a kind that no longer exists'}`);
   }
-  return { former: await askPast<KubeObject>(client, NAMESPACES, '', namespace, query), stored, gaps };
+  return { former: await askPast<Stored>(client, NAMESPACES, '', namespace, query), stored, gaps };
 }
 
 async function observe(client: HttpClient, namespace: string, context: CliContext): Promise<Plan> {
   const { former, stored, gaps } = await readHistory(client, namespace);
-  const { uid = '', annotations } = former.metadata;
+  const { uid, annotations } = former.metadata;
   const present = await find(client, NAMESPACES, former);
   if (present && (present.metadata.deletionTimestamp || present.metadata.annotations?.[UNDELETED] !== uid))
     throw new CliError(
@@ -119,7 +119,7 @@ async function observe(client: HttpClient, namespace: string, context: CliContex
 
 function claimWith(claim: PersistentVolumeClaim, source: ClaimSource<Found>): PersistentVolumeClaim {
   const { metadata, spec } = claim;
-  if (source.type === 'retained') return { ...claim, spec: { ...spec, volumeName: source.volume.metadata.name ?? '' } };
+  if (source.type === 'retained') return { ...claim, spec: { ...spec, volumeName: source.volume.metadata.name } };
   if (source.type !== 'trash') return claim;
   const annotations = { ...metadata.annotations, [ANNOTATION.selectedNode]: source.entry.node };
   return {
@@ -129,7 +129,7 @@ function claimWith(claim: PersistentVolumeClaim, source: ClaimSource<Found>): Pe
   };
 }
 
-async function ensure(client: HttpClient, resource: ResourceRef, object: KubeObject): Promise<KubeObject> {
+async function ensure(client: HttpClient, resource: ResourceRef, object: KubeObject): Promise<Stored> {
   return (
     (await find(client, resource, object)) ??
     client.create(resource, object).catch((error: unknown) => {
@@ -148,13 +148,13 @@ async function giveData(
   if (claim.status?.phase === 'Bound') return;
   if (source.type === 'trash') await restore(client, source.entry, claim, context);
   if (source.type !== 'retained') return;
-  const { name = '', resourceVersion } = source.volume.metadata;
+  const { name, resourceVersion } = source.volume.metadata;
   const claimRef = { uid: claim.metadata.uid, resourceVersion: null };
   await client.patch(PERSISTENTVOLUMES, '', name, 'merge', { metadata: { resourceVersion }, spec: { claimRef } });
 }
 
 async function execute(client: HttpClient, { home, objects, sources }: Plan, context: CliContext): Promise<void> {
-  const { name: namespace = '' } = (await ensure(client, NAMESPACES, home)).metadata;
+  const { name: namespace } = (await ensure(client, NAMESPACES, home)).metadata;
   const uids = new Map<string, string>();
   for (const { resource, object, uid } of objects) {
     const source = sources.get(uid);
@@ -164,7 +164,7 @@ async function execute(client: HttpClient, { home, objects, sources }: Plan, con
       if (resource.kind === 'ServiceAccount' && object.metadata.name === 'default')
         await client.patch(resource, namespace, 'default', 'merge', object);
       if (source) await giveData(client, made as PersistentVolumeClaim, source, context);
-      uids.set(uid, made.metadata.uid ?? '');
+      uids.set(uid, made.metadata.uid);
     } catch (error) {
       // Workloads must not start without their data, passwords or policies.
       if (isPrerequisite(resource) || !(error instanceof ApiError) || error.code >= 500) throw error;

@@ -1,5 +1,6 @@
 /** `skein unprotect`: ends the protection of a namespace. It keeps running where it is. */
 import type { Command } from 'commander';
+import type { Stored } from '../../api/object.js';
 import { isNotFound } from '../../api/errors.js';
 import { PROTECTION_FINALIZER, PROTECTIONS, type Protection } from '../../api/federation/protection.js';
 import type { Client } from '../../client/client.js';
@@ -27,9 +28,9 @@ export function configure(command: Command, context: CliContext): void {
     .action((namespace: string, flags: Flags) => unprotect(namespace, flags, context));
 }
 
-export async function endProtection(client: Client, protection: Protection, force: boolean): Promise<void> {
+export async function endProtection(client: Client, protection: Stored<Protection>, force: boolean): Promise<void> {
   const { metadata, spec, status } = protection;
-  const { name: namespace = '' } = metadata;
+  const { name: namespace } = metadata;
   if (status?.role === 'Standby' && !force) {
     throw new CliError(
       `this cluster is the standby: run the command in cluster ${spec.peer}, or add --force to drop the copy here`,

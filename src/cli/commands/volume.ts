@@ -8,7 +8,7 @@ import { makeDirectories, renameForGood } from '../../base/directories.js';
 import { fromFirst, OUTDATED_COPY_HEADER, sourcesOf, type VolumeSource } from '../../api/backups/volume-sources.js';
 import { isNotFound } from '../../api/errors.js';
 import { NODE_METHODS } from '../../api/node-calls/methods.js';
-import { keyOf } from '../../api/object.js';
+import { keyOf, type Stored } from '../../api/object.js';
 import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../api/resource.js';
 import { claimGroups } from '../../api/storage/claim-groups.js';
 import { nodesOfVolume, boundVolumeOf, isFullyBound, SKEIN_DRIVER, writeLeaseName } from '../../api/storage/claims.js';
@@ -149,7 +149,7 @@ async function loadVolumes(
       const volume = await moved(client, found.volume, moves);
       await client.connection.request({
         method: 'PUT',
-        path: archivePath(await standIn(client, await machineOf(client, volume), moves), volume.metadata.name ?? ''),
+        path: archivePath(await standIn(client, await machineOf(client, volume), moves), volume.metadata.name),
         contentType: 'application/x-tar',
         body: createReadStream(join(directory, file)),
         timeoutMs: 0,
@@ -169,14 +169,14 @@ async function claimsOf(client: HttpClient) {
   return claims.items.map((claim) => ({ claim, volume: boundVolumeOf(claim, (name) => byName.get(name)) }));
 }
 
-const leaseOf = (client: HttpClient, { metadata }: PersistentVolume) =>
-  client.get(LEASES, 'kube-system', writeLeaseName(metadata.name ?? '')).catch((error: unknown) => {
+const leaseOf = (client: HttpClient, { metadata }: Stored<PersistentVolume>) =>
+  client.get(LEASES, 'kube-system', writeLeaseName(metadata.name)).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
     return undefined;
   });
 
 /** The machine that has the volume itself: of those with copies the one that writes to it, or did last. */
-const machineOf = async (client: HttpClient, volume: PersistentVolume) =>
+const machineOf = async (client: HttpClient, volume: Stored<PersistentVolume>) =>
   lastHolderOf(await leaseOf(client, volume)) ?? nodesOfVolume(volume)[0] ?? '';
 
 const archivesPath = (node: string) => `/api/v1/nodes/${node}/proxy/skein/v1/volume-archives`;

@@ -1,4 +1,5 @@
 /** What the removal of a node does to volume data: which volumes must move first, and what would be lost. Pure. */
+import type { Stored } from '../../api/object.js';
 import { mayRunOn } from '../../api/placement/node-rules.js';
 import { isReady } from '../../api/readiness.js';
 import {
@@ -19,7 +20,7 @@ import type { StoredVolumes } from './stored-volumes.js';
 
 export interface ClusterVolumes {
   readonly nodes: readonly Node[];
-  readonly volumes: readonly PersistentVolume[];
+  readonly volumes: readonly Stored<PersistentVolume>[];
   /** The Leases in kube-system. */
   readonly leases: readonly Lease[];
   readonly snapshots: readonly VolumeSnapshotContent[];
@@ -59,7 +60,7 @@ export function planDeparture(cluster: ClusterVolumes, { node, obstacle, isErase
   const losses: string[] = [];
   const warnings: string[] = [];
   for (const volume of cluster.volumes) {
-    const state = copyStateOf(volume, leases.get(writeLeaseName(volume.metadata.name ?? '')), (one) => ready.has(one));
+    const state = copyStateOf(volume, leases.get(writeLeaseName(volume.metadata.name)), (one) => ready.has(one));
     if (!state || (state.writer !== node && !nodesOfVolume(volume).includes(node))) continue;
     const lose = (why: string) => losses.push(`${describeVolume(volume)}: ${why}`);
     const hasCopy = state.current.length > 0;

@@ -2,7 +2,7 @@
 import { isRecord } from '../../base/is-record.js';
 import { sameJson } from '../../base/same-json.js';
 import { FILE_PART } from '../../api/skein/docker-annotations.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { ConfigMap, Container, PersistentVolumeClaim, PodTemplateSpec } from '../../api/types/core-v1.js';
 import { isBlank, requestedBytes } from '../translate/claims.js';
 import {
@@ -24,7 +24,7 @@ const MAX_FIELDS = 12;
 export interface Change {
   readonly wanted: KubeObject;
   /** Undefined for a new object. */
-  readonly live: KubeObject | undefined;
+  readonly live: Stored | undefined;
   readonly fields: readonly ShownField[];
 }
 
@@ -32,7 +32,7 @@ export interface Changes {
   /** The changes by object identity; unchanged objects are absent. */
   readonly changed: ReadonlyMap<string, Change>;
   /** Objects of the project that are no longer in its files. Claims are never among them. */
-  readonly obsolete: readonly KubeObject[];
+  readonly obsolete: readonly Stored[];
 }
 
 export const isData = ({ kind }: KubeObject): boolean => kind === 'ConfigMap' || kind === 'Secret';
@@ -109,7 +109,7 @@ interface Scope {
 export async function planChanges(
   client: ProjectClient,
   translation: Translation,
-  existing: readonly KubeObject[],
+  existing: readonly Stored[],
   { disabled, scratch, extra = [] }: Scope,
 ): Promise<Changes> {
   // To apply a claim would remove the mark of its import.

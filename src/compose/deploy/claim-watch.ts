@@ -2,6 +2,7 @@
  * Sees the claims of one `up` to their volumes: a default size is fitted to the pool, and any other refusal ends the
  * rollout.
  */
+import type { Stored } from '../../api/object.js';
 import { annotationOf, POOL_BYTES } from '../../api/storage/claims.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { Clock } from '../../base/clock.js';
@@ -29,7 +30,7 @@ export class ClaimWatch {
   ) {}
 
   /** Does nothing, and resolves with false, if `live` has changed: it may have got a volume. */
-  async replace(live: PersistentVolumeClaim, wanted: PersistentVolumeClaim): Promise<boolean> {
+  async replace(live: Stored<PersistentVolumeClaim>, wanted: PersistentVolumeClaim): Promise<boolean> {
     if (!isBlank(live) || !(await this.client.discard(live, true))) return false;
     await this.client.remove([live], this.timeoutMs);
     await this.client.apply(wanted);
@@ -40,7 +41,7 @@ export class ClaimWatch {
   async renew(wanted: PersistentVolumeClaim): Promise<void> {
     const deadlineMs = this.clock.monotonicMs() + this.timeoutMs;
     for (;;) {
-      const live = (await this.client.find(wanted)) as PersistentVolumeClaim | undefined;
+      const live = (await this.client.find(wanted)) as Stored<PersistentVolumeClaim> | undefined;
       if (!live) return void (await this.client.apply(wanted));
       if (await this.replace(live, wanted)) return;
       if (!isBlank(live) || this.clock.monotonicMs() > deadlineMs)
@@ -48,11 +49,11 @@ export class ClaimWatch {
     }
   }
 
-  async check(plans: readonly ClaimPlan[], claims: readonly PersistentVolumeClaim[]): Promise<void> {
+  async check(plans: readonly ClaimPlan[], claims: readonly Stored<PersistentVolumeClaim>[]): Promise<void> {
     const waiting = claims.filter(isBlank);
     const events = waiting.length > 0 ? await this.client.warnings() : [];
     for (const live of waiting) {
-      const { name = '', uid = '' } = live.metadata;
+      const { name, uid } = live.metadata;
       const plan = plans.find(({ object }) => object.metadata.name === name);
       const poolBytes = Number(annotationOf(live, POOL_BYTES));
       const bytes = fittedBytes(poolBytes);

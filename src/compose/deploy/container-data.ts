@@ -3,7 +3,7 @@
  * releases did, gave its `VOLUME`s and anonymous volumes no claim. Its node puts them into the trash when it
  * removes the container. Where it cannot, the user must ask for their loss.
  */
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { Container, Pod } from '../../api/types/core-v1.js';
 import { recordedImages } from '../translate/images.js';
 import { IMAGES_ANNOTATION, objectName } from '../translate/names.js';
@@ -27,7 +27,7 @@ export interface Held {
   readonly isChanged: boolean;
 }
 
-export const runningPods = (container: string, pods: readonly Pod[]): Pod[] =>
+export const runningPods = (container: string, pods: readonly Stored<Pod>[]): Stored<Pod>[] =>
   pods.filter(
     (pod) =>
       serviceOf(pod) && pod.status?.phase === 'Running' && pod.spec?.containers.some(({ name }) => name === container),

@@ -52,7 +52,7 @@ export async function findMoves(
     const isMounted = paths.length > 0 && paths.every((path) => service.unnamedPaths.includes(path));
     if (!node || second || live || !isMounted || !reachesTrash(serviceOf(workload), observed)) continue;
     if (await client.trashOf(node).catch(unless(isForbidden)))
-      moves.push({ node, pod: pod.metadata.uid ?? '', paths, service: service.name, workload, claim });
+      moves.push({ node, pod: pod.metadata.uid, paths, service: service.name, workload, claim });
   }
   return moves;
 }

@@ -1,5 +1,5 @@
 /** The plan of `down`. Pure. */
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { Project } from '../read/project.js';
 import { child, isItems, textAt } from '../read/tree.js';
 import { DIRECTORY_ANNOTATION, ONE_OFF_LABEL } from '../translate/names.js';
@@ -17,14 +17,14 @@ export interface DownRequest {
   /** Absent if only the project's name is known. */
   readonly project?: Project | undefined;
   /** The workloads that the user has named; none means all. */
-  readonly named: readonly KubeObject[];
+  readonly named: readonly Stored[];
   readonly volumes?: boolean | undefined;
   readonly removeOrphans?: boolean | undefined;
 }
 
 /** Why Docker would keep the data of this claim at `down --volumes`, if it would. */
-export function reasonToKeep(claim: KubeObject, project: Project | undefined, leaving: readonly KubeObject[]) {
-  const { name = '', annotations } = claim.metadata;
+export function reasonToKeep(claim: Stored, project: Project | undefined, leaving: readonly KubeObject[]) {
+  const { name, annotations } = claim.metadata;
   const volume = project && volumesIn(project).find((one) => one.claim === name);
   if (annotations?.[DIRECTORY_ANNOTATION]) return `it is the directory ${annotations[DIRECTORY_ANNOTATION]}`;
   if (volume?.isExternal ?? originOf(claim)?.isExternal) return 'it is external';
@@ -42,7 +42,7 @@ export function reasonToKeep(claim: KubeObject, project: Project | undefined, le
   return isMounted || isAnonymous ? undefined : 'no enabled service of these files has it';
 }
 
-const announced = (objects: readonly KubeObject[]): Operation[] => [
+const announced = (objects: readonly Stored[]): Operation[] => [
   ...removal(objects),
   ...objects
     .filter((one) => !isData(one))
@@ -62,7 +62,7 @@ export function planDown({ existing, machines }: Observed, request: DownRequest)
   );
   const claims = existing
     .filter(isClaim)
-    .map((claim) => ({ claim, name: claim.metadata.name ?? '' }))
+    .map((claim) => ({ claim, name: claim.metadata.name }))
     .filter(({ name }) => named.length === 0 || named.flatMap(claimsOf).includes(name))
     .map(({ claim, name }) => {
       const user = staying.find((one) => claimsOf(one).includes(name));

@@ -76,7 +76,7 @@ export async function readExposure(client: ProjectClient, existing: readonly Kub
   for (const { metadata } of namespaces) {
     for (const [key, value] of Object.entries(metadata.labels ?? {}))
       if (isNetworkLabel(key))
-        members.set(key, (members.get(key) ?? new Map<string, string>()).set(metadata.name ?? '', value));
+        members.set(key, (members.get(key) ?? new Map<string, string>()).set(metadata.name, value));
   }
   return { ...NEW_PROJECT, ...choices, mayJoin, members };
 }

@@ -8,6 +8,7 @@
  * | `complete` | all claims of the import are verified and replicated | replaces it if another is unfinished, else refuses | removes the mark |
  * | none | an ordinary claim | refuses, unless it has no volume yet | uses it |
  */
+import type { Stored } from '../../api/object.js';
 import { IMPORT_MARK, importMarkOf } from '../../api/storage/imports.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { isBlank } from '../translate/claims.js';
@@ -37,8 +38,8 @@ export function refuseUnfinished(claims: readonly PersistentVolumeClaim[]): void
 }
 
 /** Throws unless an import into the `targets` would overwrite nothing but its own unfinished work. */
-export function refuseOtherData(claims: readonly PersistentVolumeClaim[], targets: readonly string[]): void {
-  const isTarget = ({ metadata }: PersistentVolumeClaim) => targets.includes(metadata.name ?? '');
+export function refuseOtherData(claims: readonly Stored<PersistentVolumeClaim>[], targets: readonly string[]): void {
+  const isTarget = ({ metadata }: Stored<PersistentVolumeClaim>) => targets.includes(metadata.name);
   const isResumed = claims.some(isUnfinished);
   const taken = claims.filter(
     (one) => isTarget(one) && !isBlank(one) && !(isResumed && importMarkOf(one) !== undefined),

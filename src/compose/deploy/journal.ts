@@ -1,5 +1,5 @@
 /** The writes of one `up`, and how to take them back. Claims, and so the data, are never taken back. */
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import { identityOf } from '../translate/translate.js';
 import { isData, templateOf } from './changes.js';
 import { isClaim, isWorkload, type ProjectClient } from './project-client.js';
@@ -41,7 +41,7 @@ export class Journal {
     await this.client.apply(object);
   }
 
-  async remove(objects: readonly KubeObject[]): Promise<void> {
+  async remove(objects: readonly Stored[]): Promise<void> {
     for (const object of objects) this.note(object, object);
     await this.client.remove(objects, this.timeoutMs);
   }

@@ -1,5 +1,5 @@
 /** The plans of `stop`, `start` and `restart`, which keep the settings that are deployed. Pure. */
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import { annotatedList, COPIED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import type { Project } from '../read/project.js';
@@ -29,9 +29,9 @@ function dependenciesOf(workload: KubeObject, project: Project | undefined): rea
 }
 
 /** Groups of workloads, each before those that it depends on. Notes of different `up`s may form a cycle. */
-export function stopOrder(workloads: readonly KubeObject[], project?: Project): KubeObject[][] {
+export function stopOrder(workloads: readonly Stored[], project?: Project): Stored[][] {
   const left = new Map(workloads.map((one) => [one, dependenciesOf(one, project)]));
-  const groups: KubeObject[][] = [];
+  const groups: Stored[][] = [];
   while (left.size > 0) {
     const needed = new Set([...left.values()].flat().map(({ service }) => service));
     const free = [...left.keys()].filter((one) => !needed.has(serviceOf(one)));
@@ -42,7 +42,7 @@ export function stopOrder(workloads: readonly KubeObject[], project?: Project): 
   return groups;
 }
 
-export function withDependencies(chosen: readonly KubeObject[], all: readonly KubeObject[], project?: Project) {
+export function withDependencies(chosen: readonly Stored[], all: readonly Stored[], project?: Project) {
   const needed = new Set(chosen);
   for (const one of needed) {
     const names = dependenciesOf(one, project).map(({ service }) => service);
@@ -70,10 +70,10 @@ export function resumption(object: KubeObject, replicas?: number): Operation {
 }
 
 /** Pods whose containers have exited for good. Their workload replaces them when they are deleted. */
-export const exitedPods = (workload: KubeObject, pods: readonly Pod[]): Pod[] =>
+export const exitedPods = (workload: KubeObject, pods: readonly Stored<Pod>[]): Stored<Pod>[] =>
   pods.filter((pod) => serviceOf(pod) === serviceOf(workload) && isStopped(pod));
 
-function starting(live: KubeObject, pods: readonly Pod[]): Operation[] {
+function starting(live: Stored, pods: readonly Stored<Pod>[]): Operation[] {
   if (hasFinished(live)) {
     const again: Operation = { type: 'apply', object: restorable(live), live: undefined };
     return [...removal([live]), again, ...(isSuspended(live) ? [resumption(live)] : [])];
@@ -82,7 +82,7 @@ function starting(live: KubeObject, pods: readonly Pod[]): Operation[] {
   return [resumption(live, replicasOf(live) || Number(live.metadata.annotations?.[STOPPED]) || 1)];
 }
 
-export function restarting(live: KubeObject, time: string): Operation[] {
+export function restarting(live: Stored, time: string): Operation[] {
   if (hasFinished(live) || isSuspended(live)) return starting(live, []);
   if (live.kind === 'Job') return [...suspension(live), { type: 'await-stop', workloads: [live] }, resumption(live)];
   const patch = { spec: { template: { metadata: { annotations: { [RESTARTED_AT]: time } } } } };
@@ -99,7 +99,7 @@ function copyWarnings(workload: KubeObject): string[] {
 }
 
 export interface Selection {
-  readonly workloads: readonly KubeObject[];
+  readonly workloads: readonly Stored[];
   /** Those that the user has named. */
   readonly named: readonly KubeObject[];
   readonly project?: Project | undefined;
@@ -114,7 +114,7 @@ export function planStop({ workloads, project }: Selection): Plan {
   return { ...EMPTY_PLAN, before, warnings: workloads.flatMap(copyWarnings) };
 }
 
-function planOf({ workloads, project }: Selection, start: Step['start'], of: (live: KubeObject) => Operation[]): Plan {
+function planOf({ workloads, project }: Selection, start: Step['start'], of: (live: Stored) => Operation[]): Plan {
   const before: Operation[] = [];
   const steps: Step[] = [];
   for (const workload of stopOrder(workloads, project).flat().toReversed()) {
@@ -137,7 +137,7 @@ function planOf({ workloads, project }: Selection, start: Step['start'], of: (li
 const isServer = (one: KubeObject) => !hasCompleted(one) && !originOf(one)?.mustFinish;
 
 /** A Job that has completed runs again only if it is named. */
-export function planStart(selection: Selection, pods: readonly Pod[]): Plan {
+export function planStart(selection: Selection, pods: readonly Stored<Pod>[]): Plan {
   const workloads = selection.workloads.filter((one) => !hasCompleted(one) || selection.named.includes(one));
   return planOf({ ...selection, workloads }, 'updated', (live) => starting(live, pods));
 }

@@ -3,6 +3,7 @@
  * minority, where `up` works; so each side of a network partition has its own. A waiter measures the holder's silence
  * on its own clock. A holder that was paused confirms the lock before its next write.
  */
+import type { Stored } from '../../api/object.js';
 import { ApiError, isNotFound } from '../../api/errors.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
@@ -23,7 +24,7 @@ async function acquire({ client, clock, random, report, owner, timeoutMs }: Sess
   const deadlineMs = clock.monotonicMs() + timeoutMs + ABANDONED_MS;
   let seen: { version: string | undefined; sinceMs: number } | undefined;
   for (;;) {
-    let held = (await client.find(wanted)) as ConfigMap | undefined;
+    let held: (Stored & ConfigMap) | undefined = await client.find(wanted);
     try {
       held ??= await client.createOrFind(wanted);
     } catch (error) {

@@ -3,6 +3,7 @@
  * leaves the data.
  */
 import { networkInterfaces } from 'node:os';
+import type { Stored } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import type { ConfigMap, Node, Pod, PodSpec } from '../../api/types/core-v1.js';
 import { isRecord } from '../../base/is-record.js';
@@ -28,7 +29,7 @@ const isHome = (value: unknown): value is Home =>
   isRecord(value) && typeof value['service'] === 'string' && isTexts(value['paths']) && isTexts(value['nodes']);
 
 /** Usable nodes first. Among them this machine, whose paths and ports the file means; then the oldest. */
-export function byPreference(nodes: readonly Node[], ownAddresses: readonly string[]): Node[] {
+export function byPreference(nodes: readonly Stored<Node>[], ownAddresses: readonly string[]): Stored<Node>[] {
   const rankOf = (node: Node) => {
     const isTainted = node.spec?.taints?.some(({ effect }) => effect !== 'PreferNoSchedule');
     const isUsable = isReady(node) && !node.spec?.unschedulable && !isTainted;

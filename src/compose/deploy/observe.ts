@@ -1,5 +1,5 @@
 /** The first step of every command: all that it needs to know about the cluster. Nothing is written. */
-import type { KubeObject } from '../../api/object.js';
+import type { Stored } from '../../api/object.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
 import { objectName } from '../translate/names.js';
@@ -16,7 +16,7 @@ import type { Session } from './session.js';
 /** The translation gets the fields that `TranslateOptions` has too. */
 export interface Observed {
   /** The project's objects, with its claims. */
-  readonly existing: readonly KubeObject[];
+  readonly existing: readonly Stored[];
   /** Its claims, and restored ones that it may take over. */
   readonly claims: readonly PersistentVolumeClaim[];
   readonly foreignClaims?: readonly PersistentVolumeClaim[] | undefined;
@@ -56,9 +56,9 @@ export async function missingClaims(client: ProjectClient, { services, claims }:
 /** The workloads of these services, or of all. Throws if one is not deployed. */
 export function workloadsNamed(
   { project, namespace }: ProjectClient,
-  objects: readonly KubeObject[],
+  objects: readonly Stored[],
   services: readonly string[],
-): KubeObject[] {
+): Stored[] {
   const all = objects.filter(isWorkload);
   if (all.length === 0)
     throw new DeployError(`the project ${printable(project)} is not up in the namespace ${namespace}`);

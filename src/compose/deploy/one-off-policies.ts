@@ -15,7 +15,7 @@ export async function trimExtensions(client: ProjectClient, objects: readonly Ku
   if (oneOffs.length === 0) return;
   const policies = objects.filter(({ kind }) => kind === 'NetworkPolicy') as NetworkPolicy[];
   for (const extension of await client.policies(ONE_OFF_LABEL)) {
-    const { name = '', labels } = extension.metadata;
+    const { name, labels } = extension.metadata;
     const pod = labels?.[ONE_OFF_LABEL] ?? '';
     if (!oneOffs.includes(pod) || !name.startsWith(`${pod}.`)) continue;
     const own = policies.find((one) => name === `${pod}.${serviceOf(one)}`);

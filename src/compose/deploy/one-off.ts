@@ -14,7 +14,7 @@ import {
   RESTART,
 } from '../../api/skein/docker-annotations.js';
 import { isNetworkLabel } from '../../api/skein/compose-networks.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { Container, Pod, PodSpec, Volume, VolumeMount } from '../../api/types/core-v1.js';
 import type { NetworkPolicy, NetworkPolicyPeer } from '../../api/types/networking-v1.js';
 import type { Project } from '../read/project.js';
@@ -175,8 +175,13 @@ export function oneOffPod(service: ServicePlan, wish: OneOffWish, pods: readonly
 }
 
 /** A policy isolates the pods that it selects, so another service's is extended only where it is `existing`. */
-function policiesOf(pod: Pod, service: ServicePlan, { services }: Translation, existing: readonly KubeObject[]) {
-  const { name = '' } = pod.metadata;
+function policiesOf(
+  pod: Stored<Pod>,
+  service: ServicePlan,
+  { services }: Translation,
+  existing: readonly KubeObject[],
+) {
+  const { name } = pod.metadata;
   const podSelector = { matchLabels: { [ONE_OFF_LABEL]: name } };
   const listIn = (peers: readonly NetworkPolicyPeer[] | undefined) =>
     peers?.[0]?.podSelector?.matchExpressions?.[0]?.values;
@@ -209,13 +214,13 @@ function policiesOf(pod: Pod, service: ServicePlan, { services }: Translation, e
 
 /** `pod` has been created. The names of the translation's ConfigMaps and Secrets must be new. */
 export function oneOffObjects(
-  pod: Pod,
+  pod: Stored<Pod>,
   service: ServicePlan,
   translation: Translation,
   existing: readonly KubeObject[],
   isPublished = false,
 ): KubeObject[] {
-  const { name = '', uid = '' } = pod.metadata;
+  const { name, uid } = pod.metadata;
   const { containers = [], volumes = [] } = pod.spec ?? {};
   const sources = volumes.flatMap(({ projected }) => projected?.sources ?? []);
   const used = [

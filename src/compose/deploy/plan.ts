@@ -2,7 +2,7 @@
  * What a command will do to a project. Plans are made by pure functions from what was observed, checked by `rules.ts`,
  * and carried out by `execute.ts`. A command may be interrupted after any operation: its next plan does the rest.
  */
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import type { ClaimPlan } from '../translate/claims.js';
 import type { Home } from '../translate/options.js';
@@ -25,7 +25,7 @@ export type Operation =
   /** A merge patch, which is not taken back. */
   | { readonly type: 'patch'; readonly object: KubeObject; readonly patch: object; readonly endsPods?: true }
   /** Waits until the objects and their pods are gone. With `isFinal`, a failed update does not create them again. */
-  | { readonly type: 'remove'; readonly objects: readonly KubeObject[]; readonly isFinal?: true }
+  | { readonly type: 'remove'; readonly objects: readonly Stored[]; readonly isFinal?: true }
   /** Creates a workload again that had to make way, if its own step has begun already. */
   | { readonly type: 'reapply'; readonly object: KubeObject }
   | { readonly type: 'await-stop'; readonly workloads: readonly KubeObject[] }
@@ -70,10 +70,10 @@ export const operationsOf = ({ before, steps, after }: Plan): Operation[] => [
   ...after,
 ];
 
-export const removedBy = (plan: Plan): KubeObject[] =>
+export const removedBy = (plan: Plan): Stored[] =>
   operationsOf(plan).flatMap((one) => (one.type === 'remove' ? one.objects : []));
 
-export const removal = (objects: readonly KubeObject[]): Operation[] =>
+export const removal = (objects: readonly Stored[]): Operation[] =>
   objects.length > 0 ? [{ type: 'remove', objects, isFinal: true }] : [];
 
 /** Null removes the annotation. */

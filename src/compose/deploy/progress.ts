@@ -3,7 +3,7 @@
  * the nodes' timestamps.
  */
 import { maxRestartsOf, RESTART } from '../../api/skein/docker-annotations.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import { isReady } from '../../api/readiness.js';
 import { moveOf } from '../../api/skein/rebalancing.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -18,7 +18,7 @@ export interface Progress {
   readonly stage: Stage;
   readonly text: string;
   /** The pod that holds it up. */
-  readonly pod?: Pod | undefined;
+  readonly pod?: Stored<Pod> | undefined;
 }
 
 export interface Expectation extends Pick<ServicePlan, 'mayFinish' | 'mustFinish' | 'unhealthySeconds'> {
@@ -89,7 +89,7 @@ export class ProgressJudge {
 
   constructor(private readonly expected: Expectation) {}
 
-  judge(workload: KubeObject, allPods: readonly Pod[], nowMs: number): Progress {
+  judge(workload: KubeObject, allPods: readonly Stored<Pod>[], nowMs: number): Progress {
     const version = templateOf(workload)?.metadata?.annotations?.[VERSION_ANNOTATION];
     const ofService = allPods.filter(
       (pod) =>
@@ -106,7 +106,7 @@ export class ProgressJudge {
     return workload.kind === 'Job' ? this.ofJob(workload, pods, nowMs) : this.ofReplicas(workload, pods, nowMs);
   }
 
-  private ofJob(job: KubeObject, pods: readonly Pod[], nowMs: number): Progress {
+  private ofJob(job: KubeObject, pods: readonly Stored<Pod>[], nowMs: number): Progress {
     const failed = pods.findLast(({ status }) => status?.phase === 'Failed');
     if (hasFailed(job)) return { stage: 'failed', text: exitText(failed), pod: failed };
     const { succeeded = 0 } = (job.status ?? {}) as { succeeded?: number };
@@ -119,11 +119,15 @@ export class ProgressJudge {
     return { stage: isReady(pod) ? 'healthy' : 'started', text: 'running', pod };
   }
 
-  private ofReplicas({ kind, metadata, spec, status }: KubeObject, all: readonly Pod[], nowMs: number): Progress {
+  private ofReplicas(
+    { kind, metadata, spec, status }: KubeObject,
+    all: readonly Stored<Pod>[],
+    nowMs: number,
+  ): Progress {
     const counts = (status ?? {}) as Readonly<Record<string, number | undefined>>;
     if ((counts['observedGeneration'] ?? 0) < (metadata.generation ?? 0)) return { stage: 'waiting', text: 'starting' };
     const pods = all.filter((pod) => pod.status?.phase !== 'Failed');
-    const isOneShot = (pod: Pod) =>
+    const isOneShot = (pod: Stored<Pod>) =>
       this.isNew(pod) && exitOf(pod)?.exitCode === 0 && !pod.spec?.containers[0]?.startupProbe;
     if (this.expected.mayFinish && pods.length > 0 && pods.every(isOneShot))
       return { stage: 'finished', text: 'completed' };
@@ -152,12 +156,12 @@ export class ProgressJudge {
     };
   }
 
-  private failureOf(pod: Pod, isOfJob: boolean, nowMs: number): string | undefined {
+  private failureOf(pod: Stored<Pod>, isOfJob: boolean, nowMs: number): string | undefined {
     const { earlier, maxRestarts } = this.expected;
     if (pod.status?.phase === 'Failed') return this.isNew(pod) && !isOfJob ? exitText(pod) : undefined;
     const isUnwanted = exitOf(pod)?.exitCode !== 0 || pod.spec?.containers[0]?.startupProbe !== undefined;
     if (this.isNew(pod) && isStopped(pod) && isUnwanted) return exitText(pod);
-    const restarts = restartsOf(pod) - (earlier.get(pod.metadata.uid ?? '') ?? 0);
+    const restarts = restartsOf(pod) - (earlier.get(pod.metadata.uid) ?? 0);
     if (restarts >= maxRestarts && !isReady(pod)) return `${exitText(pod)}, and was restarted ${restarts} times`;
     const { waiting } = statusOf(pod)?.state ?? {};
     if (STUCK.test(waiting?.reason ?? '') && this.lasted(pod, 'stuck', nowMs) >= STUCK_MS) return waitingText(pod);
@@ -171,8 +175,8 @@ export class ProgressJudge {
     return isLate ? `its health check did not pass within ${unhealthySeconds}s` : waitingText(pod);
   }
 
-  private isNew({ metadata }: Pod): boolean {
-    return !this.expected.earlier.has(metadata.uid ?? '');
+  private isNew({ metadata }: Stored<Pod>): boolean {
+    return !this.expected.earlier.has(metadata.uid);
   }
 
   private keyOf(pod: Pod, state: string): string {

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.js';
 import { ApiError, isAlreadyExists, isConflict, isForbidden, isNotFound } from '../../api/errors.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import * as resources from '../../api/resource.js';
 import { isTrashRecord, TRASH_PATH, type TrashRecord } from '../../api/storage/trash.js';
 import type { Event, Node, PersistentVolumeClaim, Pod, Secret } from '../../api/types/core-v1.js';
@@ -32,7 +32,9 @@ const KINDS = [
 ];
 
 export const isWorkload = ({ kind }: KubeObject): boolean => WORKLOADS.some((one) => one.kind === kind);
-export const isClaim = (object: KubeObject): object is PersistentVolumeClaim => object.kind === 'PersistentVolumeClaim';
+type ClaimOf<T> = T extends Stored ? Stored<PersistentVolumeClaim> : PersistentVolumeClaim;
+export const isClaim = <T extends KubeObject>(object: T): object is T & ClaimOf<T> =>
+  object.kind === 'PersistentVolumeClaim';
 
 /** A claim of no project that was made from the trash, a snapshot or a backup. Files that name it take it over. */
 export const isRestored = (object: KubeObject): boolean =>
@@ -72,7 +74,7 @@ export class ProjectClient {
    * Returns the objects in an order in which they can be deleted. Throws if another project in the namespace has the
    * same label.
    */
-  async objects(kinds = KINDS): Promise<KubeObject[]> {
+  async objects(kinds = KINDS): Promise<Stored[]> {
     const lists = await Promise.all(kinds.map((kind) => this.list<KubeObject>(kind)));
     const objects = lists.flat().filter(({ metadata }) => !metadata.ownerReferences?.length);
     for (const { metadata } of objects) {
@@ -89,11 +91,11 @@ export class ProjectClient {
   }
 
   /** The objects whose status changes during a rollout. */
-  running(): Promise<KubeObject[]> {
+  running(): Promise<Stored[]> {
     return this.objects([...WORKLOADS, resources.SERVICES, resources.PERSISTENTVOLUMECLAIMS]);
   }
 
-  pods(): Promise<readonly Pod[]> {
+  pods(): Promise<readonly Stored<Pod>[]> {
     return this.list(resources.PODS);
   }
 
@@ -104,13 +106,13 @@ export class ProjectClient {
   }
 
   /** Secrets in the namespace, whoever made them. */
-  async secrets(labelSelector: string): Promise<readonly Secret[]> {
+  async secrets(labelSelector: string): Promise<readonly Stored<Secret>[]> {
     const options = { namespace: this.namespace, labelSelector };
     return (await this.retried(() => this.client.list(resources.SECRETS, options))).items;
   }
 
   /** NetworkPolicies in the namespace, whoever made them. */
-  async policies(labelSelector: string): Promise<readonly NetworkPolicy[]> {
+  async policies(labelSelector: string): Promise<readonly Stored<NetworkPolicy>[]> {
     const options = { namespace: this.namespace, labelSelector };
     return (await this.retried(() => this.client.list(resources.NETWORKPOLICIES, options))).items;
   }
@@ -122,7 +124,7 @@ export class ProjectClient {
   }
 
   /** Undefined for a user who may not list them. */
-  nodes(): Promise<readonly Node[] | undefined> {
+  nodes(): Promise<readonly Stored<Node>[] | undefined> {
     return this.client.list(resources.NODES).then(
       ({ items }) => items,
       (error: unknown) => (isForbidden(error) ? undefined : Promise.reject(error as Error)),
@@ -180,7 +182,7 @@ export class ProjectClient {
   }
 
   /** All namespaces, or the project's own if the user may read no more. */
-  async namespaces(): Promise<readonly KubeObject[]> {
+  async namespaces(): Promise<readonly Stored[]> {
     const all = await this.retried(() => this.client.list(resources.NAMESPACES)).catch(unless(isForbidden));
     if (all) return all.items;
     const own = this.retried(() => this.client.get(resources.NAMESPACES, '', this.namespace));
@@ -211,15 +213,15 @@ export class ProjectClient {
   }
 
   /** Whoever made it. */
-  find(object: KubeObject): Promise<KubeObject | undefined> {
+  find(object: KubeObject): Promise<Stored | undefined> {
     const get = () => this.client.get(resourceOf(object), this.namespace, object.metadata.name ?? '');
     return this.retried(get).catch(unless(isNotFound));
   }
 
   /** Server-side apply; resolves with the object as it is then, or would be. */
-  apply(object: KubeObject, isDryRun = false): Promise<KubeObject> {
+  apply(object: KubeObject, isDryRun = false): Promise<Stored> {
     return this.written(() =>
-      this.client.connection.json<KubeObject>({
+      this.client.connection.json<Stored>({
         method: 'PATCH',
         path: pathOf(resourceOf(object), this.namespace, object.metadata.name),
         query: {
@@ -255,7 +257,7 @@ export class ProjectClient {
   }
 
   /** Resolves with the object that has the name then, whoever made it. */
-  createOrFind(object: KubeObject): Promise<KubeObject | undefined> {
+  createOrFind(object: KubeObject): Promise<Stored | undefined> {
     const created = this.written(() => this.client.create(resourceOf(object), object));
     // An earlier try may have been carried out.
     return created.catch((error: unknown) =>
@@ -264,8 +266,8 @@ export class ProjectClient {
   }
 
   /** Does not wait, and gives a pod no time to stop. False if the object has changed since it was read. */
-  async discard(object: KubeObject, unlessChanged = false): Promise<boolean> {
-    const { name = '', uid = '', resourceVersion = '' } = object.metadata;
+  async discard(object: Stored, unlessChanged = false): Promise<boolean> {
+    const { name, uid, resourceVersion } = object.metadata;
     const options = { preconditions: unlessChanged ? { uid, resourceVersion } : { uid }, gracePeriodSeconds: 0 };
     try {
       await this.written(() => this.client.delete(resourceOf(object), this.namespace, name, options));
@@ -277,10 +279,10 @@ export class ProjectClient {
   }
 
   /** Deletes exactly these objects, not later ones of the same name, and waits until they and their pods are gone. */
-  async remove(objects: readonly KubeObject[], timeoutMs: number): Promise<void> {
+  async remove(objects: readonly Stored[], timeoutMs: number): Promise<void> {
     const deadlineMs = this.clock.monotonicMs() + timeoutMs;
     for (const object of objects) {
-      const { name = '', uid = '' } = object.metadata;
+      const { name, uid } = object.metadata;
       const options = {
         preconditions: { uid },
         propagationPolicy: isWorkload(object) ? 'Foreground' : 'Background',
@@ -298,7 +300,7 @@ export class ProjectClient {
     }
   }
 
-  private async list<T extends KubeObject>(kind: resources.ResourceRef<T>): Promise<readonly T[]> {
+  private async list<T extends KubeObject>(kind: resources.ResourceRef<T>): Promise<readonly Stored<T>[]> {
     const { namespace, labelSelector } = this;
     return (await this.retried(() => this.client.list<T>(kind, { namespace, labelSelector }))).items;
   }

@@ -1,5 +1,5 @@
 /** `rollback`: deploys a recorded version in place of the files. Data stays as it is. */
-import type { KubeObject } from '../../api/object.js';
+import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
 import { objectsOf, type Translation } from '../translate/translate.js';
@@ -24,11 +24,11 @@ export interface RollbackRequest {
   readonly discardContainerData?: true;
 }
 
-const changesFor = (client: ProjectClient, { others }: Version, to: Translation, existing: readonly KubeObject[]) =>
+const changesFor = (client: ProjectClient, { others }: Version, to: Translation, existing: readonly Stored[]) =>
   planChanges(client, to, existing, { disabled: new Set(others), scratch: client.namespace });
 
 /** After an `up` that did not finish, the previous successful one is the last that was recorded. */
-async function chooseVersion(client: ProjectClient, existing: readonly KubeObject[]) {
+async function chooseVersion(client: ProjectClient, existing: readonly Stored[]) {
   const [last, previous] = await readVersions(client);
   const isLast = last !== undefined && differs(await changesFor(client, last, translationOf(last), existing));
   const version = isLast ? last : previous;

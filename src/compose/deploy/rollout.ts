@@ -1,5 +1,5 @@
 /** Carries out a plan: each step when those that it depends on are ready, until all are healthy or one fails. */
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { Pod, Service } from '../../api/types/core-v1.js';
 import { printable } from '../../base/printable.js';
 import type { Condition } from '../translate/dependencies.js';
@@ -164,7 +164,7 @@ export class Rollout {
   }
 
   private async restartCounts(): Promise<Map<string, number>> {
-    return new Map((await this.client.pods()).map((pod) => [pod.metadata.uid ?? '', restartsOf(pod)]));
+    return new Map((await this.client.pods()).map((pod) => [pod.metadata.uid, restartsOf(pod)]));
   }
 
   private async start(step: Step): Promise<void> {
@@ -177,7 +177,7 @@ export class Rollout {
     );
   }
 
-  private async observe(service: Step, objects: readonly KubeObject[], pods: readonly Pod[]): Promise<void> {
+  private async observe(service: Step, objects: readonly KubeObject[], pods: readonly Stored<Pod>[]): Promise<void> {
     const { name, workload } = service;
     const live = objects.find((one) => identityOf(one) === identityOf(workload));
     const judge = this.judges.get(name);
@@ -191,7 +191,7 @@ export class Rollout {
     if (progress.stage === 'failed') throw await this.failure(name, live, progress);
     if (progress.stage === 'finished') this.finished.add(name);
     // `start` and `restart` have the deployed workload, whose settings they keep.
-    if (progress.stage === 'finished' && !this.observed.existing.includes(workload)) {
+    if (progress.stage === 'finished' && !this.observed.existing.some((one) => one === workload)) {
       this.session.report.warning(
         `Warning: ${name} exited with 0 and is scaled to 0; set restart: "no" to run it exactly once\n`,
       );
@@ -205,12 +205,12 @@ export class Rollout {
    * False while a load balancer may still get its address. One that was refused fails; without a controller there is
    * nothing to wait for.
    */
-  private async checkAddresses(objects: readonly KubeObject[]): Promise<boolean> {
+  private async checkAddresses(objects: readonly Stored[]): Promise<boolean> {
     const nowMs = this.session.clock.monotonicMs();
     const applied = operationsOf(this.plan).flatMap((one) => (one.type === 'apply' ? [identityOf(one.object)] : []));
     let isSettled = true;
     for (const { metadata } of objects.filter((one) => lacksAddress(one) && applied.includes(identityOf(one)))) {
-      const { uid = '', name } = metadata;
+      const { uid, name } = metadata;
       const sinceMs = this.unaddressedSinceMs.get(uid) ?? nowMs;
       this.unaddressedSinceMs.set(uid, sinceMs);
       isSettled &&= nowMs - sinceMs > ADDRESS_MS;
@@ -236,7 +236,7 @@ export class Rollout {
       .map(({ reason, message = '' }) => `${reason}: ${message.trim()}`);
     const status = pod && statusOf(pod);
     const isBetweenRuns = status?.state?.waiting !== undefined;
-    const log = pod && status ? await this.client.logTail(pod.metadata.name ?? '', status.name, isBetweenRuns) : '';
+    const log = pod && status ? await this.client.logTail(pod.metadata.name, status.name, isBetweenRuns) : '';
     const lines = [
       ...[...new Set(events)].slice(-3),
       ...log

@@ -1,5 +1,5 @@
 /** `up`: observe, resolve the images, plan, and execute. A dry run ends after the plan. */
-import type { KubeObject } from '../../api/object.js';
+import type { Stored } from '../../api/object.js';
 import type { PersistentVolumeClaim } from '../../api/types/core-v1.js';
 import { rfc3339Micro } from '../../base/clock.js';
 import { printable } from '../../base/printable.js';
@@ -64,7 +64,7 @@ export interface UpRequest {
   readonly dockerData?: (claims: readonly ClaimPlan[]) => Promise<string[]>;
 }
 
-const deployedAs = ({ workload }: ServicePlan, existing: readonly KubeObject[]) =>
+const deployedAs = ({ workload }: ServicePlan, existing: readonly Stored[]) =>
   existing.filter((one) => isWorkload(one) && serviceOf(one) === serviceOf(workload));
 
 export function neededIn(whole: Translation, { services, deps }: Pick<UpRequest, 'services' | 'deps'>): ServicePlan[] {

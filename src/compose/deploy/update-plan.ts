@@ -1,5 +1,5 @@
 /** The plan that brings services to a translation, for `up`, `run` and `rollback`. Pure. */
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { Service } from '../../api/types/core-v1.js';
 import { ORIGIN_ANNOTATION, REPLACED_JOB_ANNOTATION } from '../translate/names.js';
 import { identityOf, objectsOf, type ServicePlan, type Translation } from '../translate/translate.js';
@@ -33,7 +33,7 @@ export interface Update {
  * Workloads that must be gone before `workload` starts: the same service under another kind or name, and whatever hands
  * a volume over to it, as a renamed database does.
  */
-export function predecessorsOf(workload: KubeObject, { services }: Translation, candidates: readonly KubeObject[]) {
+export function predecessorsOf(workload: KubeObject, { services }: Translation, candidates: readonly Stored[]) {
   const storage = storageOf(workload);
   return candidates.filter((other) => {
     if (!isWorkload(other) || hasFinished(other) || identityOf(other) === identityOf(workload)) return false;

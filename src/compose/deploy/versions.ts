@@ -5,7 +5,7 @@
  */
 import { gunzipSync, gzipSync } from 'node:zlib';
 import * as z from 'zod';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import { CLUSTER_REGISTRY } from '../../api/registry/names.js';
 import type { Pod, Secret } from '../../api/types/core-v1.js';
 import { rfc3339 } from '../../base/clock.js';
@@ -76,25 +76,25 @@ export interface Version {
   readonly time: string;
 }
 
-interface Stored {
+interface StoredVersion {
   readonly number: number;
   readonly parts: readonly Secret[];
 }
 
 /** The name of a part is `PROJECT.version.NUMBER.RANDOM.INDEX.COUNT`. */
-function placeOf({ metadata: { name = '' } }: Secret) {
+function placeOf({ metadata: { name } }: Stored<Secret>) {
   const [, , number, id, index, count] = name.split('.');
   return { number: Number(number), key: `${number}.${id}`, index: Number(index), count: Number(count) };
 }
 
-async function partsOf(client: ProjectClient): Promise<Secret[]> {
+async function partsOf(client: ProjectClient): Promise<Stored<Secret>[]> {
   const parts = await client.secrets(`${RECORD_LABEL}=${objectName(client.project)}`);
   return parts.filter(({ metadata }) => metadata.annotations?.[PROJECT_ANNOTATION] === client.project);
 }
 
 /** The complete versions, newest first. */
-function storedIn(secrets: readonly Secret[]): Stored[] {
-  const created = ({ parts }: Stored) => parts[0]?.metadata.creationTimestamp;
+function storedIn(secrets: readonly Stored<Secret>[]): StoredVersion[] {
+  const created = ({ parts }: StoredVersion) => parts[0]?.metadata.creationTimestamp;
   return [...groupBy(secrets, (secret) => placeOf(secret).key).values()]
     .map((parts) => parts.toSorted((a, b) => placeOf(a).index - placeOf(b).index))
     .filter((parts) => parts.every((part, at) => placeOf(part).index === at && placeOf(part).count === parts.length))
@@ -103,7 +103,7 @@ function storedIn(secrets: readonly Secret[]): Stored[] {
 }
 
 /** Undefined if the record is damaged. */
-function decoded({ parts }: Stored, project: string): Version | undefined {
+function decoded({ parts }: StoredVersion, project: string): Version | undefined {
   const bytes = Buffer.concat(parts.map(({ data }) => Buffer.from(data?.['part'] ?? '', 'base64')));
   try {
     const raw: unknown = JSON.parse(gunzipSync(bytes, { maxOutputLength: MAX_BYTES }).toString());
@@ -187,7 +187,7 @@ function isSameVersion(a: Omit<Version, 'time'>, b: Version): boolean {
 }
 
 /** The cluster's registry deletes an image that no workload names, so a ReplicaSet without replicas names these. */
-function imageHolder({ services }: Version, { metadata: { name = '', uid = '' } }: KubeObject): KubeObject | undefined {
+function imageHolder({ services }: Version, { metadata: { name, uid } }: Stored): KubeObject | undefined {
   const images = services.flatMap(({ workload }) => containersOf(workload).map(({ image = '' }) => image));
   const own = [...new Set(images.filter((image) => image.startsWith(`${CLUSTER_REGISTRY}/`)))];
   if (own.length === 0) return undefined;

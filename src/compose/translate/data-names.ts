@@ -3,7 +3,7 @@
  * which a rollback returns to, keep theirs. The name is random: pods show it, and a hash of the content would let their
  * readers test guesses of a password.
  */
-import type { KubeObject } from '../../api/object.js';
+import type { Stored } from '../../api/object.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import { safeSuffix, type Random } from '../../base/random.js';
 import { compareText } from '../../base/text-order.js';
@@ -18,10 +18,10 @@ const keyOf = (kind: string | undefined, prefix: string, { data, binaryData }: D
   JSON.stringify([kind, prefix, sorted(data), sorted(binaryData)]);
 
 /** Content that one of the `live` objects has keeps that object's name. */
-export function dataNames(live: readonly KubeObject[], random: Random): DataNames {
+export function dataNames(live: readonly Stored[], random: Random): DataNames {
   const names = new Map<string, string>();
   for (const { kind, metadata, ...content } of live) {
-    const { name = '' } = metadata;
+    const { name } = metadata;
     if (kind === 'ConfigMap' || kind === 'Secret')
       names.set(keyOf(kind, name.slice(0, name.lastIndexOf('-')), content as Data), name);
   }

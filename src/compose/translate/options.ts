@@ -1,5 +1,5 @@
 /** The translation's inputs besides the project's files: the command line, and the cluster's state. */
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import type { ImageReport } from '../../api/skein/image-settings.js';
 import type { Node, PersistentVolumeClaim, Pod } from '../../api/types/core-v1.js';
 import type { DataNames } from './data-names.js';
@@ -25,9 +25,9 @@ export interface Home {
 
 export interface Machines {
   /** The best one for a new service first. Undefined for a user who may not list them. */
-  readonly nodes: readonly Node[] | undefined;
+  readonly nodes: readonly Stored<Node>[] | undefined;
   /** The project's pods. */
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   readonly homes: readonly Home[];
 }
 

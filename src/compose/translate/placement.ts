@@ -159,7 +159,7 @@ function machineOf({ drafts, claims, paths }: Group, machines: Machines, context
     placesWith(paths, pods),
     claims.length > 0 ? drafts.flatMap((draft) => nodesOf(pods, draft)) : [],
     claims.flatMap((name) => context.claims.placeOf(name)?.node ?? []),
-    nodes.filter((node) => drafts.every((draft) => fits(draft, node))).map(({ metadata }) => metadata.name ?? ''),
+    nodes.filter((node) => drafts.every((draft) => fits(draft, node))).map(({ metadata }) => metadata.name),
   ).slice(0, 1);
 }
 
@@ -210,7 +210,7 @@ function prefer({ drafts }: Group, { nodes = [], pods }: Machines): void {
   const values = firstOf(
     distinct(own.flatMap(preferredBy)),
     hasLoopback ? [] : drafts.flatMap((draft) => nodesOf(pods, draft)),
-    nodes.filter((node) => drafts.every((draft) => fits(draft, node))).map(({ metadata }) => metadata.name ?? ''),
+    nodes.filter((node) => drafts.every((draft) => fits(draft, node))).map(({ metadata }) => metadata.name),
   ).slice(0, 1);
   if (values.length === 0) return;
   const preference = { matchExpressions: [{ key: HOSTNAME, operator: 'In' as const, values }] };

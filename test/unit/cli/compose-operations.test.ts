@@ -1,5 +1,6 @@
 /** The decisions of `skein run`, `rollback`, `ps` and `logs` for Compose projects. */
 import assert from 'node:assert/strict';
+import type { Stored } from '../../../src/api/object.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
 import { containerRows } from '../../../src/cli/compose/operations/containers.js';
 import { oneOffObjects, oneOffPod } from '../../../src/compose/deploy/one-off.js';
@@ -10,9 +11,10 @@ import { translated, type Json } from '../compose/project.js';
 import { execAsRefusal } from '../../../src/api/skein/exec-as.js';
 import { EMPTY_PLAN, removal, type Operation } from '../../../src/compose/deploy/plan.js';
 import { refusalsOf } from '../../../src/compose/deploy/rules.js';
+import { stored } from '../../support/stored.js';
 
 const DIGEST = `sha256:${'a'.repeat(64)}`;
-const podOf = ({ spec }: Json, nodeName: string, status: Json = {}): Pod => ({
+const podOf = ({ spec }: Json, nodeName: string, status: Json = {}): Stored<Pod> => ({
   metadata: { ...spec.template.metadata, name: 'pod' },
   spec: { ...spec.template.spec, nodeName },
   status,
@@ -80,7 +82,7 @@ networks: {front: , back: {internal: true}}`);
     const other = translated('services: {tool: {image: a, networks: [back]}}\nnetworks: {back: {internal: true}}');
     const [tool] = other.translation.services;
     const pod = oneOffPod(tool!, { name: 'once', stdin: false, tty: false, isAttached: false }, []);
-    const policies: Json[] = oneOffObjects(pod, tool!, other.translation, objectsOf(translation));
+    const policies: Json[] = oneOffObjects(stored(pod), tool!, other.translation, objectsOf(translation));
     assert.deepEqual(
       policies.map(({ metadata }) => metadata.name),
       ['once', 'once.db'],

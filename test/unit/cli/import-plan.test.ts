@@ -8,6 +8,7 @@ import { receiversFor } from '../../../src/cli/compose/import/receivers.js';
 import { sized } from '../../../src/cli/compose/import/sizes.js';
 import { translate } from '../../../src/compose/translate/translate.js';
 import { DIRECTORY, imagesWith, read, translated, type Json } from '../compose/project.js';
+import { stored } from '../../support/stored.js';
 
 const GIB = 2 ** 30;
 const [ANONYMOUS, OTHER] = ['a'.repeat(64), 'b'.repeat(64)];
@@ -242,7 +243,7 @@ volumes: {a: {}, b: {}, c: {}, kept: {}, new: {}}`);
 
 describe('the claims of an import', () => {
   const claim = (name: string, mark?: string, spec: object = { volumeName: 'pv' }) =>
-    withMark({ metadata: { name, namespace: 'shop' }, spec }, mark);
+    stored(withMark({ metadata: { name, namespace: 'shop' }, spec }, mark));
 
   it('keep a plain up away until all are complete', () => {
     refuseUnfinished([claim('a'), claim('b', 'complete')]);

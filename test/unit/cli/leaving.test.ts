@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
+import type { Stored } from '../../../src/api/object.js';
 import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../../src/api/resource.js';
 import { BEHIND, COPIES, SKEIN_DRIVER, writeLeaseName } from '../../../src/api/storage/claims.js';
 import { LAST_HOLDER } from '../../../src/api/storage/current-copies.js';
@@ -17,29 +18,31 @@ import { ManualClock } from '../../simulator/manual-clock.js';
 import { MemoryClient } from '../../simulator/memory-client.js';
 import { HOLDERS } from '../../../src/api/storage/holder-reports.js';
 import { COPIED_AT } from '../../../src/api/storage/lease-notes.js';
+import { stored } from '../../support/stored.js';
 
 const node = (name: string, isReady = true): Node => ({
   metadata: { name },
   status: { conditions: [{ type: 'Ready', status: isReady ? 'True' : 'Unknown' }] },
 });
 const SPEC = { csi: { driver: SKEIN_DRIVER, volumeHandle: 'v' }, claimRef: { namespace: 'ns', name: 'data' } };
-const replicated = (homes: string, behind?: string): PersistentVolume => ({
-  metadata: { name: 'v', annotations: { [COPIES]: homes, ...(behind ? { [BEHIND]: behind } : {}) } },
-  spec: SPEC,
-});
-const local = (home: string): PersistentVolume => {
+const replicated = (homes: string, behind?: string) =>
+  stored<PersistentVolume>({
+    metadata: { name: 'v', annotations: { [COPIES]: homes, ...(behind ? { [BEHIND]: behind } : {}) } },
+    spec: SPEC,
+  });
+const local = (home: string): Stored<PersistentVolume> => {
   const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In' as const, values: [home] }];
-  return {
+  return stored<PersistentVolume>({
     metadata: { name: 'v' },
     spec: { ...SPEC, nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions }] } } },
-  };
+  });
 };
 const lease = (writer: string, isHeld = true): Lease => ({
   metadata: { namespace: 'kube-system', name: writeLeaseName('v'), annotations: { [LAST_HOLDER]: writer } },
   spec: { holderIdentity: isHeld ? writer : '' },
 });
 const LEAVING: Leaving = { node: 'a', obstacle: undefined, isErased: true };
-const clusterOf = (volume: PersistentVolume, held?: Lease, nodes = [node('a'), node('b')]): ClusterVolumes => ({
+const clusterOf = (volume: Stored<PersistentVolume>, held?: Lease, nodes = [node('a'), node('b')]): ClusterVolumes => ({
   nodes,
   volumes: [volume],
   leases: held ? [held] : [],
@@ -88,7 +91,10 @@ describe('a machine that leaves', () => {
   }
 
   it('is the last sound holder if the writer reports damage', () => {
-    const volume = { metadata: { name: 'v', annotations: { [COPIES]: 'a,b', [HOLDERS]: 'b/Damaged/' } }, spec: SPEC };
+    const volume = stored({
+      metadata: { name: 'v', annotations: { [COPIES]: 'a,b', [HOLDERS]: 'b/Damaged/' } },
+      spec: SPEC,
+    });
     assert.match(planDeparture(clusterOf(volume, lease('b')), LEAVING).losses.join(), /b wrote it last.*Damaged/);
     assert.deepEqual(planDeparture(clusterOf(volume, lease('a', false)), LEAVING).moving, [volume]);
   });

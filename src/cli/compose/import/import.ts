@@ -5,6 +5,7 @@
  * first byte was read. So the claims together show the project at one moment, or no service starts.
  */
 import { opendirSync } from 'node:fs';
+import type { Stored } from '../../../api/object.js';
 import { IMPORT_COMMAND, importMarkOf, type TreeDigest } from '../../../api/storage/imports.js';
 import type { PersistentVolumeClaim, Pod } from '../../../api/types/core-v1.js';
 import type { Project } from '../../../compose/read/project.js';
@@ -186,7 +187,7 @@ export class Import {
   /** Keeps a claim of an interrupted import from the same files. Any other goes to its machine's trash. */
   private async claim({ name, plan, bytes, fingerprint }: Job): Promise<void> {
     const { client, timeoutMs } = this.deps;
-    const live = (await client.find(plan.object)) as PersistentVolumeClaim | undefined;
+    const live = (await client.find(plan.object)) as Stored<PersistentVolumeClaim> | undefined;
     if (live && !isBlank(live)) {
       if (importMarkOf(live) === undefined) throw new CliError(`the claim ${name} changed meanwhile`);
       const size = requestedBytes(live);
@@ -282,7 +283,7 @@ export class Import {
     }
   }
 
-  private async liveClaim({ name, plan }: Job): Promise<PersistentVolumeClaim> {
+  private async liveClaim({ name, plan }: Job): Promise<Stored<PersistentVolumeClaim>> {
     const live = await this.deps.client.find(plan.object);
     if (!live || !isClaim(live) || live.metadata.deletionTimestamp)
       throw new CliError(`the claim ${name} was deleted by somebody else`);
@@ -297,7 +298,7 @@ export class Import {
     const { resources = {}, accessModes = [] } = live.spec ?? {};
     const same = {
       ...object,
-      metadata: { ...metadata, uid: live.metadata.uid ?? '' },
+      metadata: { ...metadata, uid: live.metadata.uid },
       spec: { ...spec, resources, accessModes },
     };
     await this.deps.client.apply(withMark(same, mark));

@@ -1,5 +1,5 @@
 /** The state of a project's containers, in the words of `docker compose ps`. Pure. */
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import type { Container, Pod, Service } from '../../../api/types/core-v1.js';
 import { compareText } from '../../../base/text-order.js';
@@ -75,7 +75,11 @@ function portsOf(pod: Pod, { name, ports = [] }: Container, services: readonly S
 }
 
 /** `objects` has the project's workloads and Services. A service without any pod gets a row too. */
-export function containerRows(objects: readonly KubeObject[], allPods: readonly Pod[], nowMs: number): ContainerRow[] {
+export function containerRows(
+  objects: readonly KubeObject[],
+  allPods: readonly Stored<Pod>[],
+  nowMs: number,
+): ContainerRow[] {
   const written = new Map(Array.from(recordedImages(objects).keys(), (key) => [objectName(key), key]));
   const services = objects.filter(({ kind }) => kind === 'Service') as Service[];
   const pods = inOrder(allPods.filter((pod) => !isInspection(pod)));
@@ -86,7 +90,7 @@ export function containerRows(objects: readonly KubeObject[], allPods: readonly 
   const running = pods.flatMap((pod) =>
     [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])].map((container) => ({
       ...rowOf(container, conditionOf(pod, container, nowMs)),
-      Name: pod.metadata.name ?? '',
+      Name: pod.metadata.name,
       Node: pod.spec?.nodeName ?? '',
       Ports: portsOf(pod, container, services),
     })),

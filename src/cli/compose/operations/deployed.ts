@@ -3,7 +3,7 @@
  * project's name, so `--project-name` does as well. A service is a container of that name, because some share a pod.
  */
 import { isForbidden, isNotFound } from '../../../api/errors.js';
-import type { KubeObject } from '../../../api/object.js';
+import type { KubeObject, Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
 import { PODS } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
@@ -26,8 +26,8 @@ import { loadProject, namespaceOf } from '../project.js';
 export const isOneOff = ({ metadata }: Pod): boolean => metadata.labels?.[ONE_OFF_LABEL] !== undefined;
 
 /** By name, with `db-2` before `db-10`. */
-export const inOrder = (pods: readonly Pod[]): Pod[] =>
-  pods.toSorted((a, b) => (a.metadata.name ?? '').localeCompare(b.metadata.name ?? '', 'en', { numeric: true }));
+export const inOrder = (pods: readonly Stored<Pod>[]): Stored<Pod>[] =>
+  pods.toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name, 'en', { numeric: true }));
 
 export const containerNamesOf = (workloads: readonly KubeObject[]): string[] => [
   ...new Set(workloads.flatMap(containersOf).map(({ name }) => name)),

@@ -1,4 +1,5 @@
 /** Follows the pod of `skein run` from its creation to its exit code. */
+import type { Stored } from '../../../api/object.js';
 import { PODS } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { pathOf } from '../../../client/http-client.js';
@@ -36,7 +37,7 @@ export class OneOffSession {
 
   constructor(
     private readonly project: DeployedProject,
-    private readonly pod: Pod,
+    private readonly pod: Stored<Pod>,
     private readonly options: SessionOptions,
     private readonly context: CliContext,
   ) {
@@ -55,7 +56,7 @@ export class OneOffSession {
     for (; !(await this.tryAttach(await this.look(), connection)); await this.pause());
     for (; ; await this.pause()) {
       const { exitCode, message } = statusOf(await this.look())?.state?.terminated ?? {};
-      if (exitCode && message) this.say(this.pod.metadata.name ?? '', message);
+      if (exitCode && message) this.say(this.pod.metadata.name, message);
       if (exitCode !== undefined) return exitCode;
     }
   }
@@ -94,7 +95,7 @@ export class OneOffSession {
 
   /** The pod as it is now. Throws if its container will not start, or has been lost. */
   private async look(): Promise<Pod> {
-    const { name = '', uid } = this.pod.metadata;
+    const { name, uid } = this.pod.metadata;
     const pod = (await this.project.client.find(this.pod)) as Pod | undefined;
     this.options.signal.throwIfAborted();
     if (!pod || pod.metadata.uid !== uid) throw new CliError(`the pod ${name} was deleted by somebody else`);
