@@ -93,7 +93,7 @@ const Badge = ({ count, bad }: { readonly count: number; readonly bad: boolean }
 function Namespaces(): JSX.Element {
   const { namespace, api } = useApp();
   const found = useObjects(NAMESPACES);
-  const names = found.all.value.map(({ metadata }) => metadata.name ?? '').toSorted();
+  const names = found.all.value.map(({ metadata }) => metadata.name).toSorted();
   // A user who may not list namespaces has to know the name; a ServiceAccount mostly sees its own.
   const forbidden = found.failure.value?.code === 403 && names.length === 0;
   useEffect(() => {

@@ -1,6 +1,6 @@
 /** Everything that runs pods, whatever its kind, and what can be done with it. */
 import { useMemo } from 'preact/hooks';
-import type { KubeObject } from '../api/object.js';
+import type { Stored } from '../api/object.js';
 import { rfc3339 } from './model/time.js';
 import { useObjects, type App } from './app.js';
 import { CRON_JOBS, DAEMON_SETS, DEPLOYMENTS, JOBS, STATEFUL_SETS } from './kinds.js';
@@ -15,8 +15,8 @@ export const WORKLOAD_KINDS: Readonly<Record<string, KindOf>> = {
   CronJob: CRON_JOBS,
 };
 
-const withKind = (kind: string, objects: readonly KubeObject[]) =>
-  objects.map((object) => ({ ...object, kind }) as WorkloadObject);
+const withKind = (kind: string, objects: readonly Stored[]) =>
+  objects.map((object) => ({ ...object, kind }) as Stored<WorkloadObject>);
 
 export function useWorkloads(namespace?: string) {
   const options = namespace === undefined ? {} : { namespace };
@@ -43,10 +43,10 @@ export function useWorkloads(namespace?: string) {
   };
 }
 
-const pathTo = ({ kind, metadata }: WorkloadObject, subresource?: string): string =>
-  pathOf(WORKLOAD_KINDS[kind] as KindOf, metadata.namespace ?? '', metadata.name ?? '', subresource);
+const pathTo = ({ kind, metadata }: Stored<WorkloadObject>, subresource?: string): string =>
+  pathOf(WORKLOAD_KINDS[kind] as KindOf, metadata.namespace, metadata.name, subresource);
 
-export const scale = ({ api }: App, object: WorkloadObject, replicas: number): Promise<unknown> =>
+export const scale = ({ api }: App, object: Stored<WorkloadObject>, replicas: number): Promise<unknown> =>
   api.json(pathTo(object, 'scale'), {
     method: 'PATCH',
     type: 'application/merge-patch+json',
@@ -54,7 +54,7 @@ export const scale = ({ api }: App, object: WorkloadObject, replicas: number): P
   });
 
 /** Restarts a workload as `kubectl rollout restart` does. */
-export const restart = ({ api, clock }: App, object: WorkloadObject): Promise<unknown> => {
+export const restart = ({ api, clock }: App, object: Stored<WorkloadObject>): Promise<unknown> => {
   const annotations = { 'kubectl.kubernetes.io/restartedAt': rfc3339(clock.nowMs()) };
   return api.json(pathTo(object), {
     method: 'PATCH',
@@ -63,5 +63,5 @@ export const restart = ({ api, clock }: App, object: WorkloadObject): Promise<un
   });
 };
 
-export const change = ({ api }: App, object: WorkloadObject, { type, body }: { type: string; body: unknown }) =>
+export const change = ({ api }: App, object: Stored<WorkloadObject>, { type, body }: { type: string; body: unknown }) =>
   api.json(pathTo(object), { method: 'PATCH', type, body });

@@ -1,4 +1,5 @@
 /** Where a Service is reached, and where it leads. */
+import type { Stored } from '../../api/object.js';
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
 import type { Ingress } from '../../api/types/networking-v1.js';
@@ -22,8 +23,8 @@ export interface End {
 const portText = ({ port, name }: { readonly port: number; readonly name?: string }) =>
   name ? `${port} (${name})` : `${port}`;
 
-export function waysTo({ metadata, spec, status }: Service, ingresses: readonly Ingress[]): Way[] {
-  const { name = '', namespace = '' } = metadata;
+export function waysTo({ metadata, spec, status }: Stored<Service>, ingresses: readonly Stored<Ingress>[]): Way[] {
+  const { name, namespace } = metadata;
   const ports = spec?.ports ?? [];
   const list = ports.map(portText).join(', ');
   if (spec?.type === 'ExternalName')
@@ -45,13 +46,13 @@ export function waysTo({ metadata, spec, status }: Service, ingresses: readonly 
   ];
 }
 
-function ingressWays({ spec, metadata }: Ingress, service: string): Way[] {
+function ingressWays({ spec, metadata }: Stored<Ingress>, service: string): Way[] {
   const secure = (host: string) => spec?.tls?.some(({ hosts }) => hosts?.includes(host));
   return (spec?.rules ?? []).flatMap(({ host, http }) =>
     (http?.paths ?? [])
       .filter(({ backend }) => backend.service?.name === service)
       .map(({ path = '/' }): Way => {
-        const from = `by Ingress ${metadata.name ?? ''}`;
+        const from = `by Ingress ${metadata.name}`;
         if (!host) return { from, address: `any host${path}` };
         const address = `${secure(host) ? 'https' : 'http'}://${host}${path}`;
         return host.startsWith('*') ? { from, address } : { from, address, href: address };

@@ -4,7 +4,7 @@
 import { signal } from '@preact/signals';
 import { parseJson } from '../../base/json.js';
 import type { PageClock } from '../page-clock.js';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import { ApiFailure, type Api } from './api.js';
 import { eachLine } from './json-lines.js';
 
@@ -30,12 +30,12 @@ export interface CollectionDeps {
   readonly clock: PageClock;
 }
 
-const nameOf = ({ metadata }: KubeObject) => `${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
+const nameOf = ({ metadata }: Stored) => `${metadata.namespace ?? ''}/${metadata.name}`;
 
 export class Collection<T extends KubeObject> {
-  private readonly items = new Map<string, T>();
+  private readonly items = new Map<string, Stored<T>>();
   /** All objects in no order; a new array whenever something has changed. */
-  readonly all = signal<readonly T[]>([]);
+  readonly all = signal<readonly Stored<T>[]>([]);
   /** Whether everything has been listed once. */
   readonly complete = signal(false);
   readonly failure = signal<ApiFailure | undefined>(undefined);
@@ -107,7 +107,7 @@ export class Collection<T extends KubeObject> {
     let next = '';
     for (;;) {
       const path = this.pathWith(`limit=${PAGE}${next === '' ? '' : `&continue=${encodeURIComponent(next)}`}`);
-      const { metadata, items } = await this.deps.api.json<List<T>>(path, { signal: ended });
+      const { metadata, items } = await this.deps.api.json<List<Stored<T>>>(path, { signal: ended });
       for (const item of items) {
         seen.add(nameOf(item));
         this.put(item);
@@ -132,7 +132,7 @@ export class Collection<T extends KubeObject> {
     try {
       await eachLine(response, (line) => {
         if (line === '') return;
-        const { type, object } = parseJson(line) as WatchEvent<T>;
+        const { type, object } = parseJson(line) as WatchEvent<Stored<T>>;
         if (type === 'ERROR') {
           const { code, reason, message } = object as unknown as ApiFailure;
           throw new ApiFailure(code, reason, message);
@@ -150,7 +150,7 @@ export class Collection<T extends KubeObject> {
     return revision;
   }
 
-  private put(object: T): void {
+  private put(object: Stored<T>): void {
     // This field is long, and lists do not use it.
     delete object.metadata.managedFields;
     this.items.set(nameOf(object), object);

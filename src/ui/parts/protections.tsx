@@ -1,5 +1,6 @@
 /** Protected namespaces: where each runs, and whether its standby could take over. */
 import type { JSX } from 'preact';
+import type { Stored } from '../../api/object.js';
 import { conditionOf, PROTECTIONS, SERVING, STANDBY_READY, type Protection } from '../../api/federation/protection.js';
 import { State } from './small.js';
 import { Table, type Column } from './table.js';
@@ -7,7 +8,7 @@ import { usePolled } from './use-polled.js';
 
 const PATH = `/apis/${PROTECTIONS.group}/${PROTECTIONS.version}/${PROTECTIONS.resource}`;
 
-const nameOf = ({ metadata }: Protection) => metadata.name ?? '';
+const nameOf = ({ metadata }: Stored<Protection>) => metadata.name;
 
 function Role({ protection }: { readonly protection: Protection }): JSX.Element {
   const { role = 'unknown', phase } = protection.status ?? {};
@@ -29,7 +30,7 @@ function Standby({ protection }: { readonly protection: Protection }): JSX.Eleme
   );
 }
 
-const COLUMNS: readonly Column<Protection>[] = [
+const COLUMNS: readonly Column<Stored<Protection>>[] = [
   { title: 'Namespace', width: 'minmax(7rem, 1fr)', cell: nameOf, by: nameOf },
   { title: 'Role', width: 'minmax(8rem, 1fr)', small: 'side', cell: (one) => <Role protection={one} /> },
   { title: 'Other cluster', width: 'minmax(7rem, 1fr)', small: 'hide', cell: ({ spec }) => spec.peer },
@@ -39,7 +40,7 @@ const COLUMNS: readonly Column<Protection>[] = [
 
 export function Protections(): JSX.Element | null {
   // A cluster without links does not serve the kind.
-  const items = usePolled<{ readonly items: readonly Protection[] }>(PATH).value?.items ?? [];
+  const items = usePolled<{ readonly items: readonly Stored<Protection>[] }>(PATH).value?.items ?? [];
   if (items.length === 0) return null;
   return (
     <>

@@ -1,5 +1,6 @@
 /** A pod's volumes: where each comes from, where containers see it, and how full it is. */
 import type { JSX } from 'preact';
+import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { bytesText } from '../../base/bytes-text.js';
 import { volumesOf } from '../model/volumes.js';
@@ -7,8 +8,8 @@ import { placeOf } from '../places.js';
 import { Dim, Link, Meter } from './small.js';
 import { useFullness } from './use-nodes.js';
 
-export function VolumeUse({ pod }: { readonly pod: Pod }): JSX.Element | null {
-  const { namespace = '' } = pod.metadata;
+export function VolumeUse({ pod }: { readonly pod: Stored<Pod> }): JSX.Element | null {
+  const { namespace } = pod.metadata;
   const volumes = volumesOf(pod);
   const claimed = volumes.some(({ source }) => source?.kind === 'PersistentVolumeClaim');
   const node = pod.spec?.nodeName ?? '';

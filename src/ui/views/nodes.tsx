@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import type { Stored } from '../../api/object.js';
 import type { Node, Pod } from '../../api/types/core-v1.js';
 import { useApp, useObjects, type App } from '../app.js';
 import { NODES, PODS } from '../kinds.js';
@@ -29,11 +30,11 @@ export function nodeState({ spec, status }: Node): { readonly text: string; read
 }
 
 interface Row {
-  readonly node: Node;
-  readonly pods: readonly Pod[];
+  readonly node: Stored<Node>;
+  readonly pods: readonly Stored<Pod>[];
 }
 
-const nameOf = ({ node }: Row) => node.metadata.name ?? '';
+const nameOf = ({ node }: Row) => node.metadata.name;
 const allocatable = ({ node }: Row, resource: string) => String(node.status?.allocatable?.[resource] ?? '0');
 
 /** What the pods have requested, whether they use it or not. */
@@ -108,7 +109,7 @@ export function useNodeRows(): {
   const nodes = useObjects(NODES);
   const pods = useObjects(PODS, { namespace: '' });
   const rows = useMemo(() => {
-    const byNode = new Map<string | undefined, Pod[]>();
+    const byNode = new Map<string | undefined, Stored<Pod>[]>();
     for (const pod of pods.all.value) {
       const present = byNode.get(pod.spec?.nodeName);
       if (present) present.push(pod);
@@ -189,7 +190,7 @@ export function NodePage({ name }: { readonly name: string }): JSX.Element {
                 label="Pods"
                 items={pods}
                 columns={POD_COLUMNS.filter(({ title }) => title !== 'Node')}
-                keyOf={({ metadata }) => metadata.uid ?? ''}
+                keyOf={({ metadata }) => metadata.uid}
                 hrefOf={podHref}
                 empty="No pods run on it."
               />
@@ -215,8 +216,8 @@ const cordon = ({ api }: App, name: string, unschedulable: boolean): Promise<unk
 const EVICT_AGAIN_MS = 5_000;
 const DRAIN_MS = 10 * 60_000;
 
-async function evict({ api, clock }: App, { metadata }: Pod): Promise<void> {
-  const { namespace = '', name = '' } = metadata;
+async function evict({ api, clock }: App, { metadata }: Stored<Pod>): Promise<void> {
+  const { namespace, name } = metadata;
   const deadlineMs = clock.nowMs() + DRAIN_MS;
   for (;;) {
     try {

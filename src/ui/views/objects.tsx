@@ -1,7 +1,7 @@
 /** Everything that the API serves, custom kinds too: any object with its text, its past and its events. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { KubeObject } from '../../api/object.js';
+import type { KubeObject, Stored } from '../../api/object.js';
 import { useApp, useObjects } from '../app.js';
 import { matches } from '../model/filter.js';
 import { pathOf, type KindOf } from '../model/kinds.js';
@@ -103,12 +103,12 @@ function ObjectList({ kind }: { readonly kind: Served }): JSX.Element {
   const filter = useFilter();
   const all = found.all.value;
   const shown = useMemo(() => all.filter((object) => matches(filter, object)), [all, filter]);
-  const columns: readonly Column<KubeObject>[] = [
+  const columns: readonly Column<Stored>[] = [
     {
       title: 'Name',
       width: 'minmax(14rem, 3fr)',
       cell: ({ metadata }) => metadata.name,
-      by: ({ metadata }) => metadata.name ?? '',
+      by: ({ metadata }) => metadata.name,
     },
     ...(kind.namespaced
       ? [
@@ -142,7 +142,7 @@ function ObjectList({ kind }: { readonly kind: Served }): JSX.Element {
         columns={columns}
         keyOf={({ metadata }) => metadata.uid ?? `${metadata.namespace}/${metadata.name}`}
         hrefOf={({ metadata }) =>
-          objectHref(kind.group, kind.version, kind.resource, metadata.namespace ?? '', metadata.name ?? '')
+          objectHref(kind.group, kind.version, kind.resource, metadata.namespace ?? '', metadata.name)
         }
         empty={filter === '' ? `There is no ${kind.kind}.` : 'Nothing matches.'}
       />

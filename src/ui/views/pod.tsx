@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import type { Stored } from '../../api/object.js';
 import type { Container, ContainerStatus, Pod } from '../../api/types/core-v1.js';
 import { useApp, useObjects } from '../app.js';
 import { EVENTS, PODS } from '../kinds.js';
@@ -36,7 +37,7 @@ export function PodPage({ namespace, name }: { readonly namespace: string; reado
       </Detail>
     );
   const about = { kind: 'Pod', namespace, name };
-  const trouble = podProblem(pod, byUid(warnings.all.value).get(pod.metadata.uid ?? '') ?? [], app.nowMs.value);
+  const trouble = podProblem(pod, byUid(warnings.all.value).get(pod.metadata.uid) ?? [], app.nowMs.value);
   const remove = async () => {
     const owner = workloadOf(pod);
     const text =
@@ -76,7 +77,7 @@ export function PodPage({ namespace, name }: { readonly namespace: string; reado
   );
 }
 
-function PodFacts({ pod }: { readonly pod: Pod }): JSX.Element {
+function PodFacts({ pod }: { readonly pod: Stored<Pod> }): JSX.Element {
   const { metadata, spec, status } = pod;
   const owner = workloadOf(pod);
   const { ready, containers, restarts } = podState(pod);
@@ -109,13 +110,13 @@ const statusOf = ({ status }: Pod, name: string): ContainerStatus | undefined =>
   ].find((one) => one.name === name);
 
 /** Containers that have run: others have no log. */
-export const logSourcesOf = (pod: Pod): LogSource[] =>
+export const logSourcesOf = (pod: Stored<Pod>): LogSource[] =>
   containersOf(pod)
     .filter(({ name }) => {
       const { state, lastState } = statusOf(pod, name) ?? {};
       return state?.running ?? state?.terminated ?? lastState?.terminated;
     })
-    .map(({ name }) => ({ namespace: pod.metadata.namespace ?? '', pod: pod.metadata.name ?? '', container: name }));
+    .map(({ name }) => ({ namespace: pod.metadata.namespace, pod: pod.metadata.name, container: name }));
 
 /** Returns the same array as long as its contents are equal. */
 export function useSteady<T>(value: T): T {
@@ -123,17 +124,17 @@ export function useSteady<T>(value: T): T {
   return useMemo(() => value, [text]);
 }
 
-function PodLog({ pod }: { readonly pod: Pod }): JSX.Element {
+function PodLog({ pod }: { readonly pod: Stored<Pod> }): JSX.Element {
   const sources = useSteady(logSourcesOf(pod));
   return sources.length === 0 ? <div class="empty">No container has started yet.</div> : <Log sources={sources} />;
 }
 
-function PodShell({ pod }: { readonly pod: Pod }): JSX.Element {
+function PodShell({ pod }: { readonly pod: Stored<Pod> }): JSX.Element {
   const running = containersOf(pod).filter(({ name }) => statusOf(pod, name)?.state?.running);
   const [chosen, setChosen] = useState<string | undefined>(undefined);
   const container = running.find(({ name }) => name === chosen)?.name ?? running[0]?.name;
   if (container === undefined) return <div class="empty">No container runs.</div>;
-  const { namespace = '', name = '' } = pod.metadata;
+  const { namespace, name } = pod.metadata;
   return (
     <>
       {running.length > 1 ? (
@@ -201,9 +202,9 @@ function Containers({ pod }: { readonly pod: Pod }): JSX.Element {
   );
 }
 
-function PodUse({ pod }: { readonly pod: Pod }): JSX.Element {
+function PodUse({ pod }: { readonly pod: Stored<Pod> }): JSX.Element {
   const { usage } = useApp();
-  const { namespace = '', name = '' } = pod.metadata;
+  const { namespace, name } = pod.metadata;
   const key = `pods/${namespace}/${name}`;
   return (
     <>

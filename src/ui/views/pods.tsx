@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import type { Stored } from '../../api/object.js';
 import type { Pod } from '../../api/types/core-v1.js';
 import { useObjects } from '../app.js';
 import { PODS } from '../kinds.js';
@@ -10,14 +11,14 @@ import { Age, Dim, State } from '../parts/small.js';
 import { Table, type Column } from '../parts/table.js';
 import { hrefTo } from '../router.js';
 
-export const podHref = ({ metadata }: Pod): string => hrefTo('pods', metadata.namespace ?? '', metadata.name ?? '');
+export const podHref = ({ metadata }: Stored<Pod>): string => hrefTo('pods', metadata.namespace, metadata.name);
 
-export const POD_COLUMNS: readonly Column<Pod>[] = [
+export const POD_COLUMNS: readonly Column<Stored<Pod>>[] = [
   {
     title: 'Name',
     width: 'minmax(14rem, 2.4fr)',
     cell: ({ metadata }) => metadata.name,
-    by: ({ metadata }) => metadata.name ?? '',
+    by: ({ metadata }) => metadata.name,
   },
   {
     title: 'State',
@@ -57,7 +58,7 @@ export const POD_COLUMNS: readonly Column<Pod>[] = [
     title: 'Namespace',
     width: 'minmax(6rem, 1fr)',
     cell: ({ metadata }) => metadata.namespace,
-    by: ({ metadata }) => metadata.namespace ?? '',
+    by: ({ metadata }) => metadata.namespace,
   },
   {
     title: 'Age',
@@ -88,7 +89,7 @@ export function Pods(): JSX.Element {
         label="Pods"
         items={shown}
         columns={POD_COLUMNS}
-        keyOf={({ metadata }) => metadata.uid ?? ''}
+        keyOf={({ metadata }) => metadata.uid}
         hrefOf={podHref}
         empty={filter === '' ? 'No pods run here yet.' : 'No pod matches.'}
       />

@@ -1,5 +1,6 @@
 /** The Compose projects that `skein up` has deployed. */
 import type { JSX } from 'preact';
+import type { Stored } from '../../api/object.js';
 import { PROJECT_LABEL } from '../../api/skein/compose-labels.js';
 import type { Component } from '../../api/summaries/applications.js';
 import type { Pod } from '../../api/types/core-v1.js';
@@ -113,7 +114,7 @@ export function ProjectPage({ namespace, project }: Named): JSX.Element {
                 label="Pods"
                 items={pods}
                 columns={POD_COLUMNS.filter(({ title }) => title !== 'Namespace')}
-                keyOf={({ metadata }) => metadata.uid ?? ''}
+                keyOf={({ metadata }) => metadata.uid}
                 hrefOf={podHref}
                 empty="It has no pods now."
               />
@@ -133,7 +134,7 @@ function ProjectVolumes({ namespace, project }: Named): JSX.Element {
   return <VolumeTable volumes={own} empty={complete ? 'It has no volumes.' : 'Loading …'} />;
 }
 
-function ProjectLog({ pods }: { readonly pods: readonly Pod[] }): JSX.Element {
+function ProjectLog({ pods }: { readonly pods: readonly Stored<Pod>[] }): JSX.Element {
   const sources = useSteady(pods.flatMap(logSourcesOf));
   return sources.length === 0 ? <div class="empty">No container has started yet.</div> : <Log sources={sources} />;
 }

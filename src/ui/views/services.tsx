@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
+import type { Stored } from '../../api/object.js';
 import type { Service } from '../../api/types/core-v1.js';
 import { useObjects } from '../app.js';
 import { ENDPOINT_SLICES, INGRESSES, SERVICES } from '../kinds.js';
@@ -16,12 +17,12 @@ import { Tabs } from '../parts/tabs.js';
 import { hrefTo } from '../router.js';
 
 interface Row {
-  readonly service: Service;
+  readonly service: Stored<Service>;
   readonly ends: readonly End[];
   readonly ways: readonly Way[];
 }
 
-const nameOf = ({ service }: Row) => service.metadata.name ?? '';
+const nameOf = ({ service }: Row) => service.metadata.name;
 const readyOf = ({ ends }: Row) => ends.filter(({ ready }) => ready).length;
 
 function stateOf(row: Row): JSX.Element {
@@ -52,7 +53,7 @@ const COLUMNS: readonly Column<Row>[] = [
     title: 'Namespace',
     width: 'minmax(6rem, 1fr)',
     cell: ({ service }) => service.metadata.namespace,
-    by: ({ service }) => service.metadata.namespace ?? '',
+    by: ({ service }) => service.metadata.namespace,
   },
   {
     title: 'Age',
@@ -106,8 +107,8 @@ export function Services(): JSX.Element {
         label="Services"
         items={shown}
         columns={COLUMNS}
-        keyOf={({ service }) => service.metadata.uid ?? ''}
-        hrefOf={(row) => hrefTo('services', row.service.metadata.namespace ?? '', nameOf(row))}
+        keyOf={({ service }) => service.metadata.uid}
+        hrefOf={(row) => hrefTo('services', row.service.metadata.namespace, nameOf(row))}
         empty="No Service matches."
       />
     </ListPage>

@@ -3,6 +3,7 @@ import { useMemo, useState } from 'preact/hooks';
 import { useApp, useObjects } from '../app.js';
 import { CRON_JOBS, EVENTS, JOBS, PODS, REPLICA_SETS, REVISIONS } from '../kinds.js';
 import { pathOf, type KindOf } from '../model/kinds.js';
+import type { Stored } from '../../api/object.js';
 import { workloadOf } from '../../api/problems/owner.js';
 import { versionsOfDeployment, versionsOfSet, type Version } from '../model/rollout.js';
 import { objectProblems } from '../../api/problems/objects.js';
@@ -65,7 +66,7 @@ export function WorkloadPage({ kind, namespace, name }: Named): JSX.Element {
                 label="Pods"
                 items={pods}
                 columns={POD_COLUMNS.filter(({ title }) => title !== 'Namespace')}
-                keyOf={({ metadata }) => metadata.uid ?? ''}
+                keyOf={({ metadata }) => metadata.uid}
                 hrefOf={podHref}
                 empty="It has no pods now."
               />
@@ -142,10 +143,10 @@ function Rollout({ object }: { readonly object: WorkloadObject }): JSX.Element {
   );
 }
 
-function Actions({ object }: { readonly object: WorkloadObject }): JSX.Element {
+function Actions({ object }: { readonly object: Stored<WorkloadObject> }): JSX.Element {
   const app = useApp();
   const { dialogue } = app;
-  const name = object.metadata.name ?? '';
+  const name = object.metadata.name;
   const restartAll = async () => {
     const text = 'Its pods are replaced one after the other, as in a rollout.';
     if (await dialogue.ask(`Restart ${name}?`, [text], 'Restart'))
@@ -165,14 +166,20 @@ function Actions({ object }: { readonly object: WorkloadObject }): JSX.Element {
   );
 }
 
-function Scale({ object, replicas }: { readonly object: WorkloadObject; readonly replicas: number }): JSX.Element {
+function Scale({
+  object,
+  replicas,
+}: {
+  readonly object: Stored<WorkloadObject>;
+  readonly replicas: number;
+}): JSX.Element {
   const app = useApp();
   const [typed, setTyped] = useState<string | undefined>(undefined);
   const wanted = typed === undefined ? replicas : Number(typed);
   const valid = typed !== '' && Number.isInteger(wanted) && wanted >= 0;
   const submit = async (event: Event) => {
     event.preventDefault();
-    const name = object.metadata.name ?? '';
+    const name = object.metadata.name;
     const text = ['All its pods will be stopped.'];
     if (wanted === 0 && !(await app.dialogue.ask(`Scale ${name} to 0?`, text, 'Scale to 0'))) return;
     if (await app.dialogue.act(`${name} is scaled to ${wanted}`, () => scale(app, object, wanted))) setTyped(undefined);
@@ -195,8 +202,8 @@ function Scale({ object, replicas }: { readonly object: WorkloadObject; readonly
   );
 }
 
-function Versions({ object }: { readonly object: WorkloadObject }): JSX.Element {
-  const { namespace = '', uid } = object.metadata;
+function Versions({ object }: { readonly object: Stored<WorkloadObject> }): JSX.Element {
+  const { namespace, uid } = object.metadata;
   const sets = useObjects(REPLICA_SETS, { namespace }).all.value;
   const revisions = useObjects(REVISIONS, { namespace }).all.value;
   const versions = useMemo(
@@ -220,7 +227,7 @@ function VersionRow({
   next,
   current,
 }: {
-  readonly object: WorkloadObject;
+  readonly object: Stored<WorkloadObject>;
   readonly version: Version;
   /** The one before it in time. */
   readonly next: Version | undefined;
@@ -229,7 +236,7 @@ function VersionRow({
   const app = useApp();
   const documents = useDocuments();
   const { revision, template, at, cause, pods } = version;
-  const name = object.metadata.name ?? '';
+  const name = object.metadata.name;
   const back = async () => {
     const text = `Its pods are replaced by those of version ${revision}: ${imagesOf(template).join(', ')}.`;
     if (await app.dialogue.ask(`Roll ${name} back to version ${revision}?`, [text], 'Roll back'))

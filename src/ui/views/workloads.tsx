@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { useApp } from '../app.js';
 import { matches } from '../model/filter.js';
+import type { Stored } from '../../api/object.js';
 import { imagesOf, templateOf, workloadState, type WorkloadObject } from '../../api/summaries/workload-state.js';
 import { ListPage, useFilter } from '../parts/list-page.js';
 import { Age, Dim, State } from '../parts/small.js';
@@ -16,12 +17,12 @@ const shortImage = (image: string) =>
     .at(-1)
     ?.replace(/@sha256:(.{8}).*/, '@$1…') ?? image;
 
-const COLUMNS: readonly Column<WorkloadObject>[] = [
+const COLUMNS: readonly Column<Stored<WorkloadObject>>[] = [
   {
     title: 'Name',
     width: 'minmax(12rem, 2.2fr)',
     cell: ({ metadata }) => metadata.name,
-    by: ({ metadata }) => metadata.name ?? '',
+    by: ({ metadata }) => metadata.name,
   },
   {
     title: 'State',
@@ -57,7 +58,7 @@ const COLUMNS: readonly Column<WorkloadObject>[] = [
     title: 'Namespace',
     width: 'minmax(6rem, 1fr)',
     cell: ({ metadata }) => metadata.namespace,
-    by: ({ metadata }) => metadata.namespace ?? '',
+    by: ({ metadata }) => metadata.namespace,
   },
   {
     title: 'Age',
@@ -95,8 +96,8 @@ export function Workloads(): JSX.Element {
         label="Workloads"
         items={shown}
         columns={COLUMNS}
-        keyOf={({ metadata }) => metadata.uid ?? ''}
-        hrefOf={({ kind, metadata }) => hrefTo('workloads', kind, metadata.namespace ?? '', metadata.name ?? '')}
+        keyOf={({ metadata }) => metadata.uid}
+        hrefOf={({ kind, metadata }) => hrefTo('workloads', kind, metadata.namespace, metadata.name)}
         empty={
           filter === '' ? `Nothing runs ${namespace.value ? 'in this namespace' : 'here'} yet.` : 'No workload matches.'
         }

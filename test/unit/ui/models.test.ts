@@ -13,6 +13,8 @@ import { durationText } from '../../../src/ui/model/time.js';
 import { homeOf } from '../../../src/ui/model/token.js';
 import { claimsFullness } from '../../../src/api/summaries/volume-use.js';
 import { volumesOf } from '../../../src/ui/model/volumes.js';
+import type { Pod } from '../../../src/api/types/core-v1.js';
+import { stored } from '../../support/stored.js';
 
 describe('the dashboard', () => {
   it('tells where volumes come from, and how full claims are', () => {
@@ -106,12 +108,14 @@ describe('the dashboard', () => {
   });
 
   it('plans a drain: daemons stay, what nobody makes anew is named', () => {
-    const pod = (name: string, kind?: string) => ({
-      metadata: {
-        name,
-        ...(kind ? { ownerReferences: [{ apiVersion: '', kind, name: 'x', uid: '', controller: true }] } : {}),
-      },
-    });
+    const pod = (name: string, kind?: string) =>
+      stored<Pod>({
+        metadata: {
+          namespace: 'ns',
+          name,
+          ...(kind ? { ownerReferences: [{ apiVersion: '', kind, name: 'x', uid: '', controller: true }] } : {}),
+        },
+      });
     const plan = drainPlan([pod('log', 'DaemonSet'), pod('web', 'ReplicaSet'), pod('alone')]);
     assert.deepEqual(
       [plan.daemons, plan.evict.length, plan.lost.map(({ metadata }) => metadata.name)],
