@@ -4,6 +4,7 @@
  * goes on, and one that is frozen goes on when it thaws.
  */
 import type { Clock } from '../../src/base/clock.js';
+import type { Stored } from '../../src/api/object.js';
 import type { Pod } from '../../src/api/types/core-v1.js';
 import type { Runtime, RuntimeEvent } from '../../src/node/runtime/runtime.js';
 import type { DownwardFacts } from '../../src/node/volumes/mounts/downward.js';
@@ -57,7 +58,7 @@ export class SimFiles implements PodFiles {
     private readonly sources: PodVolumesDeps,
   ) {}
 
-  async mount(pod: Pod, facts: DownwardFacts): Promise<ReadonlyMap<string, MountedVolume>> {
+  async mount(pod: Stored<Pod>, facts: DownwardFacts): Promise<ReadonlyMap<string, MountedVolume>> {
     const { objects } = this.sources;
     const tokens = { token: () => Promise.resolve('a token') };
     const present = () => Promise.resolve(undefined);
@@ -79,7 +80,7 @@ export class SimFiles implements PodFiles {
     return mounted;
   }
 
-  endedAtMs(pod: Pod): Promise<number> {
+  endedAtMs(pod: Stored<Pod>): Promise<number> {
     return this.sources.claims?.endedAtMs(pod) ?? Promise.resolve(0);
   }
 

@@ -5,6 +5,7 @@
  */
 import { createECDH } from 'node:crypto';
 import type { ComponentBase } from '../../src/client/component.js';
+import type { Stored } from '../../src/api/object.js';
 import { LEASES, NODES } from '../../src/api/resource.js';
 import type { Node } from '../../src/api/types/core-v1.js';
 import { CA_ANNOTATION } from '../../src/api/workers/nodes.js';
@@ -168,7 +169,7 @@ export class SimWorker {
         ...base,
         client,
         isConnected: () => link.server !== undefined,
-        node: () => mirror.get(NODES.resource, '', this.id) as Node | undefined,
+        node: () => mirror.get(NODES.resource, '', this.id) as Stored<Node> | undefined,
         annotations: () => ({ [CA_ANNOTATION]: identity.issuer }),
       },
       this.id,

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
+import type { Stored } from '../../../src/api/object.js';
 import { isNotFound } from '../../../src/api/errors.js';
 import {
   LEASES,
@@ -35,7 +36,7 @@ describe("a protected namespace's data", function () {
   let home: ProtectedVolumes;
   let standby: ProtectedVolumes;
   let volume: string;
-  let bound: PersistentVolumeClaim;
+  let bound: Stored<PersistentVolumeClaim>;
   let count = 0;
 
   const claim: PersistentVolumeClaim = {
@@ -74,7 +75,7 @@ describe("a protected namespace's data", function () {
       status: { conditions: [{ type: 'Ready', status }] },
     });
 
-  async function bind(cluster: string, name: string, claimName = 'data'): Promise<PersistentVolumeClaim> {
+  async function bind(cluster: string, name: string, claimName = 'data'): Promise<Stored<PersistentVolumeClaim>> {
     await world.client(cluster).create(PERSISTENTVOLUMES, {
       metadata: { name, annotations: { [COPIES]: cluster === 'home' ? 'home-0' : 'elsewhere' } },
       spec: {

@@ -32,6 +32,7 @@ import type { CopyState } from '../../../src/node/volumes/replicated/replicator.
 import { MemoryClient } from '../../simulator/memory-client.js';
 import { eventually } from '../../support/eventually.js';
 import { portOf } from '../../support/node-calls.js';
+import { stored } from '../../support/stored.js';
 
 const MIB = 2 ** 20;
 const SCALE = Number(process.env['SKEIN_FUZZ_SCALE'] ?? 1);
@@ -73,7 +74,7 @@ const quiet = () => undefined;
     server = createServer().on('upgrade', (request, socket, head) => {
       const pod = { metadata: { namespace: 'shop' }, spec: { containers: [], volumes } };
       const run = (streams: RemoteStreams) =>
-        importer.run(pod, decodeURIComponent(request.url?.slice(2) ?? ''), streams).then(() => 0);
+        importer.run(stored(pod), decodeURIComponent(request.url?.slice(2) ?? ''), streams).then(() => 0);
       serveRemoteCommand(
         request,
         socket,

@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import type { Secret } from '../../../src/api/types/core-v1.js';
 import { freePort } from '../../support/ports.js';
 import { untilPassing } from '../ingress/harness.js';
+import { stored } from '../../support/stored.js';
 
 export interface NameServerOptions {
   readonly zone: string;
@@ -31,13 +32,14 @@ export interface NameServer {
   stop(): Promise<void>;
 }
 
-export const providerSecret = (data: Record<string, string>, name = 'zone'): Secret => ({
-  apiVersion: 'v1',
-  kind: 'Secret',
-  metadata: { namespace: 'kube-system', name },
-  type: 'skein.dev/dns-provider',
-  data: Object.fromEntries(Object.entries(data).map(([key, value]) => [key, Buffer.from(value).toString('base64')])),
-});
+export const providerSecret = (data: Record<string, string>, name = 'zone') =>
+  stored<Secret>({
+    apiVersion: 'v1',
+    kind: 'Secret',
+    metadata: { namespace: 'kube-system', name },
+    type: 'skein.dev/dns-provider',
+    data: Object.fromEntries(Object.entries(data).map(([key, value]) => [key, Buffer.from(value).toString('base64')])),
+  });
 
 const LOOKUP_SCRIPT = `
   const [server, name, type] = process.argv.slice(1);

@@ -8,6 +8,7 @@ import { chmod, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
+import type { Stored } from '../../../src/api/object.js';
 import { attach } from '../../../src/api/gateway/attachment.js';
 import type { Secret } from '../../../src/api/types/core-v1.js';
 import type { Gateway, GRPCRoute, HTTPRoute, TLSRoute } from '../../../src/api/types/gateway-v1.js';
@@ -80,9 +81,9 @@ describe('fuzzing of Ingresses, routes and Secrets', function () {
     const attached = attach({
       classes: [{ metadata: { name: 'skein' }, spec: { controllerName: 'skein.dev/gateway' } }],
       gateways: sample<Gateway>(objects.gateway, 3),
-      httpRoutes: sample<HTTPRoute>(objects.httpRoute, 30),
-      grpcRoutes: sample<GRPCRoute>(objects.grpcRoute, 5),
-      tlsRoutes: sample<TLSRoute>(objects.tlsRoute, 5),
+      httpRoutes: sample<Stored<HTTPRoute>>(objects.httpRoute, 30),
+      grpcRoutes: sample<Stored<GRPCRoute>>(objects.grpcRoute, 5),
+      tlsRoutes: sample<Stored<TLSRoute>>(objects.tlsRoute, 5),
       grants: [],
       reservedPorts: new Set(),
       labelsOf: () => ({}),

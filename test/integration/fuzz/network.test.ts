@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { isIP } from 'node:net';
-import { keyOf, type KubeObject } from '../../../src/api/object.js';
+import { keyOf, type KubeObject, type Stored } from '../../../src/api/object.js';
 import type { Namespace, Node, Pod, Service } from '../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { NetworkPolicy } from '../../../src/api/types/networking-v1.js';
@@ -27,6 +27,7 @@ import { render } from '../../../src/node/proxy/transactions.js';
 import { StateTracker } from '../../../src/node/proxy/tracker.js';
 import { TwoNodes } from '../network/lab.js';
 import * as objects from './network-objects.js';
+import { stored } from '../../support/stored.js';
 
 const { MARKER, sample } = objects;
 const SCALE = Number(process.env['SKEIN_FUZZ_SCALE'] ?? 1);
@@ -102,13 +103,13 @@ describe('fuzzing of network configuration', function () {
   });
 
   it('turns any NetworkPolicies, Pods and Nodes into a table that nft takes', async () => {
-    const namespaces = ['a', 'b'].map((name): Namespace => ({ metadata: { name, labels: { app: 'web' } } }));
+    const namespaces = ['a', 'b'].map((name) => stored<Namespace>({ metadata: { name, labels: { app: 'web' } } }));
     let allowances = 0;
     for (const seed of seeds(12)) {
       const pods = new PodDirectory();
-      for (const pod of sample<Pod>(objects.pod, seed, 20)) pods.upsert(pod);
+      for (const pod of sample<Stored<Pod>>(objects.pod, seed, 20)) pods.upsert(pod);
       const faulty = new FaultyPolicies();
-      const policies = sample<NetworkPolicy>(objects.policy, seed, 20).map((one) => faulty.enforceable(one));
+      const policies = sample<Stored<NetworkPolicy>>(objects.policy, seed, 20).map((one) => faulty.enforceable(one));
       const nodeAddresses = sample<Node>(objects.node, seed, 5).flatMap(nodeAddressesOf);
       const steps = new PolicyCompiler().steps({ node: 'here', policies, namespaces, pods, nodeAddresses }, []);
       const text = renderTable(atOnce(steps).table);
@@ -136,14 +137,19 @@ describe('fuzzing of network configuration', function () {
       const kernel = new Kernel(command, settings);
       const self = { address: lab.addressOf(1), podCIDR: '10.244.1.0/24' };
       const ranges = { cluster: CLUSTER.IPv4, own: self.podCIDR };
-      const at = (name: string, address: string, podCIDR: string): Node => ({
-        metadata: { name },
-        spec: { podCIDR },
-        status: { addresses: [{ type: 'InternalIP', address }] },
-      });
+      const at = (name: string, address: string, podCIDR: string) =>
+        stored<Node>({
+          metadata: { name },
+          spec: { podCIDR },
+          status: { addresses: [{ type: 'InternalIP', address }] },
+        });
       for (const seed of seeds(6)) {
         const good = at('good', lab.addressOf(2), `10.244.${100 + (seed % 100)}.0/24`);
-        const nodes = [at('broadcast', '192.0.2.255', '10.244.99.0/24'), ...sample<Node>(objects.node, seed, 30), good];
+        const nodes = [
+          at('broadcast', '192.0.2.255', '10.244.99.0/24'),
+          ...sample<Stored<Node>>(objects.node, seed, 30),
+          good,
+        ];
         const peers = nodes.map((node) => peerOf(node, ranges)).filter((peer) => typeof peer === 'object');
         const plan = planNetwork(settings, self, peers, await kernel.observe());
         assert.ok(![...plan.ip, ...plan.fdb].join().includes(MARKER), `seed ${seed}`);
@@ -166,7 +172,7 @@ describe('fuzzing of network configuration', function () {
   it('writes only well-formed lines into the hosts file and resolv.conf of any Pod', () => {
     const cluster = { servers: ['10.96.0.10'], domain: 'cluster.local' };
     for (const seed of seeds(5)) {
-      for (const pod of sample<Pod>(objects.pod, seed, 100)) {
+      for (const pod of sample<Stored<Pod>>(objects.pod, seed, 100)) {
         const hosts = hostsFile(pod, ['10.244.1.2'], hostnameOf(pod, 'here'), domainOf(pod, cluster.domain), '');
         for (const line of hosts.split('\n').filter((one) => one !== '' && !one.startsWith('# '))) {
           assert.ok(

@@ -2,7 +2,9 @@
  * What Kubernetes' own tests of NetworkPolicies ask for: policies between the pods a, b and c of the namespaces x, y and z, and who then
  * reaches whom, on the TCP and UDP ports 80 and 81. Pods have the label `pod`, namespaces the label `ns`, with their names.
  */
+import type { Stored } from '../../../src/api/object.js';
 import type { NetworkPolicy, NetworkPolicyPort, NetworkPolicySpec } from '../../../src/api/types/networking-v1.js';
+import { stored } from '../../support/stored.js';
 
 export interface End {
   readonly ns: string;
@@ -19,7 +21,7 @@ export interface Attempt {
 export interface PolicyCase {
   readonly what: string;
   /** `at`: the addresses of a pod, `y/b`, one of each family that the cluster has. */
-  readonly policies: (at: (pod: string) => readonly string[]) => readonly NetworkPolicy[];
+  readonly policies: (at: (pod: string) => readonly string[]) => readonly Stored<NetworkPolicy>[];
   /** Labels given to namespaces (`y`) and pods (`y/b`) once the policies are there. */
   readonly labels?: Readonly<Record<string, Readonly<Record<string, string>>>>;
   /** Pods reach themselves whatever it says. */
@@ -36,14 +38,15 @@ export const PORT_NAMES = { 80: 'serve-80', 81: 'serve-81' } as const;
 
 type Spec = Partial<Omit<NetworkPolicySpec, 'policyTypes'>>;
 
-const policy = (name: string, spec: Spec, namespace = 'x'): NetworkPolicy => ({
-  metadata: { name, namespace },
-  spec: {
-    podSelector: {},
-    policyTypes: [...(spec.ingress ? (['Ingress'] as const) : []), ...(spec.egress ? (['Egress'] as const) : [])],
-    ...spec,
-  },
-});
+const policy = (name: string, spec: Spec, namespace = 'x') =>
+  stored<NetworkPolicy>({
+    metadata: { name, namespace },
+    spec: {
+      podSelector: {},
+      policyTypes: [...(spec.ingress ? (['Ingress'] as const) : []), ...(spec.egress ? (['Egress'] as const) : [])],
+      ...spec,
+    },
+  });
 
 const pod = (name: string) => ({ podSelector: { matchLabels: { pod: name } } });
 const ns = (name: string) => ({ namespaceSelector: { matchLabels: { ns: name } } });

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
+import type { Stored } from '../../../src/api/object.js';
 import {
   CSIDRIVERS,
   CSINODES,
@@ -30,9 +31,10 @@ import { eventually } from '../../support/eventually.js';
 import { claim, refersTo } from '../../unit/api/storage/objects.js';
 import { TestDriver } from './csi-driver.js';
 import { withDevice } from './loop-device.js';
+import { stored } from '../../support/stored.js';
 
 const DRIVER = 'csi.example.org';
-const volume: PersistentVolume = {
+const volume = stored<PersistentVolume>({
   metadata: { name: 'pv-1' },
   spec: {
     capacity: { storage: '1Gi' },
@@ -44,8 +46,9 @@ const volume: PersistentVolume = {
       nodeStageSecretRef: { namespace: 'default', name: 'key' },
     },
   },
-};
-const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid, uid }, spec: { containers: [] } });
+});
+const pod = (uid: string) =>
+  stored<Pod>({ metadata: { namespace: 'default', name: uid, uid }, spec: { containers: [] } });
 
 (process.getuid?.() === 0 ? describe : describe.skip)('a CSI driver (needs root)', function () {
   this.timeout(20_000);
@@ -202,7 +205,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
   it('has a volume for several nodes listed as in use until it is unstaged', async () => {
     attach();
     const volumes = createVolumes();
-    const shared: PersistentVolume = { ...volume, spec: { ...volume.spec, accessModes: ['ReadWriteMany'] } };
+    const shared: Stored<PersistentVolume> = { ...volume, spec: { ...volume.spec, accessModes: ['ReadWriteMany'] } };
     const inUse = () => client.all(NODES)[0]?.status?.volumesInUse;
     for (const uid of ['a', 'b']) await volumes.publish(pod(uid), shared, false, directory);
     await volumes.release('a');
@@ -324,7 +327,7 @@ const pod = (uid: string): Pod => ({ metadata: { namespace: 'default', name: uid
       await mkdir(join(directory, 'storage'));
       await symlink(device, join(directory, 'storage/handle-1'));
       const volumes = createVolumes();
-      const block: PersistentVolume = { ...volume, spec: { ...volume.spec, volumeMode: 'Block' } };
+      const block: Stored<PersistentVolume> = { ...volume, spec: { ...volume.spec, volumeMode: 'Block' } };
       const { path } = await volumes.publish(pod('a'), block, false, directory);
       assert.equal((await stat(path)).rdev, (await stat(device)).rdev);
       await volumes.release('a');

@@ -8,6 +8,7 @@ import { readFootprint } from '../../../src/installation/observe.js';
 import { kubeletViewOf } from '../../../src/node/volumes/mounts/kubelet-view.js';
 import { systemCommand } from '../../../src/platform/host/command.js';
 import { mountsBelow, unmountBelow } from '../../../src/platform/host/mounts.js';
+import { stored } from '../../support/stored.js';
 
 (process.getuid?.() === 0 ? describe : describe.skip)("the kubelet's view of pods (needs root)", () => {
   const PLACE = 'kubernetes.io~csi/pv/mount';
@@ -24,8 +25,9 @@ import { mountsBelow, unmountBelow } from '../../../src/platform/host/mounts.js'
     };
     return {
       view,
-      app: () => view.show({ metadata: { uid: 'app' } }, new Map([[PLACE, at('volume')]]), known),
-      reader: () => view.show({ metadata: { uid: 'reader' }, spec }, new Map(), known),
+      app: () =>
+        view.show(stored({ metadata: { namespace: 'default', uid: 'app' } }), new Map([[PLACE, at('volume')]]), known),
+      reader: () => view.show(stored({ metadata: { namespace: 'default', uid: 'reader' }, spec }), new Map(), known),
     };
   }
 

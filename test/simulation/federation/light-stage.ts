@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { serviceUnavailable } from '../../../src/api/errors.js';
 import { PROTECTIONS, type Protection } from '../../../src/api/federation/protection.js';
-import type { KubeObject } from '../../../src/api/object.js';
+import type { KubeObject, Stored } from '../../../src/api/object.js';
 import { LEASES, NAMESPACES, NODES, PERSISTENTVOLUMECLAIMS, PODS, SECRETS } from '../../../src/api/resource.js';
 import { ServiceGroup } from '../../../src/base/lifecycle.js';
 import { silentLogger } from '../../../src/base/log.js';
@@ -62,7 +62,7 @@ class LightSite implements StageSite {
     this.api.seed(NODES, { metadata: { name: NODE }, spec: {}, status });
   }
 
-  protection(): Protection | undefined {
+  protection(): Stored<Protection> | undefined {
     return this.api.all(PROTECTIONS)[0];
   }
 

@@ -1,4 +1,5 @@
 /** What a random history needs of two clusters and a witness, however much of them is simulated. */
+import type { Stored } from '../../../src/api/object.js';
 import type { Protection } from '../../../src/api/federation/protection.js';
 import type { Random } from '../../../src/base/random.js';
 import type { Client } from '../../../src/client/client.js';
@@ -11,7 +12,7 @@ export type Faults = Record<string, () => unknown>;
 export interface StageSite {
   readonly name: string;
   readonly volume: SimRows;
-  protection(): Protection | undefined;
+  protection(): Stored<Protection> | undefined;
   isRunning(): boolean;
   /** Rejects if the cluster is down or does not answer. */
   write<T>(act: (client: Client) => Promise<T>): Promise<T>;

@@ -9,7 +9,7 @@ import {
   type Protection,
   type ProtectionSpec,
 } from '../../../src/api/federation/protection.js';
-import type { KubeObject } from '../../../src/api/object.js';
+import type { KubeObject, Stored } from '../../../src/api/object.js';
 import * as kinds from '../../../src/api/resource.js';
 import type { ResourceRef } from '../../../src/api/resource.js';
 import type { Client } from '../../../src/client/client.js';
@@ -109,9 +109,13 @@ export class World extends SimFederation {
     return this.pods.get(site) ?? [];
   }
 
-  list<T extends KubeObject>({ sim }: SimSite, kind: ResourceRef<T>, namespace = kind.namespaced ? SHOP : ''): T[] {
+  list<T extends KubeObject>(
+    { sim }: SimSite,
+    kind: ResourceRef<T>,
+    namespace = kind.namespaced ? SHOP : '',
+  ): Stored<T>[] {
     const all = (sim.leader ?? sim.up[0])?.replica.list(kind) ?? [];
-    return (all as unknown as T[]).filter(({ metadata }) => (metadata.namespace ?? '') === namespace);
+    return all.filter(({ metadata }) => (metadata.namespace ?? '') === namespace);
   }
 
   names(site: SimSite, kind: ResourceRef): string[] {
@@ -120,7 +124,7 @@ export class World extends SimFederation {
       .sort();
   }
 
-  protection(site: SimSite): Protection | undefined {
+  protection(site: SimSite): Stored<Protection> | undefined {
     return this.list(site, PROTECTIONS)[0];
   }
 

@@ -1,6 +1,7 @@
 /** An object that is ten times as large may cost about ten times as much, also where two of its lists grow together. */
 import assert from 'node:assert/strict';
 import { seededRandom } from '../../../src/base/random.js';
+import type { Stored } from '../../../src/api/object.js';
 import { podLimits } from '../../../src/api/quota/pod-resources.js';
 import type { Pod } from '../../../src/api/types/core-v1.js';
 import { overlapWarnings } from '../../../src/api/warnings/volume-paths.js';
@@ -33,8 +34,8 @@ describe('the cost of an object at ten times its size', function () {
     }
   });
 
-  const ofPod = (chosen: readonly string[], work: (pod: Pod) => unknown) => (size: number) => {
-    const pod = largeObject(POD, chosen, size) as Pod;
+  const ofPod = (chosen: readonly string[], work: (pod: Stored<Pod>) => unknown) => (size: number) => {
+    const pod = largeObject(POD, chosen, size) as Stored<Pod>;
     return () => work(pod);
   };
   const found: Record<string, readonly [size: number, prepare: (size: number) => Work | Promise<Work>]> = {

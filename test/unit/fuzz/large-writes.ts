@@ -1,7 +1,7 @@
 /** Writes large objects in every way, in a namespace with a quota, a LimitRange and Pod Security warnings. */
 import assert from 'node:assert/strict';
 import { seededRandom } from '../../../src/base/random.js';
-import type { KubeObject } from '../../../src/api/object.js';
+import type { KubeObject, Stored } from '../../../src/api/object.js';
 import { NAMESPACES, RESOURCEQUOTAS, SERVICEACCOUNTS, type ResourceRef } from '../../../src/api/resource.js';
 import { KindRegistry } from '../../../src/api/schema/registry.js';
 import { createWritePipeline } from '../../../src/control/apiserver/pipeline.js';
@@ -65,7 +65,7 @@ export async function prepareWrites(
   const { name = '' } = object.metadata;
   return async () => {
     const stored = await write(resource, {}, object);
-    if (resource.kind === 'Pod') podInfoOf(stored as Pod);
+    if (resource.kind === 'Pod') podInfoOf(stored as Stored<Pod>);
     if (createOnly) return;
     const { resourceVersion: _, managedFields: __, ...metadata } = stored.metadata;
     const changed = (value: string) => ({

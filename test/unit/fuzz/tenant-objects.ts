@@ -1,9 +1,11 @@
 /** Objects whose cost is a product of their sizes. A higher number makes a newer object. */
+import type { Stored } from '../../../src/api/object.js';
 import type { Pod, Service } from '../../../src/api/types/core-v1.js';
 import type { EndpointSlice } from '../../../src/api/types/discovery-v1.js';
 import type { Ingress, NetworkPolicy } from '../../../src/api/types/networking-v1.js';
 import { times } from './growth.js';
 import { addressOf } from './large-objects.js';
+import { stored } from '../../support/stored.js';
 
 export const metadataOf = (namespace: string, number: number) => ({
   namespace,
@@ -29,24 +31,21 @@ export const sliceOf = ({ metadata, spec }: Service, endpoints: number): Endpoin
 });
 
 /** Each has its own labels, and its own number for the port `web`. */
-export const runningPod = (namespace: string, number: number, nodeName = 'here'): Pod => ({
-  metadata: { ...metadataOf(namespace, number), labels: { app: `a${number}` } },
-  spec: { nodeName, containers: [{ name: 'c', ports: [{ name: 'web', containerPort: 1_000 + number }] }] },
-  status: { podIPs: [{ ip: addressOf(number + 1, 14) }] },
-});
+export const runningPod = (namespace: string, number: number, nodeName = 'here') =>
+  stored<Pod>({
+    metadata: { ...metadataOf(namespace, number), labels: { app: `a${number}` } },
+    spec: { nodeName, containers: [{ name: 'c', ports: [{ name: 'web', containerPort: 1_000 + number }] }] },
+    status: { podIPs: [{ ip: addressOf(number + 1, 14) }] },
+  });
 
-export const policyOf = (
-  namespace: string,
-  number: number,
-  blocks: number,
-  port: number | string = 'web',
-): NetworkPolicy => ({
-  metadata: metadataOf(namespace, number),
-  spec: {
-    podSelector: {},
-    ingress: [{ from: times(blocks, (i) => ({ ipBlock: { cidr: `${addressOf(2 * i)}/32` } })), ports: [{ port }] }],
-  },
-});
+export const policyOf = (namespace: string, number: number, blocks: number, port: number | string = 'web') =>
+  stored<NetworkPolicy>({
+    metadata: metadataOf(namespace, number),
+    spec: {
+      podSelector: {},
+      ingress: [{ from: times(blocks, (i) => ({ ipBlock: { cidr: `${addressOf(2 * i)}/32` } })), ports: [{ port }] }],
+    },
+  });
 
 export function ingressOf(namespace: string, number: number, paths = 1, aliases = 0, more: object = {}): Ingress {
   const backend = { service: { name: `o${number}`, port: { number: 1 } } };
@@ -63,13 +62,13 @@ export function ingressOf(namespace: string, number: number, paths = 1, aliases 
 }
 
 /** Its terms are its own, and keep the pods of all namespaces out of a topology that no node has. */
-export function podWithTerms(namespace: string, number: number, terms: number, nodeName?: string): Pod {
+export function podWithTerms(namespace: string, number: number, terms: number, nodeName?: string): Stored<Pod> {
   const required = times(terms, (i) => ({
     topologyKey: 'rack',
     namespaceSelector: {},
     labelSelector: { matchExpressions: [{ key: `k${number}-${i}`, operator: 'DoesNotExist' }] },
   }));
-  return {
+  return stored<Pod>({
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: metadataOf(namespace, number),
@@ -78,5 +77,5 @@ export function podWithTerms(namespace: string, number: number, terms: number, n
       affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: required } },
       ...(nodeName === undefined ? {} : { nodeName }),
     },
-  };
+  });
 }

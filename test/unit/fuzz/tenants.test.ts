@@ -7,7 +7,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { atOnce } from '../../../src/base/steps.js';
 import { attach } from '../../../src/api/gateway/attachment.js';
 import { OVER_BUDGET } from '../../../src/api/skein/namespace-budget.js';
-import { keyOf, type KubeObject } from '../../../src/api/object.js';
+import { keyOf, type KubeObject, type Stored } from '../../../src/api/object.js';
 import { EVENTS, NODES, PODS } from '../../../src/api/resource.js';
 import type { Pod, Service } from '../../../src/api/types/core-v1.js';
 import type { Gateway, HTTPRoute } from '../../../src/api/types/gateway-v1.js';
@@ -35,6 +35,7 @@ import { excessGrowth, times } from './growth.js';
 import { addressOf } from './large-objects.js';
 import { ingressOf, metadataOf, podWithTerms, policyOf, runningPod, serviceOf, sliceOf } from './tenant-objects.js';
 import { waiter } from '../../support/eventually.js';
+import { stored } from '../../support/stored.js';
 
 const overBudget = (problems: readonly Problem[]) =>
   problems.filter(({ reason }) => reason === OVER_BUDGET).map(({ object }) => keyOf(object));
@@ -136,12 +137,18 @@ describe('budgets of namespaces', function () {
   });
 
   describe('for NetworkPolicies', () => {
-    function compile(policies: readonly NetworkPolicy[], all: readonly Pod[], isQuarantined?: IsQuarantined) {
+    function compile(
+      policies: readonly Stored<NetworkPolicy>[],
+      all: readonly Stored<Pod>[],
+      isQuarantined?: IsQuarantined,
+    ) {
       const pods = new PodDirectory();
       for (const pod of all) pods.upsert(pod);
-      const namespaces = [...new Set(all.map(({ metadata }) => metadata.namespace ?? ''))].map((name) => ({
-        metadata: { name },
-      }));
+      const namespaces = [...new Set(all.map(({ metadata }) => metadata.namespace))].map((name) =>
+        stored({
+          metadata: { name },
+        }),
+      );
       const world = { node: 'here', policies, namespaces, pods, nodeAddresses: [] };
       const { table, problems } = atOnce(new PolicyCompiler().steps(world, [], isQuarantined));
       const reaches = (pod: number, port = 1_000 + pod) =>
@@ -163,7 +170,7 @@ describe('budgets of namespaces', function () {
     });
 
     it('make a newer policy pay for the copies of an older one that it causes', () => {
-      const forOne = (i: number): NetworkPolicy => {
+      const forOne = (i: number): Stored<NetworkPolicy> => {
         const { metadata, spec } = policyOf('big', i + 1, 1, 2_000 + i);
         return { metadata, spec: { ...spec, podSelector: { matchLabels: { app: `a${i}` } } } };
       };
@@ -177,10 +184,10 @@ describe('budgets of namespaces', function () {
         const pod = runningPod('a', i, i < 100 ? 'here' : 'there');
         return { ...pod, metadata: { ...pod.metadata, labels: { app: `a${i % 50}` } } };
       });
-      const policies = times(1_000, (i): NetworkPolicy => {
+      const policies = times(1_000, (i): Stored<NetworkPolicy> => {
         const podSelector = { matchLabels: { app: `a${i % 50}` } };
         const ingress = [{ from: [{ namespaceSelector: {}, podSelector }], ports: [{ port: i + 1 }] }];
-        return { metadata: metadataOf('a', i), spec: { podSelector, ingress } };
+        return stored<NetworkPolicy>({ metadata: metadataOf('a', i), spec: { podSelector, ingress } });
       });
       assert.deepEqual(compile(policies, labelled).leftOut, []);
     });
@@ -193,7 +200,7 @@ describe('budgets of namespaces', function () {
       };
       assert.deepEqual(
         compile(
-          [policy],
+          [stored<NetworkPolicy>(policy)],
           times(500, (i) => runningPod('a', i, i ? 'there' : 'here')),
         ).leftOut,
         ['a/o0'],
@@ -203,7 +210,7 @@ describe('budgets of namespaces', function () {
     it('isolate all pods of the namespace if a pod selector is too costly, and none of another', () => {
       const matchExpressions = times(60_000, (i) => ({ key: `k${i}`, operator: 'Exists' }));
       const policy = { metadata: metadataOf('big', 0), spec: { podSelector: { matchExpressions } } };
-      const { leftOut, reaches } = compile([policy], pods);
+      const { leftOut, reaches } = compile([stored<NetworkPolicy>(policy)], pods);
       assert.deepEqual([leftOut, reaches(0), reaches(100)], [['big/o0'], false, true]);
     });
 
@@ -265,14 +272,15 @@ describe('budgets of namespaces', function () {
     it('do not accept a route whose listeners times hosts times matches are too many', () => {
       const listeners = times(64, (i) => ({ name: `l${i}`, port: 8_000 + i, protocol: 'HTTP' }));
       const gateway = { metadata: metadataOf('big', 0), spec: { gatewayClassName: 'skein', listeners } } as Gateway;
-      const route = (number: number, size: number): HTTPRoute => ({
-        metadata: metadataOf('big', number),
-        spec: {
-          parentRefs: [{ name: 'o0' }],
-          hostnames: times(size, (i) => `h${i}.example`),
-          rules: [{ matches: times(4 * size, (i) => ({ path: { value: `/${i}` } })) }],
-        },
-      });
+      const route = (number: number, size: number) =>
+        stored<HTTPRoute>({
+          metadata: metadataOf('big', number),
+          spec: {
+            parentRefs: [{ name: 'o0' }],
+            hostnames: times(size, (i) => `h${i}.example`),
+            rules: [{ matches: times(4 * size, (i) => ({ path: { value: `/${i}` } })) }],
+          },
+        });
       const httpRoutes = [route(1, 16), route(2, 1)];
       const { parents } = attach({
         ...NOTHING,
