@@ -8,6 +8,7 @@ import { checkErasure } from './erasure.mjs';
 import { errorProblems } from './errors.mjs';
 import { checkRegexes } from './regexes.mjs';
 import { tenantProblems } from './tenants.mjs';
+import { uidProblems } from './uids.mjs';
 
 let failed = false;
 
@@ -97,6 +98,10 @@ report(
 report(
   'no error is discarded where data is kept',
   sources.flatMap((file) => errorProblems(file, readFileSync(file, 'utf8'))),
+);
+report(
+  'no uid is defaulted',
+  sources.flatMap((file) => uidProblems(file, readFileSync(file, 'utf8'))),
 );
 report('regular expressions are linear', checkRegexes(sources));
 process.exit(failed ? 1 : 0);

@@ -1,0 +1,1 @@
+export function uidProblems(file: string, text: string): string[];
