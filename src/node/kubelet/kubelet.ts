@@ -18,7 +18,7 @@ import { unsupervised, type Supervisor } from '../../client/supervisor.js';
 import { WorkQueue } from '../../client/work-queue.js';
 import type { Stored } from '../../api/object.js';
 import { PODS } from '../../api/resource.js';
-import type { Node, Pod } from '../../api/types/core-v1.js';
+import type { Pod } from '../../api/types/core-v1.js';
 import type { Client } from '../../client/client.js';
 import { LAST_EVENTS_MS } from '../../client/event-gathering.js';
 import { createEventRecorder, type EventRecorder, type EventType } from '../../client/event-recorder.js';
@@ -31,8 +31,7 @@ import { objectSource } from '../volumes/mounts/object-source.js';
 import { PodVolumes, type PodFiles, type PodVolumesDeps } from '../volumes/mounts/pod-volumes.js';
 import { ServiceAccountTokens, type TokenKeys } from '../volumes/mounts/service-account-tokens.js';
 import { StorageOperations } from '../volumes/storage-operations.js';
-import { admit } from './admission.js';
-import { NOTE, type BackoffRule } from './container-notes.js';
+import type { BackoffRule } from './container-notes.js';
 import type { NodeContext } from './container-starter.js';
 import type { EndpointDrain } from './endpoint-drain.js';
 import { execAnswer, runCommand } from './hooks.js';
@@ -40,23 +39,14 @@ import { KubeletMetrics, type SyncKind } from './kubelet-metrics.js';
 import { isTerminalPhase, sameStatus, changesOnlyStatus, type Observed } from './pod-model.js';
 import type { PodDevices } from './pod-devices.js';
 import type { Suspension, Verdict } from './plan.js';
-import { unsupportedFeature } from './node-features.js';
-import { admitSecurity, PLAIN_NODE } from './node-security.js';
+import { orphan, podsSeenIn } from './orphans.js';
+import { PodAdmitter, type NodeView } from './pod-admitter.js';
 import { newPodState, PodWorker } from './pod-worker.js';
 import { Resizer } from './resizer.js';
 import { learn } from './status-writer.js';
 import type { PodState } from './pod-state.js';
 import { SyncSlots } from './sync-slots.js';
 import type { KeepData } from './leaving-data.js';
-
-/** Two ways to see this node: what is at hand, and what the API has now. */
-export interface NodeView {
-  known(): Node | undefined;
-  /**
-   * The result is not older than any pod that this kubelet has received. Throws the API's errors, except "not found".
-   */
-  read(): Promise<Node | undefined>;
-}
 
 export interface KubeletDeps {
   readonly client: Client;
@@ -125,6 +115,7 @@ export class Kubelet implements Service {
   private readonly queue: WorkQueue;
   private readonly prober: Prober;
   private readonly volumes: PodFiles;
+  private readonly admitter: PodAdmitter;
   private readonly worker: PodWorker;
   private readonly slots: SyncSlots;
   private readonly states = new Map<string, PodState>();
@@ -170,6 +161,7 @@ export class Kubelet implements Service {
     };
     const onDisk = () => new PodVolumes(sources, { root: options.root, tmpfs: options.tmpfs ?? false });
     this.volumes = deps.files?.(sources) ?? onDisk();
+    this.admitter = new PodAdmitter({ ...deps, context: options.context, event, states: () => this.states.values() });
     const resizer = new Resizer({
       runtime,
       clock,
@@ -426,7 +418,7 @@ export class Kubelet implements Service {
   private async sync(uid: string): Promise<void> {
     const state = this.states.get(uid);
     if (!state || this.stopped) return;
-    await this.admitOnce(state);
+    await this.admitter.admitOnce(state);
     await this.refreshVolumes(state);
     const { requeueAfterMs, gone } = await this.worker.sync(state);
     if (gone) {
@@ -435,31 +427,6 @@ export class Kubelet implements Service {
     }
     const resyncMs = this.options.resyncMs ?? 60_000;
     this.queue.addAfter(uid, Math.min(requeueAfterMs ?? Infinity, resyncMs));
-  }
-
-  private async admitOnce(state: PodState): Promise<void> {
-    const known = this.judge(state, this.deps.node?.known());
-    // A refusal is for ever. What the scheduler saw of the node, a label of a moment ago, the node at hand may not have
-    // yet.
-    const verdict = known && this.deps.node ? this.judge(state, await this.deps.node.read()) : known;
-    if (state.admitted || state.removed) return;
-    state.admitted = true;
-    state.verdict = verdict;
-    if (verdict) this.event(state.pod, 'Warning', verdict.reason, verdict.message.replace('Pod was rejected: ', ''));
-  }
-
-  private judge(state: PodState, node: Node | undefined): Verdict | undefined {
-    const { pod, admitted, removed } = state;
-    // A pod that was already reported on by this node has been admitted.
-    if (admitted || removed || pod.status?.startTime !== undefined || pod.metadata.deletionTimestamp !== undefined) {
-      return undefined;
-    }
-    const others = [...this.states.values()]
-      .filter((other) => other !== state && other.admitted && !other.removed && !other.verdict)
-      .map((other) => other.pod);
-    const { security = PLAIN_NODE } = this.options.context;
-    const unsupported = admitSecurity(pod, security) ?? unsupportedFeature(pod, this.deps.runtime);
-    return this.deps.refusal?.(pod) ?? unsupported ?? admit(pod, others, node);
   }
 
   private refreshAllVolumes(): void {
@@ -496,26 +463,12 @@ export class Kubelet implements Service {
   /** Takes what runs or lies around of unknown pods as pods that were removed. */
   private async sweep(): Promise<void> {
     if (this.stopped || !this.pods.hasSynced || this.deps.isCurrent?.() === false) return;
-    const { sandboxes, containers } = await this.deps.runtime.list();
-    const known = new Map<string, Stored<Pod>>();
-    for (const { uid, namespace, name } of sandboxes) known.set(uid, orphan(uid, namespace, name, 30));
-    for (const { pod, annotations } of containers) {
-      const grace = Number(annotations[NOTE.graceSeconds] ?? 30);
-      known.set(pod.uid, orphan(pod.uid, pod.namespace, pod.name, Number.isFinite(grace) ? grace : 30));
-    }
+    const listed = await this.deps.runtime.list();
     const holders = [...(await this.volumes.known()), ...(this.deps.devices?.holders() ?? [])];
-    for (const uid of holders) if (!known.has(uid)) known.set(uid, orphan(uid, '', '', 0));
-    for (const [uid, pod] of known) {
+    for (const [uid, pod] of podsSeenIn(listed, holders)) {
       if (this.states.has(uid)) continue;
       this.states.set(uid, newPodState(pod, true));
       this.queue.add(uid);
     }
   }
-}
-
-function orphan(uid: string, namespace: string, name: string, terminationGracePeriodSeconds: number): Stored<Pod> {
-  return {
-    metadata: { uid, namespace, name, resourceVersion: '' },
-    spec: { containers: [], terminationGracePeriodSeconds },
-  };
 }
