@@ -2,9 +2,10 @@
 // the ways in which policy has come back into it.
 
 const MAX_FILES = 32;
-/** Counted without the schema of the settings, which grows with every setting. */
+/** Counted without the schema of the settings, which grows with every setting, and its loader. */
 const MAX_LINES = 2_500;
 const SCHEMA = 'src/agent/config.ts';
+const LOADER = 'src/agent/config-loader.ts';
 
 /** @type {[RegExp, string][]} */
 const FORBIDDEN = [
@@ -24,10 +25,11 @@ export function agentProblems(files) {
   for (const [file, text] of files) {
     if (file.slice('src/agent/'.length).includes('/')) problems.push(`${file}: src/agent has no subfolders`);
     const lines = text.trimEnd().split('\n');
-    if (file !== SCHEMA) count += lines.length;
+    if (file !== SCHEMA && file !== LOADER) count += lines.length;
     for (const [i, line] of lines.entries()) {
-      // The schema's module reads the configuration file, and validates addresses.
-      if (/^\s*(?:\/?\*|\/\/)/.test(line) || (file === SCHEMA && /'node:(?:fs|net)'/.test(line))) continue;
+      if (/^\s*(?:\/?\*|\/\/)/.test(line)) continue;
+      // The schema validates addresses, and the loader reads the configuration file.
+      if ((file === SCHEMA && line.includes("'node:net'")) || (file === LOADER && line.includes("'node:fs'"))) continue;
       const what = FORBIDDEN.find(([pattern]) => pattern.test(line))?.[1];
       if (what) problems.push(`${file}:${i + 1}: ${what}: move it to the part or feature that it belongs to`);
     }

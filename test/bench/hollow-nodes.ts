@@ -4,7 +4,7 @@
  */
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { fencedClients } from '../../src/agent/api.js';
-import { loadConfig } from '../../src/agent/config.js';
+import { loadConfig } from '../../src/agent/config-loader.js';
 import { createControlPlane } from '../../src/agent/control-plane.js';
 import { createStore } from '../../src/agent/store.js';
 import { PODS } from '../../src/api/resource.js';

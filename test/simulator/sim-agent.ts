@@ -4,7 +4,7 @@
  * signatures (service account tokens, certificates), whose duration no simulated clock knows.
  */
 import { fencedClients } from '../../src/agent/api.js';
-import { loadConfig } from '../../src/agent/config.js';
+import { loadConfig } from '../../src/agent/config-loader.js';
 import type { MeshView } from '../../src/cluster/mesh.js';
 import { foundingRanges } from '../../src/cluster/joining/pod-range.js';
 import { createControlPlane, type ControlPlaneSettings } from '../../src/agent/control-plane.js';

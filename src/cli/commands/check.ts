@@ -1,6 +1,7 @@
 /** `skein check`: whether this machine can be a peer, and what it lacks. */
 import type { Command } from 'commander';
-import { loadConfig, type AgentConfig } from '../../agent/config.js';
+import type { AgentConfig } from '../../agent/config.js';
+import { loadConfig } from '../../agent/config-loader.js';
 import type { Clock } from '../../base/clock.js';
 import { pingContainerd, pingDocker } from '../../installation/preflight.js';
 import { systemCommand } from '../../platform/host/command.js';

@@ -3,7 +3,7 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import type { Document } from 'yaml';
 import { logDirectoryOf } from '../../agent/config-values.js';
-import { loadConfig } from '../../agent/config.js';
+import { loadConfig } from '../../agent/config-loader.js';
 import { systemCommand } from '../../platform/host/command.js';
 import { CONFIG, JOIN_TOKEN } from '../../installation/layout.js';
 import { nodeOf, removeAgent } from '../../installation/uninstall.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ConfigError, loadConfig } from '../../../src/agent/config.js';
+import { ConfigError, loadConfig } from '../../../src/agent/config-loader.js';
 
 describe('the configuration file', () => {
   let file: string;

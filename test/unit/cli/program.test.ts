@@ -4,7 +4,8 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { agentConfigSchema, environmentName } from '../../../src/agent/config.js';
+import { agentConfigSchema } from '../../../src/agent/config.js';
+import { environmentName } from '../../../src/agent/config-loader.js';
 import { nodeAsOrdinaryUser } from '../ordinary-user.js';
 import { skein } from './terminal.js';
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { endPods } from '../../../src/node/runtime/leftover-pods.js';
-import { loadConfig } from '../../../src/agent/config.js';
+import { loadConfig } from '../../../src/agent/config-loader.js';
 import { enrol } from '../../../src/cluster/joining/enrolment.js';
 import { NAME_TAKEN_FILE, NodeNameClaim } from '../../../src/cluster/node-name-claim.js';
 import { systemClock } from '../../../src/base/clock.js';

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loadConfig } from '../../../src/agent/config.js';
+import { loadConfig } from '../../../src/agent/config-loader.js';
 import { deleteTokenFile } from '../../../src/installation/join-token-file.js';
 import { formatToken, parseToken } from '../../../src/security/ca/token.js';
 

@@ -4,7 +4,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loadConfig } from '../../../src/agent/config.js';
+import { loadConfig } from '../../../src/agent/config-loader.js';
 import { preflight } from '../../../src/installation/preflight.js';
 import { nodeAsOrdinaryUser } from '../ordinary-user.js';
 

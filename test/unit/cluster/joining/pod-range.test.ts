@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { loadConfig } from '../../../../src/agent/config.js';
+import { loadConfig } from '../../../../src/agent/config-loader.js';
 import { foundingRanges, machineRangeWarning, nodeRangeWarnings } from '../../../../src/cluster/joining/pod-range.js';
 
 describe("a new cluster's pod range", () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loadConfig } from '../../../../src/agent/config.js';
+import { loadConfig } from '../../../../src/agent/config-loader.js';
 import { ApiError } from '../../../../src/api/errors.js';
 import { controllerOf, type KubeObject, type Stored } from '../../../../src/api/object.js';
 import { formatMove, isSwitchedOn, MOVE, switchConfigMap } from '../../../../src/api/skein/rebalancing.js';

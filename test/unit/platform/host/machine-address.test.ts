@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { loadConfig } from '../../../../src/agent/config.js';
+import { loadConfig } from '../../../../src/agent/config-loader.js';
 import {
   chooseAddress,
   defaultDeviceOf,
