@@ -39,7 +39,7 @@ function contentOf(
 ): Stored<VolumeSnapshotContent> {
   const step = planSnapshot(one, view());
   assert.equal(step.type, 'create-content');
-  return { ...(step as { content: Stored<VolumeSnapshotContent> }).content, ...(status ? { status } : {}) };
+  return stored({ ...(step as { content: VolumeSnapshotContent }).content, ...(status ? { status } : {}) });
 }
 
 describe('a VolumeSnapshot', () => {
@@ -130,8 +130,8 @@ describe('a VolumeSnapshot', () => {
     const made = contentOf(snapshot());
     const { volumeSnapshotClassName: _, ...spec } = made.spec;
     const annotations = { 'snapshot.storage.kubernetes.io/volumesnapshot-being-deleted': 'yes' };
-    const left = { ...made, metadata: { name: 'snapcontent-u', annotations }, spec };
-    assert.deepEqual(planSnapshot(snapshot(), view({ content: () => stored(left) })), {
+    const left = stored({ ...made, metadata: { name: 'snapcontent-u', annotations }, spec });
+    assert.deepEqual(planSnapshot(snapshot(), view({ content: () => left })), {
       type: 'claim-content',
       content: { ...made, metadata: { ...made.metadata, annotations: {} } },
     });
