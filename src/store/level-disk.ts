@@ -47,6 +47,8 @@ const SCAN_BYTES = 256 * 1024;
 const BLOCK_BYTES = 64 * 1024;
 /** The cache of blocks that were read: the store is mostly read once, from end to end. */
 const CACHE_BYTES = 256 * 1024;
+/** LevelDB's minimum. It maps open tables of 2 MiB into memory, where a start would leave the whole store resident. */
+const OPEN_FILES = 74;
 /** No key is this one. */
 const NO_KEY = '\0';
 /** Operations handed over in one go, time permitting: frames wait for this batch, also during its pauses. */
@@ -237,6 +239,7 @@ export class LevelDisk implements Disk {
         multithreading: true,
         blockSize: BLOCK_BYTES,
         cacheSize: CACHE_BYTES,
+        maxOpenFiles: OPEN_FILES,
         writeBufferSize: this.buffer.ownLimitBytes,
       });
     } catch (error) {
