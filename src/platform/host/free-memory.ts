@@ -35,7 +35,9 @@ export function loadAllocators(): Allocators | undefined {
 
 function ownUsage(): { readonly cpuMs: number; readonly heapBytes: number } {
   const { user, system } = process.cpuUsage();
-  return { cpuMs: (user + system) / 1_000, heapBytes: getHeapStatistics().total_physical_size };
+  const heap = getHeapStatistics();
+  // Both count, because the gaps that one collection leaves are compacted by the next.
+  return { cpuMs: (user + system) / 1_000, heapBytes: heap.used_heap_size + heap.total_physical_size };
 }
 
 /** Each long-lived thread calls this, because each has its own heap. */
