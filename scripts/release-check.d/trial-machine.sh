@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154,SC2016
-# A Debian machine that shares only the kernel with this one, for scripts/install-trial and fresh-clone.
+# A Debian machine that shares only the kernel with this one, for install-machines and fresh-clone.
 #
 # The caller sets: debian and suite; dir, the cache; run, where machine N has its root in $run/N/root; net, the network
 # namespace with the bridge "switch"; pids, each machine's first process; and at, the machine that commands go to.
@@ -88,7 +88,6 @@ power_off() {
 }
 
 on() { nsenter -t "${pids[at]}" -a env -i HOME=/root PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin sh -c "cd; $*"; }
-put() { cp "$@" "/proc/${pids[at]}/root/root/"; }
 await() {
   local deadline=$((SECONDS + $1)) what=$2
   shift 2
