@@ -33,11 +33,16 @@ export function loadAllocators(): Allocators | undefined {
   return 'collect' in addon.exports ? (addon.exports as Allocators) : undefined;
 }
 
-function ownUsage(): { readonly cpuMs: number; readonly heapBytes: number } {
+function ownUsage(): { readonly cpuMs: number; readonly busyMs: number; readonly heapBytes: number } {
   const { user, system } = process.cpuUsage();
   const heap = getHeapStatistics();
-  // Both count, because the gaps that one collection leaves are compacted by the next.
-  return { cpuMs: (user + system) / 1_000, heapBytes: heap.used_heap_size + heap.total_physical_size };
+  return {
+    cpuMs: (user + system) / 1_000,
+    // A thread that is starved of CPU uses little of it, but is always busy.
+    busyMs: performance.eventLoopUtilization().active,
+    // Both count, because the gaps that one collection leaves are compacted by the next.
+    heapBytes: heap.used_heap_size + heap.total_physical_size,
+  };
 }
 
 /** Each long-lived thread calls this, because each has its own heap. */
@@ -46,7 +51,7 @@ export function returnFreeMemory(clock: Clock, allocators = loadAllocators(), us
   let collected = { atMs: clock.monotonicMs(), heapBytes: 0 };
   return clock.interval(INTERVAL_MS, () => {
     const [now, atMs] = [usage(), clock.monotonicMs()];
-    const isCalm = now.cpuMs - before.cpuMs < CALM_SHARE * INTERVAL_MS;
+    const isCalm = Math.max(now.cpuMs - before.cpuMs, now.busyMs - before.busyMs) < CALM_SHARE * INTERVAL_MS;
     before = now;
     if (!isCalm) return;
     allocators?.trim();

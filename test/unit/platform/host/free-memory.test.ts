@@ -45,10 +45,10 @@ describe('freed memory', () => {
     assert.equal(execFileSync(process.execPath, args, { encoding: 'utf8', timeout: 60_000 }), '1999900');
   });
 
-  it('is collected rarely, again while that gains, and never while the process is busy', async () => {
+  it('is collected rarely, again while that gains, and never while the process is busy or starved', async () => {
     const clock = new ManualClock();
     const startMs = clock.monotonicMs();
-    const usage = { cpuMs: 0, heapBytes: 400 };
+    const usage = { cpuMs: 0, busyMs: 0, heapBytes: 400 };
     const seconds: number[] = [];
     const collect = () => {
       seconds.push((clock.monotonicMs() - startMs) / 1_000);
@@ -57,9 +57,11 @@ describe('freed memory', () => {
     const stop = returnFreeMemory(clock, { trim: () => undefined, collect }, () => ({ ...usage }));
     await clock.advance(500_000);
     usage.cpuMs += 15_000;
+    await clock.advance(20_000);
+    usage.busyMs += 15_000;
     await clock.advance(100_000);
     stop();
-    assert.deepEqual(seconds, [240, 260, 280, 540]);
+    assert.deepEqual(seconds, [240, 260, 280, 560]);
   });
 
   it('goes back to the kernel, and what is in use stays', function () {
@@ -88,6 +90,7 @@ describe('freed memory', () => {
     let [cpuMs, trims] = [0, 0];
     const stop = returnFreeMemory(clock, { trim: () => trims++, collect: () => assert.fail('too early') }, () => ({
       cpuMs,
+      busyMs: 0,
       heapBytes: 100,
     }));
     for (const [usedMs, expected] of [
