@@ -46,11 +46,15 @@ users() {
     END { for (line in seer) if (!(point[line] in own)) print seer[line] }' | sort -u
 }
 
+# Whether the deadline of a fence that is under way has been removed. Its pattern may then match another volume, because the kernel
+# reuses device numbers. So this is asked after each search, and before acting on its result.
+is_released() { [ -n "$is_fencing" ] && [ ! -e "$name.hold" ]; }
+
 # Prints "PID HANDLE" for each user. The handle is the freezer file of its container's cgroup, which runtimes name by the container's id.
 # Version 2 is preferred, because it lets SIGKILL through. A process outside a container is its own handle, and gets SIGSTOP.
 handles() {
   pids=$(users "$1")
-  [ -n "$pids" ] || return 0
+  [ -n "$pids" ] && ! is_released || return 0
   {
     echo "$pids"
     for pid in self $pids; do echo "/proc/$pid/cgroup"; done | xargs grep -H -s -E '^(0:|[0-9]+:freezer):/[^ ]*[0-9a-f]{32}[^ ]*$'
@@ -165,6 +169,7 @@ seal() {
   fi
   grep -s -e "$pattern" /proc/self/mountinfo | while read -r _ _ _ _ point options _; do
     case $options in rw*) ;; *) continue ;; esac
+    ! is_released || break
     point=$(printf '%b' "$point")
     printf '%s\n' "$point" >>"$name.frozen"
     timeout -s KILL 2 mount -o remount,bind,ro "$point"
@@ -200,6 +205,7 @@ lock() {
 }
 
 fence_by_killing() {
+  ! is_released || return 0
   timeout -s KILL 0.5 touch "$name.ended"
   seal
   end || return 1
@@ -209,6 +215,7 @@ fence_by_killing() {
 
 fence() {
   is_overdue 0 || return 0
+  is_fencing=yes
   case $pattern in 'cgroup '*) fence_by_killing; return ;; esac
   # The deadline does not wait for whoever has the lock.
   if ! lock 0.5; then
@@ -326,7 +333,7 @@ watch() {
   find . \( -name '*.ended' -o -name '*.lock' \) -mmin +60 -exec rm -f {} +
 }
 
-name=$2 pattern=$3 volume=$4
+name=$2 pattern=$3 volume=$4 is_fencing=''
 case $1 in
   watch) watch "$2" ;;
   fence) fence ;;

@@ -110,6 +110,21 @@ const VOLUMES = ['data', 'wal'];
     assert.equal(execFileSync('unshare', args, { cwd: directory, encoding: 'utf8', stdio: 'pipe' }), '143\n');
   });
 
+  it('is left alone by a fence whose volume is released during the search', async () => {
+    const { pid } = await writer(HIERARCHIES[0]);
+    await writeFile(guardFile('data.hold'), `${Math.floor(uptime())}\n${await writersOf('data')}\n\n`);
+    const release = `#!/bin/sh\nrm -f ${guardFile('data.hold')}; shift 3; exec "$@"`;
+    await writeFile(join(directory, 'timeout'), release, { mode: 0o755 });
+    const env = { ...process.env, PATH: `${directory}:${process.env['PATH']}` };
+    execFileSync('sh', ['native/shell/volume-guard.sh', 'fence', guardFile('data')], { env, stdio: 'pipe' });
+    assert.deepEqual(
+      [existsSync(guardFile('data.hold')), existsSync(guardFile('data.ended')), isFrozen(pid)],
+      [false, false, false],
+    );
+    await writesAgain();
+    await writeFile(join(directory, 'data/from-the-host'), '');
+  });
+
   it('is not frozen when a renewal has come first', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
     await Promise.all([guard.hold('data', 60_000), guard.pause('data')]);
