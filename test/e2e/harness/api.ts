@@ -112,7 +112,8 @@ export class Api {
           try {
             for (const line of lines) if (line !== '') onLine(line);
           } catch (error) {
-            sent.destroy(error as Error);
+            // After the last chunk the socket has no listener, so an error given to it would be uncaught.
+            sent.destroy();
             reject(error as Error);
           }
         });
@@ -138,7 +139,8 @@ export class Api {
           try {
             for (const line of parts) if (line !== '') onLine(line);
           } catch (error) {
-            sent.destroy(error as Error);
+            sent.destroy();
+            reject(error as Error);
           }
         });
         response.on('error', reject);
