@@ -46,9 +46,9 @@ users() {
     END { for (line in seer) if (!(point[line] in own)) print seer[line] }' | sort -u
 }
 
-# Whether the deadline of a fence that is under way has been removed. Its pattern may then match another volume, because the kernel
+# Whether the file that called for the work under way has been removed. The pattern may then match another volume, because the kernel
 # reuses device numbers. So this is asked after each search, and before acting on its result.
-is_released() { [ -n "$is_fencing" ] && [ ! -e "$name.hold" ]; }
+is_released() { [ -n "$cause" ] && [ ! -e "$cause" ]; }
 
 # Prints "PID HANDLE" for each user. The handle is the freezer file of its container's cgroup, which runtimes name by the container's id.
 # Version 2 is preferred, because it lets SIGKILL through. A process outside a container is its own handle, and gets SIGSTOP.
@@ -215,7 +215,7 @@ fence_by_killing() {
 
 fence() {
   is_overdue 0 || return 0
-  is_fencing=yes
+  cause=$name.hold
   case $pattern in 'cgroup '*) fence_by_killing; return ;; esac
   # The deadline does not wait for whoever has the lock.
   if ! lock 0.5; then
@@ -238,7 +238,9 @@ resume() {
   lock "$1" || [ ! -w "$name.lock" ] || return 1
   ! is_overdue 0 || return 0
   unseal || return 1
-  if [ -e "$name.lapsed" ] || [ -e "$name.frozen" ]; then end_latecomers; fi
+  cause=$name.lapsed
+  [ -e "$cause" ] || cause=$name.frozen
+  is_released || end_latecomers
   ! is_overdue 0 || return 0
   rm -f "$name.frozen" "$name.lapsed"
   thaw_listed
@@ -333,7 +335,7 @@ watch() {
   find . \( -name '*.ended' -o -name '*.lock' \) -mmin +60 -exec rm -f {} +
 }
 
-name=$2 pattern=$3 volume=$4 is_fencing=''
+name=$2 pattern=$3 volume=$4 cause=''
 case $1 in
   watch) watch "$2" ;;
   fence) fence ;;

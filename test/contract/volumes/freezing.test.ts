@@ -125,6 +125,21 @@ const VOLUMES = ['data', 'wal'];
     await writeFile(join(directory, 'data/from-the-host'), '');
   });
 
+  for (const mark of ['data.lapsed', 'data.frozen']) {
+    it(`is not taken for a latecomer when ${mark} is removed during the search`, async () => {
+      await writer(HIERARCHIES[0]);
+      // No watcher looks into this directory.
+      await writeFile(join(directory, mark), '');
+      const release = `#!/bin/sh\nrm -f ${join(directory, mark)}; shift 3; exec "$@"`;
+      await writeFile(join(directory, 'timeout'), release, { mode: 0o755 });
+      const env = { ...process.env, PATH: `${directory}:${process.env['PATH']}` };
+      const args = ['native/shell/volume-guard.sh', 'resume', join(directory, 'data'), await writersOf('data'), ''];
+      execFileSync('sh', args as string[], { env, stdio: 'pipe' });
+      assert.deepEqual([existsSync(join(directory, mark)), existsSync(join(directory, 'data.ended'))], [false, false]);
+      await writesAgain();
+    });
+  }
+
   it('is not frozen when a renewal has come first', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
     await Promise.all([guard.hold('data', 60_000), guard.pause('data')]);
