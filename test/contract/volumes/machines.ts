@@ -13,7 +13,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { systemCommand, type Command } from '../../../src/platform/host/command.js';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
-import { LEASES, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES } from '../../../src/api/resource.js';
+import {
+  LEASES,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  type ResourceRef,
+} from '../../../src/api/resource.js';
 import { VOLUMESNAPSHOTCONTENTS } from '../../../src/api/storage/snapshots.js';
 import type { Lease } from '../../../src/api/types/coordination-v1.js';
 import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
@@ -48,6 +54,8 @@ export class Site {
   readonly ports = new Map<string, number>();
   /** How often each machine was rebooted. */
   readonly boots = new Map<string, number>();
+  /** Their informers get no volume and no Lease, like those of a worker that no volume lists. */
+  readonly unlisted = new Set<string>();
   /** Asked before and after each program and each write but renewals, until it has killed an agent. */
   killsAt: ((step: string) => boolean) | undefined;
   /** Programs and requests under way: the clock waits for them, so a slow disk costs nobody a Lease. */
@@ -147,7 +155,16 @@ async function createAgent(site: Site, node: string, root: string) {
     const isRenewal = holder === site.client.all(LEASES)[0]?.spec?.holderIdentity;
     return mortal(isRenewal ? undefined : `${verb} leases: ${holder ? 'take' : 'give back'}`, write);
   });
-  const h = harness(1, client, site.clock);
+  const empty = new MemoryClient({ clock: site.clock, random: seededRandom(1) });
+  const feed = ({ resource }: ResourceRef) =>
+    site.unlisted.has(node) && [LEASES.resource, PERSISTENTVOLUMES.resource].includes(resource) ? empty : client;
+  const fed = new Proxy(client, {
+    get: (target, verb) =>
+      verb === 'list' || verb === 'watch'
+        ? (...args: [ResourceRef]) => Reflect.apply(feed(args[0])[verb], feed(args[0]), args)
+        : Reflect.get(target, verb),
+  });
+  const h = harness(1, fed, site.clock);
   const pool = poolAt(root, command);
   const deps = {
     ...h,

@@ -221,6 +221,14 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.equal(await readFile(join(a.mount, 'snapshots/clone-twin@1.1/rows'), 'utf8'), 'earlier');
   });
 
+  it('sets aside the diverged copy of a worker that was no longer listed', async () => {
+    site.unlisted.add('b');
+    await b.keepCopy('diverged', { term: 2, count: 5 });
+    await inUse();
+    await site.until('a new copy has arrived', async () => (await b.volumes.list('data')).some(({ term }) => term > 2));
+    assert.deepEqual(await b.trashed(), ['DivergedCopy: diverged']);
+  });
+
   it("is not joined by a worker's copy of a volume whose size is not known", async () => {
     await start('a');
     const sent = b.volumes.receive('unknown', { term: 1, count: 1 }, Readable.from([]), false);

@@ -98,6 +98,7 @@ export class WorkerAuthorizer implements WorkerAuthorization {
       }
       case 'leases.coordination.k8s.io':
         if (verb === 'create') return ALLOW;
+        if (verb === 'get' && this.mayGetCopy(node, volumeOfLease(namespace, name))) return ALLOW;
         return allowIf((verb === 'get' || CHANGES.has(verb)) && namespace === VOLUME_LEASE_NAMESPACE && isInScope());
       case 'volumesnapshots.snapshot.storage.k8s.io':
         return allowIf(verb === 'get' && isInScope());
@@ -142,8 +143,9 @@ export class WorkerAuthorizer implements WorkerAuthorization {
     return this.sources.lookup.get({ group: '', resource, namespace: '', name });
   }
 
-  /** A worker reads a volume's size before it takes the first copy from another worker. */
-  private mayGetCopy(node: string, volume: string): boolean {
+  /** A worker is listed only after a copy has arrived. For that copy it needs the volume's size and lineage. */
+  private mayGetCopy(node: string, volume: string | undefined): boolean {
+    if (volume === undefined) return false;
     const isReplicated = this.clusterObject('persistentvolumes', volume)?.metadata.annotations?.[COPIES] !== undefined;
     return isReplicated && takesVolumeCopies(this.clusterObject('nodes', node));
   }

@@ -85,7 +85,7 @@ export class LocalReplica {
     }
     const isWanted = async () => {
       if (!this.isExpected(volume, lease)) return false;
-      if (!this.deps.volumes.get('', volume) && !(await disk.hasVolume(volume))) return true;
+      if (!(await this.isKnown(volume, number))) return true;
       const current = await this.leaseWith(volume, number);
       // The sender may have stood still in the middle, for so long that this node took over.
       return leases.unlessMine(volume, () => {
@@ -99,14 +99,14 @@ export class LocalReplica {
 
   /** No volume of the set is acquired meanwhile, so a failover finds all of its snapshots or none. */
   private async commit(set: SnapshotSet): Promise<void> {
-    const { disk, volumes } = this.deps;
+    const { disk } = this.deps;
     const [leases, snapshots] = [this.deps.leases(), await disk.snapshots()];
     const staged = set.map(({ volume }) => ({ volume, ...this.stagedFor.get(volume) }));
     if (staged.some((one) => one.set !== setText(set))) throw new Refused('the rest of its set has not arrived');
     const known: (Member & { readonly lease: Lease | undefined })[] = [];
     for (const { volume, number } of set) {
       this.stagedFor.delete(volume);
-      if (volumes.get('', volume) || (await disk.hasVolume(volume)))
+      if (await this.isKnown(volume, number))
         known.push({ volume, number, lease: await this.leaseWith(volume, number) });
     }
     const lockFrom = async (at: number): Promise<void> => {
@@ -121,6 +121,13 @@ export class LocalReplica {
     };
     await lockFrom(0);
     for (const { volume } of set) await snapshots.prune(volume);
+  }
+
+  /** False for a user's snapshot. A worker may still have data of a volume that has left its feed. */
+  private async isKnown(volume: string, incoming: SnapshotNumber): Promise<boolean> {
+    const { disk, volumes } = this.deps;
+    if (volumes.get('', volume) || (await disk.hasVolume(volume))) return true;
+    return (await disk.list(volume)).some((own) => compareNumbers(own, incoming) !== 0);
   }
 
   private checkBase(volume: string, removals: number): void {

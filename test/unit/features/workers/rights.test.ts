@@ -357,13 +357,18 @@ describe('a worker', () => {
       await grow('2Mi');
     });
 
-    it('shows it to another worker only if that keeps copies', async () => {
+    it('shows it and its Lease to another worker only if that keeps copies', async () => {
       await cluster.as(cluster.w1).create(PERSISTENTVOLUMES, volume);
+      const verbsFor = (lease: string) =>
+        ['get', 'update', 'patch'].filter((verb) => may(cluster.w2, verb, `leases.coordination.k8s.io ${lease}`));
+      const leases = [`kube-system/volume-${name}`, 'kube-system/volume-other', `default/volume-${name}`];
+      assert.deepEqual(leases.map(verbsFor), [[], [], []]);
       assert.ok(!may(cluster.w2, 'get', `persistentvolumes ${name}`));
       await cluster.client.patch(NODES, '', 'w2', 'merge', { metadata: { labels: { [COPIES_LABEL]: 'true' } } });
       assert.ok(
         may(cluster.w2, 'get', `persistentvolumes ${name}`) && !may(cluster.w2, 'get', 'persistentvolumes other'),
       );
+      assert.deepEqual(leases.map(verbsFor), [['get'], [], []]);
     });
 
     it('mounts it over NFS only with the label, and while one of its pods uses it', async () => {
