@@ -1,5 +1,6 @@
 /** Real hosts shut down while a pod writes to a replicated volume. Run by `scripts/release-check shutdown`. */
 import assert from 'node:assert/strict';
+import { readdir } from 'node:fs/promises';
 import { Agent as Connections, get } from 'node:http';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
 import { leastOf } from '../../src/node/volumes/replicated/lease-plan.js';
@@ -234,7 +235,10 @@ describe('machines that shut down', function () {
     const copy = await copyFollows();
     const host = await writerHost();
     const others = [...PEERS.filter((one) => one !== host && one !== copy), copy];
-    for (const one of [...others, host]) await powerOff(one);
+    for (const one of others) await powerOff(one);
+    const guard = `${cluster.agent(host).dataDir}/volumes/guard`;
+    await until('the writer is frozen', async () => (await readdir(guard)).some((file) => file.endsWith('.lapsed')));
+    await powerOff(host);
     await boot(...others);
     await until('the pod waits for the newer data', async () =>
       (await kubectl('get', 'events')).includes(`older than what node h${host} has`),

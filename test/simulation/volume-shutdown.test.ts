@@ -98,6 +98,14 @@ describe('orderly shutdowns around a replicated volume', function () {
     await bootWriterLast(world, writer);
   });
 
+  it('kill a writer only once it is frozen', async () => {
+    const { world, writer, homes, rest } = await running(1, 3);
+    await shutDown(world, [...rest, ...homes]);
+    await shutDown(world, [writer], 30_000);
+    assert.deepEqual([world.tally.get('frozen'), world.tally.get('killed')], [1, 1]);
+    await bootWriterLast(world, writer);
+  });
+
   it('outdate the copies if one machine has failed and the other was shut down', async () => {
     const { world, homes, rest } = await running(1, 5, 2);
     for (const { name } of rest) await world.api.patch(NODES, '', name, 'merge', { spec: { unschedulable: true } });

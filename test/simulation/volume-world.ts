@@ -219,6 +219,7 @@ export class World implements VolumeWorld {
     const holder = this.lease?.spec?.holderIdentity ?? '';
     for (const [machine, { sinceMs, stopsMs }] of this.leaving) {
       const isNeeded = isShuttingDown(this.node(holder)) || nowMs - sinceMs < 2 * VOLUME_RENEW_MS;
+      void machine.agent?.leases.killFrozen();
       if (machine.wantsPod && nowMs < stopsMs) continue;
       if (this.hasMajority(machine) && isNeeded && nowMs - sinceMs < SHUTDOWN_MS) continue;
       const { volume } = machine.image;
@@ -386,7 +387,8 @@ export class World implements VolumeWorld {
     const { label, hasPoolFault } = machine;
     this.note(how, label);
     const isOwner = this.volumeNames.every((one) => this.lastAuthors.get(leaseNameOf(one)) === machine);
-    if (how === 'killed' && isOwner && !this.tally.has('full disk') && !this.tally.has('hung pool'))
+    const mayRunOn = !(this.leaving.has(machine) && machine.isPaused);
+    if (how === 'killed' && isOwner && mayRunOn && !this.tally.has('full disk') && !this.tally.has('hung pool'))
       this.fail(`${label} was killed although the Lease was still its own`);
     if (this.peers.length === 2 && this.hasBeenSteady && !hasPoolFault)
       this.fail(`${label} was fenced although no majority can exist without it`);

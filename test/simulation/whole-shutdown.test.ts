@@ -59,7 +59,7 @@ describe('an orderly shutdown', function () {
     await wait(`${name} is ready`, () => isReady(podNamed(name)));
   }
 
-  function shutdownOf(peer: SimPeer, { asWorker = false } = {}) {
+  function shutdownOf(peer: SimPeer, { asWorker = false, killFrozen = () => Promise.resolve() } = {}) {
     const { id, life } = peer;
     assert.ok(life);
     const { client, membership, replica, node } = cluster.agentOf(peer);
@@ -74,6 +74,7 @@ describe('an orderly shutdown', function () {
       isHeld: (volume: string) => holders.get(volume) === id,
       homesOf: () => homes,
       undelivered: () => undelivered,
+      killFrozen,
     };
     const record = {
       read: () => Promise.resolve(records.get(id)),
@@ -201,6 +202,17 @@ describe('an orderly shutdown', function () {
       'these volumes were not handed over: data',
       'no other machine has the last writes of these volumes: logs',
     ]);
+  });
+
+  it('kills frozen containers for as long as a pod is stopping, even if that fails or hangs', async () => {
+    await open(1);
+    const peer = cluster.sim.peers[0] as SimPeer;
+    const lifecycle = { preStop: { sleep: { seconds: 8 } } };
+    await addPod(peer, 'slow', { containers: [{ name: 'c', image: 'app:1', lifecycle }] });
+    let calls = 0;
+    const killFrozen = () => (++calls < 5 ? Promise.reject(new Error('EIO')) : new Promise<void>(() => undefined));
+    await cluster.sim.until(shutdownOf(peer, { killFrozen }).run());
+    assert.deepEqual([calls, await running(peer)], [5, []]);
   });
 
   it('does not wait for its volumes without a majority', async () => {

@@ -23,6 +23,7 @@ import type { ShutdownDeps, ShutdownParts, ShutdownSettings } from './parts.js';
 import { deadlinesOf, fateOf, graceSecondsWithin, isCritical, type Situation } from './plan.js';
 
 const POLL_MS = 100;
+const FROZEN_POLL_MS = 1_000;
 /** How long after the budget the machine is expected back. */
 const BOOT_MS = 10 * 60_000;
 /** Machines that are shut down together learn of each other in this time, and so move no pods to each other. */
@@ -112,7 +113,20 @@ export class Shutdown {
       const volumes = found.every((volume) => volume !== undefined) ? found : undefined;
       this.stopPod(pod, { ...cluster, volumes, isRunning: uids.has(pod.metadata.uid) }, deadlineMs);
     }
-    await this.until(() => pods.every((pod) => kubelet.isAtRest(pod)), deadlineMs);
+    const haveStopped = () => pods.every((pod) => kubelet.isAtRest(pod));
+    while (!haveStopped() && this.elapsedMs < deadlineMs) {
+      await this.killFrozen(deadlineMs);
+      await this.until(haveStopped, Math.min(this.elapsedMs + FROZEN_POLL_MS, deadlineMs));
+    }
+  }
+
+  /** A volume's Lease may run out at any time, and always does on the last machine. */
+  private async killFrozen(deadlineMs: number): Promise<void> {
+    const { clock, log } = this.deps;
+    const killed = this.parts.volumes.leases
+      .killFrozen()
+      .catch((error: unknown) => log.warn('cannot kill frozen containers', { error: errorText(error) }));
+    await waitAtMost(clock, deadlineMs - this.elapsedMs, killed);
   }
 
   private stopPod(pod: Stored<Pod>, situation: Situation, deadlineMs: number): void {

@@ -59,6 +59,8 @@ export interface NodeVolumes {
     homesOf(volume: string): readonly string[];
     /** The volumes that this node has released, and whose final copy no other machine has received. */
     undelivered(): readonly string[];
+    /** Kills the containers that are frozen because a Lease has run out. */
+    killFrozen(): Promise<void>;
   };
   /** Whether this node runs an NFS server for any volume. */
   readonly servesNfs: () => boolean;
@@ -160,6 +162,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       isHeld: (volume) => replicated.leases.holding().has(volume),
       homesOf: (name) => replicated.homesOf(name),
       undelivered: () => replicated.replicator.undelivered(),
+      killFrozen: () => replicated.leases.killFrozen(),
     },
     freezes: replicated.freezes,
     servesNfs: nfs.isServing,

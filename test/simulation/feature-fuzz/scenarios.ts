@@ -235,7 +235,13 @@ const shutdown = (world: FeatureWorld): Scenario => ({
     let reads = 0;
     const get: Client['get'] = (...what) => (reads++, node.client.get(...what));
     const client = Object.assign(Object.create(node.client) as Client, { get });
-    const leases = { holders: () => new Map(), isHeld: () => false, homesOf: () => [], undelivered: () => [] };
+    const leases = {
+      holders: () => new Map(),
+      isHeld: () => false,
+      homesOf: () => [],
+      undelivered: () => [],
+      killFrozen: () => Promise.resolve(),
+    };
     const parts = { ...node, roles: undefined, volumes: { leases, servesNfs: () => false } };
     const deps = { client, clock, log: world.cluster.sim.logger(WORKER) };
     await world.finish(new Shutdown(deps, parts, { nodeName: WORKER, shutdownSeconds: 20 }).run());

@@ -152,6 +152,14 @@ export class WriteLeases implements Service {
     this.deps.onFenced(volume, 'it lost its Lease while they were frozen');
   }
 
+  /** For a shutdown. Frozen writers cannot stop by themselves, and on cgroup v1 a runtime cannot kill them either. */
+  async killFrozen(): Promise<void> {
+    for (const volume of await this.deps.pausedVolumes()) {
+      await this.deps.stopWriters(volume);
+      this.deps.onFenced(volume, 'it shut down while they were frozen');
+    }
+  }
+
   async stop(): Promise<void> {
     for (const cancel of this.cancels.splice(0)) cancel();
     await Promise.all([...this.held.values()].map((held) => held.fenceIfReplaceable()));
