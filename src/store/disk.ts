@@ -29,6 +29,8 @@ export interface Disk {
   setAside(): Promise<string>;
   /** Rewrites the files, so that they keep nothing that was overwritten. */
   compact?(): Promise<void>;
+  /** A hint that all keys in this range are deleted and no new ones will come. It replaces the previous hint. */
+  vacate?(from: string, to: string): void;
   /** Whatever can still be read of what was set aside there, in key order; values may be damaged. */
   salvage?(aside: string): AsyncIterable<readonly [key: string, value: Uint8Array]>;
 }

@@ -49,6 +49,8 @@ const BLOCK_BYTES = 64 * 1024;
 const CACHE_BYTES = 256 * 1024;
 /** LevelDB's minimum. It maps open tables of 2 MiB into memory, where a start would leave the whole store resident. */
 const OPEN_FILES = 74;
+/** The size at which a vacated range is compacted. That maps it into memory, and rewrites the tables at its ends. */
+const vacatedLimit = (bufferBytes: number): number => Math.max(16 * 2 ** 20, 4 * bufferBytes);
 /** No key is this one. */
 const NO_KEY = '\0';
 /** Operations handed over in one go, time permitting: frames wait for this batch, also during its pauses. */
@@ -70,13 +72,14 @@ export class LevelDisk implements Disk {
   private readonly buffer: WriteBuffer;
   /** The write buffer is on its way into a table. */
   private emptying: Promise<void> | undefined;
+  private vacated: readonly [from: string, to: string] | undefined;
   private waiting: (why: Error | undefined) => void = () => undefined;
 
   constructor(
     readonly path: string,
     private readonly clock: Clock = systemClock,
     /** What LevelDB buffers of writes at most, in bytes. */
-    bufferBytes = shareOf('disk_buffer'),
+    private readonly bufferBytes = shareOf('disk_buffer'),
     private readonly log: Logger = silentLogger,
   ) {
     this.buffer = new WriteBuffer(bufferBytes);
@@ -145,6 +148,10 @@ export class LevelDisk implements Disk {
     group.sync ||= options.sync;
     this.writing ??= this.drain();
     return group.done.promise;
+  }
+
+  vacate(from: string, to: string): void {
+    this.vacated = [from, to];
   }
 
   onWaiting(listener: (why: Error | undefined) => void): void {
@@ -343,7 +350,18 @@ export class LevelDisk implements Disk {
   private async emptyBuffer(level: ClassicLevel<string, Uint8Array>): Promise<void> {
     this.buffer.renew();
     await level.compactRange(NO_KEY, NO_KEY).catch(this.warn('empty the write buffer'));
+    await this.compactVacated(level).catch(this.warn('compact the store'));
     this.emptying = undefined;
+  }
+
+  /**
+   * LevelDB compacts each level in key order, starting where it last stopped. With ever higher keys, as in the log, it
+   * never returns to the deletions behind them. This also starts a new log file, so it runs only while `emptying`.
+   */
+  private async compactVacated(level: ClassicLevel<string, Uint8Array>): Promise<void> {
+    const { vacated } = this;
+    if (vacated && (await level.approximateSize(...vacated)) >= vacatedLimit(this.bufferBytes))
+      await level.compactRange(...vacated);
   }
 
   private warn(what: string): (error: unknown) => void {

@@ -111,6 +111,10 @@ export class SealedDisk implements Disk {
     return this.disk.close();
   }
 
+  vacate(from: string, to: string): void {
+    this.disk.vacate?.(from, to);
+  }
+
   onWaiting(listener: (why: Error | undefined) => void): void {
     this.disk.onWaiting?.(listener);
   }

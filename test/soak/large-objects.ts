@@ -1,5 +1,6 @@
 /** Loads real agents, each in a cgroup of 1 GiB, with Secrets of the size of a Helm release, and checks their memory. */
 import { randomBytes } from 'node:crypto';
+import { readdirSync, statSync } from 'node:fs';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +19,7 @@ const HELD = 200;
 /** Garbage has been collected and returned after this time. */
 const SETTLE_MS = 45_000;
 const WAIT_MS = 180_000;
-const GOALS = { heldFactor: 1.5, churnMiB: 300, fullMiB: 640 };
+const GOALS = { heldFactor: 1.5, churnMiB: 300, fullMiB: 640, diskMiB: 256 };
 
 export interface LargeObjectsOptions {
   /** Secrets that each load creates. */
@@ -42,6 +43,12 @@ const secret = (name: string) => ({
 async function statusMiB({ pid }: LocalAgent, field: 'VmRSS' | 'VmHWM'): Promise<number> {
   const [, rest = ''] = (await readFile(`/proc/${pid}/status`, 'utf8')).split(`${field}:`);
   return Math.round(parseInt(rest) / 1024);
+}
+
+function storeMiB({ dataDir }: LocalAgent): number {
+  const store = join(dataDir, 'store');
+  const sizes = readdirSync(store).map((name) => statSync(join(store, name), { throwIfNoEntry: false })?.size ?? 0);
+  return Math.round(sizes.reduce((sum, size) => sum + size) / MIB);
 }
 
 async function settled({ agents, signal }: Run): Promise<number[]> {
@@ -77,6 +84,8 @@ async function churn(run: Run): Promise<void> {
     await api.call('DELETE', `${SECRETS}/churn-${i}`);
   }
   await checkPeak(run, `${run.count} created and deleted one at a time`, GOALS.churnMiB);
+  const sizes = run.agents.map(storeMiB);
+  run.check(Math.max(...sizes) <= GOALS.diskMiB, `the stores' files: ${sizes.join(', ')} MiB (goal: ${GOALS.diskMiB})`);
 }
 
 /** Resolves with the number of Secrets that were accepted. */

@@ -23,7 +23,7 @@ import { decodeChanges, HISTORY_RANGE } from '../object-history.js';
 import { decodeRecord, type ObjectRecord } from '../record.js';
 import { encodeHeld, recordOf, RecordPacker, type HeldRecord } from '../packed-record.js';
 import type { Stamp } from '../stamp.js';
-import { FRAME_RANGE, type FrameLog } from './frame-log.js';
+import { FRAME_RANGE, frameKey, type FrameLog } from './frame-log.js';
 import { levelOf, REGISTRY_KEY, registryOf, type PeerRegistry } from './peer-registry.js';
 
 export const META = 'm/meta';
@@ -273,6 +273,7 @@ export class ReplicaStorage {
       ...records.map((record) => this.recordOperation(record.key, record)),
       ...removed.map((key) => this.recordOperation(key, undefined)),
     ];
+    this.disk.vacate?.(FRAME_RANGE[0], frameKey(base.revision));
     return this.writeMeta({ applied, base }, operations, durable);
   }
 

@@ -3,6 +3,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger, type Logger } from '../../../src/base/log.js';
 import { noMetrics } from '../../../src/base/metrics.js';
 import { systemRandom } from '../../../src/base/random.js';
+import type { Disk } from '../../../src/store/disk.js';
 import type { KindPolicies } from '../../../src/store/kind-policy.js';
 import { GENERIC_LAYOUT } from '../../../src/store/crdt/shape.js';
 import { LevelDisk } from '../../../src/store/level-disk.js';
@@ -27,11 +28,12 @@ export interface LoneOptions {
   readonly mayFound?: boolean;
   readonly self?: string;
   readonly log?: Logger;
+  readonly disk?: Disk;
 }
 
 export function makeReplica(
   path: string,
-  { mayFound = true, self = 'a', log = silentLogger }: LoneOptions = {},
+  { mayFound = true, self = 'a', log = silentLogger, disk = new LevelDisk(path) }: LoneOptions = {},
 ): Replica {
   const network: PeerNetwork = {
     self,
@@ -42,7 +44,6 @@ export function makeReplica(
     formatsOf: () => undefined,
     onChange: () => () => undefined,
   };
-  const disk = new LevelDisk(path);
   return new Replica(
     { clock: systemClock, random: systemRandom, log, metrics: noMetrics, disk, network, policies, executor },
     {
