@@ -123,6 +123,12 @@ const NOT_COPIED: readonly Intended[] = [
 
 /** skein keeps objects as JSON, without Go's types and libraries. */
 const NOT_GO: readonly Intended[] = [
+  // Kubernetes numbers the volumes of claim templates in the random order of a map.
+  {
+    requests: /^create StatefulSet\/rich: spec\.volumeClaimTemplates = .*,null\]$/,
+    kubernetes: /^422 .*volumes\[0\]\.name: Required/,
+    skein: /^422 .*volumes\[1\]\.name: Required/,
+  },
   // Items of a list have their apiVersion and kind.
   { requests: /^scenario /, paths: /^\.items\[\d+\]\.(apiVersion|kind)$/ },
   // An empty list stays one. Kubernetes turns it into null when it stores it, and counts the step from null as a change.
