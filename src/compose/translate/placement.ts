@@ -153,12 +153,19 @@ function formerNodes(draft: Draft, { pods, homes }: Machines): readonly string[]
 
 function machineOf({ drafts, claims, paths }: Group, machines: Machines, context: Context): readonly string[] {
   const { nodes = [], pods, homes } = machines;
+  const places = claims.flatMap((name) => context.claims.placeOf(name) ?? []);
+  const bestFirst = (names: readonly string[]) =>
+    firstOf(
+      nodes.map(({ metadata }) => metadata.name).filter((name) => names.includes(name)),
+      names,
+    );
   return firstOf(
     drafts.flatMap((draft) => formerNodes(draft, machines)),
     homes.filter((home) => overlap(home.paths, paths)).flatMap((home) => home.nodes),
     placesWith(paths, pods),
-    claims.length > 0 ? drafts.flatMap((draft) => nodesOf(pods, draft)) : [],
-    claims.flatMap((name) => context.claims.placeOf(name)?.node ?? []),
+    places.filter(({ isFixed }) => isFixed).map(({ node }) => node),
+    claims.length > 0 ? bestFirst(drafts.flatMap((draft) => nodesOf(pods, draft))) : [],
+    bestFirst(places.map(({ node }) => node)),
     nodes.filter((node) => drafts.every((draft) => fits(draft, node))).map(({ metadata }) => metadata.name),
   ).slice(0, 1);
 }

@@ -218,6 +218,28 @@ volumes: {shared: }`;
       assert.equal(places(on({ homes: [{ service: 'former', paths: ['/srv'], nodes: ['h2'] }] })), 'h2 h2 h2 -');
     });
 
+    it('takes the machine of a local volume, or else the best of those that have one of the volumes', () => {
+      const text = (mounts: string) => `services:
+  backup: {image: x, volumes: ["a:/a"]}
+  app: {image: x, volumes: ["b:/b", ${mounts}]}
+  reader: {image: x}
+  free: {image: x}
+volumes: {a: , b: }`;
+      const first = translated(text(''));
+      const pods = [podOn(first, 'backup', 'h2'), podOn(first, 'app', 'h1')];
+      const claims = bound(first, (name) => ({ 'volume.kubernetes.io/selected-node': name === 'a' ? 'h2' : 'h1' }));
+      const joined = (order: string[], running: Json[]) => {
+        const machines = { nodes: order.map((name) => node(name)), pods: running, homes: [] };
+        return places(translated(text('"a:/a", "/srv/app:/data"'), {}, { claims, machines }));
+      };
+      for (const running of [[], pods]) {
+        assert.equal(joined(['h3', 'h1', 'h2'], running), 'h1 h1 - -');
+        assert.equal(joined(['h2', 'h1'], running), 'h2 h2 - -');
+      }
+      claims.find(({ metadata }) => metadata.name === 'b').spec.storageClassName = 'skein-local';
+      assert.equal(joined(['h2', 'h1'], pods), 'h1 h1 - -');
+    });
+
     it('keeps a renamed service where it runs, although nothing was recorded', () => {
       const old = translated(compose().replace('app:', 'former:'));
       assert.equal(places(on({ pods: [podOn(old, 'former', 'h2')] })), 'h2 h2 h2 -');
