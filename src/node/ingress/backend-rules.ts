@@ -285,7 +285,7 @@ function balancingRules({ balance, connectTimeoutMs, readTimeoutMs, affinity }: 
   ];
   return [
     ...rules,
-    conf`cookie ${fieldName(cookie)} insert indirect nocache httponly dynamic${joined(attributes, '')}`,
+    conf`cookie ${quoted(fieldName(cookie).text)} insert indirect nocache httponly dynamic${joined(attributes, '')}`,
     // The value is derived from the pod's address, so every node issues and accepts the same one.
     conf`dynamic-cookie-key skein`,
   ];
