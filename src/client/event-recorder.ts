@@ -7,6 +7,7 @@
  * gets at most a burst of 25 events per component and one more every five minutes. Bounds: `queueLimit` events wait
  * (further ones are dropped and counted), `memoryLimit` series are remembered.
  */
+import { hash } from 'node:crypto';
 import { forgetOldest } from '../base/oldest-first.js';
 import { rfc3339, type Clock } from '../base/clock.js';
 import { errorText, type Logger } from '../base/log.js';
@@ -115,7 +116,7 @@ class BackgroundRecorder implements EventRecorder {
   /** The spam filter: a token bucket per object. */
   private admitted(object: KubeObject): boolean {
     const now = this.deps.clock.monotonicMs();
-    const key = `${object.kind}/${object.metadata.namespace}/${object.metadata.name}/${object.metadata.uid}`;
+    const key = digest(object.kind, object.metadata.namespace, object.metadata.name, object.metadata.uid);
     const bucket = this.buckets.get(key) ?? { tokens: SPAM_BURST, atMs: now };
     bucket.tokens = Math.min(SPAM_BURST, bucket.tokens + (now - bucket.atMs) / SPAM_REFILL_MS);
     bucket.atMs = now;
@@ -142,9 +143,10 @@ class BackgroundRecorder implements EventRecorder {
     const folded = new Map<string, Folded>();
     for (const last of events) {
       const series = seriesOf(last);
-      const combined = this.combines(series, last);
+      const own = digest(series, last.message);
+      const combined = this.combines(series, own, last.atMs);
       const message = combined ? `(combined from similar events): ${last.message}` : last.message;
-      const key = combined ? series : `${series}\n${message}`;
+      const key = combined ? series : own;
       const { first = last, count = 0 } = folded.get(key) ?? {};
       folded.set(key, { key, first, last, message, count: count + 1 });
     }
@@ -188,7 +190,8 @@ class BackgroundRecorder implements EventRecorder {
     remember(this.written, key, { name, namespace, count }, this.memoryLimit);
   }
 
-  private combines(series: string, { message, atMs }: Pending): boolean {
+  /** `message` is a digest. */
+  private combines(series: string, message: string, atMs: number): boolean {
     let similar = this.similar.get(series);
     if (!similar || atMs - similar.atMs > SIMILAR_WINDOW_MS) similar = { messages: new Set(), atMs };
     similar.atMs = atMs;
@@ -232,8 +235,11 @@ class BackgroundRecorder implements EventRecorder {
   }
 }
 
+/** Messages can quote a user's text of any length, so only digests are remembered. */
+const digest = (...parts: readonly (string | undefined)[]) => hash('sha256', parts.join('\n'), 'base64');
+
 const seriesOf = ({ object, type, reason, fieldPath }: Pending) =>
-  [object.kind, object.metadata.uid, object.metadata.name, fieldPath, type, reason].join('\n');
+  digest(object.kind, object.metadata.uid, object.metadata.name, fieldPath, type, reason);
 
 /** Moves the entry to the end, and evicts the least recently used one if there are too many. */
 function remember<V>(map: Map<string, V>, key: string, value: V, limit: number): void {

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { serialize } from 'node:v8';
 import { silentLogger } from '../../../src/base/log.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { EVENTS } from '../../../src/api/resource.js';
@@ -49,6 +50,21 @@ describe('event recorder', () => {
     const seen = client.all(EVENTS).map(({ involvedObject, count }) => `${involvedObject?.name} ${count}`);
     assert.deepEqual(new Set(seen), new Set(['a 3', 'b 1', 'c 1']));
     assert.equal(most, 3);
+  });
+
+  it('recognizes a long message without keeping it', async () => {
+    const clock = new ManualClock();
+    const client = new MemoryClient({ clock, random: seededRandom(2) });
+    const deps = { client, clock, log: silentLogger, random: seededRandom(1) };
+    const recorder = createEventRecorder(deps, { component: 'test' });
+    for (const end of ['a', 'b', 'a']) {
+      recorder.event(pod('a'), 'Warning', 'Failed', 'x'.repeat(100_000) + end);
+      await recorder.flush();
+    }
+    const seen = client.all(EVENTS).map(({ message, count }) => `${message?.at(-1)} ${count}`);
+    assert.deepEqual(new Set(seen), new Set(['a 2', 'b 1']));
+    const { length } = serialize(Object.values(recorder).filter((field) => field instanceof Map));
+    assert.ok(length > 100 && length < 2_000, `${length} bytes`);
   });
 
   it('writes a warning at once, and with it what came before', async () => {
