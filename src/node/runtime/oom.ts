@@ -15,6 +15,7 @@ const KERNEL: KernelFiles = { proc: '/proc', cgroups: '/sys/fs/cgroup', log: '/d
 /** One read of `/dev/kmsg` returns one record, and fails if the buffer is too small for it. */
 const RECORD_BYTES = 8192;
 const MAX_RECORDS = 50_000;
+export const SIGKILL_EXIT = 137;
 
 export interface MemoryCgroup {
   readonly version: 1 | 2;

@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { memoryCgroupOf, wasOomKilled, type MemoryCgroup } from '../oom.js';
+import { memoryCgroupOf, SIGKILL_EXIT, wasOomKilled, type MemoryCgroup } from '../oom.js';
 import type { ContainerConfig, PodIdentity, ProcessUser, SandboxConfig } from '../runtime.js';
 import { METHODS, STATUS, timestampMs, type Any, type FileSystemMount, type Timestamp } from './api.js';
 import type { ContainerdClient } from './client.js';
@@ -68,7 +68,6 @@ const EXTENSION = 'skein.dev/container';
 export const SCOPE_LABEL = 'skein.dev/scope';
 /** The exit code of what ended without anybody seeing it, such as with its machine. */
 const UNSEEN_EXIT = 255;
-const SIGKILL_EXIT = 137;
 
 interface ListedContainer {
   readonly id: string;

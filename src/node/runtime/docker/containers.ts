@@ -66,6 +66,7 @@ export class EngineContainers {
 
   /** SIGTERM (or the image's stop signal), the grace period, SIGKILL. */
   async stop(id: string, graceSeconds: number): Promise<void> {
+    this.inspections.expectKill(id);
     const seconds = Math.max(0, Math.ceil(graceSeconds));
     const stop: EngineRequest<unknown> = (docker, cancellable) =>
       docker.getContainer(id).stop({ t: seconds, ...cancellable });
@@ -80,6 +81,7 @@ export class EngineContainers {
   }
 
   async kill(id: string): Promise<void> {
+    this.inspections.expectKill(id);
     await ignoreAbsent(
       this.engine.call((docker, cancellable) => docker.getContainer(id).kill({ signal: 'SIGKILL', ...cancellable })),
     );

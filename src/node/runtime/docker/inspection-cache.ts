@@ -4,6 +4,7 @@
  */
 import type { DockerEngine } from './engine.js';
 import { STATES, type InspectedContainer, type ListedContainer } from './observation.js';
+import { SIGKILL_EXIT, wasOomKilled } from '../oom.js';
 import { RuntimeError } from '../runtime.js';
 
 /** The container states that can be reported to the cache. */
@@ -28,8 +29,12 @@ export class InspectionCache {
   private readonly entries = new Map<string, InspectedContainer>();
   private readonly expired = new Set<string>();
   private readonly asking = new Set<Asked>();
+  private readonly signalled = new Set<string>();
 
-  constructor(private readonly engine: DockerEngine) {}
+  constructor(
+    private readonly engine: DockerEngine,
+    private readonly ranOutOfMemory = (id: string) => wasOomKilled(id, undefined),
+  ) {}
 
   get(id: string): InspectedContainer | undefined {
     return this.entries.get(id);
@@ -43,6 +48,13 @@ export class InspectionCache {
   forget(id: string): void {
     this.entries.delete(id);
     this.expired.delete(id);
+    this.signalled.delete(id);
+  }
+
+  /** The agent is about to stop the container, so a SIGKILL needs no other explanation. */
+  expectKill(id: string): void {
+    const known = this.entries.get(id);
+    if (known && is(known, 'running')) this.signalled.add(id);
   }
 
   /**
@@ -57,7 +69,7 @@ export class InspectionCache {
 
   /** Asks the engine, whatever is known. */
   async refresh(id: string): Promise<InspectedContainer> {
-    const answer = inspectContainer(this.engine, id);
+    const answer = inspectContainer(this.engine, id).then((seen) => this.withOomKill(seen));
     const asked: Asked = { id, answer, told: undefined };
     this.asking.add(asked);
     try {
@@ -100,6 +112,14 @@ export class InspectionCache {
   /** Does the same for containers whose changes are reported ({@link tell}). */
   named(ids: readonly string[]): Promise<InspectedContainer[]> {
     return this.all(ids.map((id) => ({ id })));
+  }
+
+  /** The engine misses an OOM kill when systemd removes the empty cgroup first. */
+  private async withOomKill(seen: InspectedContainer): Promise<InspectedContainer> {
+    const { Id, State } = seen;
+    const isUnexplained = State.ExitCode === SIGKILL_EXIT && !State.OOMKilled && !this.signalled.has(Id);
+    if (!isUnexplained || !seen.HostConfig.Memory) return seen;
+    return { ...seen, State: { ...State, OOMKilled: await this.ranOutOfMemory(Id) } };
   }
 
   private async all(items: readonly { id: string; status?: string }[]): Promise<InspectedContainer[]> {

@@ -43,6 +43,7 @@ export interface InspectedContainer {
     readonly IpcMode: string;
     readonly UsernsMode?: string;
     readonly CgroupParent?: string;
+    readonly Memory?: number;
   };
   readonly NetworkSettings: {
     readonly Networks?: Readonly<

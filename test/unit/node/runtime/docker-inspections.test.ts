@@ -30,6 +30,20 @@ describe('inspections of containers', () => {
     assert.deepEqual([await look(), engine.asked], [['exited'], 3]);
   });
 
+  it('show an OOM kill that only the kernel has noticed, unless the exit has another explanation', async () => {
+    async function isOomKilled({ ExitCode = 137, Memory = 1, isLogged = true, isStopped = false }) {
+      let State: object = { Status: 'running', ExitCode: 0, OOMKilled: false };
+      const call = async () => ({ Id: 'c', State, HostConfig: { Memory } });
+      const inspections = new InspectionCache({ call } as unknown as DockerEngine, async () => isLogged);
+      await inspections.refresh('c');
+      if (isStopped) inspections.expectKill('c');
+      State = { Status: 'exited', ExitCode, OOMKilled: false };
+      return (await inspections.refresh('c')).State.OOMKilled;
+    }
+    const cases = [{}, { isLogged: false }, { ExitCode: 1 }, { Memory: 0 }, { isStopped: true }];
+    assert.deepEqual(await Promise.all(cases.map(isOomKilled)), [true, false, false, false, false]);
+  });
+
   it('are shared by those who ask together, and made anew when they are out of date before they come', async () => {
     const { engine, inspections, look } = make();
     engine.slow = true;
