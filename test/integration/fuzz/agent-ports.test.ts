@@ -177,6 +177,12 @@ describe('the ports of an agent, given fuzzed input', function () {
   it('serve the API over HTTP/1.1', () =>
     fuzzHttp(250, requests(API_PATHS), (request, isAdmin) => exchange(tls(ports.api, isAdmin), request)));
 
+  it('log no failure when a client leaves in the middle of an answer', async () => {
+    const request = { method: 'GET', target: '/skein/v1/logs?follow=true', headers: [], body: Buffer.alloc(0) };
+    for (let i = 0; i < 10; i++) assert.equal(await exchange(tls(ports.api, true), request), 200);
+    assertHealthy();
+  });
+
   it('serve upgrades and CONNECT on the API port', () =>
     fuzzHttp(150, upgrades([...API_STREAMS, `${MAPS}?watch=1`, '/', '/ui/', '/skein/v1/logs']), (request, isAdmin) =>
       exchange(tls(ports.api, isAdmin), request),

@@ -195,7 +195,10 @@ export class ApiServer implements Service {
   }
 
   private logFailure({ method, url }: ApiRequest, error: unknown): void {
-    this.deps.log.error('request failed', { method, path: url?.slice(0, MAX_LOGGED_PATH), error: errorText(error) });
+    // Mostly a client that has left in the middle of an answer.
+    const level =
+      (error as NodeJS.ErrnoException | undefined)?.code === 'ERR_STREAM_PREMATURE_CLOSE' ? 'debug' : 'error';
+    this.deps.log[level]('request failed', { method, path: url?.slice(0, MAX_LOGGED_PATH), error: errorText(error) });
   }
 
   private async sendTooManyRequests(request: ApiRequest, response: ApiResponse, error: TooManyRequests): Promise<void> {
