@@ -127,8 +127,9 @@ describe('fuzzing of Ingresses, routes and Secrets', function () {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + ROUNDS; seed++) {
       const { files, sections, certificates } = await accepted(seed);
       const linesOf = (name: string) => (files.get(name) ?? '').split('\n');
+      // Not the flag m: it begins a line at U+2028 too, which is ordinary text to HAProxy.
       for (const [name, text] of files)
-        assert.doesNotMatch(text, new RegExp(`^[ \t]*${objects.MARKER}`, 'm'), `seed ${seed}: ${name}`);
+        assert.doesNotMatch(text, new RegExp(`(^|[\r\n])[ \t]*${objects.MARKER}`), `seed ${seed}: ${name}`);
       const unquoted = linesOf('haproxy.cfg').map((line) => line.replaceAll(/\\'|'[^']*'/g, ''));
       assert.deepEqual(
         unquoted.filter((line) => line.split(/\s/).includes(objects.MARKER)),
