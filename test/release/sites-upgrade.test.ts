@@ -37,6 +37,11 @@ describe('an upgrade across sites', function () {
         return (await (await cluster.api(agent.host)).get('/skein/v1/status')).view?.members.length === 3;
       });
     }
+    // The homes meet through the server, a moment after both are in the view.
+    await eventually('h2 hears all peers', 120_000, async () => {
+      const { peers } = await (await cluster.api(2)).get('/skein/v1/status');
+      return peers.filter(({ liveness }: { liveness: string }) => liveness === 'alive').length === 3;
+    });
   }
 
   /** The same program under another name. */
