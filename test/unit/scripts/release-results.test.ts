@@ -34,8 +34,9 @@ describe('scripts/release-check, with two steps in a repository of its own', fun
       'scripts/release-check',
       readFileSync('scripts/release-check', 'utf8').replace(/^ALL_STEPS=\([^)]*\)/m, STEPS),
     );
-    for (const name of ['setup', 'release']) write(`scripts/${name}`, '#!/bin/sh\n');
-    write('.gitignore', 'dist\n');
+    write('scripts/setup', '#!/bin/sh\n');
+    write('scripts/release', '#!/bin/sh\nmkdir release && touch release/archive && echo >>dist/builds\n');
+    write('.gitignore', '/dist\n/release\n');
     git('init', '-q');
     commit();
   });
@@ -53,6 +54,20 @@ describe('scripts/release-check, with two steps in a repository of its own', fun
     write('source', 'new');
     commit();
     assert.deepEqual(check(['--verify']), [1]);
+  });
+
+  it('builds the release again only when it or the source has changed', () => {
+    const builds = () => {
+      assert.deepEqual(check(['one']), ['one', 0]);
+      return readFileSync(join(cwd, 'dist/builds')).length;
+    };
+    assert.deepEqual([builds(), builds()], [1, 1]);
+    write('release/archive', 'other');
+    assert.equal(builds(), 2);
+    write('source', 'new');
+    assert.deepEqual([builds(), builds()], [3, 4]);
+    commit();
+    assert.deepEqual([builds(), builds()], [5, 5]);
   });
 
   it('counts neither a short run nor one during which the source changed', () => {
