@@ -14,18 +14,23 @@ function shown(value: unknown): string {
 }
 
 const NEWEST = new ServedRelease();
+/** A rule may find fault with each part of a value. Quoting all of it each time would take quadratic memory. */
+const MAX_QUOTES = 10;
+const SHORT_VALUE = 64;
 
 export class FieldErrors {
   readonly list: FieldError[] = [];
+  private last: { readonly field: string; readonly value: unknown; readonly text: string; quotes: number } | undefined;
+  private omitted = 0;
 
   /** `features`: what the cluster serves, for rules that depend on it. */
   constructor(readonly features: Features = NEWEST) {}
 
   /** Whether `check` adds no error. */
   passes(check: () => void): boolean {
-    const before = this.list.length;
+    const before = this.list.length + this.omitted;
     check();
-    return this.list.length === before;
+    return this.list.length + this.omitted === before;
   }
 
   required(field: string, detail = ''): void {
@@ -33,7 +38,10 @@ export class FieldErrors {
   }
 
   invalid(field: string, value: unknown, detail: string): void {
-    this.invalidText(field, shown(value), detail);
+    if (this.last?.field !== field || this.last.value !== value)
+      this.last = { field, value, text: shown(value), quotes: 0 };
+    if (++this.last.quotes > MAX_QUOTES && this.last.text.length > SHORT_VALUE) this.omitted++;
+    else this.invalidText(field, this.last.text, detail);
   }
 
   /** Like `invalid`, with the value's text given. */

@@ -172,13 +172,14 @@ function validateScopes(
   scopes: readonly string[],
   spec: Sent<ResourceQuotaSpec>,
 ): void {
+  const standard = Object.keys(spec.hard ?? {}).filter((name) => QUOTA_RESOURCES.has(name));
   for (const scope of scopes) {
     if (!isScope(errors, scope)) {
       errors.invalid(field, scopes, 'unsupported scope');
       continue;
     }
-    for (const name of Object.keys(spec.hard ?? {})) {
-      if (QUOTA_RESOURCES.has(name) && !scopeFits(scope, name)) {
+    for (const name of standard) {
+      if (!scopeFits(scope, name)) {
         errors.invalid(field, scopes, 'unsupported scope applied to resource');
       }
     }
