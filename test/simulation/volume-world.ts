@@ -19,6 +19,7 @@ import {
   leaseNameOf,
   VOLUME_RENEW_MS,
 } from '../../src/node/volumes/replicated/lease-plan.js';
+import type { SnapshotNumber } from '../../src/node/volumes/replicated/snapshot-number.js';
 import { MemoryClient } from '../simulator/memory-client.js';
 import { SimClock } from '../simulator/sim-clock.js';
 import { DiskImage, includes, written, type Content } from '../simulator/sim-snapshot-disk.js';
@@ -294,6 +295,14 @@ export class World implements VolumeWorld {
   private checkWriters(): void {
     const writers = this.machines.filter(({ canWrite }) => canWrite);
     if (writers.length > 1) this.fail(`two writers: ${writers.map(({ label }) => label).join(' and ')}`);
+  }
+
+  /** The next holder's data would not descend from it, so an orderly move would end in the trash. */
+  onSnapshot(machine: VolumeMachine, volume: string, { term }: SnapshotNumber): void {
+    const lease = this.leaseOf(volume);
+    if (!lease || lease.spec?.holderIdentity || isIncomplete(lease)) return;
+    if (this.lastAuthors.get(lease.metadata.name) === machine && finalSnapshotOf(lease)?.term === term)
+      this.fail(`${machine.label} took a snapshot after its final one`);
   }
 
   onApiWrite(machine: VolumeMachine, object: unknown): void {

@@ -70,6 +70,7 @@ export interface SimSnapshotDiskDeps {
   readonly image: DiskImage;
   readonly pause: () => Promise<void>;
   readonly isReadOnly: () => boolean;
+  readonly onSnapshot: (number: SnapshotNumber) => void;
   readonly onReceived: (content: Content) => void;
   /** What the new volume begins with. */
   readonly onRestore: (content: Content) => Content;
@@ -127,6 +128,7 @@ export class SimSnapshotDisk {
 
   /** Throws, or returns what takes the snapshot. */
   taking(number: SnapshotNumber): () => void {
+    this.deps.onSnapshot(number);
     const { volume, snapshots } = this.deps.image;
     if (!volume) throw new Error('there is no volume');
     return () => {

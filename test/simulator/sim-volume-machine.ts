@@ -12,6 +12,7 @@ import type { Client } from '../../src/client/client.js';
 import { Informer } from '../../src/client/informer.js';
 import { PoolError } from '../../src/node/volumes/pool/volume-pool.js';
 import { createReplication, type Replication } from '../../src/node/volumes/replicated/replication.js';
+import type { SnapshotNumber } from '../../src/node/volumes/replicated/snapshot-number.js';
 import { CopyTransport, transferHandlers } from '../../src/node/volumes/replicated/transfer.js';
 import type { NodeHandlers } from '../../src/client/node-calls/calls.js';
 import type { MemoryClient } from './memory-client.js';
@@ -43,6 +44,7 @@ export interface VolumeWorld {
   /** Its container was frozen or killed. */
   onFenced(machine: VolumeMachine, how: 'frozen' | 'killed'): void;
   onThawed(machine: VolumeMachine): void;
+  onSnapshot(machine: VolumeMachine, volume: string, number: SnapshotNumber): void;
   onReceived(content: Content): void;
   onRestore(machine: VolumeMachine, content: Content): Content;
   onLost(machine: VolumeMachine, content: Content, how: string): void;
@@ -204,6 +206,7 @@ export class VolumeMachine {
         image: this.imageOf(volume),
         pause,
         isReadOnly,
+        onSnapshot: (number) => world.onSnapshot(this, volume, number),
         onReceived: (content) => volume === SIM_VOLUME && world.onReceived(content),
         onRestore: (content) => {
           this.sealed.delete(volume);

@@ -35,6 +35,7 @@ import { snapshotter } from '../../../src/node/volumes/snapshots/snapshotter.js'
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
+import { timeout } from '../../../src/api/errors.js';
 import { MemoryClient } from '../../simulator/memory-client.js';
 import { harness } from '../../unit/control/controllers/harness.js';
 import { NodeClient } from '../../../src/client/node-calls/client.js';
@@ -58,6 +59,8 @@ export class Site {
   readonly unlisted = new Set<string>();
   /** Asked before and after each program and each write but renewals, until it has killed an agent. */
   killsAt: ((step: string) => boolean) | undefined;
+  /** The next release of a Lease is stored, but its author gets a timeout. */
+  losesRelease = false;
   /** Programs and requests under way: the clock waits for them, so a slow disk costs nobody a Lease. */
   busy = 0;
   private readonly machines: Machine[] = [];
@@ -149,9 +152,14 @@ async function createAgent(site: Site, node: string, root: string) {
     run: (program, args, options) =>
       mortal([program, ...args].join(' '), () => systemCommand.run(program, args, options)),
   };
-  const client = intercepted(site.client, (verb, { resource }, object, write) => {
+  const client = intercepted(site.client, async (verb, { resource }, object, write) => {
     if (resource !== 'leases') return mortal(`${verb} ${resource}`, write);
     const holder = (object as Lease).spec?.holderIdentity;
+    if (!holder && site.losesRelease) {
+      site.losesRelease = false;
+      await write();
+      throw timeout('the response was lost');
+    }
     const isRenewal = holder === site.client.all(LEASES)[0]?.spec?.holderIdentity;
     return mortal(isRenewal ? undefined : `${verb} leases: ${holder ? 'take' : 'give back'}`, write);
   });

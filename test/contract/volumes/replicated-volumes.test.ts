@@ -449,6 +449,17 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.deepEqual([await a.read(), await b.trashed()], ['later', []]);
   });
 
+  it('puts nothing into the trash when the response to its release is lost', async () => {
+    await inUse();
+    site.losesRelease = true;
+    await a.endPod();
+    await givenBack();
+    await site.pass(1_000);
+    await b.startPod();
+    await site.until('a has only a copy', async () => !(await a.subvolumes()).includes('data'));
+    assert.deepEqual([site.losesRelease, await b.read(), await a.trashed()], [false, 'rows', []]);
+  });
+
   for (const [what, script, isKept] of [
     ['a subvolume that no snapshot has', '', true],
     ['a late write that keeps size and time', 'touch -r rows ../../t; printf R 1<>rows; touch -r ../../t rows', true],

@@ -99,7 +99,7 @@ export class CopyRounds {
       }
       return;
     }
-    // Without a majority nothing could be sent or released, so no snapshot is taken in vain.
+    // Without a majority nothing could be sent or released, and a snapshot after the final one would look diverged.
     if (!members.every(({ volume }) => leases.isRenewed(volume))) return;
     const isSplitting = members.some(({ volume, group }) => group.length > round.groupOf(volume).length);
     if (!isLast && !isSplitting && (await this.renewQuiet(members, plan, began))) return;

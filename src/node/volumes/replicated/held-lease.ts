@@ -108,7 +108,7 @@ export class HeldLease {
   }
 
   get isRenewed(): boolean {
-    return this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity) < VOLUME_FENCE_MS;
+    return !this.isReleasing && this.deps.clock.monotonicMs() - (this.renewedMs ?? -Infinity) < VOLUME_FENCE_MS;
   }
 
   get isValid(): boolean {

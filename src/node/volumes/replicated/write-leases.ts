@@ -373,7 +373,7 @@ export class WriteLeases implements Service {
     return this.held.get(volume)?.least;
   }
 
-  /** False for an unfenced volume that is held without a majority. */
+  /** False for an unfenced volume that is held without a majority, and after a release whose outcome is unknown. */
   isRenewed(volume: string): boolean {
     return this.held.get(volume)?.isRenewed === true;
   }
