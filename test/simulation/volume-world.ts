@@ -7,6 +7,8 @@ import { formatMaintenance, isShuttingDown, MAINTENANCE, SHUTTING_DOWN } from '.
 import { isReady } from '../../src/api/readiness.js';
 import { COPIES, SKEIN_DRIVER, usableCopies } from '../../src/api/storage/claims.js';
 import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
+import { reportsOf } from '../../src/api/storage/holder-reports.js';
+import { followersOf } from '../../src/api/storage/lease-notes.js';
 import type { Lease } from '../../src/api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../src/api/types/core-v1.js';
 import { rfc3339 } from '../../src/base/clock.js';
@@ -74,7 +76,7 @@ export class World implements VolumeWorld {
   /** The machines that shut down: when they said so, and when their pod has stopped. */
   private readonly leaving = new Map<VolumeMachine, { readonly sinceMs: number; readonly stopsMs: number }>();
   private takenOverBy: string | undefined;
-  private lastLease: Lease | undefined;
+  private readonly lastLeases = new Map<string | undefined, Lease>();
   private lastStarted: VolumeMachine | undefined;
   private readonly lastAuthors = new Map<string | undefined, VolumeMachine>();
   private hasBeenSteady = false;
@@ -312,12 +314,16 @@ export class World implements VolumeWorld {
       this.trace(`  ${machine.label} wrote ${lease.metadata.name} ${lease.spec?.holderIdentity ?? ''} ${annotations}`);
     }
     if (lease.kind !== 'Lease') return;
+    // A former holder may remove the annotation with which it was given up.
+    if (lastHolderOf(lease) !== machine.name) return;
+    const [before, holder] = [this.lastLeases.get(lease.metadata.name), lease.spec?.holderIdentity];
+    this.lastLeases.set(lease.metadata.name, lease);
     this.lastAuthors.set(lease.metadata.name, machine);
+    const isTakeOver = before && lastHolderOf(before) !== machine.name;
+    if (isTakeOver && before.spec?.holderIdentity) this.checkGrace(machine, lease);
     if (this.onTorn && new Set(this.api.all(LEASES).map(({ spec }) => spec?.holderIdentity)).size > 1)
       this.clock.timer(0, () => this.onTorn?.(machine));
     if (lease.metadata.name !== leaseNameOf(SIM_VOLUME)) return;
-    const [before, holder] = [this.lastLease, lease.spec?.holderIdentity];
-    this.lastLease = lease;
     const { volume } = machine.image;
     if (!holder) {
       this.promises = this.promises.filter((one) => one.onlyOn !== machine.name || includes(volume, one.content));
@@ -326,20 +332,21 @@ export class World implements VolumeWorld {
       if (!finalSnapshotOf(lease)) this.isForced = true;
       return;
     }
-    const isTakeOver = before && lastHolderOf(before) !== holder;
-    if (
-      isTakeOver &&
-      before.spec?.holderIdentity &&
-      this.deleted.size === 0 &&
-      this.clock.monotonicMs() - this.outageMs < REJOIN_MS
-    )
-      this.fail(`${machine.label} took the Lease before its holder could renew`);
     if (isTakeOver) this.takenOverBy = before.spec?.holderIdentity || isIncomplete(before) ? holder : undefined;
     if (isTakeOver && this.deleted.size > 0) this.isForced = true;
     const isOld = ({ atMs }: { readonly atMs: number }) => this.clock.monotonicMs() - atMs > MAY_BE_LOST_MS;
     const old = this.arrivals.findLast((one) => isOld(one) && includes(volume, one.content));
     if (old && machine.canWrite) this.promise({ content: old.content, why: 'was copied long ago' });
     if (old) this.arrivals = this.arrivals.filter((one) => !isOld(one));
+  }
+
+  /** The first Lease of a group decides its failover, after which a renewal of the others would save nothing. */
+  private checkGrace({ name, label }: VolumeMachine, { metadata }: Lease): void {
+    const leads = (one: Lease) =>
+      lastHolderOf(one) === name && followersOf(one).some((to) => leaseNameOf(to) === metadata.name);
+    if (this.deleted.size > 0 || this.api.all(LEASES).some(leads)) return;
+    if (this.clock.monotonicMs() - this.outageMs < REJOIN_MS)
+      this.fail(`${label} took the Lease before its holder could renew`);
   }
 
   private promise(promised: Promised): void {
@@ -393,7 +400,9 @@ export class World implements VolumeWorld {
   }
 
   onFenced(machine: VolumeMachine, how: 'frozen' | 'killed'): void {
-    const { label, hasPoolFault } = machine;
+    const { label } = machine;
+    // The fault may end while its agent acts on it.
+    const hasPoolFault = machine.hasPoolFault || reportsOf(this.volume).get(machine.name)?.fault === 'PoolFailed';
     this.note(how, label);
     const isOwner = this.volumeNames.every((one) => this.lastAuthors.get(leaseNameOf(one)) === machine);
     const mayRunOn = !(this.leaving.has(machine) && machine.isPaused);
