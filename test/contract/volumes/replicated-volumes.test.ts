@@ -433,6 +433,22 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     assert.deepEqual([await b.read(), await b.trashed()], ['newer', []]);
   });
 
+  it("catches up with its pod's other volume or not at all when its disk is rolled back", async () => {
+    await inUseWithWal();
+    await a.reboot('save');
+    for (const volume of ['data', 'wal']) await a.startPod(volume);
+    for (const volume of ['data', 'wal']) await a.write('newer', volume);
+    await a.endPod();
+    await site.until('both are given back', () => site.client.all(LEASES).every(({ spec }) => !spec?.holderIdentity));
+    let seen: Promise<string[]> | undefined;
+    site.killsAt = (step) =>
+      /^before sync .*wal@/.test(step) && Boolean((seen = Promise.all([a.read(), a.read('wal')])));
+    await a.reboot('restore');
+    for (const volume of ['data', 'wal']) await a.startPod(volume);
+    assert.deepEqual(await seen, ['rows', 'rows']);
+    assert.deepEqual([await a.read(), await a.read('wal')], ['newer', 'newer']);
+  });
+
   it('puts what a failover left behind into the trash, and nothing after a planned move', async () => {
     await inUse();
     await a.write('never copied');

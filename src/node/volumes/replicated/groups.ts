@@ -7,7 +7,15 @@
  */
 import { followersOf, groupOf, MAX_GROUP } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
-import { isHandedOver, isMissing, lastHolderOf, planAcquisition, type Claimed, type Local } from './lease-plan.js';
+import {
+  isHandedOver,
+  isMissing,
+  isRolledBack,
+  lastHolderOf,
+  planAcquisition,
+  type Claimed,
+  type Local,
+} from './lease-plan.js';
 import { numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 export interface Member {
@@ -78,8 +86,9 @@ export function planTogether(own: Survey, others: readonly Survey[]): GroupStep 
   const leader = leaderOf(own.volume, leaseOf);
   if (leader !== undefined) {
     const taker = lastHolderOf(leaseOf(leader));
-    if (taker === node) return { step: planAsFollower(own) };
-    return { step: waitFor(leader, `node ${taker} has taken that`), first: leader };
+    if (taker !== node) return { step: waitFor(leader, `node ${taker} has taken that`), first: leader };
+    const isOld = others.some(({ volume, lease, local }) => volume === leader && lease && isRolledBack(lease, local));
+    return { step: isOld ? waitFor(leader, 'this disk is older than the one that took that') : planAsFollower(own) };
   }
   const [step, last] = [planAlone(own), lastHolderOf(own.lease)];
   const siblings = others.filter(({ volume }) => siblingsOf(own.volume, leaseOf).includes(volume));

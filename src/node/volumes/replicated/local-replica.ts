@@ -4,9 +4,9 @@
  */
 import type { Readable } from 'node:stream';
 import { withTimeout, type Clock } from '../../../base/clock.js';
+import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import type { Stored } from '../../../api/object.js';
 import { isNotFound } from '../../../api/errors.js';
-import { isReady } from '../../../api/readiness.js';
 import { LEASES } from '../../../api/resource.js';
 import { capacityOf, nodesOfVolume } from '../../../api/storage/claims.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
@@ -19,6 +19,7 @@ import type { Disposal } from '../trash/trash.js';
 import { leaderOf, setText, siblingsOf, type Member, type SnapshotSet } from './groups.js';
 import { finalSnapshotOf, lastHolderOf, LEASE_NAMESPACE, leaseNameOf, lineageOf, termOf } from './lease-plan.js';
 import { descendsFrom, positionOf, type Lineage } from './lineage.js';
+import { ASK_MS, findNewestSet } from './newer-copies.js';
 import type { ReplicaDisk } from './replica-disk.js';
 import { compareNumbers, newestOf, numberText, type SnapshotNumber } from './snapshot-number.js';
 import type { FromWorker } from './snapshots.js';
@@ -37,9 +38,6 @@ export interface LocalReplicaDeps {
   readonly stopWriters: (volume: string) => Promise<void>;
 }
 
-/** The timeout for a machine to list its snapshots. */
-const ASK_MS = 10_000;
-
 const staleWriter = (note: string): Disposal => ({ cause: 'set-aside', reason: 'StaleWriter', note });
 
 export class LocalReplica {
@@ -49,6 +47,7 @@ export class LocalReplica {
   private readonly removals = new Map<string, number>();
   /** The volumes whose group has begun to go to the trash. */
   private readonly needed = new Set<string>();
+  private readonly catchingUp = new KeyedMutex();
 
   constructor(
     private readonly deps: LocalReplicaDeps,
@@ -178,38 +177,64 @@ export class LocalReplica {
   }
 
   /**
-   * Recovers the last holder after its disk was rolled back: fetches the newest snapshot that a ready machine has, if
-   * that is newer, and creates the volume from it. Resolves with that machine. Throws if a machine does not respond.
+   * Recovers the last holder after its disk was rolled back: fetches the newest snapshots that a ready machine has of
+   * the group, if all are newer, and creates the volumes from them. Resolves with that machine. Throws if a machine
+   * does not respond.
    */
-  async catchUp(volume: Stored<PersistentVolume>, lease: Lease): Promise<string | undefined> {
-    const { clock, disk, nodes, transport, stopWriters } = this.deps;
+  catchUp(volume: Stored<PersistentVolume>, lease: Lease): Promise<string | undefined> {
     const { name } = volume.metadata;
-    const best = await this.newestElsewhere(volume, lineageOf(lease));
-    const isNewer = async (number: SnapshotNumber) =>
-      (await disk.list(name)).every((own) => compareNumbers(own, number) < 0);
-    if (!best || !(await isNewer(best.number))) return undefined;
-    const { home, number } = best;
+    const leases = this.deps.leases();
+    const siblings = siblingsOf(name, leases.leaseOf).filter((other) => leases.isMine(other));
+    return this.catchingUp.take([name, ...siblings].sort().join(), async () => {
+      const found = await findNewestSet(
+        this.deps,
+        nodesOfVolume(volume).filter((home) => home !== this.node),
+        { volume: name, lineage: lineageOf(lease) },
+        siblings.map((other) => ({ volume: other, lineage: lineageOf(leases.leaseOf(other)) })),
+      );
+      if (!found || !(await this.isNewer(found.set))) return undefined;
+      for (const member of found.set) await this.fetch(found.home, member);
+      await this.replaceWith(found.set);
+      return found.home;
+    });
+  }
+
+  private async isNewer(set: SnapshotSet): Promise<boolean> {
+    for (const { volume, number } of set)
+      if ((await this.deps.disk.list(volume)).some((own) => compareNumbers(own, number) >= 0)) return false;
+    return true;
+  }
+
+  private async fetch(home: string, member: Member): Promise<void> {
+    const { clock, disk, nodes, transport } = this.deps;
     const sender = nodes.get('', home);
     const fromWorker =
-      sender && workerIdOf(sender) === undefined ? undefined : { clock, bytes: capacityOf(volume).value };
+      sender && workerIdOf(sender) === undefined ? undefined : { clock, bytes: this.sizeOf(member.volume) };
     const snapshots = await disk.snapshots();
-    const leases = this.deps.leases();
-    const isWanted = async () => {
-      const current = await this.leaseWith(name, number);
-      return leases.unlessHeld(name, async () => {
-        if (!(await isNewer(number))) throw new Refused('there is a later snapshot here');
-        await stopWriters(name);
-        await this.makeWay(name, number, current);
-      });
+    const content = await transport.fetch(home, member.volume, member.number);
+    await snapshots.stage(member, content, fromWorker).finally(() => content.destroy());
+  }
+
+  /** Lets fetched snapshots count, all or none. */
+  private async replaceWith(set: SnapshotSet): Promise<void> {
+    const { disk, stopWriters } = this.deps;
+    const current = await Promise.all(set.map(({ volume, number }) => this.leaseWith(volume, number)));
+    const lockFrom = async (at: number): Promise<void> => {
+      const next = set[at]?.volume;
+      if (next !== undefined) {
+        if (await this.deps.leases().unlessHeld(next, () => lockFrom(at + 1))) return;
+        throw new Refused(`node ${this.node} has taken ${next} meanwhile`);
+      }
+      if (!(await this.isNewer(set))) throw new Refused('there is a later snapshot here');
+      for (const [index, { volume, number }] of set.entries()) {
+        await stopWriters(volume);
+        await this.makeWay(volume, number, current[index]);
+      }
+      await (await disk.snapshots()).commit(set);
+      // Backups and snapshots read the volume itself, also while no pod uses it.
+      for (const { volume, number } of set) await this.restore(volume, number);
     };
-    const content = await transport.fetch(home, name, number);
-    await snapshots.receive(name, number, content, isWanted, fromWorker).finally(() => content.destroy());
-    // Backups and snapshots read the volume itself, also while no pod uses it.
-    await leases.unlessHeld(name, async () => {
-      const newest = newestOf(await disk.list(name));
-      if (newest && !(await disk.hasVolume(name))) await this.restore(name, newest);
-    });
-    return home;
+    await lockFrom(0);
   }
 
   /** Clears away the volume, so that it can be made from this snapshot. */
@@ -219,9 +244,13 @@ export class LocalReplica {
   }
 
   async restore(volume: string, from: SnapshotNumber): Promise<void> {
+    await this.deps.disk.restore(volume, from, this.sizeOf(volume));
+  }
+
+  private sizeOf(volume: string): number {
     const present = this.deps.volumes.get('', volume);
     if (!present) throw new Error(`there is no PersistentVolume ${volume}`);
-    await this.deps.disk.restore(volume, from, capacityOf(present).value);
+    return capacityOf(present).value;
   }
 
   /**
@@ -322,20 +351,5 @@ export class LocalReplica {
     for (const other of siblingsOf(volume, leases.leaseOf))
       if (!leases.isMine(other) && (await this.deps.disk.hasVolume(other))) rest.push(other);
     return rest;
-  }
-
-  private async newestElsewhere(volume: Stored<PersistentVolume>, lineage: Lineage) {
-    const { clock, nodes, transport } = this.deps;
-    const homes = nodesOfVolume(volume).filter((home) => home !== this.node && isReady(nodes.get('', home)));
-    const abort = new AbortController();
-    const cancel = clock.timer(ASK_MS, () => abort.abort(new Error('a machine with a copy does not answer')));
-    const ask = async (home: string) =>
-      (await transport.list(home, volume.metadata.name, abort.signal)).map((number) => ({ home, number }));
-    const found = await Promise.all(homes.map(ask)).finally(cancel);
-    return found
-      .flat()
-      .filter(({ number }) => lineage.length === 0 || descendsFrom(lineage, { ...number, id: '' }))
-      .sort((a, b) => compareNumbers(a.number, b.number))
-      .at(-1);
   }
 }

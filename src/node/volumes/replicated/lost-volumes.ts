@@ -5,6 +5,7 @@
  * |---|---|---|
  * | an earlier boot of it | the data | it takes the Lease back |
  * | it | older data | it fetches the newest copy; if that is too old as well, an Event asks the user |
+ * | it, in the middle of a group's failover | older data | it leaves the failover to another node |
  * | it | nothing | its pool was wiped or cannot be read, or its disk is not mounted. Nobody here can tell which, so an Event asks the user |
  * | another node | a volume that no copy will replace | the volume goes to the trash |
  *
@@ -22,6 +23,7 @@ import { Controller, type ControllerDeps, type ReconcileResult } from '../../../
 import type { EventRecorder } from '../../../client/event-recorder.js';
 import type { Informer } from '../../../client/informer.js';
 import { warnClaim } from './claim-events.js';
+import { leaderOf, siblingsOf } from './groups.js';
 import type { OnDisk } from './held-lease.js';
 import {
   finalSnapshotOf,
@@ -31,6 +33,7 @@ import {
   LEASE_NAMESPACE,
   leaseNameOf,
   lineageOf,
+  newestKnownOf,
   releasedLease,
   volumeOfLease,
 } from './lease-plan.js';
@@ -44,7 +47,7 @@ export interface LostVolumesDeps extends ControllerDeps {
   readonly informer: Informer<Lease>;
   readonly volumes: Informer<PersistentVolume>;
   readonly nodes: Pick<Informer<never>, 'synced'>;
-  readonly leases: Pick<WriteLeases, 'holding' | 'resume'>;
+  readonly leases: Pick<WriteLeases, 'holding' | 'resume' | 'leaseOf'>;
   readonly replica: Pick<LocalReplica, 'catchUp' | 'retire'>;
   readonly health: Pick<PoolHealth, 'failure'>;
   readonly local: (volume: string) => Promise<OnDisk>;
@@ -121,15 +124,21 @@ async function handleMissing(deps: LostVolumesDeps, node: string, volume: Stored
   const { name } = volume.metadata;
   const others = nodesOfVolume(volume).filter((home) => home !== node);
   if (isGivenUp(lease, node) && others.length > 0) {
-    const late = others.filter((other) => annotationOf(volume, BEHIND)?.split(',').includes(other));
-    // Where all are behind, pods avoid none.
-    const behind = [node, ...(late.length < others.length ? late : [])];
-    await deps.client.patch(PERSISTENTVOLUMES, '', name, 'merge', {
-      metadata: { annotations: { [BEHIND]: behind.sort().join() } },
-    });
+    await markBehind(deps, node, volume);
     await giveUp(deps, name, lease);
   } else warnClaim(deps.events, volume, 'VolumeDataMissing', adviceFor(name, node, others));
   return { requeueAfterMs: LOOK_MS };
+}
+
+/** Keeps new pods away from this node. */
+async function markBehind({ client }: LostVolumesDeps, node: string, volume: Stored<PersistentVolume>) {
+  const others = nodesOfVolume(volume).filter((home) => home !== node);
+  const late = others.filter((other) => annotationOf(volume, BEHIND)?.split(',').includes(other));
+  // Where all are behind, pods avoid none.
+  const behind = [node, ...(late.length < others.length ? late : [])];
+  await client.patch(PERSISTENTVOLUMES, '', volume.metadata.name, 'merge', {
+    metadata: { annotations: { [BEHIND]: behind.sort().join() } },
+  });
 }
 
 async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: Stored<PersistentVolume>, lease: Lease) {
@@ -140,17 +149,31 @@ async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: Sto
   const isFree = first ? first.type === 'wait' && first.isRolledBack : !lease.spec?.holderIdentity;
   if (!isFree) return { requeueAfterMs: SOON_MS };
   const found = `The data of volume ${name} on node ${node} is older than what that node had before, as on a restored or cloned disk.`;
-  const source = await deps.replica.catchUp(volume, lease);
+  const askUser = async (why: string) => {
+    const advice = `${why} To go on without it, run "${giveUpCommand(name, node)}".`;
+    if (isGivenUp(lease, node)) await giveUp(deps, name, lease);
+    else warnClaim(deps.events, volume, 'VolumeDataOutdated', `${found} ${advice}`);
+    return { requeueAfterMs: RETRY_MS };
+  };
+  const { leaseOf } = deps.leases;
+  if (siblingsOf(name, leaseOf).some((other) => leaderOf(other, leaseOf) === name)) {
+    // Nothing says which snapshots of the followers belong to this one, so another node must complete the failover.
+    if (!lease.spec?.holderIdentity) return askUser('Delete the pods that wait here: another node has the newer data.');
+    await markBehind(deps, node, volume);
+    await deps.client.update(LEASES, releasedLease(lease, newestKnownOf(lease), false));
+    return { requeueAfterMs: SOON_MS };
+  }
+  let source: string | undefined;
+  try {
+    source = await deps.replica.catchUp(volume, lease);
+  } catch (error) {
+    return askUser(`The newer data cannot be fetched now (${errorText(error)}), so pods wait for it.`);
+  }
   if (source !== undefined)
     warnClaim(deps.events, volume, 'VolumeRolledBack', `${found} It was replaced by the newer copy on node ${source}.`);
   const step = await deps.leases.resume(name, true);
   if (step?.type === 'take' || !isRolledBack(lease, await deps.local(name))) return { requeueAfterMs: SOON_MS };
-  if (isGivenUp(lease, node)) await giveUp(deps, name, lease);
-  else {
-    const advice = `No ready node has the newer data, so pods wait for it. To go on without it, run "${giveUpCommand(name, node)}".`;
-    warnClaim(deps.events, volume, 'VolumeDataOutdated', `${found} ${advice}`);
-  }
-  return { requeueAfterMs: RETRY_MS };
+  return askUser('No ready node has the newer data, so pods wait for it.');
 }
 
 /** This write also removes the user's annotation. */

@@ -19,7 +19,7 @@ import { mayBeCutShort, type DepartureDeps } from './departures.js';
 import { FinalCopies, type FinalCopiesDeps } from './final-copies.js';
 import { leaderOf, siblingsOf } from './groups.js';
 import { mostBehindMs } from './lag.js';
-import { isIncomplete, lastHolderOf, termOf } from './lease-plan.js';
+import { finalSnapshotOf, isIncomplete, lastHolderOf, termOf } from './lease-plan.js';
 import type { WriteLeases } from './write-leases.js';
 import { joined } from '../../../api/storage/claim-groups.js';
 
@@ -194,11 +194,23 @@ export class Replicator implements Service {
     const { leases, log } = this.deps;
     try {
       const reclaimed = round.leaving.find(({ object }) => isBeingReclaimed(object));
-      await (reclaimed ? leases.release(reclaimed.volume, undefined, round.grants) : this.rounds.run(round));
+      if (reclaimed) return await leases.release(reclaimed.volume, undefined, round.grants);
+      const found = await this.foundAgain(round.members[0]?.group ?? []);
+      await (found === undefined ? this.rounds.run(round) : leases.pursue(found));
     } catch (error) {
       const volume = round.members.map((one) => one.volume).join();
       log.warn('failed to replicate a volume', { volume, error: errorText(error) });
     }
+  }
+
+  /** Returns a member that this node gave up before its disk came back. A copy without it would be of two instants. */
+  private async foundAgain(group: readonly string[]): Promise<string | undefined> {
+    for (const name of group) {
+      const lease = this.deps.leases.leaseOf(name);
+      const isGivenUp = lease && !lease.spec?.holderIdentity && !finalSnapshotOf(lease) && !this.held.has(name);
+      if (isGivenUp && lastHolderOf(lease) === this.node && (await this.deps.isHere(name))) return name;
+    }
+    return undefined;
   }
 
   private membersOf(group: readonly string[]): Held[] {
