@@ -85,6 +85,10 @@ export const isUnfenced = (lease: Lease): boolean =>
 export const isIncomplete = (lease: Lease): boolean =>
   !lease.spec?.holderIdentity && noteOf(lease, INCOMPLETE) !== undefined;
 
+/** Released without a final snapshot, so that any copy may take it. */
+export const wasGivenUp = (lease: Lease | undefined): boolean =>
+  lease !== undefined && !lease.spec?.holderIdentity && !finalSnapshotOf(lease);
+
 /** The oldest snapshot from which another machine may go on. */
 export function leastOf(lease: Lease): SnapshotNumber | undefined {
   if (!lease.spec?.holderIdentity) return finalSnapshotOf(lease);

@@ -19,7 +19,7 @@ import { mayBeCutShort, type DepartureDeps } from './departures.js';
 import { FinalCopies, type FinalCopiesDeps } from './final-copies.js';
 import { leaderOf, siblingsOf } from './groups.js';
 import { mostBehindMs } from './lag.js';
-import { finalSnapshotOf, isIncomplete, lastHolderOf, termOf } from './lease-plan.js';
+import { isIncomplete, lastHolderOf, termOf, wasGivenUp } from './lease-plan.js';
 import type { WriteLeases } from './write-leases.js';
 import { joined } from '../../../api/storage/claim-groups.js';
 
@@ -41,7 +41,6 @@ export interface ReplicatorDeps extends PartsDeps {
 export type CopyState = 'copied' | 'pending' | 'no-machine' | 'refused';
 
 interface Held extends Progress {
-  busy: boolean;
   telling: boolean;
   /** Labels of its lag among the metrics. */
   shownAs?: Labels;
@@ -55,6 +54,8 @@ const TICK_MS = 500;
 export class Replicator implements Service {
   readonly name = 'volumes/replicator';
   private readonly held = new Map<string, Held>();
+  /** The volumes in a round, which can outlast the validity of their Leases. */
+  private readonly busy = new Set<string>();
   private readonly abort = new AbortController();
   private cancel: Cancel | undefined;
   private ticking = false;
@@ -161,7 +162,7 @@ export class Replicator implements Service {
         const group = [volume, ...siblingsOf(volume, leases.leaseOf)];
         const times = { sinceMs: now, nextMs: now, pausedUntilMs: now };
         const copies = { tracker: new CopyTracker(now), instants: new Map(), copied: undefined, quiet: undefined };
-        this.held.set(volume, { volume, object, term, group, busy: false, telling: false, ...times, ...copies });
+        this.held.set(volume, { volume, object, term, group, telling: false, ...times, ...copies });
       }
     }
   }
@@ -176,16 +177,16 @@ export class Replicator implements Service {
       const members = this.membersOf(group);
       for (const one of members) this.rounds.setGroup(one, group);
       const leaving = members.filter(({ volume }) => !used.has(volume));
-      if (members.some(({ busy, pausedUntilMs }) => busy || now < pausedUntilMs)) continue;
+      if (members.some(({ volume, pausedUntilMs }) => this.busy.has(volume) || now < pausedUntilMs)) continue;
       if ((leaving.length === 0 && members.every(({ nextMs }) => now < nextMs)) || !this.isWhole(group)) continue;
       for (const one of members) {
-        one.busy = true;
+        this.busy.add(one.volume);
         this.deps.leases.note(one.volume, { [FOLLOWERS]: '' });
       }
       const hasGrown = () => this.hasGrown(members.map(({ volume }) => volume));
       const beforeRelease = (volume: string) => this.membersOf([volume]).forEach((one) => void this.tell(one));
       void this.run({ members, leaving, grants, groupOf, hasGrown, beforeRelease }).finally(() => {
-        for (const one of members) one.busy = false;
+        for (const one of members) this.busy.delete(one.volume);
       });
     }
   }
@@ -207,8 +208,8 @@ export class Replicator implements Service {
   private async foundAgain(group: readonly string[]): Promise<string | undefined> {
     for (const name of group) {
       const lease = this.deps.leases.leaseOf(name);
-      const isGivenUp = lease && !lease.spec?.holderIdentity && !finalSnapshotOf(lease) && !this.held.has(name);
-      if (isGivenUp && lastHolderOf(lease) === this.node && (await this.deps.isHere(name))) return name;
+      if (!wasGivenUp(lease) || lastHolderOf(lease) !== this.node || this.held.has(name)) continue;
+      if (await this.deps.isHere(name)) return name;
     }
     return undefined;
   }
