@@ -4,6 +4,7 @@
  * nobody counts on a copy that is being replaced.
  */
 import { rfc3339, type Cancel, type Clock } from '../../../base/clock.js';
+import { waitAtMost } from '../../../base/at-most.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Stored } from '../../../api/object.js';
@@ -83,17 +84,22 @@ export class Redundancy implements Service {
   }
 
   private look(): void {
-    const { conditions, health, users } = this.deps;
+    const { clock, conditions, health, users } = this.deps;
     const holdings = this.holdings();
     const names = new Set(holdings.map(({ name }) => name));
     for (const known of [this.due, this.awaited, this.vouchFromMs, this.replaced])
       for (const name of known.keys()) if (!names.has(name)) known.delete(name);
     const isInUse = ({ lease, volume }: Holding) =>
       lease.spec?.holderIdentity === this.node || users.of(volume).length > 0;
-    if (holdings.length > 0 || health.failure) void health.check(holdings.some(isInUse));
+    if (holdings.length === 0 && !health.failure) return;
+    const checked = health.check(holdings.some(isInUse));
     for (const one of holdings) {
       // Work that began before the pool failed may never end.
-      this.begin(health.failure ? 'leave' : 'repair', one.name, () => this.reconcile(one));
+      this.begin(health.failure ? 'leave' : 'repair', one.name, async () => {
+        // Leaving loses writes, and the pool may have recovered since the last check.
+        if (health.failure) await waitAtMost(clock, CHECK_MS / 2, checked);
+        await this.reconcile(one);
+      });
       this.begin('verify', one.name, () => this.vouch(one));
       this.begin('follow', one.name, () => this.followLeader(one));
       this.begin('tell', one.name, () => conditions.tellLosses(one.volume, one.lease, one.state));
