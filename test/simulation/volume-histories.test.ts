@@ -22,6 +22,8 @@ const OUTCOMES = [
   'VolumePodsMoved',
   'VolumeDataMissing',
 ];
+/** Old disks in the failover of a group, pools that recover, and rounds that outlast their Leases. */
+const RARE = [230, 681, 1921, 1993, 2287, 2694, 3037, 3358, 3965, 4328, 4622, 5008, 5219, 5476];
 
 describe('a replicated volume under faults', () => {
   it(`has one writer, never goes back to older data, and loses data only to the trash (${count} histories)`, async function () {
@@ -35,6 +37,11 @@ describe('a replicated volume under faults', () => {
     }
     assert.deepEqual(problems, []);
     if (count >= 100) for (const outcome of OUTCOMES) assert.ok(seen.has(outcome), `no history had ${outcome}`);
+  });
+
+  it('survives the rare histories that once failed', async function () {
+    this.timeout(120_000);
+    for (const seed of RARE) assert.deepEqual((await runVolumeHistory(seed)).problems, [], `SEED=${seed}`);
   });
 
   it('has the same history for the same seed', async () => {

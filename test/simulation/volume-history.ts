@@ -161,8 +161,14 @@ class History {
     const isHealthy = (one: VolumeMachine) => one.isAwake && !one.isCutOff && !one.hasPoolFault && !one.isCrowded;
     const wasHealthy = world.machines.every((one) => one === machine || isHealthy(one));
     const ranMs = world.clock.monotonicMs() - (machine.runsSinceMs ?? Infinity);
+    // A pool that hangs is left after a minute, whatever else is wrong with it.
     const couldMove =
-      wasHealthy && machine.isAwake && !machine.isCutOff && ranMs > 5_000 && world.currentCopies.length > 0;
+      wasHealthy &&
+      !machine.isHung &&
+      machine.isAwake &&
+      !machine.isCutOff &&
+      ranMs > 5_000 &&
+      world.currentCopies.length > 0;
     await world.clock.run([world.random.int(3_000), world.random.int(25_000), CALM_MS][world.random.int(3)] ?? 0);
     const isCalm = world.clock.monotonicMs() - this.changedMs >= CALM_MS - 1;
     if (!isCalm || !world.isQuorate || !world.isScaledUp || world.machines.length > world.peers.length) return;

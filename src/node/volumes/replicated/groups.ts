@@ -13,10 +13,11 @@ import {
   isRolledBack,
   lastHolderOf,
   planAcquisition,
+  wasGivenUp,
   type Claimed,
   type Local,
 } from './lease-plan.js';
-import { numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
+import { newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
 
 export interface Member {
   readonly volume: string;
@@ -87,6 +88,7 @@ export function planTogether(own: Survey, others: readonly Survey[]): GroupStep 
   if (leader !== undefined) {
     const taker = lastHolderOf(leaseOf(leader));
     if (taker !== node) return { step: waitFor(leader, `node ${taker} has taken that`), first: leader };
+    if (wasGivenUp(leaseOf(leader))) return { step: waitFor(leader, 'that is taken first'), first: leader };
     const isOld = others.some(({ volume, lease, local }) => volume === leader && lease && isRolledBack(lease, local));
     return { step: isOld ? waitFor(leader, 'this disk is older than the one that took that') : planAsFollower(own) };
   }
@@ -94,7 +96,11 @@ export function planTogether(own: Survey, others: readonly Survey[]): GroupStep 
   const siblings = others.filter(({ volume }) => siblingsOf(own.volume, leaseOf).includes(volume));
   const unfinished = siblings.filter(({ volume }) => leaderOf(volume, leaseOf) === own.volume);
   if (step.type !== 'take' || !own.lease || isHandedOver(own.lease, own.local)) return { step };
-  if (last === node) return { step, followers: unfinished.map(({ volume }) => volume) };
+  if (last === node) {
+    // The followers will be made from snapshots, and an old disk may have a volume that is newer than those.
+    const from = unfinished.length > 0 && wasGivenUp(own.lease) ? newestOf(own.local.snapshots) : step.from;
+    return { step: { ...step, from }, followers: unfinished.map(({ volume }) => volume) };
+  }
   const party = siblings
     .filter((one) => unfinished.includes(one) || lastHolderOf(one.lease) === last)
     // Data that is lost for good must not hold up the rest.

@@ -36,6 +36,7 @@ import {
   newestKnownOf,
   releasedLease,
   volumeOfLease,
+  wasGivenUp,
 } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
 import type { PoolHealth } from './pool-health.js';
@@ -143,11 +144,6 @@ async function markBehind({ client }: LostVolumesDeps, node: string, volume: Sto
 
 async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: Stored<PersistentVolume>, lease: Lease) {
   const { name } = volume.metadata;
-  const first = await deps.leases.resume(name, false);
-  // A clone leaves the volume alone while the original renews. A Lease that this agent still holds is about to be
-  // dropped.
-  const isFree = first ? first.type === 'wait' && first.isRolledBack : !lease.spec?.holderIdentity;
-  if (!isFree) return { requeueAfterMs: SOON_MS };
   const found = `The data of volume ${name} on node ${node} is older than what that node had before, as on a restored or cloned disk.`;
   const askUser = async (why: string) => {
     const advice = `${why} To go on without it, run "${giveUpCommand(name, node)}".`;
@@ -156,6 +152,16 @@ async function handleRolledBack(deps: LostVolumesDeps, node: string, volume: Sto
     return { requeueAfterMs: RETRY_MS };
   };
   const { leaseOf } = deps.leases;
+  const leader = leaderOf(name, leaseOf);
+  if (leader !== undefined && wasGivenUp(leaseOf(leader)))
+    return askUser(
+      `It fails over together with volume ${leader}, so pods wait for a node with the newer data of both.`,
+    );
+  const first = await deps.leases.resume(name, false);
+  // A clone leaves the volume alone while the original renews. A Lease that this agent still holds is about to be
+  // dropped.
+  const isFree = first ? first.type === 'wait' && first.isRolledBack : !lease.spec?.holderIdentity;
+  if (!isFree) return { requeueAfterMs: SOON_MS };
   if (siblingsOf(name, leaseOf).some((other) => leaderOf(other, leaseOf) === name)) {
     // Nothing says which snapshots of the followers belong to this one, so another node must complete the failover.
     if (!lease.spec?.holderIdentity) return askUser('Delete the pods that wait here: another node has the newer data.');
