@@ -153,6 +153,8 @@ export const removePeer: Command = async (world, peer) => {
       world.sleep(5_000),
     ]);
     isDone = reply?.code === 200 || reply?.code === 404;
+    // Without the removed peer, a majority may need one whose disk is full.
+    if (!isDone) for (const other of ledger.voters) other.disk.free();
   }
   if (peer.isUp) await remove(world, peer, NODES, findAt(peer, NODES, '', gone.id));
 };
