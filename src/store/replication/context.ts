@@ -143,6 +143,7 @@ export interface ReplicaContext {
   kubernetesOf?(peer: string): number | undefined;
   isWitness(peer: string): boolean;
   isStopped(peer: string): boolean;
+  isDiskFull(): boolean;
   declinesRoles?(peer: string): boolean;
   rttMs?(peer: string): number | undefined;
   busyMs?(peer: string): number;

@@ -332,6 +332,7 @@ export class ElectionState {
       size: view?.members.length ?? 0,
       head: context.state.head,
       confirms: true,
+      ...(context.isDiskFull() ? { isDiskFull: true } : {}),
       ...(majorityRttMs === undefined ? {} : { majorityRttMs }),
     };
   }

@@ -16,7 +16,6 @@ export interface ReplicaParts {
   readonly requests: Requests;
   /** Takes the replica's next step. */
   evaluate(): void;
-  isDiskFull(): boolean;
   /** Returns what may be used of a message; see `witness-offers.ts`. */
   screen(from: string, message: SyncMessage): SyncMessage | undefined;
 }
@@ -48,7 +47,7 @@ export class MessageRouter {
         this.parts.evaluate();
         return;
       case 'prepare':
-        if (this.parts.isDiskFull()) return;
+        if (this.context.isDiskFull()) return;
         election.onPrepare(from, message);
         return;
       case 'promise':
@@ -61,7 +60,7 @@ export class MessageRouter {
         if (!election.onRefuse(from, message)) leading.onRefuse(message);
         return;
       case 'stand':
-        if (this.parts.isDiskFull()) return;
+        if (this.context.isDiskFull()) return;
         election.onStand(from, message);
         return;
       case 'view':

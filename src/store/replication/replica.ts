@@ -125,7 +125,9 @@ export class Replica implements Service, ObjectStore {
       kubernetesOf: (peer) => network.kubernetesOf?.(peer),
       isWitness: (peer) => network.isWitness?.(peer) ?? false,
       isStopped: (peer) => network.isStopped?.(peer) ?? false,
-      declinesRoles: (peer) => network.declinesRoles?.(peer) ?? false,
+      isDiskFull: () => this.diskWaits !== undefined,
+      declinesRoles: (peer) =>
+        network.declinesRoles?.(peer) === true || this.electionState.peerStates.get(peer)?.isDiskFull === true,
       rttMs: (peer) => network.rttMs?.(peer),
       busyMs: (peer) => network.busyMs?.(peer) ?? 0,
       onMerge: (report) => this.listeners.forEach((listener) => listener.onMerge?.(report)),
@@ -151,7 +153,6 @@ export class Replica implements Service, ObjectStore {
       leading: this.leading,
       requests: this.requests,
       evaluate: () => this.evaluate(),
-      isDiskFull: () => this.diskWaits !== undefined,
       screen: (from, message) => this.witnessOffers.screen(from, message, this.view, this.registry),
     });
   }

@@ -88,6 +88,8 @@ export interface PeerState {
   readonly majorityRttMs?: number;
   /** The peer answers `confirm`, which older builds do not. */
   readonly confirms?: true;
+  /** The peer cannot write, so its roles must move although it is alive. */
+  readonly isDiskFull?: true;
 }
 
 /**

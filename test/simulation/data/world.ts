@@ -49,6 +49,7 @@ export class World {
   readonly oldDisks = new Map<SimPeer, DiskImage>();
 
   readonly roles: RoleChanges | undefined;
+  private rolesWorkedMs = 0;
 
   private constructor(
     readonly cluster: WholeCluster,
@@ -89,6 +90,20 @@ export class World {
     this.ledger.update();
     for (const machine of this.cluster.machines.values()) await machine.letPodsWrite();
     await this.invariants.check();
+    this.checkRoles();
+  }
+
+  /** A peer that cannot write does nothing with a role. */
+  private checkRoles(): void {
+    const { clock, peers } = this.cluster.sim;
+    const isFull = (id: string) => peers.some((one) => one.id === id && one.life?.replica.diskTrouble !== undefined);
+    const isStuck = peers.some(({ id, life }) => {
+      const view = life?.replica.view;
+      if (view?.epoch.leader !== id || isFull(id) || life?.clock.frozenForMs) return false;
+      return Object.values(view.roles).some(({ holder }) => isFull(holder));
+    });
+    if (!isStuck) this.rolesWorkedMs = clock.monotonicMs();
+    else if (clock.monotonicMs() - this.rolesWorkedMs > 5_000) this.problem('roles: a peer with a full disk keeps one');
   }
 
   /** Does not wait for them: a worker may need a peer to finish its start. */
