@@ -1,5 +1,6 @@
 /** One seeded history of faults around a replicated volume. Faults overlap: each has its own end, and the next does not wait for it. */
 import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
+import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { isUnfenced, LEASE_NAMESPACE, leaseNameOf } from '../../src/node/volumes/replicated/lease-plan.js';
 import { GIVE_UP } from '../../src/node/volumes/replicated/lost-volumes.js';
@@ -160,6 +161,7 @@ class History {
     const { world } = this;
     const isHealthy = (one: VolumeMachine) => one.isAwake && !one.isCutOff && !one.hasPoolFault && !one.isCrowded;
     const wasHealthy = world.machines.every((one) => one === machine || isHealthy(one));
+    const formerHolder = lastHolderOf(world.lease);
     const ranMs = world.clock.monotonicMs() - (machine.runsSinceMs ?? Infinity);
     // A pool that hangs is left after a minute, whatever else is wrong with it.
     const couldMove =
@@ -180,6 +182,9 @@ class History {
       return;
     // Damaged data cannot be sent in full.
     if (this.isRotten(writer)) return;
+    // Nobody can know yet that a copy was lost on a machine that is still off.
+    const isListed = nodesOfVolume(world.volume).includes(machine.name) && machine.name !== formerHolder;
+    if (['wipe', 'rollback'].includes(kind) && isListed && !machine.isAwake) return;
     const others = world.machines.filter((one) => one !== writer);
     const runsMs = world.clock.monotonicMs() - (writer.runsSinceMs ?? 0);
     if (wasHealthy && runsMs > 15_000 && others.some(isHealthy) && !others.some(({ image }) => image.has(failover)))

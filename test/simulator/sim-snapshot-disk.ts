@@ -155,12 +155,12 @@ export class SimSnapshotDisk {
     return streamOf({ content: this.need(number).content, base: parent?.content });
   }
 
-  async receive(...[, number, stream, isWanted]: Parameters<SnapshotStore['receive']>): Promise<void> {
+  async receive(...[, number, stream, admit]: Parameters<SnapshotStore['receive']>): Promise<void> {
     if (this.deps.image.snapshots.has(numberText(number))) return;
     await this.stage(number, stream);
     const commit = this.committing(number);
-    if (isWanted && !(await isWanted())) throw new Error('the snapshot is no longer needed');
-    await this.change(commit);
+    if (!admit) return this.change(commit);
+    if (!(await admit(() => this.change(commit)))) throw new Error('the snapshot is no longer needed');
   }
 
   stage(number: SnapshotNumber, stream: Readable): Promise<void> {

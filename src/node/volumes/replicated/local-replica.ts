@@ -82,17 +82,18 @@ export class LocalReplica {
       if (volume === set.at(-1)?.volume) await this.commit(set);
       return;
     }
-    const isWanted = async () => {
+    const admit = async (keep: () => Promise<void>) => {
       if (!this.isExpected(volume, lease)) return false;
-      if (!(await this.isKnown(volume, number))) return true;
+      if (!(await this.isKnown(volume, number))) return keep().then(() => true);
       const current = await this.leaseWith(volume, number);
       // The sender may have stood still in the middle, for so long that this node took over.
-      return leases.unlessMine(volume, () => {
+      return leases.unlessMine(volume, async () => {
         this.checkBase(volume, removals);
-        return this.makeWay(volume, number, current);
+        await this.makeWay(volume, number, current);
+        await keep();
       });
     };
-    await snapshots.receive(volume, number, content, isWanted, fromWorker);
+    await snapshots.receive(volume, number, content, admit, fromWorker);
     await snapshots.prune(volume);
   }
 

@@ -171,20 +171,20 @@ export class Snapshots {
   }
 
   /**
-   * Receives what {@link send} produced elsewhere. The snapshot is complete and on disk when this resolves. `isWanted`
-   * is called once all data has arrived. Workers share one quota for a volume: a new copy aborts the previous one,
-   * whose connection may be dead.
+   * Receives what {@link send} produced elsewhere. The snapshot is complete and on disk when this resolves. `admit`
+   * is called once all data has arrived, and returns whether it called `keep`. Workers share one quota for a volume: a
+   * new copy aborts the previous one, whose connection may be dead.
    */
   async receive(
     volume: string,
     number: SnapshotNumber,
     content: Readable,
-    isWanted: () => boolean | Promise<boolean> = () => true,
+    admit: (keep: () => Promise<void>) => boolean | Promise<boolean> = (keep) => keep().then(() => true),
     fromWorker?: FromWorker,
   ): Promise<void> {
     await this.takeIn({ volume, number }, content, fromWorker, async (path) => {
-      if (!(await isWanted())) throw new Error(`${basename(path)} is no longer needed`);
-      await renameForGood(path, `${path}${DONE}`);
+      if (!(await admit(() => renameForGood(path, `${path}${DONE}`))))
+        throw new Error(`${basename(path)} is no longer needed`);
     });
   }
 
