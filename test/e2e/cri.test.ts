@@ -68,6 +68,22 @@ describe('a cluster on a CRI runtime', function () {
     assert.equal(await kubectl('logs', 'free'), '0\n');
   });
 
+  it('says that it cannot fill a volume from the image', async () => {
+    const volumeMounts = [{ name: 'www', mountPath: '/www' }];
+    await create(PODS, {
+      metadata: { name: 'unfilled', annotations: { 'skein.dev/fill-from-image': 'www' } },
+      spec: {
+        nodeName: 'h1',
+        restartPolicy: 'Never',
+        containers: [{ name: 'c', image: 'imported:1', command: ['true'], volumeMounts }],
+        volumes: [{ name: 'www', emptyDir: {} }],
+      },
+    });
+    await eventually('an Event', WAIT_MS, async () =>
+      /Warning.*pod\/unfilled.*cannot give a new volume the image's files/.test(await kubectl('get', 'events')),
+    );
+  });
+
   it('adopts its pods after the agent was killed', async () => {
     const facts = async () => {
       const { podIP, containerStatuses } = (await read('server')).status;

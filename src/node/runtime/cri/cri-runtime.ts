@@ -183,6 +183,8 @@ export class CriRuntime implements R.Runtime {
     const { machine } = this.need();
     if (config.stopSignal ?? config.ulimits) warn?.('A CRI runtime cannot set a stop signal or ulimits');
     if (config.groupNames) warn?.('A CRI runtime cannot add groups by name; give their numbers');
+    if (config.mounts.some(({ fromImage }) => fromImage))
+      warn?.("A CRI runtime cannot give a new volume the image's files and owner");
     const sandbox = await this.inventory.needSandbox(config.sandboxId);
     const imageId = await this.images.provide(config.imageId || config.image);
     const key = randomUUID();
