@@ -170,6 +170,24 @@ describe('a merge of objects whose identity matters', function () {
     assert.equal(atob(dataOf('secrets', 'db')), 'many');
   });
 
+  it('keeps the claim of a namespace over one whose namespace is being deleted', async () => {
+    await split();
+    for (const [side, volume] of [
+      [MAJORITY, 'many'],
+      [MINORITY, 'few'],
+    ] as const) {
+      await write(side, creation('namespaces', { metadata: { name: 'blog' } }));
+      await write(side, {
+        ...creation(CLAIMS, { ...claim('data', volume), metadata: { name: 'data' } }),
+        namespace: 'blog',
+      });
+    }
+    await write(MAJORITY, { verb: 'delete', resource: 'namespaces', name: 'blog' });
+    await heal();
+    const kept = peer(0).replica.get({ ...keyOf(CLAIMS, 'data'), namespace: 'blog' }) as PersistentVolumeClaim;
+    assert.equal(kept.spec?.volumeName, 'few');
+  });
+
   it('never shows an object before its namespace or its owner', async () => {
     await split();
     const names = ['a', 'b', 'c', 'd', 'e', 'f'];

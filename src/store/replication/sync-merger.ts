@@ -39,6 +39,7 @@ export interface SyncPeer extends OtherSide {
 export class SyncMerger {
   private readonly homes = new WeakMap<SyncPeer, Homes>();
   private readonly dataSides = new WeakMap<SyncPeer, DataSides>();
+  private readonly namespaceLeaders = new WeakMap<SyncPeer, ReadonlyMap<string, OneSide>>();
 
   constructor(
     private readonly context: ReplicaContext,
@@ -53,6 +54,7 @@ export class SyncMerger {
   ): { readonly changed: readonly ObjectRecord[]; readonly reports: readonly MergeReport[] } {
     const { state, policies, stamps } = this.context;
     const homes = this.homesOf(newcomer);
+    if (!this.namespaceLeaders.has(newcomer)) this.namespaceLeaders.set(newcomer, this.survivingNamespaces(newcomer));
     const changed: ObjectRecord[] = [];
     const reports: MergeReport[] = [];
     const parts = { ours: [...newcomer.ourHomes], theirs: [...newcomer.theirHomes] };
@@ -110,7 +112,8 @@ export class SyncMerger {
     }
     const { state, stamps } = this.context;
     const meeting: Meeting = {
-      leading: lines < 0 ? 'theirs' : 'ours',
+      leading:
+        this.namespaceLeaders.get(newcomer)?.get(parseKey(ours.key).namespace) ?? (lines < 0 ? 'theirs' : 'ours'),
       withData:
         ours.birth !== theirs.birth && followsData(ours.key) ? this.dataSidesOf(newcomer).sideOf(ours.key) : undefined,
       seenUpTo: { ours: seenByPeer(newcomer), theirs: newcomer.common },
@@ -118,6 +121,27 @@ export class SyncMerger {
     };
     const merged = mergeIncarnations(sides, policy, stamps.next(), meeting);
     return livesThere(theirs, policy, newcomer) ? withdrawGuess(merged, policy, () => stamps.next()) : merged;
+  }
+
+  /**
+   * Returns the side of each namespace that survives one of its name which the other side was deleting. What is left of
+   * that one, such as its claims, must not replace objects that are in use. Runs before any namespace is merged.
+   */
+  private survivingNamespaces(newcomer: SyncPeer): Map<string, OneSide> {
+    const { state, policies } = this.context;
+    const isActive = ({ value }: ObjectRecord) => value !== undefined && value.metadata.deletionTimestamp === undefined;
+    const sides = new Map<string, OneSide>();
+    for (const [key, theirs] of newcomer.offered) {
+      const ours = key.startsWith('/namespaces/') ? state.table.record(key) : undefined;
+      if (!ours?.value || !theirs.value || ours.birth === theirs.birth || isActive(ours) === isActive(theirs)) continue;
+      const { record } = this.judge(
+        { ours, theirs, since: newcomer.common },
+        policies.policyOf('', 'namespaces'),
+        newcomer,
+      );
+      if (isActive(record)) sides.set(parseKey(key).name, isActive(ours) ? 'ours' : 'theirs');
+    }
+    return sides;
   }
 
   private dataSidesOf(newcomer: SyncPeer): DataSides {
