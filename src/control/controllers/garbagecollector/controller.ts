@@ -154,7 +154,10 @@ class GarbageCollector {
     if (previous && previous.metadata.uid !== metadata.uid) this.onDelete({ ...node, object: previous });
     else if (previous && ownersChanged) this.wakeOwners({ ...node, object: previous });
     const isGoing = metadata.deletionTimestamp && metadata.finalizers?.length;
-    if (isGoing || (ownersChanged && !this.isOwned(node)) || (!previous && this.graph.isHomeless(node)))
+    // A merge can undo a deletion, or put another object under the name.
+    const isNew =
+      previous?.metadata.uid !== metadata.uid || (previous.metadata.deletionTimestamp && !metadata.deletionTimestamp);
+    if (isGoing || ((isNew || ownersChanged) && !this.isOwned(node)) || (isNew && this.graph.isHomeless(node)))
       this.controller.queue.add(this.graph.keyOf(node));
   }
 

@@ -82,6 +82,18 @@ describe('garbage collector', () => {
     assert.equal(await exists(SECRETS, 'password'), false);
   });
 
+  it('deletes a dependent again when a merge has undone its deletion', async () => {
+    const child = await secret('child', [await map('owner')], ['example.com/slow']);
+    await h.client.delete(CONFIGMAPS, 'ns', 'owner');
+    await h.clock.advance(100);
+    const deleted = await h.client.get(SECRETS, 'ns', 'child');
+    assert.ok(deleted.metadata.deletionTimestamp);
+    h.client['record']('MODIFIED', SECRETS, structuredClone(child), deleted);
+    assert.equal(h.client.all(SECRETS)[0]?.metadata.deletionTimestamp, undefined);
+    await h.clock.advance(100);
+    assert.ok(h.client.all(SECRETS)[0]?.metadata.deletionTimestamp);
+  });
+
   it('goes by uid: an owner of the same name is another owner', async () => {
     const owner = await map('owner');
     h.client.holdWatches();
