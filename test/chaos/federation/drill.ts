@@ -266,7 +266,10 @@ export class Drill {
     while (!signal.aborted) {
       const pids = readdirSync('/proc').filter((pid) => /^\d/.test(pid) && read(pid, 'cmdline').includes(WEB_ROOT));
       const groups = pids.map((pid) => read(pid, 'cgroup')).join('');
-      const runsAt = ({ hosts, lab }: Member) => hosts.some((host) => groups.includes(`-${lab.name}/h${host}/`));
+      // The cgroups of a CRI runtime do not name the host, but the layers of a container's root do.
+      const roots = pids.map((pid) => /^.* \/ \/ .*/m.exec(read(pid, 'mountinfo'))?.[0]).join('');
+      const runsAt = ({ hosts, lab }: Member) =>
+        hosts.some((host) => groups.includes(`-${lab.name}/h${host}/`) || roots.includes(`/${lab.name}/h${host}/`));
       if (runsAt(this.home)) this.homeSeenMs = performance.now();
       this.ranTwice ||= this.isExclusive && runsAt(this.home) && runsAt(this.standby);
       await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
