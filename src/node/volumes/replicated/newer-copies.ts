@@ -5,6 +5,7 @@ import { withTimeout, type Clock } from '../../../base/clock.js';
 import type { Lister } from '../../../client/informer.js';
 import type { SnapshotSet } from './groups.js';
 import { descendsFrom, type Lineage } from './lineage.js';
+import type { ReplicaDisk } from './replica-disk.js';
 import { compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { CopyTransport } from './transfer.js';
 
@@ -13,6 +14,7 @@ export const ASK_MS = 10_000;
 
 interface Deps {
   readonly clock: Clock;
+  readonly disk: Pick<ReplicaDisk, 'list'>;
   readonly nodes: Lister<Node>;
   readonly transport: CopyTransport;
 }
@@ -27,7 +29,7 @@ interface Wanted {
  * snapshots of one machine are known to be of one instant. Throws if a machine does not respond.
  */
 export async function findNewestSet(
-  { clock, nodes, transport }: Deps,
+  { clock, disk, nodes, transport }: Deps,
   homes: readonly string[],
   own: Wanted,
   siblings: readonly Wanted[],
@@ -35,7 +37,7 @@ export async function findNewestSet(
   const ask = async (home: string, { volume, lineage }: Wanted) => {
     const isAncestor = (one: SnapshotNumber) => lineage.length === 0 || descendsFrom(lineage, { ...one, id: '' });
     const numbers = await withTimeout(clock, ASK_MS, (signal) => transport.list(home, volume, signal));
-    return { home, volume, number: newestOf(numbers.filter(isAncestor)), hasAny: numbers.length > 0 };
+    return { home, volume, number: newestOf(numbers.filter(isAncestor)), newest: newestOf(numbers) };
   };
   const ready = homes.filter((home) => isReady(nodes.get('', home)));
   const best = (await Promise.all(ready.map((home) => ask(home, own))))
@@ -44,10 +46,13 @@ export async function findNewestSet(
     .at(-1);
   if (!best) return undefined;
   const set = [{ volume: own.volume, number: best.number }];
-  for (const { volume, number, hasAny } of await Promise.all(siblings.map((one) => ask(best.home, one)))) {
-    if (number) set.push({ volume, number });
+  for (const { volume, number, newest } of await Promise.all(siblings.map((one) => ask(best.home, one)))) {
+    const here = newestOf(await disk.list(volume));
+    // A sibling that was released earlier has no part in the later rounds.
+    if (!newest || (here && compareNumbers(here, newest) === 0)) continue;
     // That sibling has continued from another instant.
-    else if (hasAny) return undefined;
+    if (!number) return undefined;
+    set.push({ volume, number });
   }
   return { home: best.home, set: set.sort((a, b) => (a.volume < b.volume ? -1 : 1)) };
 }
