@@ -153,6 +153,13 @@ export class History {
     await this.until('the protection ends', () => !isLeft() && sites.some((one) => one.isRunning()));
     const survivor = sites.find((one) => one.isRunning()) ?? home;
     await this.unprotect(survivor, true);
+    // If it has followed already, it keeps its copy until its administrator does what its status says.
+    const other = this.otherThan(survivor);
+    await this.until('the standby hears of the end', () => {
+      const left = other.protection();
+      return !left || conditionOf(left, STANDBY_READY)?.message?.includes('--force" here') === true;
+    });
+    await this.unprotect(other, true);
     await this.protect(survivor);
   }
 
