@@ -68,20 +68,33 @@ describe('a cluster on a CRI runtime', function () {
     assert.equal(await kubectl('logs', 'free'), '0\n');
   });
 
-  it('says that it cannot fill a volume from the image', async () => {
-    const volumeMounts = [{ name: 'www', mountPath: '/www' }];
+  it("fills volumes with the image's files, and with nothing that its links reach outside it", async () => {
+    const build = [
+      'mkdir /owned && touch /owned/seed && chown -R 70:71 /owned',
+      'ln -s /www /linked && ln -s /sys/kernel /kernel && ln -s ../../../../../../etc/ssl /host',
+    ].join(' && ');
+    await cluster.lab.docker(1, 'run', '--name', 'seeded', '--network', 'none', 'busybox:skein', 'sh', '-c', build);
+    await cluster.lab.docker(1, 'commit', '-c', 'VOLUME /owned', 'seeded', 'seeded:1');
+    await skein('image', 'push', 'seeded:1');
+    const names = ['owned', 'linked', 'kernel', 'host', 'absent'];
+    const container = (name: string, at: string, script: string) => ({
+      name,
+      image: 'skein.internal/default/seeded:1',
+      command: ['sh', '-c', script],
+      volumeMounts: names.map((volume) => ({ name: volume, mountPath: `${at}/${volume}` })),
+    });
     await create(PODS, {
-      metadata: { name: 'unfilled', annotations: { 'skein.dev/fill-from-image': 'www' } },
+      metadata: { name: 'filled', annotations: { 'skein.dev/fill-from-image': names.join(',') } },
       spec: {
         nodeName: 'h1',
         restartPolicy: 'Never',
-        containers: [{ name: 'c', image: 'imported:1', command: ['true'], volumeMounts }],
-        volumes: [{ name: 'www', emptyDir: {} }],
+        initContainers: [container('first', '', 'true')],
+        containers: [container('c', '/all', 'cd /all; stat -c "%n %u:%g" owned */*')],
+        volumes: names.map((name) => ({ name, emptyDir: {} })),
       },
     });
-    await eventually('an Event', WAIT_MS, async () =>
-      /Warning.*pod\/unfilled.*cannot give a new volume the image's files/.test(await kubectl('get', 'events')),
-    );
+    await reaches('filled', 'Succeeded');
+    assert.equal(await kubectl('logs', 'filled', '-c', 'c'), 'owned 70:71\nlinked/index.html 0:0\nowned/seed 70:71\n');
   });
 
   it('adopts its pods after the agent was killed', async () => {

@@ -90,8 +90,8 @@ export interface Mount {
   /** A device, which the container may use as such. */
   readonly isDevice?: boolean;
   /**
-   * An empty volume is filled with the image's files at `containerPath` before the container starts. Docker and
-   * containerd only.
+   * An empty volume is filled with the image's files at `containerPath` before the container starts. Not for plain
+   * processes.
    */
   readonly fromImage?: boolean;
   /** An image on this node is mounted, read-only, instead of `hostPath`. Needs {@link RuntimeFeatures.imageVolumes}. */

@@ -25,6 +25,7 @@ import { CONTAINER_STATES, CRI } from './api.js';
 import { CALL_TIMEOUT_MS, CriClient, isUnanswered, unlessGone } from './client.js';
 import { CniPlugin } from './cni.js';
 import { attachTo, execIn } from './commands.js';
+import { fillVolumes } from './filled-volumes.js';
 import { CriImages } from './images.js';
 import { Inventory, type Listing, type Observed } from './inventory.js';
 import { logUse, rotateLog } from './log-files.js';
@@ -183,13 +184,13 @@ export class CriRuntime implements R.Runtime {
     const { machine } = this.need();
     if (config.stopSignal ?? config.ulimits) warn?.('A CRI runtime cannot set a stop signal or ulimits');
     if (config.groupNames) warn?.('A CRI runtime cannot add groups by name; give their numbers');
-    if (config.mounts.some(({ fromImage }) => fromImage))
-      warn?.("A CRI runtime cannot give a new volume the image's files and owner");
     const sandbox = await this.inventory.needSandbox(config.sandboxId);
     const imageId = await this.images.provide(config.imageId || config.image);
     const key = randomUUID();
     const request = containerRequest({ ...config, imageId }, sandbox, key, machine);
     if (config.resources.memoryLimitBytes > 0 && !machine.host.memoryCgroup) warn?.(NO_MEMORY_CGROUP);
+    if (!(await fillVolumes(this.client, { ...config, imageId }, sandbox, machine)))
+      warn?.("New volumes do not get the image's files and owner, because the agent cannot read the container's root");
     const folder = this.logPath(sandbox.folder, key);
     await mkdir(folder, { recursive: true });
     try {

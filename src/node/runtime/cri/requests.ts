@@ -4,7 +4,7 @@ import { MASKED, NETWORK_SYSCTLS, READ_ONLY, type Host } from '../containerd/spe
 import { beyondTheApi, bindOf } from '../docker/devices.js';
 import { podCgroupOf } from '../pod-cgroups.js';
 import { RuntimeError } from '../runtime.js';
-import type { CgroupLimits, Container, ContainerConfig, PodIdentity, SandboxConfig } from '../runtime.js';
+import type { CgroupLimits, Container, ContainerConfig, Mount, PodIdentity, SandboxConfig } from '../runtime.js';
 import { GROUPS_POLICY, NAMESPACE_MODE, PROFILE, PROPAGATION } from './api.js';
 import type { Profile } from './profile.js';
 import { MIN_MEMORY_BYTES } from '../memory-limit.js';
@@ -205,6 +205,43 @@ export function containerRequest(
           oomScoreAdj: Math.max(resources.oomScoreAdj, machine.host.lowestOomScore),
         },
         security: securityOf(config, sandbox.config, join(machine.logs, folder)),
+      },
+    },
+  };
+}
+
+export const imageReaderLabels = ({ sandboxId, name }: ContainerConfig): Record<string, string> => ({
+  'skein.dev/reads-image-of': `${sandboxId}/${name}`,
+});
+
+/** A container of the same image that only runs `pause`. The pod's other containers can neither see nor change it. */
+export function imageReaderRequest(
+  config: ContainerConfig,
+  sandbox: SandboxFacts,
+  pause: Pick<Mount, 'hostPath' | 'containerPath'>,
+  machine: Machine,
+): object {
+  return {
+    sandboxId: config.sandboxId,
+    sandbox: sandboxRequest(sandbox, machine),
+    config: {
+      // No container of a pod has a dot in its name.
+      metadata: { name: `${config.name}.image`, attempt: 0 },
+      image: imageSpecOf(config.imageId),
+      command: [pause.containerPath],
+      workingDir: '/',
+      mounts: [{ ...pause, readOnly: true, relabel: true }],
+      labels: imageReaderLabels(config),
+      linux: {
+        resources: { oomScoreAdj: Math.max(0, machine.host.lowestOomScore) },
+        security: {
+          ...userOf('0:0'),
+          readOnlyRootfs: true,
+          noNewPrivileges: true,
+          capabilities: { drop: ['ALL'] },
+          namespaces: { ...namespacesOf(sandbox.config), pid: NAMESPACE_MODE.container },
+          seccomp: { type: PROFILE.runtimeDefault },
+        },
       },
     },
   };
