@@ -48,6 +48,12 @@ export function attributesOf(member: Member): Partial<PeerAttributes> {
   return member.attributes as Partial<PeerAttributes>;
 }
 
+/** Undefined if its disk works, or if it is no longer heard. */
+export function diskFaultOf(member: Member): string | undefined {
+  const { diskFault } = attributesOf(member);
+  return typeof diskFault === 'string' && diskFault !== '' && member.liveness !== 'dead' ? diskFault : undefined;
+}
+
 /** The members that are nodes, or may be. */
 const nodesOf = (membership: MembershipView) =>
   membership.members().filter((member) => attributesOf(member).displaced !== true);
@@ -176,14 +182,17 @@ export function createNodeLiveness(membership: MembershipView, watch: MachineWat
     const found = holders(name);
     return found.length === 0 ? undefined : found.some(({ liveness }) => liveness !== 'dead');
   };
+  const hasDiskFault = (name: string) => holders(name).some((member) => diskFaultOf(member) !== undefined);
+  const states = () => new Map(membership.members().map(({ name }) => [name, `${alive(name)} ${hasDiskFault(name)}`]));
   return {
     isAlive: alive,
+    hasDiskFault,
     traceOf: (name) => watch.traceOf(name),
     onChange(listener) {
       const unwatch = watch.onChange(listener);
-      let known = new Map(membership.members().map(({ name }) => [name, alive(name)]));
+      let known = states();
       const leave = membership.onChange(() => {
-        const now = new Map(membership.members().map(({ name }) => [name, alive(name)]));
+        const now = states();
         const names = [...new Set([...known.keys(), ...now.keys()])].filter(
           (name) => known.get(name) !== now.get(name),
         );

@@ -7,7 +7,7 @@ import { TenantWork, type TenantWorkDeps } from '../client/tenant-work.js';
 import type { Member } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
 import type { Replica } from '../store/replication/replica.js';
-import { attributesOf } from './liveness.js';
+import { attributesOf, diskFaultOf } from './liveness.js';
 import { majorityState } from './majority-state.js';
 
 export type ProblemStore = ObjectReader & Pick<Replica, 'registry' | 'view'>;
@@ -53,9 +53,9 @@ export function worldOf(store: ProblemStore, nowMs: number): World {
 export function diskProblems(members: readonly Member[]): Problem[] {
   const [severity, summary, remedy] = NODE_FAULTS.DiskUnusable;
   return members.flatMap((member) => {
-    const { diskFault: cause, witness } = attributesOf(member);
-    if (typeof cause !== 'string' || cause === '' || member.liveness === 'dead') return [];
-    const about = named(witness ? 'Witness' : 'Node', member.name);
+    const cause = diskFaultOf(member);
+    if (cause === undefined) return [];
+    const about = named(attributesOf(member).witness ? 'Witness' : 'Node', member.name);
     return problem({ rule: 'NodeDiskUnusable', about, severity, summary, cause, remedy });
   });
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { DEPLOYMENTS, PODS } from '../../src/api/resource.js';
+import { DEPLOYMENTS, NODES, PODS } from '../../src/api/resource.js';
 import { WholeCluster } from '../simulator/sim-agent.js';
 
 describe('whole agents of which one has a full disk', function () {
@@ -33,4 +33,31 @@ describe('whole agents of which one has a full disk', function () {
       assert.equal(full.replica.list(PODS, 'default').length, 1);
     });
   }
+
+  it('place no pods on that one until it has room', async () => {
+    const cluster = new WholeCluster({ seed: 5, peers: 3 });
+    const { sim } = cluster;
+    const until = (what: string, holds: () => boolean) => sim.clock.run(holds, { limitMs: 35_000, what });
+    await sim.found();
+    await sim.clock.run(8_000);
+    const [other, , full] = sim.peers;
+    assert.ok(full && other);
+    const taints = () =>
+      other.replica
+        .list(NODES)
+        .flatMap(({ metadata, spec }) => (spec?.taints ?? []).map(({ key }) => `${metadata.name} ${key}`));
+    full.disk.fill();
+    await until('it is tainted', () => taints().length > 0);
+    assert.deepEqual(taints(), [`${full.id} node.kubernetes.io/disk-pressure`]);
+    const labels = { app: 'web' };
+    const template = { metadata: { labels }, spec: { containers: [{ name: 'c', image: 'app:1' }] } };
+    const spec = { replicas: 6, selector: { matchLabels: labels }, template };
+    await sim.until(
+      cluster.clientOf(other).create(DEPLOYMENTS, { metadata: { namespace: 'default', name: 'web' }, spec }),
+    );
+    const running = () => other.replica.list(PODS, 'default').filter(({ status }) => status?.phase === 'Running');
+    await until('all pods run', () => running().length === 6);
+    full.disk.free();
+    await until('the taint goes', () => taints().length === 0);
+  });
 });

@@ -23,6 +23,7 @@ import { combineFeatures, type Feature } from '../../src/features/feature.js';
 import type { Runtime } from '../../src/node/runtime/runtime.js';
 import type { TrashKeeper } from '../../src/node/volumes/trash/keeper.js';
 import { DAY_MS } from '../../src/node/volumes/trash/trash.js';
+import { diskProbe } from '../../src/platform/host/disk-probe.js';
 import { Membership } from '../../src/p2p/membership.js';
 import type { PeerId } from '../../src/p2p/transport.js';
 import {
@@ -91,7 +92,7 @@ type Surroundings = Pick<MeshView, 'tcpProbe' | 'hasLink' | 'podAnswers'> & { re
 function createAgent(
   parts: ProcessParts,
   machine: SimMachine,
-  { kubelets, ...surroundings }: Surroundings,
+  { kubelets, isDiskFull, ...surroundings }: Surroundings & { readonly isDiskFull: () => boolean },
   keys: SimKeys,
   { settings, extend, feature, rotation: rotates, roleChanges, witnesses }: WholeClusterOptions,
 ): SimAgent {
@@ -160,6 +161,15 @@ function createAgent(
     ...node.services,
     ...(rotation?.services ?? []),
     workerApi.service,
+    diskProbe(
+      clock,
+      '/data',
+      (diskFault = '') => {
+        const present = membership.members().find((one) => one.id === transport.self.id)?.attributes;
+        membership.setAttributes({ ...present, diskFault });
+      },
+      () => (isDiskFull() ? Promise.reject(new Error('ENOSPC: no space left on device')) : Promise.resolve()),
+    ),
   ];
   return { membership, replica, services, client, keeper: node.keeper, node: node.parts, workerApi, rotation, roleApi };
 }
@@ -183,7 +193,7 @@ export class WholeCluster {
       if (parts.transport.self.witness) return undefined;
       const isDiskFull = () => this.sim.peers.some(({ id, disk }) => id === parts.id && disk.isFull);
       const keys = new SimKeys({ clock: parts.clock, isDiskFull }, this.keysOf(parts.id));
-      const agent = createAgent(parts, machine, this.surroundingsOf(parts, cpuOfPods), keys, given);
+      const agent = createAgent(parts, machine, { ...this.surroundingsOf(parts, cpuOfPods), isDiskFull }, keys, given);
       this.agents.set(parts.id, agent);
       return agent;
     };

@@ -79,7 +79,7 @@ export function nodeLifecycleController(
     const nowMs = clock.nowMs();
     const current = life.state === 'alive' ? node : await markUnknown(node, nowMs);
     const absence = absenceOf(current, life);
-    const taints = plannedTaints(current, absence, nowMs);
+    const taints = plannedTaints(current, absence, nowMs, liveness.hasDiskFault(name));
     if (taints) await client.update(NODES, { ...current, spec: { ...current.spec, taints } });
     if (!absence) return life.state === 'alive' && life.waitMs ? { requeueAfterMs: life.waitMs } : undefined;
     const own = pods.byIndex(BY_NODE, name);

@@ -69,6 +69,10 @@ export class LeaseLiveness implements NodeLiveness, Service {
     return { answers: true, forMs: this.deps.clock.monotonicMs() - expiredMs };
   }
 
+  hasDiskFault(nodeName: string): boolean {
+    return this.peers.hasDiskFault(nodeName);
+  }
+
   onChange(listener: (nodeName: string) => void): () => void {
     const unsubscribe = this.peers.onChange(listener);
     this.listeners.add(listener);

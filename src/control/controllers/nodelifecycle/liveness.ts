@@ -17,6 +17,8 @@ export interface NodeLiveness {
   isAlive(nodeName: string): boolean | undefined;
   /** Returns undefined if the machine has not been probed yet, or if its agent is responsive. */
   traceOf(nodeName: string): NodeTrace | undefined;
+  /** Whether a peer says that its disk is full or hangs. It may be unable to write that into its Node. */
+  hasDiskFault(nodeName: string): boolean;
   /** Calls back with the node's name on every change; the result ends that. */
   onChange(listener: (nodeName: string) => void): () => void;
 }

@@ -8,11 +8,12 @@ export const NOT_READY = 'node.kubernetes.io/not-ready';
 /** The reason in a pod's `DisruptionTarget` condition when the pod stays with its lost node. */
 export const KEPT = 'NodeLost';
 const UNSCHEDULABLE = 'node.kubernetes.io/unschedulable';
+const DISK_PRESSURE = 'node.kubernetes.io/disk-pressure';
 
 /** Taints that follow from a condition being True. */
 const PRESSURE: readonly (readonly [condition: string, taint: string])[] = [
   ['MemoryPressure', 'node.kubernetes.io/memory-pressure'],
-  ['DiskPressure', 'node.kubernetes.io/disk-pressure'],
+  ['DiskPressure', DISK_PRESSURE],
   ['PIDPressure', 'node.kubernetes.io/pid-pressure'],
   ['NetworkUnavailable', 'node.kubernetes.io/network-unavailable'],
 ];
@@ -62,7 +63,12 @@ export function absenceTaint(node: Node, alive: boolean): Absence['taint'] | und
 }
 
 /** The taints a node should have; undefined when it has them. */
-export function plannedTaints(node: Node, absence: Absence | undefined, nowMs: number): Taint[] | undefined {
+export function plannedTaints(
+  node: Node,
+  absence: Absence | undefined,
+  nowMs: number,
+  hasDiskFault = false,
+): Taint[] | undefined {
   const present = node.spec?.taints ?? [];
   const wanted = new Map<string, Taint>();
   const want = (key: string, effect: Taint['effect'], sinceMs = nowMs) =>
@@ -76,6 +82,7 @@ export function plannedTaints(node: Node, absence: Absence | undefined, nowMs: n
     for (const { key, effect } of present) if (key === NOT_READY || key === UNREACHABLE) want(key, effect);
   }
   if (node.spec?.unschedulable === true) want(UNSCHEDULABLE, 'NoSchedule');
+  if (hasDiskFault) want(DISK_PRESSURE, 'NoSchedule');
   for (const [condition, taint] of PRESSURE) {
     if (node.status?.conditions?.some(({ type, status }) => type === condition && status === 'True')) {
       want(taint, 'NoSchedule');

@@ -28,6 +28,7 @@ function setup(isAlive: (node: string) => boolean = () => true) {
   const service = createControllers(h, {
     nodeLiveness: {
       isAlive,
+      hasDiskFault: () => false,
       traceOf: () => ({ answers: false, forMs: 60_000 }),
       onChange: (listener) => {
         listeners.add(listener);

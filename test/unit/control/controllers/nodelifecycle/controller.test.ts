@@ -37,6 +37,10 @@ class Liveness implements NodeLiveness {
     return node && node.state === 'alive';
   }
 
+  hasDiskFault(): boolean {
+    return false;
+  }
+
   traceOf(name: string): NodeTrace | undefined {
     const { state, sinceMs } = this.nodes.get(name) ?? { state: 'gone', sinceMs: 0 };
     return { answers: state !== 'gone', forMs: this.clock.monotonicMs() - sinceMs };

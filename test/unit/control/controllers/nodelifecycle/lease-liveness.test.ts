@@ -36,6 +36,7 @@ describe('liveness of a node that is not a peer', () => {
     [trace, changes] = [{ answers: true, forMs: 999_000 }, []];
     liveness = new LeaseLiveness(h, {
       isAlive: () => undefined,
+      hasDiskFault: () => false,
       traceOf: () => trace,
       onChange: () => () => undefined,
     });
