@@ -84,7 +84,14 @@ async function unmount(agent: Agent): Promise<void> {
     // The pool's loop device holds the disk for a moment after the pool is unmounted, so this may take several attempts.
     const { stderr } = await run('umount', ['--recursive', agent.dataDir], { timeoutMs: COMMAND_MS });
     const devices = await must('losetup', ['--associated', imageOf(agent)]);
-    if (devices.trim() !== '') throw new Error(`${devices.trim()}: ${stderr}`);
+    if (devices.trim() !== '') throw new Error(`${devices.trim()}: ${stderr}${await holdersOf(agent)}`);
     return true;
   });
+}
+
+/** Processes that have a file on the disk open, or that keep its pool mounted in another mount namespace. */
+async function holdersOf({ dataDir }: Agent): Promise<string> {
+  const script = `{ grep -lF " $0/" /proc/[0-9]*/mountinfo; find /proc/[0-9]*/fd /proc/[0-9]*/cwd -lname "$0/*"; } |
+    cut -d/ -f3 | sort -u | xargs -r ps -o pid=,mntns=,args= -p`;
+  return (await run('sh', ['-c', script, dataDir])).stdout;
 }
