@@ -15,6 +15,7 @@ export const openAdmission: Admission = {
   hello: (self: PeerInfo) => Buffer.from(JSON.stringify({ name: self.name, addresses: self.addresses })),
   admit: (peerId, hello) => {
     const { name, addresses } = JSON.parse(Buffer.from(hello).toString()) as { name: string; addresses: string[] };
+    if (typeof name !== 'string') return { ok: false, reason: 'it has no name' };
     return { ok: true, peer: { id: peerId as PeerId, name, addresses } };
   },
 };
