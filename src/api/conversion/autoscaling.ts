@@ -22,7 +22,7 @@ const compact = <T extends object>(fields: T): T =>
 const isCpuUtilization = ({ type, resource }: v2.MetricSpec) =>
   type === 'Resource' && resource?.name === 'cpu' && resource.target.averageUtilization !== undefined;
 const isCpuStatus = ({ type, resource }: v2.MetricStatus) =>
-  type === 'Resource' && resource?.name === 'cpu' && resource.current.averageUtilization !== undefined;
+  type === 'Resource' && resource?.name === 'cpu' && resource.current?.averageUtilization !== undefined;
 
 // One metric as v1's annotation writes it.
 
@@ -116,11 +116,12 @@ function fromOld(entry: OldEntry, part: 'target' | 'current'): Record2 {
   });
 }
 
+/** A status is not validated, so its structs may be absent. */
 function toOldStatus({ type, resource, containerResource, pods, object, external }: v2.MetricStatus): Record2 {
   const usage = (source: v2.ResourceMetricStatus) => ({
     name: source.name,
-    currentAverageUtilization: source.current.averageUtilization,
-    currentAverageValue: source.current.averageValue ?? '0',
+    currentAverageUtilization: source.current?.averageUtilization,
+    currentAverageValue: source.current?.averageValue ?? '0',
   });
   return compact({
     type,
@@ -130,26 +131,26 @@ function toOldStatus({ type, resource, containerResource, pods, object, external
     pods:
       pods &&
       compact({
-        metricName: pods.metric.name,
-        currentAverageValue: pods.current.averageValue,
-        selector: pods.metric.selector,
+        metricName: pods.metric?.name,
+        currentAverageValue: pods.current?.averageValue,
+        selector: pods.metric?.selector,
       }),
     object:
       object &&
       compact({
         target: object.describedObject,
-        metricName: object.metric.name,
-        currentValue: object.current.value ?? '0',
-        selector: object.metric.selector,
-        averageValue: object.current.averageValue,
+        metricName: object.metric?.name,
+        currentValue: object.current?.value ?? '0',
+        selector: object.metric?.selector,
+        averageValue: object.current?.averageValue,
       }),
     external:
       external &&
       compact({
-        metricName: external.metric.name,
-        metricSelector: external.metric.selector,
-        currentValue: external.current.value ?? '0',
-        currentAverageValue: external.current.averageValue,
+        metricName: external.metric?.name,
+        metricSelector: external.metric?.selector,
+        currentValue: external.current?.value ?? '0',
+        currentAverageValue: external.current?.averageValue,
       }),
   });
 }
@@ -253,7 +254,7 @@ export function autoscalerToV1(stored: KubeObject): KubeObject {
       : {
           status: compact({
             ...observed,
-            currentCPUUtilizationPercentage: cpuNow?.resource?.current.averageUtilization,
+            currentCPUUtilizationPercentage: cpuNow?.resource?.current?.averageUtilization,
           }),
         }),
   };

@@ -63,8 +63,8 @@ export const allOf = (predicates: readonly LabelPredicate[]): LabelPredicate => 
   return (labels) => predicates.every((predicate) => predicate(labels));
 };
 
-/** One term of a node selector. A term without any requirement matches no node. */
-export function compileNodeTerm(term: NodeSelectorTerm): NodePredicate {
+/** One term of a node selector. A term that is absent or has no requirement matches no node. */
+export function compileNodeTerm(term: NodeSelectorTerm = {}): NodePredicate {
   const expressions = term.matchExpressions ?? [];
   const fields = term.matchFields ?? [];
   if (expressions.length === 0 && fields.length === 0) return () => false;

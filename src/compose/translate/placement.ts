@@ -201,7 +201,7 @@ function tie(group: Group, machines: Machines, context: Context): Home[] {
 }
 
 const preferredBy = ({ spec }: Pod) =>
-  spec?.affinity?.nodeAffinity?.preferredDuringSchedulingIgnoredDuringExecution?.[0]?.preference.matchExpressions?.[0]
+  spec?.affinity?.nodeAffinity?.preferredDuringSchedulingIgnoredDuringExecution?.[0]?.preference?.matchExpressions?.[0]
     ?.values ?? [];
 
 /**

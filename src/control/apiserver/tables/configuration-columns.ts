@@ -227,14 +227,10 @@ export const CONFIGURATION_COLUMNS: Readonly<Record<string, readonly Column[]>> 
     AGE,
   ],
   'networking.k8s.io/ipaddresses': [
-    col<networking.IPAddress>(
-      'ParentRef',
-      ({
-        spec: {
-          parentRef: { group, resource, namespace, name },
-        },
-      }) => [group ? `${resource}.${group}` : resource, namespace, name].filter(Boolean).join('/'),
-    ),
+    col<networking.IPAddress>('ParentRef', ({ spec }) => {
+      const { group, resource, namespace, name } = spec.parentRef ?? {};
+      return [group ? `${resource}.${group}` : resource, namespace, name].filter(Boolean).join('/');
+    }),
   ],
   'storage.k8s.io/volumeattributesclasses': [
     col<storage.VolumeAttributesClass>('DriverName', ({ driverName }) => driverName),

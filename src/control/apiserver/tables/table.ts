@@ -59,6 +59,15 @@ const NAME = { name: 'Name', type: 'string', format: 'name', description: NAME_D
 const nameOf = ({ group, resource }: ResourceInfo, object: KubeObject) =>
   group === 'storage.k8s.io' && resource === 'storageclasses' ? storageClassName(object) : (object.metadata.name ?? '');
 
+/** Columns trust the types, but a required struct may be absent. Filling in every object would slow down all lists. */
+function cellOf(column: Column, object: KubeObject, nowMs: number): Cell {
+  try {
+    return column.value({ object, nowMs });
+  } catch {
+    return column.value({ object: withZeroValues(object), nowMs });
+  }
+}
+
 export function tableFor(info: ResourceInfo, objects: readonly KubeObject[], options: TableOptions) {
   const columns = columnsFor(info);
   const named = hasNameColumn(info);
@@ -66,7 +75,7 @@ export function tableFor(info: ResourceInfo, objects: readonly KubeObject[], opt
     const cells: Cell[] = named ? [nameOf(info, object)] : [];
     // A bookmark's object has nothing to show.
     const bare = object.metadata.name === undefined;
-    for (const column of columns) cells.push(bare ? '' : column.value({ object, nowMs: options.nowMs }));
+    for (const column of columns) cells.push(bare ? '' : cellOf(column, object, options.nowMs));
     return { cells, ...embedded(object, options) };
   });
   const only = objects.length === 1 ? objects[0]?.metadata.resourceVersion : undefined;
