@@ -23,7 +23,8 @@ describe('a whole agent, given objects that leave out an empty struct', function
     await sim.found();
     await sim.clock.run(2_000);
     const [peer] = sim.peers;
-    const create = (resource, object) => sim.until(cluster.clientOf(peer).create(resource, object));
+    assert.ok(peer);
+    const create = (resource: any, object: any) => sim.until(cluster.clientOf(peer).create(resource, object));
     await create(kind('', 'events'), named('event'));
     await create(kind('storage.k8s.io', 'csidrivers'), { metadata: { name: 'driver' } });
     await create(kind('storage.k8s.io', 'csinodes'), { metadata: { name: peer.id } });

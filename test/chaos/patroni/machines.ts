@@ -89,9 +89,9 @@ async function unmount(agent: Agent): Promise<void> {
   });
 }
 
-/** Processes that have a file on the disk open, or that keep its pool mounted in another mount namespace. */
+/** Processes that have a file on the disk open, or that keep it mounted in another mount namespace. */
 async function holdersOf({ dataDir }: Agent): Promise<string> {
-  const script = `{ grep -lF " $0/" /proc/[0-9]*/mountinfo; find /proc/[0-9]*/fd /proc/[0-9]*/cwd -lname "$0/*"; } |
+  const script = `{ grep -lF " $0" /proc/[0-9]*/mountinfo; find /proc/[0-9]*/fd /proc/[0-9]*/cwd -lname "$0/*"; } |
     cut -d/ -f3 | sort -u | xargs -r ps -o pid=,mntns=,args= -p`;
   return (await run('sh', ['-c', script, dataDir])).stdout;
 }
