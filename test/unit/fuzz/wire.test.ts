@@ -14,7 +14,7 @@ import { serveRemoteCommand } from '../../../src/node/kubelet/streaming/remote-c
 import { Authenticator } from '../../../src/security/authn/authenticator.js';
 import { baseAuthorizer } from '../../support/base-authorizer.js';
 import { registry, setUp } from '../control/apiserver/setup.js';
-import { fuzzAsync, mutated } from './fuzz.js';
+import { FUZZ_SCALE, fuzzAsync, mutated } from './fuzz.js';
 import { SpdyClient } from '../node/kubelet/streaming/spdy-client.js';
 
 /** Connections to one server; each costs a few milliseconds. */
@@ -118,7 +118,7 @@ describe('streaming under garbage', () => {
     ],
   ] as const) {
     it(`survive any SPDY frames (${path})`, async function () {
-      this.timeout(120_000);
+      this.timeout(120_000 * Math.max(1, FUZZ_SCALE));
       const frames = await recordedSpdy(headers);
       assert.ok(frames.length > 50, 'the client has sent something');
       await survives(upgrade(path, `Upgrade: SPDY/3.1\r\nX-Stream-Protocol-Version: ${version}`), mutated([frames]));
@@ -126,7 +126,7 @@ describe('streaming under garbage', () => {
   }
 
   it('survive any WebSocket frames', async function () {
-    this.timeout(120_000);
+    this.timeout(120_000 * Math.max(1, FUZZ_SCALE));
     const frames = Buffer.concat([
       webSocketFrame(2, Buffer.from('\0some input')),
       webSocketFrame(2, Buffer.from('\u{4}{"Width":80,"Height":24}')),
@@ -143,7 +143,7 @@ describe('streaming under garbage', () => {
 
 describe('the API server under garbage', () => {
   it('answers any request with a status below 500, or hangs up, and goes on serving', async function () {
-    this.timeout(120_000);
+    this.timeout(120_000 * Math.max(1, FUZZ_SCALE));
     const { store, reads, clock } = await setUp();
     const server = new ApiServer(
       {
