@@ -1,9 +1,18 @@
 /** Go takes an absent struct for an empty one, so the API accepts objects without some fields that the types require. */
 import assert from 'node:assert/strict';
-import { PODS } from '../../src/api/resource.js';
+import type { KubeObject } from '../../src/api/object.js';
+import {
+  CSIDRIVERS,
+  CSINODES,
+  DEVICECLASSES,
+  EVENTS,
+  PODS,
+  RESOURCECLAIMS,
+  RESOURCECLAIMTEMPLATES,
+  type ResourceRef,
+} from '../../src/api/resource.js';
 import { WholeCluster } from '../simulator/sim-agent.js';
 
-const kind = (group: string, resource: string) => ({ group, version: 'v1', resource });
 const named = (name: string) => ({ metadata: { namespace: 'default', name } });
 
 describe('a whole agent, given objects that leave out an empty struct', function () {
@@ -24,13 +33,14 @@ describe('a whole agent, given objects that leave out an empty struct', function
     await sim.clock.run(2_000);
     const [peer] = sim.peers;
     assert.ok(peer);
-    const create = (resource: any, object: any) => sim.until(cluster.clientOf(peer).create(resource, object));
-    await create(kind('', 'events'), named('event'));
-    await create(kind('storage.k8s.io', 'csidrivers'), { metadata: { name: 'driver' } });
-    await create(kind('storage.k8s.io', 'csinodes'), { metadata: { name: peer.id } });
-    await create(kind('resource.k8s.io', 'deviceclasses'), { metadata: { name: 'class' } });
-    await create(kind('resource.k8s.io', 'resourceclaims'), named('claim'));
-    await create(kind('resource.k8s.io', 'resourceclaimtemplates'), named('template'));
+    const create = (resource: ResourceRef, object: KubeObject) =>
+      sim.until(cluster.clientOf(peer).create(resource, object));
+    await create(EVENTS, named('event'));
+    await create(CSIDRIVERS, { metadata: { name: 'driver' } });
+    await create(CSINODES, { metadata: { name: peer.id } });
+    await create(DEVICECLASSES, { metadata: { name: 'class' } });
+    await create(RESOURCECLAIMS, named('claim'));
+    await create(RESOURCECLAIMTEMPLATES, named('template'));
     const specs = {
       preference: { affinity: { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 1 }] } } },
       claim: { resourceClaims: [{ name: 'a', resourceClaimName: 'claim' }] },
