@@ -67,6 +67,11 @@ export class PodWorker {
   private readonly terminationMessages = new Map<string, string>();
   /** Containers that the node itself ended, by id. */
   private readonly excused = new Map<string, boolean>();
+  /**
+   * The containers that had already ended when this kubelet first saw their pod. As in Kubernetes, they have no back-off:
+   * a power cut is not a crash.
+   */
+  private readonly endedBefore = new WeakMap<PodState, readonly string[]>();
 
   constructor(
     private readonly deps: PodWorkerDeps,
@@ -167,14 +172,19 @@ export class PodWorker {
     this.statuses.stop();
   }
 
-  private async observe({ uid, pod }: PodState): Promise<Observed> {
+  private async observe(podState: PodState): Promise<Observed> {
+    const { uid, pod } = podState;
     const { sandboxes, containers } = await this.deps.runtime.listPod(uid);
+    const endedBefore =
+      this.endedBefore.get(podState) ?? containers.filter(({ state }) => state === 'exited').map(({ id }) => id);
+    this.endedBefore.set(podState, endedBefore);
     const read: Container[] = [];
     for (const container of containers) {
       if (container.state !== 'exited') read.push(container);
       else {
         const isExcused = await this.isExcused(pod, container);
-        const annotations = isExcused ? { ...container.annotations, [NOTE.backoffMs]: '0' } : container.annotations;
+        const hasNoBackoff = isExcused || endedBefore.includes(container.id);
+        const annotations = hasNoBackoff ? { ...container.annotations, [NOTE.backoffMs]: '0' } : container.annotations;
         const hasSandbox = sandboxes.some(({ id, state }) => id === container.sandboxId && state === 'ready');
         const exited = { ...container, annotations, message: await this.messageOf(container) };
         read.push(withFinish(pod, exited, hasSandbox && !isExcused, this.deps.node.bootId));

@@ -250,6 +250,24 @@ describe('kubelet', () => {
     await until(() => web()?.state?.waiting?.reason === 'CrashLoopBackOff', 1);
   });
 
+  it('restarts at once what ended while it was away, however often, and then backs off from the beginning', async () => {
+    programs = () => ({ exitAfterMs: 5_000, exitCode: 255 });
+    await create({});
+    await until(() => web()?.state?.running !== undefined, 1);
+    for (let restarts = 1; restarts <= 4; restarts++) {
+      await kubelet.stop();
+      await clock.advance(5_000);
+      const beganMs = clock.monotonicMs();
+      kubelet = make();
+      await kubelet.start();
+      await until(() => web()?.restartCount === restarts && web()?.state?.running !== undefined, 5);
+      assert.ok(clock.monotonicMs() - beganMs < 4_000);
+    }
+    await clock.advance(5_000);
+    await until(() => web()?.state?.waiting?.reason === 'CrashLoopBackOff', 1);
+    assert.match(web()?.state?.waiting?.message ?? '', /^back-off 10s /);
+  });
+
   it('says of a back-off what Kubernetes says, and starts another image at once', async () => {
     programs = ({ image }) => (image === 'web:1' ? { exitAfterMs: 1, exitCode: 3 } : {});
     await create({});
