@@ -68,8 +68,8 @@ export class PodWorker {
   /** Containers that the node itself ended, by id. */
   private readonly excused = new Map<string, boolean>();
   /**
-   * The containers that had already ended when this kubelet first saw their pod. As in Kubernetes, they have no back-off:
-   * a power cut is not a crash.
+   * The containers that had already ended when this kubelet first saw their pod. As in Kubernetes, they have no
+   * back-off: a power cut is not a crash.
    */
   private readonly endedBefore = new WeakMap<PodState, readonly string[]>();
 
