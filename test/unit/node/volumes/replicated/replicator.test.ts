@@ -32,7 +32,8 @@ describe('copies of volumes', () => {
   let arrived: number[];
   let receive: (number: SnapshotNumber) => Promise<void>;
   let isCutOff: boolean;
-  let asked: number;
+  /** Requests that wait for the network and not for the clock. */
+  let asked: Set<string>;
   let isUsed: boolean;
   let isWritten: boolean;
   let term: number;
@@ -57,7 +58,9 @@ describe('copies of volumes', () => {
   beforeEach(async () => {
     clock = new ManualClock();
     arrived = [];
-    asked = 0;
+    const [open, underWay] = [new Set<string>(), new Set<string>()];
+    let requests = 0;
+    asked = underWay;
     isCutOff = false;
     isUsed = true;
     isWritten = true;
@@ -80,8 +83,13 @@ describe('copies of volumes', () => {
     const transfers = methodServer({ clock, log: silentLogger, callerOf: () => PEER }, handlers);
     server = createServer((request, response) => {
       if (transfers(request, response)) return;
-      if (request.method === 'GET') response.end('[]');
-      else clock.timer(slowMs, () => response.end());
+      if (request.method === 'GET') return void response.end('[]');
+      const path = String(request.url);
+      underWay.delete(path);
+      clock.timer(slowMs, () => {
+        if (open.has(path)) underWay.add(path);
+        response.end();
+      });
     }).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
@@ -127,9 +135,14 @@ describe('copies of volumes', () => {
         snapshots: () => Promise.resolve(snapshots as Snapshots),
         transport: new CopyTransport(
           new NodeClient(clock, (to, options) => {
-            if (to !== 'b') return request({ ...options, port, path: '/slow' });
-            asked += 1;
-            return request({ ...options, port }).once('close', () => (asked -= 1));
+            const path = `/slow/${++requests}`;
+            for (const set of [open, underWay]) set.add(path);
+            return request({ ...options, host: '127.0.0.1', port, ...(to === 'b' ? {} : { path }) }).once(
+              'close',
+              () => {
+                for (const set of [open, underWay]) set.delete(path);
+              },
+            );
           }),
         ),
         isHere: () => Promise.resolve(true),
@@ -151,7 +164,7 @@ describe('copies of volumes', () => {
   async function pass(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += 500) {
       await clock.advance(500);
-      for (let idle = 0; idle < 20; idle = asked > 0 && !isCutOff ? 0 : idle + 1) await turn();
+      for (let idle = 0; idle < 20; idle = asked.size > 0 && !isCutOff ? 0 : idle + 1) await turn();
     }
   }
 
