@@ -49,8 +49,11 @@ export class RoundTripTime {
     if (isBusy && sampleMs > (this.floorMs ?? Infinity)) return;
     if (this.recent.push(sampleMs) > WINDOW) this.recent.shift();
     this.floorMs = Math.min(...this.recent);
-    if (this.rttMs === undefined) {
+    // The first samples of a link often measure a peer that is starting. A much shorter one disproves them.
+    const isBestSoFar = this.recent.length < WINDOW && sampleMs === this.floorMs;
+    if (this.rttMs === undefined || (isBestSoFar && sampleMs < this.rttMs / 2)) {
       this.rttMs = sampleMs;
+      this.variationMs = 0;
       return;
     }
     this.variationMs += (Math.abs(this.rttMs - sampleMs) - this.variationMs) / 4;

@@ -133,6 +133,18 @@ describe('Membership', () => {
     assert.equal(link.floorMs, 1);
   });
 
+  it('forgets the round trips of a peer that was starting, but not those of a congested link', () => {
+    const slackAfter = (samples: readonly number[]) => {
+      const link = new RoundTripTime();
+      for (const sampleMs of samples) link.received(0, 0, sampleMs);
+      return link.slackMs;
+    };
+    assert.equal(slackAfter([161, 121, 82, 42, 14]), slackAfter([14]));
+    assert.equal(slackAfter([91, 90, 121, 140, 20, 30]), slackAfter([20, 30]));
+    assert.equal(slackAfter([30, 200, 600, 900, 40]), 2_000);
+    assert.equal(slackAfter([...Array<number>(20).fill(600), 30]), 2_000);
+  });
+
   it('declares nobody dead on a healthy network', async () => {
     const { clock, log } = await cluster(7, {}, { link: { delayMs: 20, jitterMs: 150 } });
     await clock.run(60_000);
