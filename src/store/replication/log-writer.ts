@@ -201,7 +201,7 @@ export class LogWriter {
     const { state } = this.context;
     for (const { frame } of state.log.since(state.applied.revision)) {
       for (const entry of frame.entries) {
-        const value = state.previewOf(entry);
+        const value = state.entries.previewOf(entry);
         if (value) this.overlay.set(value.key, value.object, entry.revision);
       }
     }

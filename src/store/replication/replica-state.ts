@@ -5,25 +5,23 @@
 import { ageCaches } from '../../base/recent-map.js';
 import type { VersionRange } from '../../base/version-range.js';
 import { meterMemory, shareOf } from '../../base/memory-budget.js';
-import { parseJson } from '../../base/json.js';
 import type { Clock } from '../../base/clock.js';
 import { WorkSlices } from '../../base/work-slices.js';
 import { errorText, type Logger } from '../../base/log.js';
-import { formatOf, unseal, type Entry, type Frame, type Position } from '../log-entry.js';
+import { formatOf, unseal, type Frame, type Position } from '../log-entry.js';
 import type { DigestTree } from '../digest-tree.js';
 import type { DiskOperation } from '../disk.js';
 import { parseKey, type Revision } from '../object-store.js';
 import type { KubeObject } from '../../api/object.js';
 import { decodeChanges, ObjectHistory, type HistoryLimits } from '../object-history.js';
 import { ObjectTable, withRevision, type TableChange, type TableLimits } from '../object-table.js';
-import { freezeObject } from '../frozen-object.js';
-import { rememberText } from '../object-text.js';
-import { afterDelete, afterPut, atRevision, decodeRecord, encodeRecord, type ObjectRecord } from '../record.js';
+import { decodeRecord, encodeRecord, type ObjectRecord } from '../record.js';
 import { isLive, RecordPacker, type HeldRecord } from '../packed-record.js';
 import type { Stamp, StampClock } from '../stamp.js';
 import type { KindPolicies } from '../kind-policy.js';
 import type { Batch } from './batch.js';
 import { AppliedWaiters } from './applied-waiters.js';
+import { EntryReader } from './entry-reader.js';
 import { FrameLog, KeptFrame } from './frame-log.js';
 import { SnapshotInstall } from './snapshot-install.js';
 import { DeferredWrites, type ChangedRecords } from './deferred-writes.js';
@@ -94,9 +92,11 @@ export class ReplicaState {
   readonly table: ObjectTable;
   readonly history: ObjectHistory;
   readonly replies: LoggedReplies;
-  /** Objects of frames that this peer made itself, so that they need not be parsed again. */
-  private readonly own = new Map<Revision, KubeObject>();
-  private readonly ownMerged = new Map<Revision, ObjectRecord>();
+  readonly entries = new EntryReader({
+    committed: (key) => this.table.record(key),
+    decode: (record) => decodeRecord(record, this.deps.storage.formats),
+    policyOf: (key) => this.policyOf(key),
+  });
   /** Records that came as they go to the disk, until they are there. */
   private readonly encoded = new WeakMap<ObjectRecord, Uint8Array>();
   private readonly later: DeferredWrites;
@@ -206,8 +206,7 @@ export class ReplicaState {
     const operation = this.log.append(frame, bytes);
     this.replies.remember(frame.replies);
     for (const entry of frame.entries) this.deps.stamps.observe(entry.stamp);
-    for (const [revision, object] of own?.objects ?? []) this.own.set(revision, object);
-    for (const [revision, record] of own?.merged ?? []) this.ownMerged.set(revision, record);
+    if (own) this.entries.remember(own);
     this.deps.storage.raise(formatOf(bytes));
     const { revision } = this.head;
     this.saving = this.deps.storage.appendFrames([operation]).then(
@@ -226,8 +225,7 @@ export class ReplicaState {
   /** Discards the frames after `head`, none of which may be committed. Their requests can then be executed again. */
   truncate(head: Position): void {
     for (const { frame } of this.log.since(head.revision)) this.replies.forget(frame.replies);
-    this.own.clear();
-    this.ownMerged.clear();
+    this.entries.forget();
     this.savedRevision = Math.min(this.savedRevision, head.revision);
     this.deps.storage.appendFrames(this.log.truncate(head)).catch((error: unknown) => this.failed?.(error));
   }
@@ -264,7 +262,7 @@ export class ReplicaState {
       for (const entry of frame.entries) {
         if (entry.revision > last + 1) this.table.leftOut(last, entry.revision);
         last = entry.revision;
-        const record = this.recordAfter(entry, fresh);
+        const record = this.entries.recordAfter(entry, fresh);
         if (!record) continue;
         fresh.set(record.key, record);
         if (entry.op === 'merge' && entry.final) this.encoded.set(record, entry.record);
@@ -297,7 +295,7 @@ export class ReplicaState {
       for (const entry of frame.entries) {
         if (entry.op === 'reign') continue;
         const before = fresh.get(entry.key) ?? table.record(entry.key);
-        const record = this.recordAfter(entry, fresh);
+        const record = this.entries.recordAfter(entry, fresh);
         if (!record) continue;
         fresh.set(record.key, record);
         const changes = tail.get(record.key) ?? [];
@@ -337,8 +335,7 @@ export class ReplicaState {
     const tail = [...this.withTail().tail].flatMap(([key, changes]) => (installation.replaces(key) ? [] : changes));
     const kept = [...new Map(tail.map(({ record }) => [record.key, record])).values()];
     const more = this.log.reset(position);
-    this.own.clear();
-    this.ownMerged.clear();
+    this.entries.forget();
     this.appliedPosition = position;
     for (const version of [...kept.map((record) => record.version), installation.newest])
       this.deps.stamps.observe(version);
@@ -357,23 +354,6 @@ export class ReplicaState {
     return true;
   }
 
-  /** What an entry that is not committed yet makes of its object. */
-  previewOf(entry: Entry): { readonly key: string; readonly object: KubeObject | undefined } | undefined {
-    switch (entry.op) {
-      case 'reign':
-        return undefined;
-      case 'put':
-        return {
-          key: entry.key,
-          object: this.own.get(entry.revision) ?? objectFrom(entry.value),
-        };
-      case 'delete':
-        return { key: entry.key, object: undefined };
-      case 'merge':
-        return { key: entry.key, object: atRevision(this.decode(entry.record), entry.revision).value };
-    }
-  }
-
   /** What that revision wrote, or the last state of what it deleted, while history or log reach back to it. */
   shownBy(revision: Revision): KubeObject | undefined {
     const event = this.table.eventAt(revision);
@@ -381,7 +361,7 @@ export class ReplicaState {
     const entry = this.log
       .after({ revision: revision - 1 }, 1)[0]
       ?.frame.entries.find((one) => one.revision === revision);
-    return entry && this.previewOf(entry)?.object;
+    return entry && this.entries.previewOf(entry)?.object;
   }
 
   /** Resolves once `revision` is applied. */
@@ -412,35 +392,9 @@ export class ReplicaState {
     this.table.endWatches();
   }
 
-  private decode(record: Uint8Array): ObjectRecord {
-    return decodeRecord(record, this.deps.storage.formats);
-  }
-
   private policyOf(key: string) {
     const { group, resource } = parseKey(key);
     return this.deps.policies.policyOf(group, resource);
-  }
-
-  private recordAfter(entry: Entry, fresh: ReadonlyMap<string, ObjectRecord>): ObjectRecord | undefined {
-    switch (entry.op) {
-      case 'reign':
-        return undefined;
-      case 'merge': {
-        const merged = this.ownMerged.get(entry.revision) ?? atRevision(this.decode(entry.record), entry.revision);
-        this.ownMerged.delete(entry.revision);
-        return merged;
-      }
-      case 'put': {
-        const before = fresh.get(entry.key) ?? this.table.record(entry.key);
-        const value = this.own.get(entry.revision) ?? objectFrom(entry.value);
-        this.own.delete(entry.revision);
-        return afterPut(before, entry.key, value, entry.revision, entry.stamp, this.policyOf(entry.key));
-      }
-      case 'delete': {
-        const before = fresh.get(entry.key) ?? this.table.record(entry.key);
-        return before && afterDelete(before, entry.revision, entry.stamp);
-      }
-    }
   }
 
   private touch(record: ObjectRecord, keepTombstone: boolean): void {
@@ -505,10 +459,4 @@ export class ReplicaState {
   get collectedUpTo(): Stamp {
     return upToOf(this.table.get(WATERMARK_KEY));
   }
-}
-
-function objectFrom(text: string): KubeObject {
-  const object = freezeObject(parseJson(text) as KubeObject);
-  rememberText(object, text);
-  return object;
 }
