@@ -33,6 +33,8 @@ export interface Inspection {
   readonly specs: readonly PodSpec[];
   /** The image of a running container. It is not announced, and a failure only leaves it unknown. */
   readonly isOptional?: boolean;
+  /** An earlier `up` has pulled this image, so it is not announced. */
+  readonly isUnchanged?: boolean;
 }
 
 export const isInspection = ({ metadata }: Pod): boolean => metadata.annotations?.[INSPECT_IMAGE] !== undefined;
@@ -101,11 +103,12 @@ export function planInspections(
         pull === 'always' || (pullsAll && pull !== 'never') || reference.startsWith(`${CLUSTER_REGISTRY}/`);
       const isPulled = isAsked && !reference.includes('@');
       const before = known.get(service);
-      if (before?.reference === reference && before.settings && !isPulled && !hasNewSysctls) return [];
+      const isUnchanged = before?.reference === reference && !isPulled;
+      if (isUnchanged && before.settings && !hasNewSysctls) return [];
       const own = containersOf(workload).find(({ name }) => name === objectName(service));
       const policy = isPulled ? 'Always' : pull === 'never' ? 'Never' : 'IfNotPresent';
       const specs = places.map((place) => inspectionSpec(reference, policy, own, { ...place, securityContext }));
-      return [{ wish, isPulled, specs }];
+      return [{ wish, isPulled, specs, isUnchanged }];
     });
   });
 }
@@ -175,7 +178,7 @@ export async function inspectImages(
   try {
     for (const inspection of inspections) {
       const { service, reference } = inspection.wish;
-      if (!inspection.isOptional)
+      if (!inspection.isOptional && !inspection.isUnchanged)
         report.progress(`${service}: pulling ${printable(reference.split('@', 1)[0] ?? '')}\n`);
       for (const spec of inspection.specs) {
         const name = `${objectName(service)}-pull-${safeSuffix(random, 5)}`;

@@ -390,6 +390,14 @@ describe("a Compose project's images", () => {
     assert.deepEqual(policies(compose('pull_policy: never'), knownImages, true), []);
   });
 
+  it('are read again without an announcement if their runtime gave no settings', () => {
+    const unread = new Map([['web', { reference: 'web', id: 'sha256:1', isPinned: false }]]);
+    const unchanged = (...args: Parameters<typeof plan>) => plan(...args).map(({ isUnchanged }) => isUnchanged);
+    assert.deepEqual(unchanged(compose(), unread), [true]);
+    assert.deepEqual(unchanged(compose(), unread, true), [false]);
+    assert.deepEqual(unchanged(compose(), new Map()), [false]);
+  });
+
   it('replace the pods exactly when a tag has moved', () => {
     const [inspection] = plan(compose(), knownImages, true);
     const after = (id: string) => {
