@@ -42,6 +42,11 @@ describe('data histories', function () {
 
   it(`keep claims, Jobs and locks intact in ${count} histories`, () => check(runDataHistory, '', count, COVERAGE));
 
+  it('stop a pod whose claim lost its name to that of a third partition', async () => {
+    for (const seed of [28470295, 28470588])
+      assert.deepEqual((await runDataHistory(seed)).problems, [], `SEED=${seed}`);
+  });
+
   it(`keep them intact on workers and through key rotations in ${workerCount} histories`, () =>
     check(runWorkerHistory, 'w', workerCount, WORKER_COVERAGE));
 

@@ -1,17 +1,19 @@
 /**
  * Removes pods that nothing else removes: those of nodes that no longer exist, terminating ones that never had a node,
- * and finished ones beyond a threshold. Without a majority it removes only pods that a controller replaces.
+ * finished ones beyond a threshold, and those whose claim a merge has replaced. Without a majority it removes only pods
+ * that a controller replaces.
  */
 import { compareText } from '../../../base/text-order.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { isConflict, isNotFound } from '../../../api/errors.js';
 import type { Stored } from '../../../api/object.js';
-import { JOBS, NODES, PODS } from '../../../api/resource.js';
+import { JOBS, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../api/resource.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import type { SharedDeps } from '../deps.js';
 import { isPodTerminated } from '../pod-state.js';
 import { isPresumedLost, PRESUMED_LOST, presumedLostCondition, wouldBeReplaced } from '../presumed-lost.js';
+import { displacedPods } from './displaced-pods.js';
 
 export interface PodGcOptions {
   /** Finished pods kept; the oldest beyond go. 12,500 by default; 0 keeps all. */
@@ -29,8 +31,10 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
   const pods = deps.informers.of(PODS);
   const nodes = deps.informers.of(NODES);
   const jobs = deps.informers.of(JOBS);
+  const claims = deps.informers.of(PERSISTENTVOLUMECLAIMS);
+  const volumes = deps.informers.of(PERSISTENTVOLUMES);
   const missingSince = new Map<string, number>();
-  const controller = new Controller(deps, { name: 'podgc', waitFor: [pods, nodes, jobs], reconcile });
+  const controller = new Controller(deps, { name: 'podgc', waitFor: [pods, nodes, jobs, claims, volumes], reconcile });
   controller.queue.add(KEY);
 
   async function reconcile(): Promise<ReconcileResult> {
@@ -38,7 +42,9 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
     const errors: unknown[] = [];
     const surplus = surplusTerminated(all);
     const orphans = await orphaned(all);
-    const hasMajority = surplus.length + orphans.length > 0 && (await deps.majority.confirm());
+    const displaced = displacedPods(all, claims, volumes).filter((pod) => wouldBeReplaced(pod, jobs));
+    const hasMajority = surplus.length + orphans.length + displaced.length > 0 && (await deps.majority.confirm());
+    for (const pod of hasMajority ? displaced : []) await attempt(() => stop(pod), errors);
     for (const pod of [...(hasMajority ? surplus : []), ...unscheduledTerminating(all)]) {
       await attempt(() => remove(pod), errors);
     }
@@ -106,6 +112,11 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
     const conditions = [...others, presumedLostCondition(clock.nowMs())];
     await client.updateStatus(PODS, { ...pod, status: { ...pod.status, conditions } });
     await remove(pod);
+  }
+
+  async function stop({ metadata: { namespace, name, uid } }: Stored<Pod>): Promise<void> {
+    await client.delete(PODS, namespace, name, { preconditions: { uid } });
+    deps.log.warn('deleted a pod whose claim has another volume now', { pod: `${namespace}/${name}` });
   }
 
   async function remove({ metadata }: Stored<Pod>): Promise<void> {

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
-import { NODES, PODS } from '../../../../../src/api/resource.js';
+import { NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS } from '../../../../../src/api/resource.js';
+import { ANNOTATION, COPIES, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
+import { VOLUME_RETAINED } from '../../../../../src/api/storage/reclaim.js';
 import type { Pod } from '../../../../../src/api/types/core-v1.js';
 import { podGcController } from '../../../../../src/control/controllers/podgc/controller.js';
 import { harness, type Harness } from '../harness.js';
@@ -47,6 +49,49 @@ describe('pod garbage collector', () => {
     }
     await h.clock.advance(25_000);
     assert.deepEqual(names(), ['c', 'd']);
+  });
+
+  it('stops the pods on a volume whose claim lost a merge, once there is a majority', async () => {
+    for (const name of ['a', 'b', 'both', 'neither']) h.client.seed(NODES, { metadata: { name } });
+    h.client.seed(PERSISTENTVOLUMECLAIMS, {
+      metadata: { namespace: 'ns', name: 'data', uid: 'won', annotations: { [ANNOTATION.bindCompleted]: 'yes' } },
+      spec: { volumeName: 'won' },
+    });
+    for (const [name, homes, reason] of [
+      ['won', 'a,both', ''],
+      ['lost', 'b,both', VOLUME_RETAINED],
+    ] as const) {
+      h.client.seed(PERSISTENTVOLUMES, {
+        metadata: { name, annotations: { [COPIES]: homes } },
+        spec: {
+          claimRef: { namespace: 'ns', name: 'data', uid: name },
+          csi: { driver: SKEIN_DRIVER, volumeHandle: name },
+        },
+        status: { reason },
+      });
+    }
+    const owner = { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web', uid: 'web', controller: true };
+    const run = (name: string, nodeName: string, { namespace = 'ns', claimName = 'data', owners = [owner] } = {}) =>
+      h.client.seed(PODS, {
+        metadata: { namespace, name, ownerReferences: owners },
+        spec: { containers: [], nodeName, volumes: [{ name: 'data', persistentVolumeClaim: { claimName } }] },
+        status: { phase: 'Running' },
+      });
+    for (const node of ['a', 'b', 'both', 'neither']) run(node, node);
+    run('other-claim', 'b', { claimName: 'other' });
+    run('other-namespace', 'b', { namespace: 'other' });
+    run('unowned', 'b', { owners: [] });
+    const all = names();
+    const live = () => h.client.all(PODS).flatMap(({ metadata }) => (metadata.deletionTimestamp ? [] : metadata.name));
+    h.majority.set(false);
+    await h.clock.advance(45_000);
+    assert.deepEqual(live(), all);
+    h.majority.set(true);
+    await h.clock.advance(25_000);
+    assert.deepEqual(
+      live(),
+      all.filter((name) => name !== 'b'),
+    );
   });
 
   it('removes pods that are being deleted and never had a node', async () => {
