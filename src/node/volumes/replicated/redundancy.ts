@@ -25,7 +25,7 @@ import { leaderOf } from './groups.js';
 import { lastHolderOf, volumeOfLease } from './lease-plan.js';
 import type { LocalReplica } from './local-replica.js';
 import { CHECK_MS, type PoolHealth } from './pool-health.js';
-import { planRepair, type Repair } from './repair-plan.js';
+import { planForFormerHolder, planRepair, type Repair } from './repair-plan.js';
 import type { ReplicaDisk } from './replica-disk.js';
 import { newestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { VolumePods } from './volume-pods.js';
@@ -85,10 +85,13 @@ export class Redundancy implements Service {
 
   private look(): void {
     const { clock, conditions, health, users } = this.deps;
-    const holdings = this.holdings();
-    const names = new Set(holdings.map(({ name }) => name));
+    const relevant = this.relevantVolumes();
+    const holdings = relevant.filter(({ volume }) => this.isHolder(volume));
+    const names = new Set(relevant.map(({ name }) => name));
     for (const known of [this.due, this.awaited, this.vouchFromMs, this.replaced])
       for (const name of known.keys()) if (!names.has(name)) known.delete(name);
+    for (const one of relevant)
+      if (!this.isHolder(one.volume)) this.begin('repair', one.name, () => this.reconcileMoved(one));
     const isInUse = ({ lease, volume }: Holding) =>
       lease.spec?.holderIdentity === this.node || users.of(volume).length > 0;
     if (holdings.length === 0 && !health.failure) return;
@@ -106,13 +109,18 @@ export class Redundancy implements Service {
     }
   }
 
-  private holdings(): Holding[] {
-    const { informer, nodes, volumes } = this.deps;
+  private isHolder(volume: PersistentVolume): boolean {
+    return nodesOfVolume(volume).includes(this.node);
+  }
+
+  /** The replicated volumes that this node holds, or that its pods want. */
+  private relevantVolumes(): Holding[] {
+    const { informer, nodes, users, volumes } = this.deps;
     if (!nodes.get('', this.node)) return [];
     return informer.list().flatMap((lease) => {
       const name = volumeOfLease(lease.metadata.name) ?? '';
       const volume = volumes.get('', name);
-      if (!volume || !nodesOfVolume(volume).includes(this.node)) return [];
+      if (!volume || (!this.isHolder(volume) && users.of(volume).length === 0)) return [];
       const state = copyStateOf(volume, lease, (node) => isReady(nodes.get('', node)));
       return state?.isReplicated ? { name, volume, lease, state } : [];
     });
@@ -160,7 +168,7 @@ export class Redundancy implements Service {
   }
 
   private async reconcile(holding: Holding): Promise<void> {
-    const { clock, disk, health, nodes, users } = this.deps;
+    const { disk, health, nodes, users } = this.deps;
     const { name, volume } = holding;
     const hasFailed = health.failure !== undefined;
     const newest = hasFailed ? undefined : newestOf(await disk.list(name));
@@ -168,11 +176,23 @@ export class Redundancy implements Service {
     const pods = { hasPods: users.of(volume).length > 0, canPodsMove: () => users.canMove(volume) };
     const own = { node: this.node, newest, isWriterVerified: this.isWriterVerified(name, state) };
     const repair = planRepair({ ...holding, state, nodes: nodes.list(), ...own, ...pods });
+    await this.executeWhenDue(repair, { ...holding, state });
+  }
+
+  private async reconcileMoved(holding: Holding): Promise<void> {
+    const { disk, users } = this.deps;
+    const own = { node: this.node, newest: newestOf(await disk.list(holding.name)) };
+    const repair = planForFormerHolder({ ...holding, ...own, canPodsMove: () => users.canMove(holding.volume) });
+    await this.executeWhenDue(repair, holding);
+  }
+
+  private async executeWhenDue(repair: Repair | undefined, holding: Holding): Promise<void> {
+    const { name } = holding;
     if (!repair) return void this.due.delete(name);
-    const [before, nowMs] = [this.due.get(name), clock.monotonicMs()];
+    const [before, nowMs] = [this.due.get(name), this.deps.clock.monotonicMs()];
     const sinceMs = before?.type === repair.type ? before.sinceMs : nowMs;
     this.due.set(name, { type: repair.type, sinceMs });
-    if (nowMs - sinceMs >= repair.afterMs) await this.execute(repair, { ...holding, state });
+    if (nowMs - sinceMs >= repair.afterMs) await this.execute(repair, holding);
   }
 
   private async faultOf(

@@ -9,7 +9,7 @@
  * | a copy is damaged | the writer reads all of its own data. If that is sound, the copy goes to the trash, and is missing from then on |
  * | a copy is missing | the writer sends all of the volume |
  * | the last writer of an unused volume cannot send | a copy adopts the volume, and sends it |
- * | a pod waits at a copy that does not catch up | it is evicted |
+ * | a pod waits at a copy that does not catch up, or that has moved away | it is evicted |
  */
 import type { Stored } from '../../../api/object.js';
 import { isReady } from '../../../api/readiness.js';
@@ -51,6 +51,16 @@ export const ADOPT_MS = 10 * 60_000;
 
 export const planRepair = (situation: Situation): Repair | undefined =>
   situation.state.writer === situation.node ? planForWriter(situation) : planForCopy(situation);
+
+/** A pod can be bound to a node just before its copy moves. One that was pinned elsewhere would only come back. */
+export function planForFormerHolder(
+  situation: Pick<Situation, 'node' | 'volume' | 'state' | 'newest' | 'canPodsMove'>,
+): Repair | undefined {
+  const { node, volume, state, newest, canPodsMove } = situation;
+  // A retained volume has only the name of its claim in common with the one that the pods use.
+  if (!newest || state.writer === node || volume.status?.phase === 'Failed') return undefined;
+  return canPodsMove() ? { type: 'evict', afterMs: STRANDED_MS } : undefined;
+}
 
 function planForWriter({ node, volume, lease, state, canPodsMove }: Situation): Repair | undefined {
   const fault = state.reports.get(node)?.fault;
