@@ -6,7 +6,7 @@
  *
  * A stamp is 32 hexadecimal digits (12 of milliseconds, 4 of counter, 16 of the writer's id hash): comparing two stamps
  * is comparing two strings, and a stamp serves as Automerge actor id, so that the op id of every conflicting field
- * tells when it was written.
+ * tells when it was written. The writer's first 6 digits are a hash of its peer, except in stamps from before 0.3.0.
  */
 import { createHash } from 'node:crypto';
 
@@ -15,6 +15,7 @@ export type Stamp = string & { readonly __brand: 'Stamp' };
 /** A stamp that sorts before every real stamp. */
 export const NO_STAMP = '0'.repeat(32) as Stamp;
 
+const TAG_DIGITS = 6;
 const COUNTER_LIMIT = 0xffff;
 /** Milliseconds are written in two halves: small integers become digits many times as fast. */
 const HALF = 2 ** 24;
@@ -27,6 +28,13 @@ export const stampMs = (stamp: Stamp): number => Number.parseInt(stamp.slice(0, 
 /** The part that names who wrote: one run of one peer's process. */
 export const writerOf = (stamp: Stamp): string => stamp.slice(16);
 
+const hashOf = (text: string) => createHash('sha256').update(text).digest('hex');
+
+/** What all of a peer's stamps have in common. */
+export const peerTag = (peer: string): string => hashOf(peer).slice(0, TAG_DIGITS);
+
+export const peerTagOf = (stamp: Stamp): string => writerOf(stamp).slice(0, TAG_DIGITS);
+
 /** The later of two stamps. */
 export const laterStamp = (a: Stamp, b: Stamp): Stamp => (a > b ? a : b);
 
@@ -38,10 +46,11 @@ export class StampClock {
   private readonly suffix: string;
 
   constructor(
-    writer: string,
+    peer: string,
     private readonly nowMs: () => number,
+    run = '',
   ) {
-    this.suffix = createHash('sha256').update(writer).digest('hex').slice(0, 16);
+    this.suffix = peerTag(peer) + hashOf(peer + run).slice(TAG_DIGITS, 16);
   }
 
   /** The wall-clock part of the latest stamp given or observed. */

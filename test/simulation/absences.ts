@@ -36,7 +36,12 @@ const essence = (object: Content | undefined): string =>
 
 export class Absences implements Trait {
   readonly problems: string[] = [];
-  readonly faults: readonly Fault[] = [{ weight: 40, run: (context) => this.absence(context) }];
+  readonly faults: readonly Fault[] = [
+    {
+      weight: 40,
+      run: (context) => (this.wanders && this.sequence === 0 ? this.wandering(context) : this.absence(context)),
+    },
+  ];
   readonly wholeFaults: readonly Fault[] = [];
   private sequence = 0;
   /** The incarnations that a name may show in the end, by `resource/name`. */
@@ -47,6 +52,7 @@ export class Absences implements Trait {
   constructor(
     private readonly cluster: SimCluster,
     private readonly clients: Clients,
+    private readonly wanders = false,
   ) {}
 
   beforeMending(): void {}
@@ -123,6 +129,27 @@ export class Absences implements Trait {
       await this.until(() => cluster.isWhole(back));
     }
     cluster.network.heal();
+  }
+
+  /** The peers regroup at random every few weeks, so that objects reach a peer by way of others, long after they were written. */
+  private async wandering(context: FaultContext): Promise<void> {
+    const { cluster, random, note } = context;
+    await this.calm(context);
+    for (let round = 0; round < 5; round++) {
+      const groups: SimPeer[][] = [[], [], []];
+      for (const peer of cluster.peers) groups[random.int(groups.length)]?.push(peer);
+      const sides = groups.filter((side) => side.length > 0) as [SimPeer, ...SimPeer[]][];
+      const ids = sides.map((side) => side.map(({ id }) => id));
+      note(`wandering ${ids.map((side) => side.join('')).join(' | ')}`);
+      cluster.network.heal();
+      cluster.network.partition(ids);
+      await this.until(() => sides.every((side) => cluster.isSettled(side)));
+      for (const [peer] of sides) await this.create(peer, `${CLAIMS}/carried-${++this.sequence}`);
+      await this.forget(sides, 10 * DAY_MS);
+      await this.shareEverything();
+    }
+    cluster.network.heal();
+    this.clients.resume();
   }
 
   /** Ends every other fault, and stops the clients. */

@@ -44,6 +44,12 @@ describe('a peer that was away longer than deletions are remembered', function (
     await cluster.clock.run(() => peer(0).replica.view?.members.length === 2);
   }
 
+  async function regroup(...sides: readonly number[][]): Promise<void> {
+    cluster.network.heal();
+    cluster.network.partition(sides.map((side) => side.map((i) => peer(i).id)));
+    await cluster.clock.run(() => sides.every((side) => cluster.isSettled(side.map(peer))));
+  }
+
   it('brings nothing back, keeps what it wrote, and its own deletions hold', async () => {
     await cut();
     await remove(0, 'deleted-by-many');
@@ -105,6 +111,31 @@ describe('a peer that was away longer than deletions are remembered', function (
     await cluster.clock.run(() => cluster.isSettled());
     for (const i of [0, 1, 2]) assert.deepEqual(names(i), ['changed', 'deleted-by-one', 'kept', 'own'], `p${i}`);
   });
+
+  for (const [first, second, third] of [
+    [0, 1, 2],
+    [0, 2, 1],
+    [1, 0, 2],
+    [1, 2, 0],
+    [2, 0, 1],
+    [2, 1, 0],
+  ] as const) {
+    it(`keeps what p${first} wrote alone when p${second} takes it to p${third}`, async () => {
+      await regroup([first], [second, third]);
+      await create(first, 'own');
+      await remove(third, 'deleted-by-many');
+      await cluster.clock.run(2 * RETENTION_MS);
+      await regroup([first], [second], [third]);
+      await remove(third, 'deleted-by-one');
+      await regroup([first, second], [third]);
+      await cluster.clock.run(2 * RETENTION_MS);
+      await regroup([first], [second], [third]);
+      await regroup([first], [second, third]);
+      assert.deepEqual(names(third), ['changed', 'kept', 'own']);
+      await regroup([0, 1, 2]);
+      for (const i of [0, 1, 2]) assert.deepEqual(names(i), ['changed', 'kept', 'own'], `p${i}`);
+    });
+  }
 
   it('is still told of deletions that are remembered', async () => {
     await cut();

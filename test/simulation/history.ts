@@ -36,15 +36,16 @@ const LOSSY_CONVERGENCE_MS = 10_000;
 
 /**
  * Every eighth history each has the faults of upgrades, and of removals, too; every 128th has absences of weeks, and every 256th
- * outages of up to minutes. Every 64th has only hiccups.
+ * each outages of up to minutes, and partitions that regroup for weeks. Every 64th has only hiccups.
  */
 function traitOf(seed: number): TraitName {
   if (seed % 128 === 38) return 'absences';
+  if (seed % 256 === 102) return 'wandering';
   if (seed % 256 === 70) return 'outages';
   if (seed % 64 === 3) return 'hiccups';
   return ({ 5: 'upgrades', 7: 'removals' } as const)[seed % 8] ?? 'none';
 }
-export type TraitName = 'none' | 'upgrades' | 'removals' | 'absences' | 'outages' | 'hiccups';
+export type TraitName = 'none' | 'upgrades' | 'removals' | 'absences' | 'wandering' | 'outages' | 'hiccups';
 
 /** Most faults last a second or two, so only a shorter hold than the default lets both sides write and then merge. */
 const SHORT_HOLDS_MS = [0, 0, 100];
@@ -132,7 +133,7 @@ export async function runHistory(
   await cluster.until(clients.prepare(cluster.peers[0] as SimPeer));
   if (name === 'upgrades') trait = new Upgrades(cluster, note, random.int(3) > 0);
   else if (name === 'removals') trait = new Removals(cluster, clients);
-  else if (name === 'absences') trait = new Absences(cluster, clients);
+  else if (name === 'absences' || name === 'wandering') trait = new Absences(cluster, clients, name === 'wandering');
   else if (name !== 'none') trait = new Outages(cluster, clients, whole);
   const members = () => trait?.members?.() ?? cluster.peers;
   // A client whose request is held sends no other, and some must be left to write on the other side.
@@ -144,7 +145,7 @@ export async function runHistory(
         ...(trait?.wholeFaults ?? []),
       ])
     : disturb(cluster, random, note, rounds, [...SPLITTING, ...JOINING, ...(trait?.faults ?? [])]);
-  await cluster.until(faultsDone, name === 'outages' ? 600_000 : 120_000, 'the faults');
+  await cluster.until(faultsDone, name === 'outages' || name === 'wandering' ? 600_000 : 120_000, 'the faults');
   clients.stop();
   const fromMs = cluster.clock.monotonicMs();
   trait?.beforeMending();

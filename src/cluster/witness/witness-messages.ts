@@ -134,6 +134,7 @@ export const FROM_WITNESS: Allowlist = {
     replies: 'plain',
     homes: 'plain',
     common: 'plain',
+    contacts: 'plain',
     buried: 'plain',
     next: 'plain',
     last: 'plain',

@@ -36,6 +36,8 @@ export interface OtherSide {
   readonly ourHomes: ReadonlySet<string>;
   /** Until when the sequencer and the peer were in sync, by the sequencer's records. */
   readonly met: Stamp;
+  /** When the peer was last in sync with each other one, if it says so. */
+  contacts: Readonly<Record<string, Stamp>> | undefined;
 }
 
 export class Homes {
@@ -86,8 +88,9 @@ export class Homes {
   isTheirs(ours: ObjectRecord | undefined, theirs: ObjectRecord, policy: KindPolicy): boolean {
     const home = theirs.value && policy.homeOf?.(theirs.value);
     if (home === undefined || !this.theirs.has(home) || !isEvictionOf(theirs, ours, policy)) return false;
-    // A forgotten deletion may be as old as the partition.
-    const deletedAt = ours ? decidedAt(ours) : this.other.met;
+    // A forgotten deletion may be as old as the last contact, of which a restored store may have no note.
+    const { met, contacts } = this.other;
+    const deletedAt = ours ? decidedAt(ours) : laterStamp(met, contacts?.[this.context.self] ?? met);
     return deletedAt >= this.own.majorityUntil() && this.own.isInDoubt();
   }
 

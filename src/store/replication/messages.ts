@@ -136,6 +136,8 @@ type SyncStep =
       readonly homes: readonly string[];
       /** Until when the peer was in sync with some peer that is in sync with the sequencer. */
       readonly common?: Stamp;
+      /** In the last offer: when the peer was last in sync with each other one. Earlier builds omit it. */
+      readonly contacts?: Readonly<Record<string, Stamp>>;
       /** Keys and versions of what was deleted in the peer's part, which has forgotten that. */
       readonly buried?: readonly (readonly [key: string, version: Stamp])[];
       /** This part of the differences has been offered completely, and the next one is requested. */

@@ -106,7 +106,7 @@ export class Replica implements Service, ObjectStore {
     private readonly settings: ReplicaSettings,
   ) {
     const { clock, network } = deps;
-    const stamps = new StampClock(`${network.self} ${uuid(deps.random)}`, () => clock.nowMs());
+    const stamps = new StampClock(network.self, () => clock.nowMs(), uuid(deps.random));
     const formats = deps.formats ?? FORMATS;
     this.storage = new ReplicaStorage(deps.disk, settings.fsync, formats);
     this.state = new ReplicaState({ ...deps, storage: this.storage, stamps }, settings);

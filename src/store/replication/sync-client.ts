@@ -233,6 +233,7 @@ export class SyncClient {
       common: this.common().withAny,
       buried,
       ...(next ? { next } : {}),
+      ...(last ? { contacts: this.context.storage.current.contacts ?? {} } : {}),
       last,
     });
   }

@@ -19,10 +19,11 @@ import { DataSides, followsData } from './data-sides.js';
 import { decidedAt, Homes, type OtherSide, type OwnSide } from './homes.js';
 import { compareLines, REGISTRY_KEY, registryOf } from './peer-registry.js';
 import type { LeaderTerm } from './leader-term.js';
-import { upToOf, wasForgotten, WATERMARK_KEY } from './watermark.js';
+import { seenUpTo, upToOf, wasForgotten, WATERMARK_KEY, type SeenUpTo } from './watermark.js';
 
 /** What is known of the peer and its part of the cluster. */
 export interface SyncPeer extends OtherSide {
+  readonly peer: string;
   /** Until when the peer was in sync with some peer on this side. */
   common: Stamp;
   /** Until when the peer was in sync with this sequencer, by the sequencer's own records. */
@@ -36,7 +37,11 @@ export interface SyncPeer extends OtherSide {
   registry: ObjectRecord | undefined;
 }
 
+/** What this side and the peer have seen of each other's objects. */
+type Seen = Readonly<Record<'here' | 'there', SeenUpTo>>;
+
 export class SyncMerger {
+  private readonly seen = new WeakMap<SyncPeer, Seen>();
   private readonly homes = new WeakMap<SyncPeer, Homes>();
   private readonly dataSides = new WeakMap<SyncPeer, DataSides>();
   private readonly namespaceLeaders = new WeakMap<SyncPeer, ReadonlyMap<string, OneSide>>();
@@ -75,7 +80,8 @@ export class SyncMerger {
         continue;
       }
       // A status does not count: a peer that boots alone writes statuses before it hears of any deletion.
-      if (!ours && wasForgotten(decidedAt(theirs), newcomer.common, collected, policy.tombstones)) {
+      const decided = decidedAt(theirs);
+      if (!ours && wasForgotten(decided, this.seenWith(newcomer).here(decided), collected, policy.tombstones)) {
         if (theirs.value) newcomer.dropped += 1;
         continue;
       }
@@ -111,12 +117,13 @@ export class SyncMerger {
       return { record: theirs, conflicts: conflictsAtHome(sides, 'theirs', policy.withoutGuesses) };
     }
     const { state, stamps } = this.context;
+    const seen = this.seenWith(newcomer);
     const meeting: Meeting = {
       leading:
         this.namespaceLeaders.get(newcomer)?.get(parseKey(ours.key).namespace) ?? (lines < 0 ? 'theirs' : 'ours'),
       withData:
         ours.birth !== theirs.birth && followsData(ours.key) ? this.dataSidesOf(newcomer).sideOf(ours.key) : undefined,
-      seenUpTo: { ours: seenByPeer(newcomer), theirs: newcomer.common },
+      seenUpTo: { ours: seen.there(ours.birth), theirs: seen.here(theirs.birth) },
       collected: laterStamp(state.collectedUpTo, upToOf(newcomer.offered.get(WATERMARK_KEY)?.value)),
     };
     const merged = mergeIncarnations(sides, policy, stamps.next(), meeting);
@@ -142,6 +149,25 @@ export class SyncMerger {
       if (isActive(record)) sides.set(parseKey(key).name, isActive(ours) ? 'ours' : 'theirs');
     }
     return sides;
+  }
+
+  private seenWith(newcomer: SyncPeer): Seen {
+    const known = this.seen.get(newcomer);
+    if (known) return known;
+    const { self, storage } = this.context;
+    const { peer, common, contacts, registry } = newcomer;
+    const own = storage.current.contacts ?? {};
+    const registered = [this.term.registry, registryOf(registry)]
+      .flatMap((one) => one?.peers ?? [])
+      .map(({ id }) => id);
+    const thirds = [...registered, ...Object.keys({ ...own, ...contacts })].filter((id) => id !== self && id !== peer);
+    const absent = thirds.filter((id) => !this.term.view.voters.includes(id));
+    const seen = {
+      here: seenUpTo(common, own, absent),
+      there: seenUpTo(seenByPeer(newcomer), contacts ?? {}, contacts ? thirds : []),
+    };
+    this.seen.set(newcomer, seen);
+    return seen;
   }
 
   private dataSidesOf(newcomer: SyncPeer): DataSides {
@@ -207,8 +233,8 @@ export class SyncMerger {
   buriedNow(newcomer: SyncPeer): ObjectRecord[] {
     const { state, stamps, policies } = this.context;
     return newcomer.buried.flatMap(([key, version]) => {
-      // Earlier builds also list objects that they never had.
-      if (version > seenByPeer(newcomer)) return [];
+      // The list can also have objects that the peer never had.
+      if (version > this.seenWith(newcomer).there(version)) return [];
       const ours = state.table.record(key);
       if (!ours?.value || ours.version !== version || this.term.isPending(key)) return [];
       const { group, resource } = parseKey(key);

@@ -119,7 +119,9 @@ export class SyncServer {
       needsAll: false,
       unpacks: false,
       offered: new Map(),
+      peer,
       common: NO_STAMP,
+      contacts: undefined,
       met: commonUntil(this.context.storage.current.contacts ?? {}, [peer]),
       buried: [],
       dropped: 0,
@@ -276,6 +278,7 @@ export class SyncServer {
     session.replies.push(...message.replies);
     session.theirHomes = new Set(message.homes);
     session.common = message.common ?? NO_STAMP;
+    session.contacts = message.contacts;
     session.buried.push(...(message.buried ?? []));
     if (!message.last) {
       if (message.next) this.tellPart(peer, session);
@@ -297,9 +300,10 @@ export class SyncServer {
     for (const stage of mergeStages(objects, policies, (key) => state.table.record(key))) {
       if (!(await this.mergeAll(peer, session, stage))) return;
     }
-    await this.term.merge(this.merger.buriedNow(session), []);
+    const buried = this.merger.buriedNow(session);
+    await this.term.merge(buried, []);
     if (this.sessions.get(peer) !== session) return;
-    this.reportForgotten(peer, session);
+    this.reportForgotten(session, buried);
     const replies = this.standingReplies(session);
     // The registry is merged last, because it declares that everything that a majority had there is here.
     if (!(await this.mergeAll(peer, session, registry))) return;
@@ -355,7 +359,7 @@ export class SyncServer {
     this.sendPiece(peer, session);
   }
 
-  private reportForgotten(peer: string, { dropped, buried }: Session): void {
+  private reportForgotten({ peer, dropped }: Session, buried: readonly ObjectRecord[]): void {
     if (dropped + buried.length === 0) return;
     const { log, metrics } = this.context;
     metrics

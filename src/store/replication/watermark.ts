@@ -8,7 +8,7 @@
  */
 import type { KubeObject } from '../../api/object.js';
 import { keyString, type ObjectKey } from '../object-store.js';
-import { earlierStamp, laterStamp, NO_STAMP, stampMs, type Stamp } from '../stamp.js';
+import { earlierStamp, laterStamp, NO_STAMP, peerTag, peerTagOf, stampMs, type Stamp } from '../stamp.js';
 
 export interface Watermark extends KubeObject {
   readonly upTo: Stamp;
@@ -50,6 +50,26 @@ export function commonUntil(contacts: Readonly<Record<string, Stamp>>, others: r
  */
 export function commonWithAll(contacts: Readonly<Record<string, Stamp>>, others: readonly string[]): Stamp {
   return others.length === 0 ? NO_STAMP : others.map((peer) => commonUntil(contacts, [peer])).reduce(earlierStamp);
+}
+
+/** Returns up to which stamp one side of a merge has seen the writes of the peer that made the given stamp. */
+export type SeenUpTo = (written: Stamp) => Stamp;
+
+/**
+ * Two sides had the same objects at `common`, but either may since have received older writes of a third peer that was
+ * isolated then. So a side has seen a third peer's writes only up to its own last contact with that peer.
+ */
+export function seenUpTo(
+  common: Stamp,
+  contacts: Readonly<Record<string, Stamp>>,
+  thirds: readonly string[],
+): SeenUpTo {
+  const limits = new Map<string, Stamp>();
+  for (const peer of thirds) {
+    const tag = peerTag(peer);
+    limits.set(tag, earlierStamp(limits.get(tag) ?? common, commonUntil(contacts, [peer])));
+  }
+  return (written) => limits.get(peerTagOf(written)) ?? common;
 }
 
 /** Whether what one side has, and the other has not, was deleted there and the deletion forgotten. */
