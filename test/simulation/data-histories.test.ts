@@ -47,6 +47,11 @@ describe('data histories', function () {
       assert.deepEqual((await runDataHistory(seed)).problems, [], `SEED=${seed}`);
   });
 
+  it('keep what an isolated peer created, and the pods that a merge has no reason to delete', async () => {
+    for (const seed of [28470619, 28470777, 28470806])
+      assert.deepEqual((await runDataHistory(seed)).problems, [], `SEED=${seed}`);
+  });
+
   it(`keep them intact on workers and through key rotations in ${workerCount} histories`, () =>
     check(runWorkerHistory, 'w', workerCount, WORKER_COVERAGE));
 

@@ -24,9 +24,11 @@ import {
   NAMESPACES,
   NODES,
   PODS,
+  REPLICASETS,
   SECRETS,
   type ResourceRef,
 } from '../../../api/resource.js';
+import type { ReplicaSet } from '../../../api/types/apps-v1.js';
 import type { Node, Pod } from '../../../api/types/core-v1.js';
 import { Controller, type ReconcileResult } from '../../../client/controller.js';
 import { Informer } from '../../../client/informer.js';
@@ -301,8 +303,9 @@ class GarbageCollector {
       await requireMajority(this.deps.majority, what);
     } else if (!found) this.rememberAbsent(owner.uid);
     const isPrecious = () => isSame(resource, SECRETS) || this.graph.reaches(node, holdsData);
-    const isSucceeded = found && !isRecreatedPod(ownerResource, found, object) && isPrecious();
-    return isSucceeded ? { successor: found.metadata.uid } : 'dangling';
+    if (!found || isRecreatedPod(ownerResource, found, object)) return 'dangling';
+    if (isSame(resource, PODS) && isSame(ownerResource, REPLICASETS) && hasAllReplicas(found)) return 'dangling';
+    return isPrecious() ? { successor: found.metadata.uid } : 'dangling';
   }
 
   private async passToSuccessors(node: GraphNode, states: ReadonlyMap<OwnerReference, OwnerState>): Promise<void> {
@@ -372,6 +375,12 @@ const isSame = (one: ResourceRef, other: ResourceRef) => groupResourceOf(one) ==
 /** A StatefulSet reuses the names of its pods, and each new pod must get an empty ephemeral volume. */
 const isRecreatedPod = (resource: ResourceRef, owner: KubeObject, dependent: KubeObject): boolean =>
   isSame(resource, PODS) && (owner.metadata.creationTimestamp ?? '') >= (dependent.metadata.creationTimestamp ?? '');
+
+/** Such a ReplicaSet would make room for another pod by deleting one of its own, with its ephemeral volumes. */
+function hasAllReplicas(owner: KubeObject): boolean {
+  const { spec, status } = owner as ReplicaSet;
+  return (status?.readyReplicas ?? 0) >= Math.max(1, spec?.replicas ?? 1);
+}
 
 /** Whether the object's deletion waits for its dependents to be deleted. */
 const isWaiting = ({ metadata }: KubeObject): boolean =>

@@ -3,7 +3,15 @@ import { deferred } from '../../../../../src/base/deferred.js';
 import { DEFINITIONS } from '../../../../../src/api/customresources/status.js';
 import { isNotFound } from '../../../../../src/api/errors.js';
 import type { KubeObject } from '../../../../../src/api/object.js';
-import { CONFIGMAPS, NAMESPACES, NODES, PODS, REPLICASETS, SECRETS } from '../../../../../src/api/resource.js';
+import {
+  CONFIGMAPS,
+  NAMESPACES,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PODS,
+  REPLICASETS,
+  SECRETS,
+} from '../../../../../src/api/resource.js';
 import { garbageCollector } from '../../../../../src/control/controllers/garbagecollector/controller.js';
 import { harness, type Harness } from '../harness.js';
 
@@ -11,7 +19,9 @@ describe('garbage collector', () => {
   let h: Harness;
   beforeEach(async () => {
     h = harness();
-    await h.run(garbageCollector(h, { resources: [CONFIGMAPS, SECRETS, PODS, REPLICASETS, NODES] }));
+    await h.run(
+      garbageCollector(h, { resources: [CONFIGMAPS, SECRETS, PODS, REPLICASETS, NODES, PERSISTENTVOLUMECLAIMS] }),
+    );
   });
   afterEach(() => h.stop());
 
@@ -81,6 +91,25 @@ describe('garbage collector', () => {
     await h.clock.advance(100);
     assert.equal(await exists(SECRETS, 'password'), false);
   });
+
+  for (const [readyReplicas, isKept] of [
+    [1, true],
+    [2, false],
+  ] as const) {
+    it(`${isKept ? 'passes' : 'does not pass'} a pod with data to a ReplicaSet with ${readyReplicas} of 2 replicas`, async () => {
+      const metadata = { namespace: 'ns', name: 'web' };
+      const set = await h.client.create(REPLICASETS, { metadata, spec: { replicas: 2, selector: {} } });
+      await h.client.updateStatus(REPLICASETS, { ...set, status: { replicas: 2, readyReplicas } });
+      const pod = await h.client.create(PODS, { metadata });
+      await h.client.create(PERSISTENTVOLUMECLAIMS, { metadata: { ...metadata, ownerReferences: [refTo(pod)] } });
+      await h.clock.advance(100);
+      const ownerReferences = [{ ...refTo(set), uid: 'replaced-in-a-merge' }];
+      await h.client.patch(PODS, 'ns', 'web', 'merge', { metadata: { ownerReferences } });
+      await h.clock.advance(100);
+      const owners = h.client.all(PODS).flatMap((one) => one.metadata.ownerReferences);
+      assert.deepEqual(owners, isKept ? [refTo(set)] : []);
+    });
+  }
 
   it('deletes a dependent again when a merge has undone its deletion', async () => {
     const child = await secret('child', [await map('owner')], ['example.com/slow']);
