@@ -10,6 +10,7 @@ import { subscription } from '../../src/base/lifecycle.js';
 import type { ComponentBase } from '../../src/client/component.js';
 import { Informer } from '../../src/client/informer.js';
 import type { ApiPipeline } from '../../src/control/apiserver/pipeline.js';
+import { storeFailure } from '../../src/control/apiserver/reads/object-reads.js';
 import type { Membership } from '../../src/p2p/membership.js';
 import type { ClusterCa } from '../../src/security/ca/authority.js';
 import type { ClusterFacts } from '../../src/security/ca/join-protocol.js';
@@ -77,7 +78,10 @@ export function createRoleApi(base: ComponentBase, { membership, replica, pipeli
     },
     async removePeer(peerId: string): Promise<unknown> {
       await reads.fresh(undefined);
-      return removeMachine({ random: base.random, client, replica }, peerId, false);
+      return removeMachine({ random: base.random, client, replica }, peerId, false).catch((error: unknown) => {
+        // As the HTTP server does for every route.
+        throw storeFailure(error, true);
+      });
     },
   };
 }

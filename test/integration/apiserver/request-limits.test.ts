@@ -11,6 +11,7 @@ import {
 import { CONFIGMAPS, SECRETS } from '../../../src/api/resource.js';
 import type { ClusterRoleBinding, PolicyRule, Role } from '../../../src/api/types/rbac-v1.js';
 import type { PathExtension, Route } from '../../../src/control/apiserver/http/routes.js';
+import { StoreUnavailable } from '../../../src/store/object-store.js';
 import { eventually } from '../../support/eventually.js';
 import { startCluster, type TestCluster } from './cluster.js';
 
@@ -35,6 +36,8 @@ const extension: PathExtension = {
     route('/own/small', {}),
     route('/own/hangs', { body: 'none', serve: () => new Promise(() => undefined) }),
     route('/own/throws', { deadlineMs: 'none', serve: () => assert.fail('a bug') }),
+    route('/own/refused', { body: 'none', serve: () => Promise.reject(new StoreUnavailable('no room', true)) }),
+    route('/own/unknown', { body: 'none', serve: () => Promise.reject(new StoreUnavailable('no answer')) }),
     route('/own/upload', {
       body: { maxBytes: 100, streamed: true },
       deadlineMs: 'none',
@@ -122,6 +125,11 @@ describe('requests to the API server', function () {
     };
     assert.equal(await send('other', review(100)), 201);
     assert.equal(await send('other', review(30_000)), 400);
+  });
+
+  it('say on any route whether a write that the store did not answer may have happened', async () => {
+    assert.equal(await send('', post('/own/refused', '')), 503);
+    assert.equal(await send('', post('/own/unknown', '')), 504);
   });
 
   it('end at the deadline and the body limit of their route', async () => {

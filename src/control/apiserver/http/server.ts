@@ -24,7 +24,7 @@ import { connectSubject } from '../webhooks/connection.js';
 import type { WebhookStage } from '../webhooks/webhook-stage.js';
 import type { NodeProxy } from '../proxy/node-proxy.js';
 import type { ConsistentRead } from '../reads/consistent-read.js';
-import { ObjectReads } from '../reads/object-reads.js';
+import { ObjectReads, storeFailure } from '../reads/object-reads.js';
 import { METRICS_GROUP } from '../resourcemetrics/kinds.js';
 import type { ResourceMetrics } from '../resourcemetrics/resource-metrics.js';
 import { unknownPath } from '../unknown-path.js';
@@ -182,7 +182,8 @@ export class ApiServer implements Service {
     try {
       if (this.cors?.answer(request, response) === true) return;
       await this.answer(request, response);
-    } catch (error) {
+    } catch (thrown) {
+      const error = storeFailure(thrown, true);
       if (!(error instanceof ApiError || error instanceof TooManyRequests)) {
         this.logFailure(request, error);
       }
