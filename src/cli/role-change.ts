@@ -4,6 +4,7 @@
  */
 import { ApiError } from '../api/errors.js';
 import { ROLE_PATH } from '../api/workers/protocol.js';
+import { errorText } from '../base/log.js';
 import type { HttpClient } from '../client/http-client.js';
 import type { ClusterStatus } from './commands/status.js';
 import { connect, type ConnectionFlags } from './connection.js';
@@ -73,7 +74,11 @@ export async function demote(name: string, flags: ConnectionFlags, context: CliC
     throw new CliError(`no other peer is reachable from here: run this command on a peer that stays`);
   await withToken(client, name, true, async (token) => {
     await send(await connectToPeer(peer, flags, context), token);
-    await client.connection.request({ method: 'DELETE', path: `/skein/v1/peers/${encodeURIComponent(peer.id)}` });
+    const path = `/skein/v1/peers/${encodeURIComponent(peer.id)}`;
+    await client.connection.request({ method: 'DELETE', path }).catch((error: unknown) => {
+      const advice = `if \`skein peer list\` still shows "${name}", run this command again`;
+      throw new CliError(`${errorText(error)}: ${advice}`);
+    });
     await until(client, name, context, ({ workers = [] }) => workers.some((one) => one.name === name && one.ready));
   });
   context.stdout.write(

@@ -44,6 +44,8 @@ export class RoleChanges {
   private current: string | undefined;
   /** The machine that has saved a token for its next start. */
   private prepared: Machine | undefined;
+  /** Set while a demotion waits for a removal that has failed. The command has told its user to repeat that. */
+  private repeatRemoval: (() => Promise<unknown>) | undefined;
 
   constructor(private readonly world: World) {}
 
@@ -91,6 +93,7 @@ export class RoleChanges {
     const { world } = this;
     await repair(world);
     if (await world.waitFor(() => !this.isBusy, DEMOTION_MS + ANSWER_MS)) return;
+    await this.repeatRemoval?.();
     // A peer that was cut off at its restart runs on in its old role. The command says to start its agent.
     if (this.prepared?.isUp) world.note(`restart-by-hand ${this.prepared.id}`);
     this.prepared?.crash();
@@ -153,9 +156,11 @@ export class RoleChanges {
     this.prepared = ledger.changing = peer;
     ledger.restarting = peer.id;
     peer.life.clock.timer(DEMOTION_MS, () => peer.crash());
-    const removal = this.call(at, (api) => api.removePeer(peer.peerId));
+    const remove = () => this.call(at, (api) => api.removePeer(peer.peerId));
+    const removal = remove().then((answer) => (this.repeatRemoval = answer === undefined ? remove : undefined));
     const refusal = await this.comeBackAsWorker(peer, at, token);
     await removal;
+    this.repeatRemoval = undefined;
     if (refusal === undefined) {
       await this.untilMost((one) => !this.isRegisteredAt(one, peer));
       return void (await this.call(at, (api) => api.revokeToken(token)));
