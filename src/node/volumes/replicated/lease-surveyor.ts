@@ -25,6 +25,7 @@ export class LeaseSurveyor {
   private readonly seen = new Map<string, { readonly revision: string; readonly atMs: number }>();
   private inMajorityMs = -Infinity;
   private disconnectedMs = -Infinity;
+  private begun = 0;
 
   constructor(
     private readonly deps: LeaseSurveyorDeps,
@@ -35,9 +36,18 @@ export class LeaseSurveyor {
   /** Samples the majority, and returns {@link Local.connectedMs}. A pause of this agent counts as an outage. */
   connectedMs(): number {
     const nowMs = this.deps.clock.monotonicMs();
-    if (nowMs - this.inMajorityMs > OUTAGE_MS) this.disconnectedMs = nowMs;
+    if (nowMs - this.inMajorityMs > OUTAGE_MS) {
+      if (this.disconnectedMs <= this.inMajorityMs) this.begun++;
+      this.disconnectedMs = nowMs;
+    }
     if (this.deps.hasMajority()) this.inMajorityMs = nowMs;
     return nowMs - this.disconnectedMs;
+  }
+
+  /** Counts the outages that have begun. */
+  outages(): number {
+    this.connectedMs();
+    return this.begun;
   }
 
   async surveyGroup(lease: Lease | undefined): Promise<Survey[]> {

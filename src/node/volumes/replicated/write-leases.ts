@@ -61,6 +61,7 @@ const SWEEP_MS = 2_000;
 /** The poll interval: there is no notification when a copy has arrived. */
 const LOOK_MS = 1_000;
 const TERM_ID_LENGTH = 8;
+const PLAN_AGAIN: Step = { type: 'wait', why: 'the majority was lost for a while', forMs: CHECK_MS };
 
 function leftBehind(lease: Lease, node: string): string {
   const last = lastHolderOf(lease) ?? '';
@@ -261,6 +262,7 @@ export class WriteLeases implements Service {
 
   /** Takes one step towards acquiring the right to write, and returns that step. */
   private async approach(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Step> {
+    const outages = this.surveyor.outages();
     const own = await this.surveyor.survey(volume, lease, hasAskedCopies);
     const { step, first, followers } = planTogether(own, await this.surveyor.surveyGroup(lease));
     if (first !== undefined) return { ...step, first };
@@ -269,6 +271,8 @@ export class WriteLeases implements Service {
     // What was written here before others had the volume must be gone first: an agent that is killed between the two
     // would go on with it.
     if (step.from) await this.deps.discard(volume, step.from);
+    // A pool can hang through an outage, after which the holder is due its grace period.
+    if (lease?.spec?.holderIdentity && outages !== this.surveyor.outages()) return PLAN_AGAIN;
     if ((await this.take(volume, lease, own.local, 0, followers)) && step.from)
       await this.deps.restore(volume, step.from);
     return step;
