@@ -160,11 +160,10 @@ export class SyncMerger {
     const registered = [this.term.registry, registryOf(registry)]
       .flatMap((one) => one?.peers ?? [])
       .map(({ id }) => id);
-    const thirds = [...registered, ...Object.keys({ ...own, ...contacts })].filter((id) => id !== self && id !== peer);
-    const absent = thirds.filter((id) => !this.term.view.voters.includes(id));
+    const byPeer = seenByPeer(newcomer);
     const seen = {
-      here: seenUpTo(common, own, absent),
-      there: seenUpTo(seenByPeer(newcomer), contacts ?? {}, contacts ? thirds : []),
+      here: seenUpTo(common, own, registered, [peer, ...this.term.view.voters]),
+      there: contacts ? seenUpTo(byPeer, contacts, registered, [peer, self]) : () => byPeer,
     };
     this.seen.set(newcomer, seen);
     return seen;

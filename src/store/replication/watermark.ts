@@ -57,15 +57,18 @@ export type SeenUpTo = (written: Stamp) => Stamp;
 
 /**
  * Two sides had the same objects at `common`, but either may since have received older writes of a third peer that was
- * isolated then. So a side has seen a third peer's writes only up to its own last contact with that peer.
+ * isolated then. So a side has seen a third peer's writes only up to its own last contact with that peer. One
+ * that it never met, and that neither side has registered, was removed before its time.
  */
 export function seenUpTo(
   common: Stamp,
   contacts: Readonly<Record<string, Stamp>>,
-  thirds: readonly string[],
+  registered: readonly string[],
+  present: readonly string[],
 ): SeenUpTo {
   const limits = new Map<string, Stamp>();
-  for (const peer of thirds) {
+  for (const peer of [...registered, ...Object.keys(contacts)]) {
+    if (present.includes(peer)) continue;
     const tag = peerTag(peer);
     limits.set(tag, earlierStamp(limits.get(tag) ?? common, commonUntil(contacts, [peer])));
   }

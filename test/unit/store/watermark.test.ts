@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { NO_STAMP, stampMs, type Stamp } from '../../../src/store/stamp.js';
-import { commonUntil, stampAt, wasForgotten } from '../../../src/store/replication/watermark.js';
+import { NO_STAMP, StampClock, stampMs, type Stamp } from '../../../src/store/stamp.js';
+import { commonUntil, seenUpTo, stampAt, wasForgotten } from '../../../src/store/replication/watermark.js';
 
 const at = (ms: number) => stampAt(ms);
 
@@ -21,5 +21,19 @@ describe('what a late peer brings back', () => {
     assert.equal(stampMs(commonUntil(contacts, ['a', 'b'])), 55_000);
     assert.equal(commonUntil(contacts, ['x']), NO_STAMP);
     assert.equal(commonUntil({}, []), NO_STAMP);
+  });
+});
+
+describe('what one side of a merge has seen', () => {
+  const contacts = { early: at(20_000), late: at(90_000), back: at(20_000), removed: at(30_000) };
+  const seen = seenUpTo(at(60_000), contacts, ['early', 'late', 'back', 'stranger'], ['back']);
+  const untilMs = (peer: string) => stampMs(seen(new StampClock(peer, () => 1, 'some run').next()));
+
+  it('ends at its last contact with the writer', () => {
+    assert.deepEqual(['early', 'removed', 'stranger'].map(untilMs), [15_000, 25_000, 0]);
+  });
+
+  it('ends when the sides parted if the writer stayed longer, is back, or was gone before its time', () => {
+    assert.deepEqual(['late', 'back', 'founder'].map(untilMs), [60_000, 60_000, 60_000]);
   });
 });
