@@ -64,8 +64,8 @@ export interface PodState {
   readonly failures: Map<string, Failure>;
   readonly killing: Map<string, number>;
   readonly condemned: Map<string, string>;
-  /** Aborted when the pod begins to end: nothing new is started for it. */
-  readonly ending: AbortController;
+  /** Aborted when the pod begins to end: nothing new is started for it. Replaced if its deletion is undone. */
+  ending: AbortController;
   /** The newest observation, for read-only callers. */
   observed: Observed;
   held?: HeldStart | undefined;

@@ -72,6 +72,7 @@ export class PodWorker {
    * back-off: a power cut is not a crash.
    */
   private readonly endedBefore = new WeakMap<PodState, readonly string[]>();
+  private isStopped = false;
 
   constructor(
     private readonly deps: PodWorkerDeps,
@@ -99,6 +100,9 @@ export class PodWorker {
     const { clock, node, resizer, runtime } = this.deps;
     const ending = state.removed || state.pod.metadata.deletionTimestamp !== undefined;
     if (ending && !state.ending.signal.aborted) state.ending.abort(new Error('the pod is ending'));
+    // A merge or a restored store has brought the pod back. Its starts would otherwise be planned and skipped forever.
+    const isWanted = !ending && !state.suspension && !this.isStopped;
+    if (isWanted && state.ending.signal.aborted) state.ending = new AbortController();
     this.checkDeadline(state);
     resizer.decide(state);
     const { pod, resize, suspension } = state;
@@ -169,6 +173,7 @@ export class PodWorker {
 
   /** Statuses that wait are not written any more; a start recreates them. */
   stop(): void {
+    this.isStopped = true;
     this.statuses.stop();
   }
 

@@ -223,6 +223,17 @@ describe('kubelet', () => {
     await until(() => kubelet.list().length === 0);
   });
 
+  it('starts a container again if the deletion of its pod is undone while it stops', async () => {
+    programs = () => ({ stopAfterMs: 5_000 });
+    await create({});
+    await until(() => pod()?.status?.phase === 'Running');
+    const before = structuredClone(pod());
+    await client.delete(PODS, 'default', 'p');
+    await until(() => reasons().includes('Killing'), 10);
+    client['record']('MODIFIED', PODS, before, pod());
+    await until(() => web()?.restartCount === 1 && web()?.ready === true, 100);
+  });
+
   it('restarts a crashing container at once, then after 10 s and 20 s', async () => {
     programs = () => ({ exitAfterMs: 1, exitCode: 3 });
     await create({});
