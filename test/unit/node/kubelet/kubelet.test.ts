@@ -228,6 +228,7 @@ describe('kubelet', () => {
     await create({});
     await until(() => pod()?.status?.phase === 'Running');
     const before = structuredClone(pod());
+    assert.ok(before);
     await client.delete(PODS, 'default', 'p');
     await until(() => reasons().includes('Killing'), 10);
     client['record']('MODIFIED', PODS, before, pod());
