@@ -216,7 +216,17 @@ function serveOnWebSocket(
   options: RemoteOptions,
   run: RemoteRun,
 ): void {
-  acceptChannels(request, socket, head, WS_PROTOCOLS, (connection) => void commandOnChannels(connection, options, run));
+  acceptChannels(request, socket, head, WS_PROTOCOLS, (connection) => {
+    // Some clients wait for a first message. client-go does not, and prints an error if one arrives before it has set
+    // up its streams.
+    if (!isClientGo(request, connection))
+      void connection.send(options.stdout ? 1 : options.stderr ? 2 : 3, new Uint8Array());
+    void commandOnChannels(connection, options, run);
+  });
+}
+
+function isClientGo({ headers }: IncomingMessage, { protocol }: ChannelConnection): boolean {
+  return protocol === 'v5.channel.k8s.io' && (headers['user-agent'] ?? '').includes(') kubernetes/');
 }
 
 async function commandOnChannels(connection: ChannelConnection, options: RemoteOptions, run: RemoteRun): Promise<void> {
@@ -234,8 +244,6 @@ async function commandOnChannels(connection: ChannelConnection, options: RemoteO
     stdin.end();
     resize.end();
   });
-  // Older clients wait for a first message.
-  await connection.send(options.stdout ? 1 : options.stderr ? 2 : 3, new Uint8Array());
   const result = await settle(run, {
     stdin: options.stdin ? stdin : undefined,
     onStdout: (data) => (options.stdout ? connection.send(1, data) : undefined),

@@ -110,6 +110,17 @@ describe('streaming', () => {
     assert.match(got.get(3) ?? '', /NonZeroExitCode/);
   });
 
+  it('sends an empty first message, except to kubectl, which may not be ready for it', async () => {
+    const firstMessageFor = async (agent: string) => {
+      const client = new WebSocket(`ws://${url}/exec`, 'v5.channel.k8s.io', { headers: { 'User-Agent': agent } });
+      client.on('open', () => client.send(Buffer.from([255, 0])));
+      const [[message]] = await Promise.all([once(client, 'message'), once(client, 'close')]);
+      return String(message);
+    };
+    assert.equal(await firstMessageFor('OpenAPI-Generator/31.0.0/python'), '\x01');
+    assert.equal(await firstMessageFor('kubectl/v1.33.1 (linux/amd64) kubernetes/8adc0f0'), '\x01out:');
+  });
+
   it('forwards a port over SPDY, past 64 KiB without window updates', async () => {
     const connection = await upgraded('/forward', 'portforward.k8s.io');
     const pair = { port: '80', requestid: '1' };
