@@ -1,7 +1,7 @@
 /** The plans of the Compose commands against the real API server. The test stands in for controllers and kubelets. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -427,6 +427,8 @@ describe('the plan of a Compose command', function () {
         const [mounts, claims] = [await storage(), await list(CLAIMS)];
         for (const place of ['first', 'moved']) {
           cpSync(join(FIXTURES, 'project'), join(dir, place), { recursive: true });
+          // The objects were recorded with this mode. That of a checkout depends on its umask.
+          chmodSync(join(dir, place, 'dump.txt'), 0o644);
           history = [];
           const text = await must('up', place);
           // 400d1ee9 did not keep the services of shared volumes on one machine.
