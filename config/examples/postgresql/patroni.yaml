@@ -39,7 +39,7 @@ data:
       bin_dir: /usr/lib/postgresql/15/bin
       data_dir: /data/pg
       pgpass: /tmp/pgpass
-      parameters: {unix_socket_directories: /tmp}
+      parameters: {unix_socket_directories: /tmp, wal_sender_timeout: 15s}
       basebackup: {checkpoint: fast}
       pg_hba: [local all all trust, host all all all scram-sha-256, host replication replicator all scram-sha-256]
 ---
