@@ -124,6 +124,34 @@ describe('a peer that is removed', function () {
     }
   });
 
+  for (const size of [3, 4, 5]) {
+    it(`and leads on without knowing it does not block the election of the other ${size - 1}`, async () => {
+      for (const seed of SEEDS) {
+        // Without the hold, the removed sequencer stays in office when its followers leave.
+        const stage = await Stage.of(size, seed, 0, seed > 1 ? { settings: { holdMs: 0 } } : {});
+        const { cluster } = stage;
+        const a = stage.peer(seed % size);
+        const rest = cluster.peers.filter((peer) => peer !== a);
+        stage.split([a], rest);
+        await stage.afterHold(() => cluster.isSettled([a]) && cluster.isSettled(rest), 'a split');
+        const x = rest.find(({ replica }) => replica.currentMode === 'leading') ?? assert.fail('nobody leads');
+        await stage.remove(x, a, true);
+        // Further terms give the peers that do not know of the removal the fuller logs, so one of them must lead.
+        const others = rest.filter((peer) => peer !== x);
+        for (const name of ['one', 'two']) {
+          x.replica['election'].stand(null);
+          await stage.create(x, name);
+        }
+        await stage.until(() => others.every((peer) => stage.names(peer).length === 2), 'the writes to arrive');
+        cluster.network.heal();
+        // As a sequencer, it would simply invite them.
+        a.replica['electionState'].becomeIdle('it lost an election', 2_000);
+        await assertWithout(x, stage);
+        assert.deepEqual(stage.names(a), ['one', 'two']);
+      }
+    });
+  }
+
   it('counts for no majority any more', async () => {
     const stage = await Stage.of(5, 1);
     const [a, b, c, d, e] = stage.cluster.peers as [SimPeer, SimPeer, SimPeer, SimPeer, SimPeer];

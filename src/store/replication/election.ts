@@ -44,7 +44,7 @@ export class Election {
     const now = context.clock.monotonicMs();
     if (!electionState.mayFound && state.head.revision === 0) return;
     if (now < electionState.standFromMs) return;
-    const alive = context.alive();
+    const alive = this.participants();
     if (!electionState.hold.permits(this.electorsAmong(alive))) {
       // The order of succession counts from when an election becomes possible.
       electionState.idleSinceMs = now;
@@ -181,10 +181,15 @@ export class Election {
     return true;
   }
 
+  /** A barred sequencer may lead on, but this peer would never follow it, so it must not wait for it either. */
+  private participants(): string[] {
+    return this.context.alive().filter((peer) => !this.electionState.isBarred(peer));
+  }
+
   /** Whether another living peer could become the sequencer. */
   private hasRival(): boolean {
     const { context } = this;
-    return context.alive().some((peer) => peer !== context.self && !context.isWitness(peer));
+    return this.participants().some((peer) => peer !== context.self && !context.isWitness(peer));
   }
 
   private follow(leader: string, epoch: Epoch): void {
@@ -213,7 +218,7 @@ export class Election {
     }
     const patient = this.stubborn < STUBBORN_RETRIES;
     const mayLead = (peer: string) => !context.isWitness(peer);
-    const outcome = candidacy.outcome(context.alive(), context.state.head, patient, mayLead);
+    const outcome = candidacy.outcome(this.participants(), context.state.head, patient, mayLead);
     this.stubborn = outcome.type === 'refused' && outcome.why === 'stubborn' ? this.stubborn + 1 : 0;
     switch (outcome.type) {
       case 'refused':
