@@ -42,8 +42,8 @@ describe('data histories', function () {
 
   it(`keep claims, Jobs and locks intact in ${count} histories`, () => check(runDataHistory, '', count, COVERAGE));
 
-  it('stop a pod whose claim lost its name to that of a third partition', async () => {
-    for (const seed of [28470295, 28470588])
+  it('stop a pod whose claim another partition created or provisioned too', async () => {
+    for (const seed of [28470295, 28470588, 31505869])
       assert.deepEqual((await runDataHistory(seed)).problems, [], `SEED=${seed}`);
   });
 

@@ -42,7 +42,7 @@ export function podGcController(deps: SharedDeps, options: PodGcOptions = {}): C
     const errors: unknown[] = [];
     const surplus = surplusTerminated(all);
     const orphans = await orphaned(all);
-    const displaced = displacedPods(all, claims, volumes).filter((pod) => wouldBeReplaced(pod, jobs));
+    const displaced = displacedPods(all, claims, volumes, nodes).filter((pod) => wouldBeReplaced(pod, jobs));
     const hasMajority = surplus.length + orphans.length + displaced.length > 0 && (await deps.majority.confirm());
     for (const pod of hasMajority ? displaced : []) await attempt(() => stop(pod), errors);
     for (const pod of [...(hasMajority ? surplus : []), ...unscheduledTerminating(all)]) {

@@ -51,6 +51,40 @@ describe('pod garbage collector', () => {
     assert.deepEqual(names(), ['c', 'd']);
   });
 
+  it('stops a pod whose claim was provisioned on another node too, but none because of a changed label', async () => {
+    const key = 'kubernetes.io/hostname';
+    h.client.seed(PERSISTENTVOLUMECLAIMS, {
+      metadata: { namespace: 'ns', name: 'data', uid: 'data', annotations: { [ANNOTATION.bindCompleted]: 'yes' } },
+      spec: { volumeName: 'data' },
+    });
+    h.client.seed(PERSISTENTVOLUMES, {
+      metadata: { name: 'data' },
+      spec: {
+        claimRef: { namespace: 'ns', name: 'data', uid: 'data' },
+        csi: { driver: SKEIN_DRIVER, volumeHandle: 'data' },
+        nodeAffinity: {
+          required: { nodeSelectorTerms: [{ matchExpressions: [{ key, operator: 'In', values: ['home'] }] }] },
+        },
+      },
+    });
+    const owner = { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'web', uid: 'web', controller: true };
+    for (const [name, label] of Object.entries({ home: 'changed', labeled: 'home', loser: 'loser' })) {
+      h.client.seed(NODES, { metadata: { name, labels: { [key]: label } } });
+      h.client.seed(PODS, {
+        metadata: { namespace: 'ns', name, ownerReferences: [owner] },
+        spec: {
+          containers: [],
+          nodeName: name,
+          volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }],
+        },
+        status: { phase: 'Running' },
+      });
+    }
+    await h.clock.advance(25_000);
+    const live = h.client.all(PODS).flatMap(({ metadata }) => (metadata.deletionTimestamp ? [] : metadata.name));
+    assert.deepEqual(live, ['home', 'labeled']);
+  });
+
   it('stops the pods on a volume whose claim lost a merge, once there is a majority', async () => {
     for (const name of ['a', 'b', 'both', 'neither']) h.client.seed(NODES, { metadata: { name } });
     h.client.seed(PERSISTENTVOLUMECLAIMS, {
