@@ -11,6 +11,8 @@ import { EXCLUSIVE, within, World } from './federation/world.js';
 const { SEED, FIRST = '1' } = process.env;
 const seeds = (inCi: number) =>
   SEED ? [Number(SEED)] : Array.from({ length: historyCount(inCi) }, (_, i) => Number(FIRST) + i);
+/** The standby hears of `skein unprotect` after it has taken the third site's register. */
+const ENDED_DURING_TAKEOVER = [18239, 18702, 20075];
 const SHAPES = [
   { a: 3, b: 1 },
   { a: 1, b: 1 },
@@ -29,7 +31,7 @@ describe('an exclusive namespace under random faults and commands', function () 
       }));
   }
 
-  for (const seed of seeds(100)) {
+  for (const seed of new Set([...seeds(100), ...(SEED ? [] : ENDED_DURING_TAKEOVER)])) {
     it(`never runs twice, and settles with all its objects, on light clusters (seed ${seed})`, async () => {
       const stage = new LightStage(seed);
       await stage.open();

@@ -185,8 +185,17 @@ export class History {
   }
 
   private async unprotect(site: StageSite, force: boolean): Promise<void> {
-    const protection = site.protection();
-    if (protection) await site.write((client) => endProtection(client, protection, force));
+    // An agent can still hang from the last round, so the administrator tries again for a minute.
+    for (let left = 60; ; left--) {
+      const protection = site.protection();
+      try {
+        if (protection) await site.write((client) => endProtection(client, protection, force));
+        return;
+      } catch (error) {
+        if (left === 0 || !(error instanceof ApiError && error.code === 503)) throw error;
+      }
+      await this.stage.clock.run(1_000);
+    }
   }
 
   private async protect(home: StageSite): Promise<void> {

@@ -52,7 +52,7 @@ export interface Facts {
 export type Step =
   | { readonly type: 'stay'; readonly held?: string }
   | { readonly type: 'change'; readonly state: State; readonly reason: string }
-  | { readonly type: 'take'; readonly site: 'third' | 'own'; readonly operation: Operation };
+  | { readonly type: 'take'; readonly site: 'third' | 'own'; readonly operation: Extract<Operation, { type: 'take' }> };
 
 const STAY: Step = { type: 'stay' };
 const change = (state: State, changes: Partial<State>, reason: string): Step => ({
@@ -66,7 +66,26 @@ const take = (site: 'third' | 'own', { register }: Watched, epoch: number): Step
   operation: { type: 'take', epoch, version: register?.version ?? 0 },
 });
 /** What belongs to one role in one epoch. */
-const CLEARED = { released: undefined, forced: undefined, move: undefined, claims: undefined, readiness: undefined };
+const CLEARED = {
+  released: undefined,
+  forced: undefined,
+  move: undefined,
+  claims: undefined,
+  readiness: undefined,
+  takenVersion: undefined,
+};
+
+/** The home gives up the namespace when it sees a taken register, so from then on this standby must keep its copy. */
+export function mayHaveDeposedHome({ ownId, state, registers }: Facts): boolean {
+  const isTaken = ({ register }: Partial<Watched> = {}) => register?.holder === ownId && register.epoch > state.epoch;
+  return state.takenVersion !== undefined || isTaken(registers.third) || isTaken(registers.own);
+}
+
+function hasTakeFailed({ ownId, state, registers }: Facts): boolean {
+  const register = registers.third?.register;
+  if (state.takenVersion === undefined || !register) return false;
+  return register.holder !== ownId && register.version !== state.takenVersion;
+}
 
 export function decide(facts: Facts): Step {
   const { state, isDone } = facts;
@@ -163,6 +182,7 @@ function asStandby(facts: Facts): Step {
   if (isPeerHome && (peer.epoch > state.epoch || (peer.epoch === state.epoch && state.released))) {
     return change(state, { ...CLEARED, epoch: peer.epoch }, 'Following');
   }
+  if (hasTakeFailed(facts)) return change(state, { takenVersion: undefined }, 'Following');
   if (facts.isEnding || facts.silentMs === undefined || !state.complete) return STAY;
   const epochs = Object.values(registers).map((watched) => watched?.register?.epoch ?? 0);
   const next = Math.max(state.epoch, peer?.epoch ?? 0, ...epochs) + 1;

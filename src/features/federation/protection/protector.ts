@@ -24,7 +24,7 @@ import type { FederationEnvironment } from '../part.js';
 import { Contacts, REPORT_MS } from './contacts.js';
 import type { Context } from './context.js';
 import type { ProtectedData } from './data.js';
-import { decide, type Facts } from './decide.js';
+import { decide, mayHaveDeposedHome, type Facts } from './decide.js';
 import { Exporter } from './exporter.js';
 import { PhaseWork } from './phase-work.js';
 import { everyTick } from './repeat.js';
@@ -160,6 +160,8 @@ export class Protector implements Context {
         this.waiting ??= step.held;
         return false;
       case 'take':
+        // The answer may be lost, or this controller may end before it arrives.
+        if (step.site === 'third') await this.update({ takenVersion: step.operation.version });
         return this.contacts.keeper.apply(step.site, step.operation);
       case 'change': {
         const isNewPhase = step.state.phase !== this.state.phase;
@@ -238,7 +240,7 @@ export class Protector implements Context {
     const isAlone = contacts.absent !== undefined;
     if (deletionTimestamp === undefined) {
       const isEnded = (contacts.isCurrent && contacts.report?.ending) || (isAlone && !state.bundle);
-      if (state.phase !== 'Dormant' || !isEnded) return false;
+      if (state.phase !== 'Dormant' || !isEnded || mayHaveDeposedHome(this.facts(false))) return false;
       await this.confirm();
       await client.delete(PROTECTIONS, '', namespace, { preconditions: { uid } });
       return true;

@@ -59,6 +59,8 @@ export interface State {
   readonly released?: boolean | undefined;
   /** An administrator's command substitutes for the lease until another site confirms the epoch. */
   readonly forced?: boolean | undefined;
+  /** This standby has tried to take the third site's register at this version, and has not seen that fail. */
+  readonly takenVersion?: number | undefined;
   /** The protection is ending, and the other cluster has dropped its copy. */
   readonly ended?: boolean | undefined;
   /**

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { decide, type Facts } from '../../../../../src/features/federation/protection/decide.js';
+import { decide, mayHaveDeposedHome, type Facts } from '../../../../../src/features/federation/protection/decide.js';
 import type { Report } from '../../../../../src/features/federation/protection/messages.js';
 import type { State } from '../../../../../src/features/federation/protection/state.js';
 
@@ -26,8 +26,8 @@ const watched = (idleMs: number, holder = 'a', epoch = 4, armed = true) => ({
 const SILENT = { third: watched(30_000), own: watched(30_000) };
 const report = (fields: Partial<Report>): Report => ({ epoch: 4, phase: 'Active', current: true, ...fields });
 
-function next(state: Partial<State>, more: Partial<Facts> = {}): string {
-  const step = decide({
+function factsOf(state: Partial<State>, more: Partial<Facts> = {}): Facts {
+  return {
     ownId: 'b',
     state: { ...STANDBY, ...state },
     request: undefined,
@@ -41,7 +41,11 @@ function next(state: Partial<State>, more: Partial<Facts> = {}): string {
     maxDataAgeMs: 300_000,
     isDone: true,
     ...more,
-  });
+  };
+}
+
+function next(state: Partial<State>, more: Partial<Facts> = {}): string {
+  const step = decide(factsOf(state, more));
   if (step.type === 'change') return `${step.state.phase} ${step.state.epoch}`;
   return step.type === 'take' ? `take ${step.site}` : 'stay';
 }
@@ -53,6 +57,21 @@ describe('the decision of a protection', () => {
     assert.equal(next({}, { registers: { third: mine, own: watched(29_999) } }), 'stay');
     assert.equal(next({}, { registers: { ...SILENT, third: mine } }), 'take own');
     assert.equal(next({}, { registers: { third: mine, own: mine } }), 'Starting 5');
+  });
+
+  it('keeps the copy from its attempt to take a register until it sees that the attempt has failed', () => {
+    const mustKeep = (state: Partial<State>, registers: Facts['registers']) => {
+      const facts = factsOf(state, { registers });
+      const step = decide(facts);
+      return mayHaveDeposedHome(step.type === 'change' ? { ...facts, state: step.state } : facts);
+    };
+    assert.equal(mustKeep({}, {}), false);
+    assert.equal(mustKeep({}, { third: watched(0, 'b', 3) }), false);
+    assert.equal(mustKeep({}, { own: watched(0, 'b', 5) }), true);
+    assert.equal(mustKeep({ takenVersion: 9 }, {}), true);
+    assert.equal(mustKeep({ takenVersion: 9 }, { third: watched(0) }), true);
+    assert.equal(mustKeep({ takenVersion: 8 }, { third: watched(0, 'b', 5) }), true);
+    assert.equal(mustKeep({ takenVersion: 8 }, { third: watched(0) }), false);
   });
 
   it('starts after a handover only while this cluster accepts the namespace', () => {
