@@ -2,6 +2,7 @@
 import { ApiError } from '../../../src/api/errors.js';
 import { seededRandom, type Random } from '../../../src/base/random.js';
 import type { Client } from '../../../src/client/client.js';
+import { storeFailure } from '../../../src/control/apiserver/reads/object-reads.js';
 import { WholeCluster, type WholeClusterOptions } from '../../simulator/sim-agent.js';
 import { SimClock } from '../../simulator/sim-clock.js';
 import type { SimPeer } from '../../simulator/sim-cluster.js';
@@ -147,7 +148,9 @@ export class World {
   /** Sends a user's request through a peer. `onRefused` is called if the answer says that nothing was done. */
   async ask(peer: SimPeer, request: (client: Client) => Promise<unknown>, onRefused?: () => void): Promise<void> {
     if (!peer.isUp) return onRefused?.();
-    const answered = request(this.cluster.clientOf(peer)).catch((error: unknown) => {
+    const answered = request(this.cluster.clientOf(peer)).catch((thrown: unknown) => {
+      // As the HTTP server does for every route.
+      const error = storeFailure(thrown, true);
       if (!(error instanceof ApiError) || error.code === 500) return this.problem(`request: ${String(error)}`);
       if (error.code !== 504) onRefused?.();
     });
