@@ -25,6 +25,13 @@ failure and 2 for invalid arguments.
 const WIDTH = 120;
 const WITH_SETTINGS = new Set(['agent', 'install']);
 
+/** These options of these commands mean what they mean in kubectl, so the page only names them. */
+const AS_IN_KUBECTL = {
+  commands: /^(?:apply|delete|describe|get|rollout \w+|scale)$/,
+  options:
+    /--(?:all|all-namespaces|cascade|field-selector|filename|force|grace-period|ignore-not-found|no-headers|now|recursive|selector|show-labels|show-managed-fields|timeout|to-revision|wait|watch|watch-only)(?: |$)/,
+};
+
 /** An option that this many commands describe in the same words is described once. */
 const COMMON_FROM = 3;
 
@@ -112,9 +119,15 @@ const isSetting = ({ text }: Entry) =>
   Object.keys(agentConfigSchema.shape).some((key) => text.endsWith(`${environmentName(key)})`));
 const flagOf = ({ term }: Entry) => term.split(/[ ,]/)[0] ?? '';
 
+/** The project options of a command such as `logs`, whose short flags mean something else. */
+const LONG_PROJECT = PROJECT.filter(({ term }) => !term.includes('--namespace')).map(({ term, text }) => ({
+  term: term.replace(/^-\w, /, ''),
+  text,
+}));
+
 /** A command's options without --help, settings, and the groups of connection and project options. */
 function ownOptions(help: Help): Entry[] {
-  const grouped = [CONNECTION, PROJECT].filter((group) => hasAll(help, group)).flat();
+  const grouped = [CONNECTION, PROJECT, LONG_PROJECT].filter((group) => hasAll(help, group)).flat();
   return optionsIn(help).filter(
     (option) =>
       option.term !== '-h, --help' &&
@@ -133,7 +146,19 @@ function commonOptions(helps: readonly Help[]): Entry[] {
   return frequent.filter((option, at) => frequent.findIndex((other) => flagOf(other) === flagOf(option)) === at);
 }
 
-function listed(entries: readonly Entry[]): string[] {
+/** Puts two or three choices in place of the value's name, as in `--format <table|json>`. */
+function withChoices({ term, text }: Entry): Entry {
+  const [found, choices = ''] = /choices: ("\w+"(?:, "\w+")*)(?:, )?/.exec(text) ?? [];
+  const values = choices.replaceAll('"', '').split(', ');
+  if (found === undefined || values.length < 2 || values.length > 3) return { term, text };
+  return {
+    term: term.replace(/\w+(?=[>\]]$)/, values.join('|')),
+    text: text.replace(found, '').replace(' ()', ''),
+  };
+}
+
+function listed(described: readonly Entry[]): string[] {
+  const entries = described.map(withChoices);
   const width = Math.max(...entries.map(({ term }) => term.length));
   const help = new Command().createHelp();
   return entries.map(({ term, text }) => {
@@ -142,18 +167,29 @@ function listed(entries: readonly Entry[]): string[] {
   });
 }
 
-/** Whether an argument's text adds nothing to the usage line, such as "Name of the link" for `link remove <name>`. */
+/** Whether an argument's text adds nothing to its command, such as "Name of the link" for `link remove <name>`. */
 const isObvious = (help: Help, { text }: Entry) =>
-  help.usage.includes(/^(?:The|Name of the) (\w+)$/.exec(text)?.[1] ?? text);
+  `${help.usage} ${help.description}`.includes(/^(?:The|Name of the) (\w+)$/.exec(text)?.[1] ?? text);
 
-/** Without a usage line if that would only repeat the heading. Several options that the command above has too are only named. */
+const argumentsOf = ({ lists }: Help) => lists.get('Arguments') ?? [];
+const groupOf = ({ name }: Help) => name.split(' ')[0];
+
+/**
+ * Without a usage line if that would only repeat the heading. Several options that the command above has too are only
+ * named, and an argument that the subcommand above has explained is not explained again.
+ */
 function section(help: Help, above: Help | undefined, common: readonly Entry[]): string {
   const options = ownOptions(help);
-  const uncommon = options.filter((option) => !includes(common, option));
+  const ofKubectl = options.filter(
+    ({ term }) => AS_IN_KUBECTL.commands.test(help.name) && AS_IN_KUBECTL.options.test(term),
+  );
+  const uncommon = options.filter((option) => !includes([...common, ...ofKubectl], option));
   const shared = uncommon.filter((option) => above !== undefined && includes(ownOptions(above), option));
   const repeated = shared.length > 1 ? shared : [];
+  const explained = above !== undefined && groupOf(above) === groupOf(help) ? argumentsOf(above) : [];
   const named = [
     ...(hasAll(help, PROJECT) ? ['project options'] : []),
+    ...(hasAll(help, LONG_PROJECT) ? ['long project options'] : []),
     ...options.filter((option) => includes(common, option)).map(flagOf),
   ];
   const usage = help.usage
@@ -163,17 +199,18 @@ function section(help: Help, above: Help | undefined, common: readonly Entry[]):
   const lines = [
     ...(usage === `skein ${help.name}` ? [] : [usage]),
     ...listed([
-      ...(help.lists.get('Arguments') ?? []).filter((argument) => !isObvious(help, argument)),
+      ...argumentsOf(help).filter((argument) => !isObvious(help, argument) && !includes(explained, argument)),
       ...uncommon.filter((option) => !includes(repeated, option)),
     ]),
   ];
   const heading = `${help.name.includes(' ') ? '###' : '##'} skein ${help.name}`;
-  const flags = repeated.map((option) => `\`${flagOf(option)}\``).join(', ');
+  const flags = (entries: readonly Entry[]) => entries.map((option) => `\`${flagOf(option)}\``).join(', ');
   return [
     heading,
     help.description,
     ...(lines.length > 0 ? [codeBlock(lines)] : []),
-    ...(above && flags ? [`Options as for \`skein ${above.name}\` above: ${flags}.`] : []),
+    ...(above && repeated.length > 0 ? [`Options as for \`skein ${above.name}\` above: ${flags(repeated)}.`] : []),
+    ...(ofKubectl.length > 0 ? [`Options as in kubectl: ${flags(ofKubectl)}.`] : []),
   ].join('\n\n');
 }
 
@@ -193,7 +230,7 @@ function sharedSection(helps: readonly Help[], common: readonly Entry[]): string
     '## Common options',
     `Every command has these, except ${outermost.map(({ name }) => `\`${name}\``).join(', ')}:`,
     codeBlock(listed(CONNECTION)),
-    'In a usage line, `[project options]` stands for these:',
+    'In a usage line, `[project options]` stands for these, and `[long project options]` for the same without `-f` and `-p`:',
     codeBlock(listed(PROJECT)),
     'A flag in a usage line, such as `[-n]`, stands for one of these:',
     codeBlock(listed(common)),

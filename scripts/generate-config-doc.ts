@@ -17,7 +17,6 @@ interface Property {
   readonly description?: string;
   readonly default?: unknown;
   readonly enum?: readonly string[];
-  readonly anyOf?: readonly Property[];
   readonly minimum?: number;
   readonly exclusiveMinimum?: number;
   readonly maximum?: number;
@@ -27,7 +26,7 @@ interface Property {
 const MACHINE_DEFAULTS: Readonly<Record<string, string>> = { name: 'the host name, in lower case' };
 
 /** Ranges that a refinement checks, which JSON Schema cannot show. */
-const REFINED_VALUES: Readonly<Record<string, string>> = { mtu: '0, or 576 to 65000' };
+const REFINED_VALUES: Readonly<Record<string, string>> = { mtu: 'Otherwise from 576 to 65000' };
 
 const HEAD = `# Configuration
 
@@ -42,9 +41,9 @@ setting can be given in three ways. The later one wins:
 | environment | \`SKEIN_DATA_DIR=/srv/skein\` |
 | flag of \`skein install\` and \`skein agent\` | \`--data-dir /srv/skein\` |
 
-The agent validates all settings before it changes anything, and names an unknown key or invalid value.
-\`skein agent --config FILE --dry-run\` only validates.
+\`skein agent --config FILE --dry-run\` validates the settings, as every start does.
 
+- Numbers are 0 or more, and ports at most 65535, unless a range is given.
 - In a flag or an environment variable, the items of a list are separated by commas.
 - \`name\` is used only at a machine's first start.
 - \`clusterCidr\` and \`serviceCidr\` are used only when a cluster is created; a machine that joins takes them from the cluster.
@@ -53,14 +52,18 @@ The agent validates all settings before it changes anything, and names an unknow
 [Limits](limits.md#settings) says what happens when a limit is reached.
 `;
 
-function valueText({ type, enum: values, anyOf, minimum, exclusiveMinimum, maximum }: Property): string {
-  if (values) return values.map((value) => `\`${value}\``).join(', ');
-  if (anyOf?.some((option) => option.type === 'boolean')) return '`true`, `false`';
-  if (type === 'array') return 'list';
-  if (type !== 'integer' && type !== 'number') return type === 'string' || type === undefined ? 'text' : type;
+/** The values that a setting takes, unless its default or the page's head implies them. */
+function valueText(
+  key: string,
+  { type, enum: values, minimum, exclusiveMinimum, maximum }: Property,
+): string | undefined {
+  if (values) return `Values: ${values.map((value) => `\`${value}\``).join(', ')}`;
+  if (type === 'array') return 'A list';
+  if (type !== 'integer' && type !== 'number') return undefined;
   const least = minimum ?? (exclusiveMinimum === undefined ? undefined : exclusiveMinimum + 1);
-  const bounded = maximum !== undefined && maximum < Number.MAX_SAFE_INTEGER;
-  return `${least ?? ''}${bounded ? `${least === undefined ? 'at most ' : ' to '}${maximum}` : ' or more'}`;
+  if (least === undefined) throw new Error(`${key} has no minimum`);
+  if (maximum === undefined || maximum >= Number.MAX_SAFE_INTEGER) return least === 0 ? undefined : `At least ${least}`;
+  return key.endsWith('Port') && least === 0 && maximum === 65_535 ? undefined : `From ${least} to ${maximum}`;
 }
 
 function defaultText(key: string, { default: value }: Property): string {
@@ -77,10 +80,11 @@ export function configurationDocument(): string {
   const rowOf = (key: string) => {
     const property = properties[key] ?? {};
     const meaning = (property.description ?? '').replaceAll('|', '\\|');
-    return `| \`${key}\` | ${[REFINED_VALUES[key] ?? valueText(property), defaultText(key, property), meaning].join(' | ')} |`;
+    const values = REFINED_VALUES[key] ?? valueText(key, property);
+    return `| \`${key}\` | ${defaultText(key, property)} | ${values ? `${meaning}. ${values}` : meaning} |`;
   };
   const sections = settingGroups().map(([title, keys]) =>
-    [`\n## ${title}\n`, '| setting | value | default | meaning |', '|---|---|---|---|', ...keys.map(rowOf)].join('\n'),
+    [`\n## ${title}\n`, '| setting | default | meaning |', '|---|---|---|', ...keys.map(rowOf)].join('\n'),
   );
   return `${HEAD}${sections.join('\n')}\n`;
 }
