@@ -22,8 +22,10 @@ const OUTCOMES = [
   'VolumePodsMoved',
   'VolumeDataMissing',
 ];
-/** Old disks in the failover of a group, pools that hang or recover, rounds that outlast their Leases, and a copy that moves away. */
-const RARE = [230, 681, 1921, 1993, 2287, 2694, 3037, 3358, 3965, 4328, 4622, 5008, 5219, 5476, 6828, 12706, 13413];
+/** Old disks in the move or failover of a group, pools that hang or recover, rounds that outlast their Leases, and a copy that moves away. */
+const RARE = [
+  230, 681, 1921, 1993, 2287, 2694, 3037, 3358, 3965, 4328, 4622, 5008, 5219, 5476, 6828, 10287, 12706, 13413, 13433,
+];
 
 describe('a replicated volume under faults', () => {
   it(`has one writer, never goes back to older data, and loses data only to the trash (${count} histories)`, async function () {

@@ -69,6 +69,8 @@ export interface GroupStep {
   readonly followers?: readonly string[];
   /** This volume is to be taken first. */
   readonly first?: string;
+  /** These volumes of this node were given up, and are to be set aside first, so that they are made from snapshots. */
+  readonly stale?: readonly string[];
 }
 
 const planAlone = ({ lease, local, idleMs }: Survey) => planAcquisition(lease, local, idleMs);
@@ -96,6 +98,9 @@ export function planTogether(own: Survey, others: readonly Survey[]): GroupStep 
   const siblings = others.filter(({ volume }) => siblingsOf(own.volume, leaseOf).includes(volume));
   const unfinished = siblings.filter(({ volume }) => leaderOf(volume, leaseOf) === own.volume);
   if (step.type !== 'take' || !own.lease || isHandedOver(own.lease, own.local)) return { step };
+  const mayGoBack = wasGivenUp(own.lease) || own.local.isLastGone === true;
+  const isSplit = siblings.some((one) => !unfinished.includes(one) && lastHolderOf(one.lease) !== last);
+  if (mayGoBack && isSplit) return planReunion(own, siblings, unfinished);
   if (last === node) {
     // The followers will be made from snapshots, and an old disk may have a volume that is newer than those.
     const from = unfinished.length > 0 && wasGivenUp(own.lease) ? newestOf(own.local.snapshots) : step.from;
@@ -105,6 +110,11 @@ export function planTogether(own: Survey, others: readonly Survey[]): GroupStep 
     .filter((one) => unfinished.includes(one) || lastHolderOf(one.lease) === last)
     // Data that is lost for good must not hold up the rest.
     .filter(({ local }) => !(local.isLastGone && isMissing(local)));
+  return planParty(own, step, party, unfinished);
+}
+
+/** `party` must be free to take with `own`. */
+function planParty(own: Survey, step: Claimed, party: readonly Survey[], unfinished: readonly Survey[]): GroupStep {
   for (const one of party) {
     const theirs = unfinished.includes(one) ? planAsFollower(one) : planAlone(one);
     if (theirs.type === 'wait') return { step: waitFor(one.volume, theirs.why, theirs.forMs) };
@@ -115,4 +125,28 @@ export function planTogether(own: Survey, others: readonly Survey[]): GroupStep 
   const [first] = followers;
   if (first === undefined || first > own.volume || unfinished.length > 0) return { step, followers };
   return { step: waitFor(first, 'that is taken first'), first };
+}
+
+/**
+ * An interrupted move leaves the members with different last holders, at one instant. A member whose newest data is no
+ * longer waited for may go back to an earlier one, so it is taken only where the rest can be taken too.
+ */
+function planReunion(own: Survey, siblings: readonly Survey[], unfinished: readonly Survey[]): GroupStep {
+  const isMine = ({ lease }: Survey) => lastHolderOf(lease) === own.local.node;
+  const isLost = (one: Survey) =>
+    isMissing(one.local) && (isMine(one) || one.local.isLastGone || wasGivenUp(one.lease));
+  const present = siblings.filter((one) => !isLost(one));
+  const old = present.find((one) => isMine(one) && one.lease && isRolledBack(one.lease, one.local));
+  if (old) return { step: waitFor(old.volume, 'its data on this machine is older than what it had before') };
+  const stale = present.filter((one) => isMine(one) && wasGivenUp(one.lease));
+  const others = present.filter((one) => !stale.includes(one) && (!isMine(one) || unfinished.includes(one)));
+  // An old disk may have volumes that are newer than its snapshots.
+  const party = [...others, ...stale.map((one) => ({ ...one, local: { ...one.local, hasVolume: false } }))];
+  const [from, [member]] = [newestOf(own.local.snapshots), party];
+  if (!member) return { step: planAlone(own) };
+  if (!from) return { step: waitFor(member.volume, 'this disk is older than their first copy') };
+  // Volumes are locked in the order of their names.
+  const first = stale.find(({ volume }) => volume < own.volume)?.volume;
+  if (first !== undefined) return { step: waitFor(first, 'that is taken first'), first };
+  return { ...planParty(own, { type: 'take', from }, party, unfinished), stale: stale.map(({ volume }) => volume) };
 }

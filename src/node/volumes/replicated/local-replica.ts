@@ -185,13 +185,22 @@ export class LocalReplica {
   catchUp(volume: Stored<PersistentVolume>, lease: Lease): Promise<string | undefined> {
     const { name } = volume.metadata;
     const leases = this.deps.leases();
-    const siblings = siblingsOf(name, leases.leaseOf).filter((other) => leases.isMine(other));
+    // A member that another node has taken is fetched as a copy: this node may have to fail over from it.
+    const isCopied = (other: string) => {
+      const object = this.deps.volumes.get('', other);
+      return object !== undefined && nodesOfVolume(object).includes(this.node) && !leaderOf(name, leases.leaseOf);
+    };
+    const siblings = siblingsOf(name, leases.leaseOf).filter((other) => leases.isMine(other) || isCopied(other));
     return this.catchingUp.take([name, ...siblings].sort().join(), async () => {
       const found = await findNewestSet(
         this.deps,
         nodesOfVolume(volume).filter((home) => home !== this.node),
         { volume: name, lineage: lineageOf(lease) },
-        siblings.map((other) => ({ volume: other, lineage: lineageOf(leases.leaseOf(other)) })),
+        siblings.map((other) => ({
+          volume: other,
+          lineage: lineageOf(leases.leaseOf(other)),
+          isCopy: !leases.isMine(other),
+        })),
       );
       if (!found || !(await this.isNewer(found.set))) return undefined;
       for (const member of found.set) await this.fetch(found.home, member);
@@ -233,7 +242,7 @@ export class LocalReplica {
       }
       await (await disk.snapshots()).commit(set);
       // Backups and snapshots read the volume itself, also while no pod uses it.
-      for (const { volume, number } of set) await this.restore(volume, number);
+      for (const { volume, number } of set) if (this.deps.leases().isMine(volume)) await this.restore(volume, number);
     };
     await lockFrom(0);
   }

@@ -22,6 +22,8 @@ interface Deps {
 interface Wanted {
   readonly volume: string;
   readonly lineage: Lineage;
+  /** Another node had it last, and may have sent a newer snapshot here. */
+  readonly isCopy?: boolean;
 }
 
 /**
@@ -34,10 +36,10 @@ export async function findNewestSet(
   own: Wanted,
   siblings: readonly Wanted[],
 ): Promise<{ readonly home: string; readonly set: SnapshotSet } | undefined> {
-  const ask = async (home: string, { volume, lineage }: Wanted) => {
+  const ask = async (home: string, { volume, lineage, isCopy }: Wanted) => {
     const isAncestor = (one: SnapshotNumber) => lineage.length === 0 || descendsFrom(lineage, { ...one, id: '' });
     const numbers = await withTimeout(clock, ASK_MS, (signal) => transport.list(home, volume, signal));
-    return { home, volume, number: newestOf(numbers.filter(isAncestor)), newest: newestOf(numbers) };
+    return { home, volume, isCopy, number: newestOf(numbers.filter(isAncestor)), newest: newestOf(numbers) };
   };
   const ready = homes.filter((home) => isReady(nodes.get('', home)));
   const best = (await Promise.all(ready.map((home) => ask(home, own))))
@@ -46,10 +48,11 @@ export async function findNewestSet(
     .at(-1);
   if (!best) return undefined;
   const set = [{ volume: own.volume, number: best.number }];
-  for (const { volume, number, newest } of await Promise.all(siblings.map((one) => ask(best.home, one)))) {
+  for (const { volume, isCopy, number, newest } of await Promise.all(siblings.map((one) => ask(best.home, one)))) {
     const here = newestOf(await disk.list(volume));
     // A sibling that was released earlier has no part in the later rounds.
     if (!newest || (here && compareNumbers(here, newest) === 0)) continue;
+    if (isCopy && here && compareNumbers(here, number ?? newest) >= 0) continue;
     // That sibling has continued from another instant.
     if (!number) return undefined;
     set.push({ volume, number });

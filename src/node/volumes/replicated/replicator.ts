@@ -204,12 +204,12 @@ export class Replicator implements Service {
     }
   }
 
-  /** Returns a member that this node gave up before its disk came back. A copy without it would be of two instants. */
+  /** Returns a member that this node gave up and still has data of. A copy without it would be of two instants. */
   private async foundAgain(group: readonly string[]): Promise<string | undefined> {
     for (const name of group) {
       const lease = this.deps.leases.leaseOf(name);
       if (!wasGivenUp(lease) || lastHolderOf(lease) !== this.node || this.held.has(name)) continue;
-      if (await this.deps.isHere(name)) return name;
+      if ((await this.deps.isHere(name)) || (await (await this.deps.snapshots()).list(name)).length > 0) return name;
     }
     return undefined;
   }

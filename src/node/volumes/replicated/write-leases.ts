@@ -29,6 +29,7 @@ import {
   VOLUME_TAKEOVER_MS,
   termOf,
   volumeOfLease,
+  wasGivenUp,
   type Claimed,
   type Local,
 } from './lease-plan.js';
@@ -264,10 +265,11 @@ export class WriteLeases implements Service {
   private async approach(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Step> {
     const outages = this.surveyor.outages();
     const own = await this.surveyor.survey(volume, lease, hasAskedCopies);
-    const { step, first, followers } = planTogether(own, await this.surveyor.surveyGroup(lease));
+    const { step, first, followers, stale = [] } = planTogether(own, await this.surveyor.surveyGroup(lease));
     if (first !== undefined) return { ...step, first };
     if (step.type === 'held' && lease) await (await this.adopt(volume, lease))?.confirm();
     if (step.type !== 'take') return step;
+    for (const other of stale) if (!(await this.discardGivenUp(other))) return PLAN_AGAIN;
     // What was written here before others had the volume must be gone first: an agent that is killed between the two
     // would go on with it.
     if (step.from) await this.deps.discard(volume, step.from);
@@ -276,6 +278,16 @@ export class WriteLeases implements Service {
     if ((await this.take(volume, lease, own.local, 0, followers)) && step.from)
       await this.deps.restore(volume, step.from);
     return step;
+  }
+
+  /** What no snapshot has goes to the trash. Returns false if the volume was taken meanwhile. */
+  private discardGivenUp(volume: string): Promise<boolean> {
+    return this.turns.take(volume, async () => {
+      const newest = newestOf((await this.deps.local(volume)).snapshots);
+      if (!newest || this.held.has(volume) || !wasGivenUp(await this.writer.read(volume))) return false;
+      await this.deps.discard(volume, newest);
+      return true;
+    });
   }
 
   /**

@@ -8,7 +8,7 @@ describe('the copies from which an old disk catches up', () => {
   const numbers = (counts: number[]) => Promise.resolve(counts.map((count) => ({ term: 1, count })));
 
   /** The old disk has snapshot 1.2 of `wal`, and node `b` has the newest of `data`. */
-  async function find(walAtB: number[], lineage = '1.9/x') {
+  async function find(walAtB: number[], lineage = '1.9/x', isCopy = false) {
     const copies = { b: { data: [5, 6], wal: walAtB }, c: { data: [4], wal: [4] } };
     const deps = {
       clock: systemClock,
@@ -16,7 +16,7 @@ describe('the copies from which an old disk catches up', () => {
       nodes: { get: () => ({ status: { conditions: [{ type: 'Ready', status: 'True' }] } }) },
       transport: { list: (home: 'b' | 'c', volume: 'data' | 'wal') => numbers(copies[home][volume]) },
     };
-    const wal = { volume: 'wal', lineage: parseLineage(lineage) };
+    const wal = { volume: 'wal', lineage: parseLineage(lineage), isCopy };
     const found = await findNewestSet(deps as never, ['b', 'c'], { volume: 'data', lineage: [] }, [wal]);
     return found && `${found.home} ${setText(found.set)}`;
   }
@@ -25,6 +25,11 @@ describe('the copies from which an old disk catches up', () => {
 
   it('leave out a sibling that is the same there, or absent', async () => {
     assert.deepEqual([await find([1, 2]), await find([])], ['b data@1.6', 'b data@1.6']);
+  });
+
+  it('include a sibling of another node only if it is newer there', async () => {
+    const found = [await find([7], '1.9/x', true), await find([1], '1.9/x', true)];
+    assert.deepEqual(found, ['b data@1.6,wal@1.7', 'b data@1.6']);
   });
 
   it('are none once a sibling has continued from the old disk', async () => {
