@@ -16,9 +16,17 @@
  *
  * The holder is one boot of a machine, and its data must be as new as the Lease says. ADR 48 has the whole protocol.
  */
+import { rfc3339 } from '../../../base/clock.js';
 import type { OwnerReference } from '../../../api/object.js';
 import { LAST_HOLDER, lastHolderOf } from '../../../api/storage/current-copies.js';
-import { COPIED_AT, FOLLOWERS, GROUP, type LeaseNotes } from '../../../api/storage/lease-notes.js';
+import {
+  COPIED_AT,
+  copiedAtOf,
+  FOLLOWERS,
+  GROUP,
+  writesSince,
+  type LeaseNotes,
+} from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { headOf, isOfOtherTerm, lineageText, parseLineage, positionOf, type Lineage } from './lineage.js';
 import { compareNumbers, newestOf, numberText, parseNumber, type SnapshotNumber } from './snapshot-number.js';
@@ -269,4 +277,12 @@ export function releasedLease(lease: Lease, final: SnapshotNumber | undefined, i
     ...(isComplete ? {} : { [INCOMPLETE]: 'true' }),
   };
   return { ...lease, metadata: { ...lease.metadata, annotations }, spec: { ...lease.spec, holderIdentity: '' } };
+}
+
+/** Tells users which writes a failover to this node leaves behind. */
+export function leftBehind(lease: Lease, node: string): string {
+  const last = lastHolderOf(lease) ?? '';
+  const writes = writesSince(last, copiedAtOf(lease).get(node));
+  const seen = `Node ${last} last renewed its Lease at ${rfc3339(renewedAtOf(lease) || 0)}`;
+  return `Node ${node} continues from its copy, without ${writes}. ${seen}, and moves those writes to its volume trash when it is back.`;
 }

@@ -2,14 +2,13 @@
  * Manages this node's right to write to replicated volumes: acquires, renews and releases their Leases according to
  * {@link planAcquisition}, and stops writers in time.
  */
-import { rfc3339, type Cancel } from '../../../base/clock.js';
+import type { Cancel } from '../../../base/clock.js';
 import { deferred } from '../../../base/deferred.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix, type Random } from '../../../base/random.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
-import { COPIED_AT, copiedAtOf, FOLLOWERS, LEFT_BEHIND, writesSince } from '../../../api/storage/lease-notes.js';
-import type { LeaseNotes } from '../../../api/storage/lease-notes.js';
+import { COPIED_AT, FOLLOWERS, LEFT_BEHIND, type LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
 import { VolumeError } from '../volume-error.js';
@@ -23,9 +22,9 @@ import {
   leaseNameOf,
   leastAfterTaking,
   leastOf,
+  leftBehind,
   planAcquisition,
   releasedLease,
-  renewedAtOf,
   VOLUME_TAKEOVER_MS,
   termOf,
   volumeOfLease,
@@ -63,13 +62,6 @@ const SWEEP_MS = 2_000;
 const LOOK_MS = 1_000;
 const TERM_ID_LENGTH = 8;
 const PLAN_AGAIN: Step = { type: 'wait', why: 'the majority was lost for a while', forMs: CHECK_MS };
-
-function leftBehind(lease: Lease, node: string): string {
-  const last = lastHolderOf(lease) ?? '';
-  const writes = writesSince(last, copiedAtOf(lease).get(node));
-  const seen = `Node ${last} last renewed its Lease at ${rfc3339(renewedAtOf(lease) || 0)}`;
-  return `Node ${node} continues from its copy, without ${writes}. ${seen}, and moves those writes to its volume trash when it is back.`;
-}
 
 export class WriteLeases implements Service {
   readonly name = 'volumes/leases';
