@@ -8,6 +8,7 @@ import { pooledBuffer } from '../base/buffer-pool.js';
 import { isWithin, type VersionRange } from '../base/version-range.js';
 import { FIRST_FORMAT, FORMATS } from './formats.js';
 import type { Revision } from './object-store.js';
+import type { SeenWrites } from './seen-writes.js';
 import type { Stamp } from './stamp.js';
 
 /** Names one term of a sequencer. Ordered by number, then by peer id; no two peers can hold the same epoch. */
@@ -49,8 +50,8 @@ export type EntryChange =
    * entry's revision, so it is what is written to disks and sent to peers that are resynchronized.
    */
   | { readonly op: 'merge'; readonly key: string; readonly record: Uint8Array; readonly final?: true }
-  /** Marks the start of a term. */
-  | { readonly op: 'reign' };
+  /** Marks the start of a term, or with `seen` the end of a merge, which has brought those writes. */
+  | { readonly op: 'reign'; readonly seen?: SeenWrites };
 
 export type Entry = EntryChange & {
   readonly revision: Revision;

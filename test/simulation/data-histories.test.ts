@@ -52,6 +52,12 @@ describe('data histories', function () {
       assert.deepEqual((await runDataHistory(seed)).problems, [], `SEED=${seed}`);
   });
 
+  it('keep an object whose predecessor of the same name was created just before a partition of days', async () => {
+    for (const seed of [344069, 28470114, 31505925])
+      assert.deepEqual((await runDataHistory(seed)).problems, [], `SEED=${seed}`);
+    assert.deepEqual((await runWorkerHistory(31505143)).problems, [], 'SEED=w31505143');
+  });
+
   it(`keep them intact on workers and through key rotations in ${workerCount} histories`, () =>
     check(runWorkerHistory, 'w', workerCount, WORKER_COVERAGE));
 

@@ -137,6 +137,58 @@ describe('a peer that was away longer than deletions are remembered', function (
     });
   }
 
+  for (const deleter of [0, 2]) {
+    it(`brings nothing back that was written just before the cut, and that p${deleter} deleted`, async () => {
+      await create(0, 'last');
+      await cluster.clock.run(() => names(2).includes('last'));
+      await cut();
+      await remove(deleter, 'last');
+      await cluster.clock.run(2 * RETENTION_MS);
+      peer(deleter).crash({ powerLoss: true });
+      await cluster.until(peer(deleter).start());
+      await regroup([0, 1, 2]);
+      for (const i of [0, 1, 2]) assert.ok(!names(i).includes('last'), `p${i}`);
+    });
+
+    it(`does not mix such an object with the one of its name that p${deleter} created later`, async () => {
+      const uidAt = (i: number) =>
+        peer(i)
+          .replica.list(CONFIGMAPS)
+          .find(({ metadata }) => metadata.name === 'last')?.metadata.uid;
+      await create(0, 'last');
+      await cluster.clock.run(() => names(2).includes('last'));
+      await cut();
+      await remove(deleter, 'last');
+      await cluster.clock.run(2 * RETENTION_MS);
+      await create(deleter, 'last');
+      const uid = uidAt(deleter);
+      await regroup([0, 1, 2]);
+      for (const i of [0, 1, 2]) assert.equal(uidAt(i), uid, `p${i}`);
+    });
+  }
+
+  for (const [writer, carrier, deleter] of [
+    [0, 1, 2],
+    [2, 1, 0],
+    [1, 2, 0],
+  ] as const) {
+    it(`brings nothing back that p${deleter} got from p${writer} by way of p${carrier} and deleted`, async () => {
+      await regroup([writer, carrier], [deleter]);
+      await create(writer, 'carried');
+      await create(writer, 'own');
+      await cluster.clock.run(() => names(carrier).includes('own'));
+      await regroup([writer], [carrier, deleter]);
+      await create(writer, 'unseen');
+      await regroup([writer], [carrier], [deleter]);
+      await remove(deleter, 'carried');
+      await cluster.clock.run(2 * RETENTION_MS);
+      await regroup([writer, deleter], [carrier]);
+      await regroup([0, 1, 2]);
+      const kept = ['changed', 'deleted-by-many', 'deleted-by-one', 'kept', 'own', 'unseen'];
+      for (const i of [0, 1, 2]) assert.deepEqual(names(i), kept, `p${i}`);
+    });
+  }
+
   it('is still told of deletions that are remembered', async () => {
     await cut();
     await remove(0, 'deleted-by-many');

@@ -68,6 +68,7 @@ export const toWitness = (seal: Sealer): Allowlist => ({
     },
     pasts: 'omit',
     absent: 'plain',
+    seen: 'omit',
     last: 'plain',
     position: 'plain',
   },
@@ -135,6 +136,8 @@ export const FROM_WITNESS: Allowlist = {
     homes: 'plain',
     common: 'plain',
     contacts: 'plain',
+    // A witness's records are not always merged, so what it has seen does not count as seen here.
+    seen: 'omit',
     buried: 'plain',
     next: 'plain',
     last: 'plain',

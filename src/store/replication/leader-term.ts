@@ -13,6 +13,7 @@
 import { sameEpoch, type Epoch, type LoggedReply, type Position } from '../log-entry.js';
 import type { Revision } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
+import { withSeen, type SeenWrites } from '../seen-writes.js';
 import { CONFLICT_KIND, ConflictLog, isTold, type MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
 import { Executions, type Answer } from './executions.js';
@@ -300,6 +301,13 @@ export class LeaderTerm {
     this.mergedUpTo = newest;
     if (this.lacksVoters) this.advance();
     await this.acknowledged(newest);
+  }
+
+  /** Ends a merge: all that the peer had seen is now included here. Resolves like {@link merge}. */
+  endMerge(replies: readonly LoggedReply[], theirs: SeenWrites): Promise<void> {
+    const { seen } = this.context.state;
+    if (withSeen(seen, theirs) !== seen) this.writer.writeSeen(theirs);
+    return this.merge([], replies);
   }
 
   private note(reports: readonly MergeReport[]): void {

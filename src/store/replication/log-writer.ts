@@ -11,6 +11,7 @@ import { GroupCommitDelay } from '../group-commit-delay.js';
 import { seal, type EntryChange, type Epoch, type Frame, type LoggedReply } from '../log-entry.js';
 import type { ObjectKey, Revision } from '../object-store.js';
 import { atRevision, encodeRecord, type ObjectRecord } from '../record.js';
+import type { SeenWrites } from '../seen-writes.js';
 import { Overlay, Transaction } from '../transaction.js';
 import { Batch } from './batch.js';
 import type { ReplicaContext } from './context.js';
@@ -129,6 +130,11 @@ export class LogWriter {
   /** An entry that changes no object: what is acknowledged with it is of this term, and all before it. */
   writeTermStart(): void {
     this.enqueue({ op: 'reign' });
+  }
+
+  /** An entry that changes no object, and says that the entries before it include these writes of another history. */
+  writeSeen(seen: SeenWrites): void {
+    this.enqueue({ op: 'reign', seen });
   }
 
   /** Whether a frame is about to be sent. */

@@ -6,6 +6,7 @@ import { commonVersion, isWithin, type VersionRange } from '../../base/version-r
 import { FIRST_FORMAT, FORMATS } from '../formats.js';
 import { pack, unpack, type Epoch, type LoggedReply, type Position } from '../log-entry.js';
 import type { Revision, WriteReply } from '../object-store.js';
+import type { SeenWrites } from '../seen-writes.js';
 import type { Stamp } from '../stamp.js';
 import type { RecordState } from '../digest-tree.js';
 import type { PackedRecords } from '../pack.js';
@@ -138,6 +139,8 @@ type SyncStep =
       readonly common?: Stamp;
       /** In the last offer: when the peer was last in sync with each other one. Earlier builds omit it. */
       readonly contacts?: Readonly<Record<string, Stamp>>;
+      /** In the last offer: the writes that the peer's state includes. Earlier builds omit it. */
+      readonly seen?: SeenWrites;
       /** Keys and versions of what was deleted in the peer's part, which has forgotten that. */
       readonly buried?: readonly (readonly [key: string, version: Stamp])[];
       /** This part of the differences has been offered completely, and the next one is requested. */
@@ -155,6 +158,8 @@ type SyncStep =
       readonly pasts?: readonly Uint8Array[];
       /** Keys that do not exist at `position`. */
       readonly absent: readonly string[];
+      /** In the last piece: the writes that the state at `position` includes. Earlier builds omit it. */
+      readonly seen?: SeenWrites;
       readonly last: boolean;
       readonly position: Position;
     };

@@ -17,6 +17,7 @@ import { decodeChanges, ObjectHistory, type HistoryLimits } from '../object-hist
 import { ObjectTable, withRevision, type TableChange, type TableLimits } from '../object-table.js';
 import { decodeRecord, encodeRecord, type ObjectRecord } from '../record.js';
 import { isLive, RecordPacker, type HeldRecord } from '../packed-record.js';
+import { withSeen, type SeenWrites } from '../seen-writes.js';
 import type { Stamp, StampClock } from '../stamp.js';
 import type { KindPolicies } from '../kind-policy.js';
 import type { Batch } from './batch.js';
@@ -108,6 +109,7 @@ export class ReplicaState {
   private readonly waiters = new AppliedWaiters();
   private readonly shelf = new RecordPacker();
   private appliedPosition: Position = this.log.base;
+  private seenWrites: SeenWrites = [];
   private savedRevision: Revision = 0;
   /** The newest frame is on its way to the disk. */
   private saving: Promise<void> = Promise.resolve();
@@ -143,6 +145,11 @@ export class ReplicaState {
     return this.appliedPosition;
   }
 
+  /** The writes that the applied state includes. */
+  get seen(): SeenWrites {
+    return this.seenWrites;
+  }
+
   get head(): Position {
     return this.log.head;
   }
@@ -176,6 +183,7 @@ export class ReplicaState {
     this.tombstones.addAll(tombstones);
     this.table.replace([], [], meta.applied.revision, contents);
     this.appliedPosition = meta.applied;
+    this.seenWrites = meta.seen ?? [];
     this.savedRevision = this.head.revision;
     this.meter();
     return { fresh };
@@ -259,6 +267,7 @@ export class ReplicaState {
     let last = this.appliedPosition.revision;
     for (const { frame, bytes } of ready) {
       this.unwrittenBytes += bytes.length;
+      this.noteSeen(frame);
       for (const entry of frame.entries) {
         if (entry.revision > last + 1) this.table.leftOut(last, entry.revision);
         last = entry.revision;
@@ -280,6 +289,13 @@ export class ReplicaState {
     this.table.apply(changes, this.appliedPosition.revision);
     this.waiters.wake(this.appliedPosition.revision);
     this.later.schedule(this.unwrittenBytes > shareOf('log'));
+  }
+
+  private noteSeen({ epoch, entries }: Frame): void {
+    const [first, last] = [entries[0], entries.at(-1)];
+    if (first && last) this.seenWrites = withSeen(this.seenWrites, [[epoch.n, first.stamp, last.stamp]]);
+    for (const entry of entries)
+      if (entry.op === 'reign' && entry.seen) this.seenWrites = withSeen(this.seenWrites, entry.seen);
   }
 
   /**
@@ -337,6 +353,7 @@ export class ReplicaState {
     const more = this.log.reset(position);
     this.entries.forget();
     this.appliedPosition = position;
+    this.seenWrites = installation.seen;
     for (const version of [...kept.map((record) => record.version), installation.newest])
       this.deps.stamps.observe(version);
     installation.show(this.table, kept, position.revision);
@@ -349,7 +366,11 @@ export class ReplicaState {
     this.waiters.wake(position.revision);
     this.deps.storage.raise(this.level);
     const operations = [...more, ...installation.unwritten, ...this.history.takeUnwritten()];
-    await this.deps.storage.flush(kept, installation.removed, position, position, { more: operations, durable: true });
+    await this.deps.storage.flush(kept, installation.removed, position, position, {
+      more: operations,
+      durable: true,
+      seen: installation.seen,
+    });
     this.savedRevision = Math.max(this.savedRevision, position.revision);
     return true;
   }
@@ -414,7 +435,7 @@ export class ReplicaState {
     // A resynchronization may have brought an object in a tombstone's place.
     for (const key of this.tombstones.collect(this.collectedUpTo))
       if (this.table.forget(key)) dirty.set(key, undefined);
-    const applied = this.appliedPosition;
+    const { applied, seen } = this;
     const operations = this.trimLog(applied.revision);
     const { base } = this.log;
     storage.raise(this.level);
@@ -434,7 +455,7 @@ export class ReplicaState {
       operations.push(operation);
       if (slices.isOver()) await slices.pause();
     }
-    await storage.flush([], [], applied, base, { more: operations });
+    await storage.flush([], [], applied, base, { more: operations, seen });
     saved();
     this.history.release(this.limits.residentBytes ?? shareOf('changes'));
   }

@@ -14,6 +14,7 @@ import type { Revision } from '../object-store.js';
 import type { ObjectTable } from '../object-table.js';
 import { isLive, RecordPacker, unpacked, type HeldRecord } from '../packed-record.js';
 import type { PackedRecords } from '../pack.js';
+import type { SeenWrites } from '../seen-writes.js';
 import { laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import { TableContents } from '../table-contents.js';
 import { recordWrite, type ReplicaStorage } from './storage.js';
@@ -31,6 +32,8 @@ interface Past {
 }
 
 export class SnapshotInstall {
+  /** The writes that the sequencer's state includes, if it says so. */
+  seen: SeenWrites = [];
   /** Records of a peer that is not empty; an empty one's are in its contents at once. */
   private readonly received = new Map<string, HeldRecord>();
   private readonly absent = new Set<string>();

@@ -22,6 +22,7 @@ import type { ObjectChange } from '../object-change.js';
 import { decodeChanges, HISTORY_RANGE } from '../object-history.js';
 import { decodeRecord, type ObjectRecord } from '../record.js';
 import { encodeHeld, recordOf, RecordPacker, type HeldRecord } from '../packed-record.js';
+import type { SeenWrites } from '../seen-writes.js';
 import type { Stamp } from '../stamp.js';
 import { FRAME_RANGE, frameKey, type FrameLog } from './frame-log.js';
 import { levelOf, REGISTRY_KEY, registryOf, type PeerRegistry } from './peer-registry.js';
@@ -48,6 +49,14 @@ export interface StoredMeta {
   readonly rebuilding?: true;
   /** When this peer was last in sync with each other one; absent in stores of earlier builds. */
   readonly contacts?: Readonly<Record<string, Stamp>>;
+  /** The writes that the records include. Earlier builds do not advance it. */
+  readonly seen?: SeenWrites;
+}
+
+interface FlushOptions {
+  readonly more?: readonly DiskOperation[];
+  readonly durable?: boolean;
+  readonly seen?: SeenWrites;
 }
 
 export interface LoadedState {
@@ -266,7 +275,7 @@ export class ReplicaStorage {
     removed: readonly string[],
     applied: Position,
     base: Position,
-    { more = [], durable = false }: { readonly more?: readonly DiskOperation[]; readonly durable?: boolean } = {},
+    { more = [], durable = false, seen }: FlushOptions = {},
   ): Promise<void> {
     const operations = [
       ...more,
@@ -274,7 +283,7 @@ export class ReplicaStorage {
       ...removed.map((key) => this.recordOperation(key, undefined)),
     ];
     this.disk.vacate?.(FRAME_RANGE[0], frameKey(base.revision));
-    return this.writeMeta({ applied, base }, operations, durable);
+    return this.writeMeta({ applied, base, ...(seen && { seen }) }, operations, durable);
   }
 
   private writeMeta(

@@ -6,6 +6,7 @@ import { compareEpochs, type Epoch, type LoggedReply, type Position } from '../l
 import { keyString, parseKey } from '../object-store.js';
 import type { ObjectRecord } from '../record.js';
 import { encodeHeld, recordOf, type HeldRecord } from '../packed-record.js';
+import { hasSeen, type SeenWrites } from '../seen-writes.js';
 import type { Stamp } from '../stamp.js';
 import type { ReplicaContext } from './context.js';
 import type { SnapshotInstall } from './snapshot-install.js';
@@ -38,6 +39,8 @@ export class SyncClient {
   /** The newest session that was ever begun. A repeated start message of this or an older session is stale. */
   private begun: { readonly epoch: Epoch; readonly session: number } | undefined;
   private view: RecordsView | undefined;
+  /** The writes that the state included when the session began. */
+  private seen: SeenWrites = [];
   /** Answers that go with the last part, once all records are on their way; and those that went. */
   private unsentReplies: LoggedReply[] | undefined;
   private replies: LoggedReply[] = [];
@@ -111,6 +114,7 @@ export class SyncClient {
     // Whatever this peer has counts, acknowledged or not: nothing is lost, and the merge decides.
     const { state } = this.context;
     this.view = state.withTail();
+    this.seen = state.seen;
     const majority = registryOf(this.recordOf(REGISTRY_KEY))?.epoch;
     this.say(from, {
       t: 'sync-digest',
@@ -185,7 +189,8 @@ export class SyncClient {
       if (this.view?.held(key)) return [];
       const { group, resource } = parseKey(key);
       const { tombstones } = policies.policyOf(group, resource);
-      return wasForgotten(version, common, state.collectedUpTo, tombstones) ? [[key, version] as const] : [];
+      const seenUpTo = hasSeen(this.seen, version) ? version : common;
+      return wasForgotten(version, seenUpTo, state.collectedUpTo, tombstones) ? [[key, version] as const] : [];
     });
   }
 
@@ -233,7 +238,7 @@ export class SyncClient {
       common: this.common().withAny,
       buried,
       ...(next ? { next } : {}),
-      ...(last ? { contacts: this.context.storage.current.contacts ?? {} } : {}),
+      ...(last ? { contacts: this.context.storage.current.contacts ?? {}, seen: this.seen } : {}),
       last,
     });
   }
@@ -252,6 +257,7 @@ export class SyncClient {
     const { session } = this;
     const installation = (this.installation ??= state.beginInstallation(options.sliceRecords));
     const { records, packs, pasts, absent, last, position } = message;
+    if (message.seen) installation.seen = message.seen;
     const isWanted = () => this.session === session;
     const more = () => this.say(from, { t: 'sync-more', session });
     this.installing = this.installing

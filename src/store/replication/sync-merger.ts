@@ -12,6 +12,7 @@ import type { KindPolicy } from '../kind-policy.js';
 import { sameEpoch } from '../log-entry.js';
 import { keyString, parseKey } from '../object-store.js';
 import { afterDelete, type ObjectRecord } from '../record.js';
+import type { SeenWrites } from '../seen-writes.js';
 import { earlierStamp, laterStamp, NO_STAMP, type Stamp } from '../stamp.js';
 import type { MergeReport } from './conflict-log.js';
 import type { ReplicaContext } from './context.js';
@@ -19,7 +20,7 @@ import { DataSides, followsData } from './data-sides.js';
 import { decidedAt, Homes, type OtherSide, type OwnSide } from './homes.js';
 import { compareLines, REGISTRY_KEY, registryOf } from './peer-registry.js';
 import type { LeaderTerm } from './leader-term.js';
-import { seenUpTo, upToOf, wasForgotten, WATERMARK_KEY, type SeenUpTo } from './watermark.js';
+import { orListedIn, seenUpTo, upToOf, wasForgotten, WATERMARK_KEY, type SeenUpTo } from './watermark.js';
 
 /** What is known of the peer and its part of the cluster. */
 export interface SyncPeer extends OtherSide {
@@ -28,6 +29,8 @@ export interface SyncPeer extends OtherSide {
   common: Stamp;
   /** Until when the peer was in sync with this sequencer, by the sequencer's own records. */
   readonly met: Stamp;
+  /** The writes that the peer's state includes. */
+  seen: SeenWrites;
   readonly buried: (readonly [key: string, version: Stamp])[];
   /** Objects that were deleted here while the peer was away longer than deletions are remembered. */
   dropped: number;
@@ -79,9 +82,11 @@ export class SyncMerger {
         changed.push(theirs);
         continue;
       }
-      // A status does not count: a peer that boots alone writes statuses before it hears of any deletion.
-      const decided = decidedAt(theirs);
-      if (!ours && wasForgotten(decided, this.seenWith(newcomer).here(decided), collected, policy.tombstones)) {
+      // A status does not count: a peer that boots alone writes statuses before it hears of any deletion. The creation
+      // does, because a merge can give one object the newest write of another of its name.
+      const isForgotten = (written: Stamp) =>
+        wasForgotten(written, this.seenWith(newcomer).here(written), collected, policy.tombstones);
+      if (!ours && isForgotten(decidedAt(theirs)) && isForgotten(theirs.birth)) {
         if (theirs.value) newcomer.dropped += 1;
         continue;
       }
@@ -154,7 +159,7 @@ export class SyncMerger {
   private seenWith(newcomer: SyncPeer): Seen {
     const known = this.seen.get(newcomer);
     if (known) return known;
-    const { self, storage } = this.context;
+    const { self, state, storage } = this.context;
     const { peer, common, contacts, registry } = newcomer;
     const own = storage.current.contacts ?? {};
     const registered = [this.term.registry, registryOf(registry)]
@@ -162,8 +167,8 @@ export class SyncMerger {
       .map(({ id }) => id);
     const byPeer = seenByPeer(newcomer);
     const seen = {
-      here: seenUpTo(common, own, registered, [peer, ...this.term.view.voters]),
-      there: contacts ? seenUpTo(byPeer, contacts, registered, [peer, self]) : () => byPeer,
+      here: orListedIn(state.seen, seenUpTo(common, own, registered, [peer, ...this.term.view.voters])),
+      there: orListedIn(newcomer.seen, contacts ? seenUpTo(byPeer, contacts, registered, [peer, self]) : () => byPeer),
     };
     this.seen.set(newcomer, seen);
     return seen;

@@ -9,6 +9,7 @@ import type { Position } from '../log-entry.js';
 import { encodeChanges } from '../object-history.js';
 import { encodeHeld, PackedRecord, type HeldRecord } from '../packed-record.js';
 import type { PackedRecords } from '../pack.js';
+import type { SeenWrites } from '../seen-writes.js';
 import type { ReplicaState } from './replica-state.js';
 
 export interface SyncPiece {
@@ -31,6 +32,8 @@ export interface PieceLimits {
 const NO_PAST = new Uint8Array(encodeChanges([]));
 
 export class SyncOutbox {
+  /** The writes that the state at `position` includes. */
+  readonly seen: SeenWrites;
   private readonly entries: (readonly [key: string, record: HeldRecord | undefined])[];
   private sent = 0;
   private isOpen = true;
@@ -45,6 +48,7 @@ export class SyncOutbox {
     private readonly clock: Clock,
   ) {
     this.entries = [...found];
+    this.seen = state.seen;
   }
 
   /**

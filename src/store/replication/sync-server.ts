@@ -122,6 +122,7 @@ export class SyncServer {
       peer,
       common: NO_STAMP,
       contacts: undefined,
+      seen: [],
       met: commonUntil(this.context.storage.current.contacts ?? {}, [peer]),
       buried: [],
       dropped: 0,
@@ -279,6 +280,7 @@ export class SyncServer {
     session.theirHomes = new Set(message.homes);
     session.common = message.common ?? NO_STAMP;
     session.contacts = message.contacts;
+    session.seen = message.seen ?? [];
     session.buried.push(...(message.buried ?? []));
     if (!message.last) {
       if (message.next) this.tellPart(peer, session);
@@ -307,7 +309,7 @@ export class SyncServer {
     const replies = this.standingReplies(session);
     // The registry is merged last, because it declares that everything that a majority had there is here.
     if (!(await this.mergeAll(peer, session, registry))) return;
-    await this.term.merge([], replies);
+    await this.term.endMerge(replies, session.seen);
     if (this.sessions.get(peer) !== session) return;
     await this.install(peer, session);
   }
@@ -383,7 +385,8 @@ export class SyncServer {
     const { id, outbox } = session;
     const piece = outbox?.next();
     if (!outbox || !piece) return;
-    this.say(peer, session, { t: 'sync-install', session: id, ...piece, position: outbox.position });
+    const { position, seen } = outbox;
+    this.say(peer, session, { t: 'sync-install', session: id, ...piece, position, ...(piece.last && { seen }) });
   }
 
   private say(peer: string, { sequence }: Session, message: SyncMessage): void {

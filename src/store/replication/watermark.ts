@@ -2,12 +2,14 @@
  * How far deletions have been forgotten: the stamp up to which tombstones were collected, kept as a record of the
  * replicated state, so that every peer forgets the same ones. The sequencer moves it.
  *
- * A peer that was away longer brings objects whose deletion nobody remembers. What both sides knew when they last met,
- * and only one side has now, was deleted on the other since; what was written after they met is a side's own, and
- * stays.
+ * A peer that was away longer brings objects whose deletion nobody remembers. What a side has seen and no longer has
+ * was deleted there; what it has not seen is the other side's own, and stays. A side has seen the writes that its
+ * version vector lists (`seen-writes.ts`). The vector can be incomplete, so what was written well before the sides
+ * last met counts too.
  */
 import type { KubeObject } from '../../api/object.js';
 import { keyString, type ObjectKey } from '../object-store.js';
+import { hasSeen, type SeenWrites } from '../seen-writes.js';
 import { earlierStamp, laterStamp, NO_STAMP, peerTag, peerTagOf, stampMs, type Stamp } from '../stamp.js';
 
 export interface Watermark extends KubeObject {
@@ -74,6 +76,12 @@ export function seenUpTo(
   }
   return (written) => limits.get(peerTagOf(written)) ?? common;
 }
+
+/** Extends what the times of contact show by the writes that a side is known to have seen. */
+export const orListedIn =
+  (seen: SeenWrites, byContact: SeenUpTo): SeenUpTo =>
+  (written) =>
+    hasSeen(seen, written) ? laterStamp(written, byContact(written)) : byContact(written);
 
 /** Whether what one side has, and the other has not, was deleted there and the deletion forgotten. */
 export const wasForgotten = (version: Stamp, common: Stamp, collected: Stamp, hasTombstones: boolean): boolean =>

@@ -28,6 +28,12 @@ export const MUTATIONS: Readonly<Record<string, Mutation>> = {
     edits: [['  if (forgotten) {', '  if (forgotten) return plain();\n  if (forgotten) {']],
     foundBy: { seed: 13, problem: /^claim: .* it is gone/ },
   },
+  /** Only the times of contact say what a side has seen, so a claim from just before a partition comes back. */
+  'no-version-vector': {
+    file: 'src/store/seen-writes.ts',
+    edits: [['first <= stamp && stamp <= last', 'false']],
+    foundBy: { seed: 344069, problem: /^claim: .* it is gone/ },
+  },
   /** A claim that was created on both sides of a partition is merged field by field. */
   'mixed-incarnations': {
     file: 'src/store/crdt/incarnations.ts',

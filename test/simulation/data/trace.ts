@@ -41,7 +41,8 @@ export function tracer(sim: SimCluster): () => void {
       for (const kind of [NAMESPACES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, JOBS])
         for (const object of listAt(peer, kind as ResourceRef<Traced>))
           now.set(`${kind.resource}/${object.metadata.namespace ?? ''}/${object.metadata.name}`, summaryOf(object));
-      for (const { metadata, object, conflict } of conflictsIn(peer.replica))
+      // A witness holds the conflicts sealed.
+      for (const { metadata, object, conflict } of conflictsIn(peer.replica).filter((one) => !('sealed' in one)))
         now.set(`conflict ${metadata.name?.slice(0, 8)}`, `${object} ${conflict.path}`);
       const before = shown.get(peer.id) ?? now;
       shown.set(peer.id, now);
