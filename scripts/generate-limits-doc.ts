@@ -76,6 +76,7 @@ const ROWS: Record<string, Record<string, string>> = {
     'Earlier CAs': 'security/identity/peer-keys MAX_CHAIN',
   },
   store: {
+    'Terms in a version vector': 'store/seen-writes MAX_SEEN_TERMS',
     'Damaged stores': 'store/level-disk MAX_SET_ASIDE',
     'One object with': 'store/backup/backup-file MAX_SECTION_BYTES',
   },
