@@ -36,6 +36,7 @@ const ROWS: Record<string, Record<string, string>> = {
     'Links of a cluster': 'features/federation/links/description MAX_LINKS',
     'Namespaces offered': 'features/federation/links/description MAX_NAMESPACES',
     'Unused link tokens': 'features/federation/links/tokens MAX_TOKENS',
+    'Streams on one': 'features/federation/links/multiplexer MAX_STREAMS',
     'Exports of one': 'features/federation/services/exports MAX_EXPORTS',
     'Ports of an export': 'features/federation/services/exports MAX_PORTS',
     'Exported labels': 'features/federation/services/exports MAX_METADATA_LENGTH',
