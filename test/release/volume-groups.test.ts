@@ -66,6 +66,10 @@ describe('the claims of one pod', function () {
         volumeClaimTemplates: CLAIMS.map((name) => ({ metadata: { name }, spec })),
       },
     });
+    // The first copy is from before the pod's first write.
+    await eventually('a copy has writes', 120_000, () =>
+      Promise.any([1, 2, 3].map((host) => sh(host, `grep -c '' ${poolOf(host)}/copies/*.done/n`))),
+    );
   });
 
   it('are frozen for their snapshots without failing a command', async () => {
@@ -116,16 +120,30 @@ describe('the claims of one pod', function () {
     await cluster.allReady();
   });
 
-  it('leave a pool that hangs', async () => {
+  async function leavesHungPool(meanwhile?: (host: number) => Promise<void>): Promise<void> {
     const host = await copied();
     // Anything but a mount point would freeze the disk of this machine.
     await sh(host, `mountpoint -q ${poolOf(host)}; fsfreeze --freeze ${poolOf(host)}`);
     try {
+      await meanwhile?.(host);
       await continuesElsewhere(host);
     } finally {
       await sh(host, `fsfreeze --unfreeze ${poolOf(host)}`);
     }
-  });
+  }
+
+  it('leave a pool that hangs', () => leavesHungPool());
+
+  it('leave a pool that hangs while their writers are fenced', () =>
+    leavesHungPool(async (host) => {
+      const { pid, dataDir } = cluster.agent(host);
+      process.kill(pid, 'SIGSTOP');
+      try {
+        await eventually('the writers are fenced', 30_000, () => sh(host, `ls ${dataDir}/volumes/guard/*.lapsed`));
+      } finally {
+        process.kill(pid, 'SIGCONT');
+      }
+    }));
 
   it('are repaired from their copy when a byte rots at the writer', async () => {
     const host = await copied();

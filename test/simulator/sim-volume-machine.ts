@@ -79,6 +79,8 @@ export class VolumeMachine {
   runsSinceMs: number | undefined;
   /** These volumes are read-only, and a container that has one is frozen. */
   private readonly sealed = new Set<string>();
+  /** The guard's lists of frozen writers. A kill leaves them, and so does a renewal while the pool hangs. */
+  private readonly listed = new Set<string>();
   private readonly deadlines = new Map<string, Cancel>();
   private isPodHere = false;
   private isStarting = false;
@@ -146,9 +148,12 @@ export class VolumeMachine {
     const base = { clock, random, log: world.logOf(this), metrics: noMetrics, client: this.connect(clock) };
     const nodes = new Informer(base, NODES);
     const volumes = new Informer(base, PERSISTENTVOLUMES);
+    const poolAnswers = async () => {
+      while (this.isHung) await clock.sleep(1_000);
+    };
     const pause = async () => {
       await clock.sleep(this.delayMs());
-      while (this.isHung) await clock.sleep(1_000);
+      if (this.isHung) await poolAnswers();
     };
     const disk = this.openPool(pause);
     const integrity = new SimIntegrity(clock, (volume) =>
@@ -168,7 +173,11 @@ export class VolumeMachine {
           pause: (volume) => Promise.resolve(this.freeze(volume)),
           paused: () => Promise.resolve(this.isPaused ? [...this.sealed] : []),
           end: (volume) => pause().then(() => this.kill(volume)),
-          release: (volume) => Promise.resolve(this.deadlines.get(volume)?.()),
+          release: async (volume) => {
+            this.deadlines.get(volume)?.();
+            // The real guard seals a volume that has such a list.
+            if (this.listed.delete(volume)) await poolAnswers();
+          },
         },
         receipts: memoryReceipts(image.receipts),
         instance: { id: this.bootId, uptimeMs: () => world.clock.monotonicMs() - this.bootedMs },
@@ -260,6 +269,7 @@ export class VolumeMachine {
     this.deadlines.get(volume)?.();
     const { isPaused } = this;
     this.sealed.delete(volume);
+    if (!this.isHung) this.listed.delete(volume);
     if (isPaused && !this.isFrozen) this.world.onThawed(this);
     if (ms === Infinity) this.deadlines.delete(volume);
     else
@@ -271,6 +281,7 @@ export class VolumeMachine {
 
   private freeze(volume: string): void {
     if (this.runsSinceMs !== undefined && !this.isFrozen) this.world.onFenced(this, 'frozen');
+    if (this.runsSinceMs !== undefined) this.listed.add(volume);
     this.sealed.add(volume);
   }
 

@@ -198,7 +198,12 @@ export class HeldLease {
         throw error;
       }
       this.close();
-      await this.deps.onReleased(this.volume);
+      const unguarded = this.deps.onReleased(this.volume);
+      if (!this.isAbandoning) return unguarded;
+      // The guard makes a fenced volume read-only first, and a pool that hangs must not keep the pods here.
+      unguarded.catch((error: unknown) =>
+        this.deps.log.warn('failed to release the guard of a volume', { volume: this.volume, error: errorText(error) }),
+      );
     });
   }
 
