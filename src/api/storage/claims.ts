@@ -178,12 +178,31 @@ export function soundHomesOf(volume: DeepReadonly<PersistentVolume>): string[] {
   return nodesOfVolume(volume).filter((home) => !behind.includes(home) && !reports.get(home)?.fault);
 }
 
-/** The best nodes of which one is alive: sound, or else up to date but damaged, or else behind, or else any. */
-export function usableCopies(volume: DeepReadonly<PersistentVolume>, isAlive: (node: string) => boolean): string[] {
+/** The nodes that are sound, those that are up to date even if damaged, and those that have any data. */
+function ranksOf(volume: DeepReadonly<PersistentVolume>): readonly [string[], string[], string[]] {
   const [behind, reports] = [annotationOf(volume, BEHIND)?.split(',') ?? [], reportsOf(volume)];
   const having = nodesOfVolume(volume).filter((home) => (reports.get(home)?.fault ?? 'Damaged') === 'Damaged');
-  const ranks = [soundHomesOf(volume), having.filter((home) => !behind.includes(home)), having];
-  return ranks.find((homes) => homes.some(isAlive)) ?? nodesOfVolume(volume);
+  return [soundHomesOf(volume), having.filter((home) => !behind.includes(home)), having];
+}
+
+/** The best nodes of which one is alive: sound, or else up to date but damaged, or else behind, or else any. */
+export const usableCopies = (volume: DeepReadonly<PersistentVolume>, isAlive: (node: string) => boolean): string[] =>
+  ranksOf(volume).find((homes) => homes.some(isAlive)) ?? nodesOfVolume(volume);
+
+/**
+ * The nodes for a pod that needs all of these volumes. If no live node is among the {@link usableCopies} of each, a
+ * damaged copy will do: the sound one cannot help a pod that lacks its other volumes there.
+ */
+export function commonCopies(
+  volumes: readonly DeepReadonly<PersistentVolume>[],
+  isAlive: (node: string) => boolean,
+): string[] {
+  const inAll = (homesOf: (volume: DeepReadonly<PersistentVolume>) => string[]) => {
+    const [first = [], ...others] = volumes.map((volume) => new Set(homesOf(volume)));
+    return [...first].filter((home) => others.every((homes) => homes.has(home)));
+  };
+  const best = inAll((volume) => usableCopies(volume, isAlive));
+  return best.some(isAlive) ? best : inAll((volume) => [...usableCopies(volume, isAlive), ...ranksOf(volume)[1]]);
 }
 
 const storageOf = (amounts: Readonly<Record<string, string | number | undefined>> | undefined): Quantity =>

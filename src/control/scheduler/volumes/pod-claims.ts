@@ -12,6 +12,7 @@ import {
   ANNOTATION,
   annotationOf,
   claimNameOf,
+  commonCopies,
   COPIES,
   foreignClaimText,
   isFullyBound,
@@ -136,20 +137,22 @@ function hasCapacity(
   });
 }
 
+const hasCopies = (volume: PersistentVolume) => annotationOf(volume, COPIES) !== undefined;
+
 /** The nodes that reach all of these volumes, as one predicate read once. */
 export function reachOf(
   volumes: readonly PersistentVolume[],
   isAlive: (node: string) => boolean,
 ): NodePredicate | undefined {
-  const rules = volumes.flatMap((volume) => {
-    if (isSharedOverNfs(volume)) return [];
-    if (annotationOf(volume, COPIES) !== undefined) {
-      const homes = new Set(usableCopies(volume, isAlive));
-      return [[(node: SelectableNode) => homes.has(node.name)]];
-    }
-    const terms = volume.spec?.nodeAffinity?.required?.nodeSelectorTerms.map(compileNodeTerm);
-    return terms ? [terms] : [];
+  const unshared = volumes.filter((volume) => !isSharedOverNfs(volume));
+  const rules = unshared.flatMap((volume) => {
+    const terms = volume.spec?.nodeAffinity?.required?.nodeSelectorTerms;
+    return terms && !hasCopies(volume) ? [terms.map(compileNodeTerm)] : [];
   });
+  if (unshared.some(hasCopies)) {
+    const homes = new Set(commonCopies(unshared.filter(hasCopies), isAlive));
+    rules.push([(node) => homes.has(node.name)]);
+  }
   if (rules.length === 0) return undefined;
   return (node) => rules.every((terms) => terms.some((matches) => matches(node)));
 }
@@ -167,7 +170,7 @@ export function besideUsers(
   isAlive: (node: string) => boolean,
 ): ReadonlySet<string> | undefined {
   const ofReplicated = bound
-    .filter((volume) => annotationOf(volume, COPIES) !== undefined && !isSharedOverNfs(volume))
+    .filter((volume) => hasCopies(volume) && !isSharedOverNfs(volume))
     .map((volume) => {
       const copies = usableCopies(volume, isAlive);
       return usersOf(volume.spec?.claimRef?.name ?? '').filter((node) => copies.includes(node));
