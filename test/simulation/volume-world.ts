@@ -5,7 +5,7 @@
 import { LEASES, NODES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
 import { formatMaintenance, isShuttingDown, MAINTENANCE, SHUTTING_DOWN } from '../../src/api/skein/maintenance.js';
 import { isReady } from '../../src/api/readiness.js';
-import { COPIES, SKEIN_DRIVER, usableCopies } from '../../src/api/storage/claims.js';
+import { commonCopies, COPIES, SKEIN_DRIVER } from '../../src/api/storage/claims.js';
 import { copyStateOf, lastHolderOf } from '../../src/api/storage/current-copies.js';
 import { reportsOf } from '../../src/api/storage/holder-reports.js';
 import { followersOf } from '../../src/api/storage/lease-notes.js';
@@ -20,6 +20,7 @@ import {
   isIncomplete,
   leaseNameOf,
   VOLUME_RENEW_MS,
+  wasGivenUp,
 } from '../../src/node/volumes/replicated/lease-plan.js';
 import type { SnapshotNumber } from '../../src/node/volumes/replicated/snapshot-number.js';
 import { MemoryClient } from '../simulator/memory-client.js';
@@ -261,10 +262,8 @@ export class World implements VolumeWorld {
 
   private schedule(): string | undefined {
     const [pod] = this.api.all(PODS);
-    const homes = this.api.all(PERSISTENTVOLUMES).map((one) => usableCopies(one, (name) => this.isReady(name)));
-    const usable = this.peers.filter(
-      (name) => name !== this.shunned && homes.every((one) => one.includes(name)) && this.isReady(name),
-    );
+    const homes = commonCopies(this.api.all(PERSISTENTVOLUMES), (name) => this.isReady(name));
+    const usable = this.peers.filter((name) => name !== this.shunned && homes.includes(name) && this.isReady(name));
     const preferred = usable.filter((name) => name !== this.drained);
     if (pod) {
       const name = pod.spec?.nodeName ?? '';
@@ -317,6 +316,8 @@ export class World implements VolumeWorld {
     // A former holder may remove the annotation with which it was given up.
     if (lastHolderOf(lease) !== machine.name) return;
     const [before, holder] = [this.lastLeases.get(lease.metadata.name), lease.spec?.holderIdentity];
+    // So may its clone, which does not become the author of a release by that.
+    if (wasGivenUp(before) && wasGivenUp(lease)) return;
     this.lastLeases.set(lease.metadata.name, lease);
     this.lastAuthors.set(lease.metadata.name, machine);
     const isTakeOver = before && lastHolderOf(before) !== machine.name;
