@@ -44,6 +44,22 @@ describe('the two volumes of a pod', function () {
     assert.notDeepEqual(a.imageOf('wal').trash, []);
   });
 
+  it('complete an interrupted failover although the copy of the second is found damaged', async () => {
+    await found();
+    a.switchOff(false);
+    await until('the first is taken', () => followersOf(world.lease).length > 0);
+    b.killAgent();
+    b.imageOf('wal').isRotten = true;
+    boot(a);
+    await world.clock.run(30_000);
+    b.startAgent();
+    b.agent?.integrity.scrub(['wal']);
+    await world.clock.run(3_000);
+    // A repair comes before the takeover only now and then.
+    void b.agent?.replica.setAsideDamaged('wal', 'a');
+    await until('the pod runs on sound data', () => world.writer?.imageOf('wal').isRotten === false, 200_000);
+  });
+
   it('say after which instant writes were left behind', async () => {
     await found();
     const copiedAtMs = copyStateOf(world.volume, world.lease, () => true)?.copiedAtMs.get('b') ?? 0;
@@ -81,6 +97,18 @@ describe('the two volumes of a pod', function () {
       await runsOn(b);
     });
   }
+
+  it('leave a pool that hangs while their writers are fenced', async () => {
+    await found();
+    world.note('hung pool');
+    a.isHung = true;
+    // Without a majority, no other node takes over meanwhile.
+    a.isCutOff = b.isCutOff = c.isCutOff = true;
+    await until('the writers are frozen', () => a.isPaused);
+    a.isCutOff = b.isCutOff = c.isCutOff = false;
+    await runsOn(b);
+    assert.ok(world.tally.has('VolumePoolFailed'));
+  });
 
   it('stay on a pool that hangs for less than a minute', async () => {
     await found();

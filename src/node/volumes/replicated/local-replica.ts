@@ -135,12 +135,17 @@ export class LocalReplica {
   }
 
   private isExpected(volume: string, lease: Lease | undefined): boolean {
-    const { leaseOf } = this.deps.leases();
-    const [present, leader] = [this.deps.volumes.get('', volume), leaderOf(volume, leaseOf)];
-    // The group has failed over to the instant that is here.
-    if (leader !== undefined && lastHolderOf(leaseOf(leader)) === this.node) return false;
+    if (this.isFailingOver(volume)) return false;
+    const present = this.deps.volumes.get('', volume);
     // Names without a Lease are those of users' snapshots. What has arrived of a deleted volume would stay for ever.
     return present ? !isBeingReclaimed(present) : lease === undefined;
+  }
+
+  /** Whether the volume's group has failed over to the instant that is here. No other copy can stand in for that. */
+  private isFailingOver(volume: string): boolean {
+    const { leaseOf } = this.deps.leases();
+    const leader = leaderOf(volume, leaseOf);
+    return leader !== undefined && lastHolderOf(leaseOf(leader)) === this.node;
   }
 
   /** Moves a damaged copy to the trash, so that the next is no difference from it. */
@@ -164,7 +169,7 @@ export class LocalReplica {
     const own = newestOf(await disk.list(volume));
     const theirs = newestOf(await withTimeout(clock, ASK_MS, (signal) => transport.list(writer, volume, signal)));
     if (!own || !theirs || compareNumbers(theirs, own) < 0) return false;
-    return this.deps.leases().unlessMine(volume, async () => {
+    return this.unlessWanted(volume, async () => {
       const numbers = await disk.list(volume);
       const newest = newestOf(numbers);
       if (!newest) return;
@@ -175,6 +180,21 @@ export class LocalReplica {
       await disk.removeSnapshot(volume, newest, disposal);
       this.removals.set(volume, (this.removals.get(volume) ?? 0) + 1);
     });
+  }
+
+  /** Does the work, and says so, unless this node has taken the volume or its group. It takes neither meanwhile. */
+  private async unlessWanted(volume: string, work: () => Promise<void>): Promise<boolean> {
+    const leases = this.deps.leases();
+    const group = [...new Set([volume, ...siblingsOf(volume, leases.leaseOf)])].sort();
+    let isDone = false;
+    const lockFrom = async (at: number): Promise<void> => {
+      const next = group[at];
+      if (next === volume) await leases.unlessMine(next, () => lockFrom(at + 1));
+      else if (next !== undefined) await leases.unlessHeld(next, () => lockFrom(at + 1));
+      else if (!this.isFailingOver(volume)) isDone = await work().then(() => true);
+    };
+    await lockFrom(0);
+    return isDone;
   }
 
   /**
