@@ -27,6 +27,7 @@ import { leaderOf, siblingsOf } from './groups.js';
 import type { OnDisk } from './held-lease.js';
 import {
   finalSnapshotOf,
+  isIncomplete,
   isMissing,
   isRolledBack,
   lastHolderOf,
@@ -83,7 +84,8 @@ export function lostVolumes(deps: LostVolumesDeps, node: string): Controller {
     onUpsert: (lease, previous) => {
       const name = volumeOfLease(lease.metadata.name);
       if (name === undefined) return;
-      const isInDoubt = lastHolderOf(lease) === node && !leases.holding().has(name);
+      // The event of a release can come before its response, while the Lease still counts as held.
+      const isInDoubt = lastHolderOf(lease) === node && (isIncomplete(lease) || !leases.holding().has(name));
       if (lastHolderOf(previous) !== lastHolderOf(lease) || isInDoubt || isGivenUp(lease, node))
         controller.queue.add(name);
     },
@@ -98,7 +100,10 @@ async function reconcile(deps: LostVolumesDeps, node: string, name: string): Pro
   const volume = deps.volumes.get('', name);
   if (!lease || !volume) return;
   const isNamed = lastHolderOf(lease) === node;
-  const resume = async () => ({ requeueAfterMs: (await deps.leases.resume(name, false)) ? SOON_MS : LOOK_MS });
+  const resume = async () => {
+    const isOpen = (await deps.leases.resume(name, false)) !== undefined || isIncomplete(lease);
+    return { requeueAfterMs: isOpen ? SOON_MS : LOOK_MS };
+  };
   // After a reboot, only its holder can release the Lease of a driver's volume.
   if (volume.spec?.csi?.driver !== SKEIN_DRIVER) return isNamed ? resume() : undefined;
   if (isBeingReclaimed(volume)) return;
