@@ -1,12 +1,13 @@
 /** Faults of disks that last. The random histories end every fault, so they cannot show that nobody waits for that. */
 import assert from 'node:assert/strict';
-import { PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
+import { LEASES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { copyStateOf } from '../../src/api/storage/current-copies.js';
 import { followersOf, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
+import { isIncomplete } from '../../src/node/volumes/replicated/lease-plan.js';
 import { MOVED_LOOK_MS } from '../../src/node/volumes/replicated/moved-copies.js';
 import { ADOPT_MS } from '../../src/node/volumes/replicated/repair-plan.js';
-import { includes } from '../simulator/sim-snapshot-disk.js';
+import { includes, type Content } from '../simulator/sim-snapshot-disk.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { World } from './volume-world.js';
 
@@ -108,6 +109,26 @@ describe('the two volumes of a pod', function () {
     a.isCutOff = b.isCutOff = c.isCutOff = false;
     await runsOn(b);
     assert.ok(world.tally.has('VolumePoolFailed'));
+  });
+
+  it('leave a pool that hangs as their first copy after a failover arrives', async () => {
+    await found();
+    world.note('hung pool');
+    a.switchOff(false);
+    await until('the copy has arrived', () => c.image.snapshots.size > 0);
+    b.isHung = true;
+    await runsOn(c);
+  });
+
+  it('return to a pool that recovers before another node has taken them', async () => {
+    await found();
+    world.note('hung pool');
+    a.isHung = true;
+    world.isScaledUp = false;
+    await until('one is abandoned', () => world.api.all(LEASES).some(isIncomplete));
+    a.isHung = false;
+    await until('its last writes are copied', () => b.image.has(a.image.volume as Content), 30_000);
+    await until('it is handed over', () => !world.api.all(LEASES).some(isIncomplete), 30_000);
   });
 
   it('stay on a pool that hangs for less than a minute', async () => {
