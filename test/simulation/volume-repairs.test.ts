@@ -120,6 +120,15 @@ describe('the two volumes of a pod', function () {
     await runsOn(c);
   });
 
+  it('have their new copy noted for both, although their pool hangs as the first is noted', async () => {
+    await found();
+    b.switchOff(false);
+    await until('one is noted', () => homes().includes('a,c'));
+    a.isHung = true;
+    await world.clock.run(1_000);
+    assert.deepEqual(homes(), ['a,c', 'a,c']);
+  });
+
   it('return to a pool that recovers before another node has taken them', async () => {
     await found();
     world.note('hung pool');

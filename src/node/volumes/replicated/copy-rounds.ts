@@ -122,19 +122,19 @@ export class CopyRounds {
       const following = plan.targets.filter((target) => part.tracker.follows(target));
       return { part, following, others: (isLast ? lastCopiesAfter : copiesAfter)(homes.planOf(part, plan), following) };
     });
-    try {
-      for (const { part, following, others } of outcomes) {
-        const { state, number } = part;
-        state.quiet = isQuiet ? { number, targets: reached, sinceMs: began } : undefined;
-        if (reached.length === 0) state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
-        // Where the copies are is for the next holder to say.
-        if (isHolder()) await homes.note(state.object, others, isLast || reached.length > 0 ? reached : following);
-        if (leaving.includes(state) && reached.length === 0 && others.length > 0) this.deps.finals.owe(part);
-      }
-    } finally {
-      // The pool may have failed by now, and a pod can leave it only for a copy that has been noted.
-      for (const { part, others } of outcomes) await this.prune(part, others, plan.targets);
-    }
+    // Until all members are noted, they may have no listed copy in common. So none waits for another.
+    const notes = outcomes.map(async ({ part, following, others }) => {
+      const { state, number } = part;
+      state.quiet = isQuiet ? { number, targets: reached, sinceMs: began } : undefined;
+      if (reached.length === 0) state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
+      // Where the copies are is for the next holder to say.
+      if (isHolder()) await homes.note(state.object, others, isLast || reached.length > 0 ? reached : following);
+      if (leaving.includes(state) && reached.length === 0 && others.length > 0) this.deps.finals.owe(part);
+    });
+    await Promise.allSettled(notes);
+    // The pool may have failed by now, and a pod can leave it only for a copy that has been noted.
+    for (const { part, others } of outcomes) await this.prune(part, others, plan.targets);
+    await Promise.all(notes);
     if (!isHolder() || (reached.length === 0 && (!isLast || awaited.length > 0))) return;
     if (isLast || isSplitting) await this.part(round, parts);
   }
