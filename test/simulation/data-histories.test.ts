@@ -64,6 +64,10 @@ describe('data histories', function () {
   it(`keep them intact through promotions and demotions in ${roleCount} histories`, () =>
     check(runRoleHistory, 'r', roleCount, ROLE_COVERAGE));
 
+  it('finish a demotion whose machine loses power before it has joined as a worker', async () => {
+    assert.deepEqual((await runRoleHistory(20596047)).problems, [], 'SEED=r20596047');
+  });
+
   it(`keep passwords with their volumes, and what a salvage has left, in ${doubtCount} histories`, () =>
     check(runDoubtHistory, 'd', doubtCount, { 'rival-passwords': 20, 'lost-in-salvage': 6 }));
 });

@@ -121,7 +121,8 @@ export async function repair(world: World): Promise<void> {
   world.startWorkers();
   // A demotion may take a peer off the list meanwhile.
   const peers = [...cluster.sim.peers];
-  for (const peer of peers) if (!peer.isUp && !peer.removed) await world.startPeer(peer);
+  const isWanted = (peer: SimPeer) => !peer.removed || world.roles?.isPrepared(peer) === true;
+  for (const peer of peers) if (!peer.isUp && isWanted(peer)) await world.startPeer(peer);
   ledger.update();
 }
 

@@ -81,6 +81,11 @@ export class RoleChanges {
     };
   }
 
+  /** Whether the machine has saved a token. It is switched on again even if it has learned of its removal. */
+  isPrepared(machine: Machine): boolean {
+    return machine === this.prepared;
+  }
+
   /** Switches the machine on, and returns true, if it has a saved token. Its start is then part of the role change. */
   takesStart(machine: Machine): boolean {
     const { cluster } = this.world;
