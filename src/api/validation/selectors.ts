@@ -1,4 +1,5 @@
 /** Rules of label selectors and resource amounts, shared by many kinds. */
+import { ownValue } from '../../base/own-value.js';
 import { dns1123Subdomain, labelValue, qualifiedName } from '../names.js';
 import type { DeepReadonly, LabelSelector } from '../object.js';
 import { parseQuantity, QuantityError } from '../quantity.js';
@@ -107,7 +108,7 @@ export function validateResources(
     const amount = requests[name] ?? '0';
     validateAmount(errors, `${field}.requests`, name, amount);
     pages ||= name.startsWith('hugepages-');
-    const limit = limits?.[name];
+    const limit = ownValue(limits, name);
     const exact = isExtended(name) || name.startsWith('hugepages-');
     if (limit === undefined) {
       if (exact) errors.required(`${field}.limits`, 'Limit must be set for non overcommitable resources');

@@ -2,6 +2,7 @@
  * Which of some pods are protected from going all at once: by their PodDisruptionBudgets, or because the API does not
  * let them go. For one plan: budgets are read once.
  */
+import { ownValue } from '../../base/own-value.js';
 import type { PodDisruptionBudget } from '../../api/types/policy-v1.js';
 import type { PodInfo } from './pod-info.js';
 import { compileLabelSelector, type LabelPredicate } from './selectors.js';
@@ -29,7 +30,7 @@ export class BudgetCheck {
     for (const pod of pods) {
       let violates = this.isHeld(pod);
       for (const budget of this.of(pod.namespace)) {
-        if (!budget.matches(pod.labels) || budget.disrupted[pod.pod.metadata.name] !== undefined) continue;
+        if (!budget.matches(pod.labels) || ownValue(budget.disrupted, pod.pod.metadata.name) !== undefined) continue;
         const rest = (left.get(budget) ?? budget.allowed) - 1;
         left.set(budget, rest);
         violates ||= rest < 0;

@@ -9,7 +9,8 @@ import type { LabelMap } from './selectors.js';
 export const ZONE = 'topology.kubernetes.io/zone';
 
 const NO_TAINTS: readonly Taint[] = Object.freeze([]);
-const NO_LABELS: LabelMap = Object.freeze({});
+/** A pod's topology key can be `constructor`. */
+const withoutPrototype = (labels?: LabelMap) => Object.setPrototypeOf({ ...labels }, null) as LabelMap;
 
 /** What the pods of one priority take together. */
 interface Load {
@@ -20,7 +21,7 @@ interface Load {
 export class NodeInfo extends NodeAmounts implements Room {
   /** Absent while only pods on this node are known (or after the node was deleted under them). */
   node: Node | undefined;
-  labels: LabelMap = NO_LABELS;
+  labels = withoutPrototype();
   taints: readonly Taint[] = NO_TAINTS;
   hasZone = false;
   unschedulable = false;
@@ -41,7 +42,7 @@ export class NodeInfo extends NodeAmounts implements Room {
 
   setNode(node: Node | undefined): void {
     this.node = node;
-    this.labels = node?.metadata.labels ?? NO_LABELS;
+    this.labels = withoutPrototype(node?.metadata.labels);
     this.taints = node?.spec?.taints?.length ? node.spec.taints : NO_TAINTS;
     this.hasZone = this.labels[ZONE] !== undefined;
     this.unschedulable = node?.spec?.unschedulable === true;

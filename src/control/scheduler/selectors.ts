@@ -1,4 +1,5 @@
 /** Label selectors compiled to predicates, so that a pod's rules are read once and applied to many nodes. */
+import { ownValue } from '../../base/own-value.js';
 import { allOf, compileRequirement, type LabelMap, type LabelPredicate } from '../../api/selectors/node.js';
 import type { LabelSelector } from '../../api/types/meta-v1.js';
 import type { NodeSelectorRequirement } from '../../api/types/core-v1.js';
@@ -35,7 +36,7 @@ export function narrowSelector(
 ): LabelSelector | undefined {
   // The API server merges them when it creates a pod; earlier releases did not.
   const merged = new Set(keys && selector?.matchExpressions?.map(({ key }) => key));
-  const present = (keys ?? []).filter((key) => labels[key] !== undefined && !merged.has(key));
+  const present = (keys ?? []).filter((key) => ownValue(labels, key) !== undefined && !merged.has(key));
   if (!selector || present.length === 0) return selector;
   return {
     ...selector,

@@ -1,4 +1,5 @@
 /** RuntimeClass: a pod's class must exist; its overhead and its rules of placement become the pod's. */
+import { ownValue } from '../../base/own-value.js';
 import { forbidden } from '../../api/errors.js';
 import { semanticEqual } from '../../api/strategy/equality.js';
 import type { Pod, PodSpec } from '../../api/types/core-v1.js';
@@ -55,7 +56,7 @@ function setOverhead(name: string, spec: PodSpec, { overhead }: RuntimeClass): v
 
 function setPlacement(name: string, spec: PodSpec, { scheduling }: RuntimeClass): void {
   for (const [key, value] of Object.entries(scheduling?.nodeSelector ?? {})) {
-    const own = spec.nodeSelector?.[key];
+    const own = ownValue(spec.nodeSelector, key);
     if (own !== undefined && own !== value) {
       throw refuse(
         name,

@@ -1,4 +1,5 @@
 /** The status of a PodDisruptionBudget. Pure; after Kubernetes' documentation of `policy/v1`. */
+import { ownValue } from '../../../base/own-value.js';
 import { isReady } from '../../../api/readiness.js';
 import { remainingMs } from '../../../base/clock.js';
 import { withCondition } from '../../../api/conditions.js';
@@ -43,7 +44,7 @@ export function planBudget({ budget, pods, scale, nowMs }: BudgetInput): BudgetP
   let recheckInMs: number | undefined;
   for (const pod of pods) {
     const { name, deletionTimestamp } = pod.metadata;
-    const since = deletionTimestamp ? undefined : budget.status?.disruptedPods?.[name];
+    const since = deletionTimestamp ? undefined : ownValue(budget.status?.disruptedPods, name);
     if (since === undefined) continue;
     const left = remainingMs(Date.parse(since), DISRUPTION_TIMEOUT_MS, nowMs);
     if (left === 0) {
@@ -54,7 +55,7 @@ export function planBudget({ budget, pods, scale, nowMs }: BudgetInput): BudgetP
     recheckInMs = Math.min(recheckInMs ?? left + 1, left + 1);
   }
   const currentHealthy = pods.filter(
-    (pod) => !pod.metadata.deletionTimestamp && disrupted[pod.metadata.name] === undefined && isReady(pod),
+    (pod) => !pod.metadata.deletionTimestamp && !Object.hasOwn(disrupted, pod.metadata.name) && isReady(pod),
   ).length;
   const disruptionsAllowed = expectedPods > 0 ? Math.max(0, currentHealthy - desiredHealthy) : 0;
   const observedGeneration = budget.metadata.generation ?? 0;

@@ -1,4 +1,5 @@
 /** Which pods of an autoscaled workload count, and how. Pure; after upstream's replica calculator. */
+import { ownValue } from '../../../base/own-value.js';
 import type { DeepReadonly, Stored } from '../../../api/object.js';
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';
@@ -75,7 +76,7 @@ export function requestsOf(
         (one) => container === '' || one.name === container,
       );
       const requests = counted.map((one) => {
-        const request = one.resources?.requests?.[resource];
+        const request = ownValue(one.resources?.requests, resource);
         if (request !== undefined) return parseQuantity(request).milliValue;
         throw new MetricsError(`missing request for ${resource} in container ${one.name} of Pod ${name}`);
       });

@@ -249,6 +249,12 @@ const INVALID: readonly Case[] = [
   ],
   [
     '/v1/pods',
+    (o) => (o.spec.containers[0].resources = { limits: { cpu: '1' }, requests: { constructor: '1' } }),
+    'spec.containers[0].resources.requests[constructor]: Invalid value: "constructor": must be a standard resource type or fully qualified',
+    'spec.containers[0].resources.requests[constructor]: Invalid value: "constructor": must be a standard resource for containers',
+  ],
+  [
+    '/v1/pods',
     (o) =>
       (o.spec.securityContext = { runAsUser: -1, sysctls: [{ name: 'a b' }], seccompProfile: { type: 'Localhost' } }),
     'spec.securityContext.runAsUser: Invalid value: -1: must be between 0 and 2147483647, inclusive',

@@ -301,6 +301,13 @@ describe('what keeps a pod from a node', () => {
         labels,
       );
 
+    it('takes `constructor` for a label like any other', () => {
+      assert.deepEqual(zoned().fit(constrained('p', { topologyKey: 'constructor' })), []);
+      const cluster = zoned();
+      cluster.put('a1', pod('first', {}, {}, { app: 'web' }));
+      assert.deepEqual(cluster.fit(constrained('p', { matchLabelKeys: ['constructor'] })), ['b1']);
+    });
+
     it('holds the domains within its skew and leaves out nodes without the topology', () => {
       const cluster = zoned();
       assert.deepEqual(cluster.fit(constrained('p')), ['a1', 'b1']);

@@ -37,6 +37,15 @@ describe('disruption controller', () => {
     assert.deepEqual([status?.currentHealthy, status?.desiredHealthy, status?.disruptionsAllowed], [4, 3, 1]);
   });
 
+  it('counts a pod named constructor as healthy', async () => {
+    await h.run(disruptionController(h));
+    const metadata = { namespace: 'ns', name: 'constructor', labels: { app: 'web' } };
+    await runPod(h, await h.client.create(PODS, { metadata, spec: { containers: [] } }), true);
+    await h.client.create(PODDISRUPTIONBUDGETS, budget({ minAvailable: 0 }));
+    await h.clock.advance(100);
+    assert.equal((await statusOf(h))?.disruptionsAllowed, 1);
+  });
+
   it('says why it cannot be worked out, allows nothing meanwhile, and leaves unmanaged pods out', async () => {
     await h.run(disruptionController(h));
     const pod = (name: string, owner?: string): Pod => ({
