@@ -68,6 +68,10 @@ describe('data histories', function () {
     assert.deepEqual((await runRoleHistory(20596047)).problems, [], 'SEED=r20596047');
   });
 
+  it('lose no write to a demoted peer that was frozen during its removal', async () => {
+    assert.deepEqual((await runRoleHistory(20596086)).problems, [], 'SEED=r20596086');
+  });
+
   it(`keep passwords with their volumes, and what a salvage has left, in ${doubtCount} histories`, () =>
     check(runDoubtHistory, 'd', doubtCount, { 'rival-passwords': 20, 'lost-in-salvage': 6 }));
 });

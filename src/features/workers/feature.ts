@@ -118,6 +118,7 @@ export function createWorkers(
     if (!peers().some(({ id, liveness }) => id !== peerMesh.selfId && liveness === 'alive'))
       throw conflict({ group: 'skein.dev', resource: 'peers' }, nodeName, 'no other full peer is running');
     await prepareDemotion(config.dataDir, token);
+    replica.expectRemoval();
     cancels.push(base.clock.timer(DEMOTION_MS, () => parts.onFailure(new RoleChange('worker'))));
   }
 

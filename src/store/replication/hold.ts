@@ -20,6 +20,8 @@ export class Hold {
   private awakeMs = -Infinity;
   /** When this peer last had to wait for others; monotonic milliseconds. */
   heldMs = -Infinity;
+  /** This peer expects to be removed, after which no peer would accept what it has written alone. */
+  isLeaving = false;
 
   constructor(private readonly context: ReplicaContext) {}
 
@@ -42,6 +44,7 @@ export class Hold {
   permits(group: readonly string[], registry = this.registry): boolean {
     const { context } = this;
     const { holdMs } = context.options;
+    if (this.isLeaving) return isQuorum(registry, group) || this.isBeingRemoved;
     if (holdMs === 0 || this.isAlone || !registry || isQuorum(registry, group)) return true;
     if (registry.peers.every(({ id }) => group.includes(id) || context.isStopped(id))) return true;
     if (this.isBeingRemoved) return true;

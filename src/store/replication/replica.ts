@@ -229,6 +229,11 @@ export class Replica implements Service, ObjectStore {
     return this.electionState.mode;
   }
 
+  /** Until its next start, this peer serves requests only with a quorum: it may not hear of its removal. */
+  expectRemoval(): void {
+    this.electionState.hold.isLeaving = true;
+  }
+
   /** The cluster's registered peers, as this peer knows them; undefined before it knows any. */
   get registry(): PeerRegistry | undefined {
     return this.get(REGISTRY_OBJECT) as PeerRegistry | undefined;

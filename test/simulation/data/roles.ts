@@ -160,6 +160,7 @@ export class RoleChanges {
     if (!token || !peer.life || peer.disk.isFull || !isReached || aliveAt(peer).length < 2) return;
     this.prepared = ledger.changing = peer;
     ledger.restarting = peer.id;
+    peer.replica.expectRemoval();
     peer.life.clock.timer(DEMOTION_MS, () => peer.crash());
     const remove = () => this.call(at, (api) => api.removePeer(peer.peerId));
     const removal = remove().then((answer) => (this.repeatRemoval = answer === undefined ? remove : undefined));
