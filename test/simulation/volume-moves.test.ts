@@ -4,7 +4,7 @@ import { LEASES, NODES, PERSISTENTVOLUMES } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { REPLACE_MS } from '../../src/node/volumes/replicated/copy-plan.js';
 import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf } from '../../src/node/volumes/replicated/lease-plan.js';
-import { GIVE_UP } from '../../src/node/volumes/replicated/lost-volumes.js';
+import { GIVE_UP } from '../../src/api/storage/lease-notes.js';
 import { DiskImage, type Content } from '../simulator/sim-snapshot-disk.js';
 import type { VolumeMachine } from '../simulator/sim-volume-machine.js';
 import { World } from './volume-world.js';

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { LEASES, PERSISTENTVOLUMES, PODS } from '../../src/api/resource.js';
 import { nodesOfVolume } from '../../src/api/storage/claims.js';
 import { copyStateOf } from '../../src/api/storage/current-copies.js';
-import { followersOf, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
-import { isIncomplete } from '../../src/node/volumes/replicated/lease-plan.js';
+import { followersOf, GIVE_UP, LEFT_BEHIND } from '../../src/api/storage/lease-notes.js';
+import { isIncomplete, LEASE_NAMESPACE, leaseNameOf } from '../../src/node/volumes/replicated/lease-plan.js';
 import { MOVED_LOOK_MS } from '../../src/node/volumes/replicated/moved-copies.js';
 import { ADOPT_MS } from '../../src/node/volumes/replicated/repair-plan.js';
 import { includes, type Content } from '../simulator/sim-snapshot-disk.js';
@@ -60,6 +60,28 @@ describe('the two volumes of a pod', function () {
     void b.agent?.replica.setAsideDamaged('wal', 'a');
     await until('the pod runs on sound data', () => world.writer?.imageOf('wal').isRotten === false, 200_000);
   });
+
+  for (const [lost, kept] of [
+    ['wal', 'data'],
+    ['data', 'wal'],
+  ] as const) {
+    it(`go back together on an old disk if only ${kept} has a newer copy`, async () => {
+      await found();
+      const old = a.image.copy();
+      await world.clock.run(20_000);
+      a.switchOff(true);
+      b.imageOf(lost).snapshots.clear();
+      a.image = old;
+      boot(a);
+      await world.clock.run(60_000);
+      assert.equal(world.writer, undefined);
+      for (const name of [lost, kept]) {
+        const metadata = { annotations: { [GIVE_UP]: 'a' } };
+        await world.api.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(name), 'merge', { metadata });
+      }
+      await runsOn(a);
+    });
+  }
 
   it('say after which instant writes were left behind', async () => {
     await found();

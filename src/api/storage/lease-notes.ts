@@ -11,10 +11,12 @@ export const FOLLOWERS = 'volumes.skein.dev/followers';
 export const COPIED_AT = 'volumes.skein.dev/copied-at';
 /** A sentence on what the failover that began this tenure left behind. */
 export const LEFT_BEHIND = 'volumes.skein.dev/left-behind';
+/** Set by the user to name the node whose data is no longer waited for. */
+export const GIVE_UP = 'volumes.skein.dev/give-up';
 
 /** An empty value removes a note. */
 export type LeaseNotes = Partial<
-  Record<typeof GROUP | typeof FOLLOWERS | typeof COPIED_AT | typeof LEFT_BEHIND, string>
+  Record<typeof GROUP | typeof FOLLOWERS | typeof COPIED_AT | typeof LEFT_BEHIND | typeof GIVE_UP, string>
 >;
 
 export const MAX_GROUP = 32;

@@ -15,6 +15,7 @@ import { errorText } from '../../../base/log.js';
 import type { Stored } from '../../../api/object.js';
 import { LEASES, PERSISTENTVOLUMES } from '../../../api/resource.js';
 import { annotationOf, BEHIND, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { GIVE_UP } from '../../../api/storage/lease-notes.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
@@ -55,8 +56,6 @@ export interface LostVolumesDeps extends ControllerDeps {
   readonly local: (volume: string) => Promise<OnDisk>;
 }
 
-/** Set by the user to name the node whose data is no longer waited for. */
-export const GIVE_UP = 'volumes.skein.dev/give-up';
 /** The interval at which volumes are checked and the Event is repeated, in milliseconds. */
 const LOOK_MS = 5 * 60_000;
 /** The requeue delay while a change is imminent. */

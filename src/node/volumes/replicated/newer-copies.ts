@@ -3,7 +3,7 @@ import { isReady } from '../../../api/readiness.js';
 import type { Node } from '../../../api/types/core-v1.js';
 import { withTimeout, type Clock } from '../../../base/clock.js';
 import type { Lister } from '../../../client/informer.js';
-import type { SnapshotSet } from './groups.js';
+import type { Member, SnapshotSet } from './groups.js';
 import { descendsFrom, type Lineage } from './lineage.js';
 import type { ReplicaDisk } from './replica-disk.js';
 import { compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
@@ -14,7 +14,7 @@ export const ASK_MS = 10_000;
 
 interface Deps {
   readonly clock: Clock;
-  readonly disk: Pick<ReplicaDisk, 'list'>;
+  readonly disk: Pick<ReplicaDisk, 'list' | 'hasVolume'>;
   readonly nodes: Lister<Node>;
   readonly transport: CopyTransport;
 }
@@ -26,36 +26,51 @@ interface Wanted {
   readonly isCopy?: boolean;
 }
 
+async function ask({ clock, transport }: Deps, home: string, { volume, lineage }: Wanted) {
+  const isAncestor = (one: SnapshotNumber) => lineage.length === 0 || descendsFrom(lineage, { ...one, id: '' });
+  const numbers = await withTimeout(clock, ASK_MS, (signal) => transport.list(home, volume, signal));
+  return { ancestor: newestOf(numbers.filter(isAncestor)), newest: newestOf(numbers) };
+}
+
+/** What to fetch of the siblings from `home`. Undefined if one of them would stay at another instant. */
+async function siblingsAt(deps: Deps, home: string, siblings: readonly Wanted[]): Promise<Member[] | undefined> {
+  const members: Member[] = [];
+  const answers = await Promise.all(siblings.map(async (one) => ({ ...one, ...(await ask(deps, home, one)) })));
+  for (const { volume, isCopy, ancestor, newest } of answers) {
+    const here = newestOf(await deps.disk.list(volume));
+    if (!newest) {
+      if (here || (await deps.disk.hasVolume(volume))) return undefined;
+      continue;
+    }
+    // A sibling that was released earlier has no part in the later rounds.
+    if (here && compareNumbers(here, newest) === 0) continue;
+    if (isCopy && here && compareNumbers(here, ancestor ?? newest) >= 0) continue;
+    // That sibling has continued from another instant.
+    if (!ancestor) return undefined;
+    members.push({ volume, number: ancestor });
+  }
+  return members;
+}
+
 /**
- * Returns the ready machine with the newest ancestor of a volume, and what it has of the whole group. Only the
- * snapshots of one machine are known to be of one instant. Throws if a machine does not respond.
+ * Of the ready machines that have a volume's whole group, returns the one with the newest ancestor of the volume, and
+ * what to fetch there. Only the snapshots of one machine are known to be of one instant. Throws if a machine does not
+ * respond.
  */
 export async function findNewestSet(
-  { clock, disk, nodes, transport }: Deps,
+  deps: Deps,
   homes: readonly string[],
   own: Wanted,
   siblings: readonly Wanted[],
 ): Promise<{ readonly home: string; readonly set: SnapshotSet } | undefined> {
-  const ask = async (home: string, { volume, lineage, isCopy }: Wanted) => {
-    const isAncestor = (one: SnapshotNumber) => lineage.length === 0 || descendsFrom(lineage, { ...one, id: '' });
-    const numbers = await withTimeout(clock, ASK_MS, (signal) => transport.list(home, volume, signal));
-    return { home, volume, isCopy, number: newestOf(numbers.filter(isAncestor)), newest: newestOf(numbers) };
-  };
-  const ready = homes.filter((home) => isReady(nodes.get('', home)));
-  const best = (await Promise.all(ready.map((home) => ask(home, own))))
-    .flatMap(({ home, number }) => (number ? { home, number } : []))
-    .sort((a, b) => compareNumbers(a.number, b.number))
-    .at(-1);
-  if (!best) return undefined;
-  const set = [{ volume: own.volume, number: best.number }];
-  for (const { volume, isCopy, number, newest } of await Promise.all(siblings.map((one) => ask(best.home, one)))) {
-    const here = newestOf(await disk.list(volume));
-    // A sibling that was released earlier has no part in the later rounds.
-    if (!newest || (here && compareNumbers(here, newest) === 0)) continue;
-    if (isCopy && here && compareNumbers(here, number ?? newest) >= 0) continue;
-    // That sibling has continued from another instant.
-    if (!number) return undefined;
-    set.push({ volume, number });
+  const ready = homes.filter((home) => isReady(deps.nodes.get('', home)));
+  const sources = (await Promise.all(ready.map(async (home) => ({ home, ...(await ask(deps, home, own)) }))))
+    .flatMap(({ home, ancestor }) => (ancestor ? { home, number: ancestor } : []))
+    .sort((a, b) => compareNumbers(a.number, b.number));
+  for (const { home, number } of sources.reverse()) {
+    const rest = await siblingsAt(deps, home, siblings);
+    if (rest)
+      return { home, set: [{ volume: own.volume, number }, ...rest].sort((a, b) => (a.volume < b.volume ? -1 : 1)) };
   }
-  return { home: best.home, set: set.sort((a, b) => (a.volume < b.volume ? -1 : 1)) };
+  return undefined;
 }

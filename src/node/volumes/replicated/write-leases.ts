@@ -8,7 +8,7 @@ import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix, type Random } from '../../../base/random.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
-import { COPIED_AT, FOLLOWERS, LEFT_BEHIND, type LeaseNotes } from '../../../api/storage/lease-notes.js';
+import { COPIED_AT, FOLLOWERS, GIVE_UP, LEFT_BEHIND, type LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
 import { VolumeError } from '../volume-error.js';
@@ -307,7 +307,8 @@ export class WriteLeases implements Service {
     const demanded = !local.isShared && this.deps.mayBeCutShort?.(volume) ? { term: term + 1, count: 0 } : least;
     const isReturn = (lastHolderOf(lease) ?? this.node) === this.node;
     const left = lease && !isReturn && least?.term === term ? leftBehind(lease, this.node) : '';
-    const notes = { [FOLLOWERS]: followers.join(), ...(isReturn ? {} : { [COPIED_AT]: '', [LEFT_BEHIND]: left }) };
+    const moved = isReturn ? {} : { [COPIED_AT]: '', [LEFT_BEHIND]: left };
+    const notes = { [FOLLOWERS]: followers.join(), [GIVE_UP]: '', ...moved };
     const written = await this.writer.hold(volume, lease, { term, lineage, least: demanded, isUnfenced: false, notes });
     if (written) await this.track(volume, written).taken(askedMs, local.isShared === true);
     if (written && left) this.deps.onFailedOver?.(volume, lastHolderOf(lease) ?? '', left);

@@ -8,11 +8,11 @@ describe('the copies from which an old disk catches up', () => {
   const numbers = (counts: number[]) => Promise.resolve(counts.map((count) => ({ term: 1, count })));
 
   /** The old disk has snapshot 1.2 of `wal`, and node `b` has the newest of `data`. */
-  async function find(walAtB: number[], lineage = '1.9/x', isCopy = false) {
+  async function find(walAtB: number[], lineage = '1.9/x', isCopy = false, walHere = [2], hasWal = true) {
     const copies = { b: { data: [5, 6], wal: walAtB }, c: { data: [4], wal: [4] } };
     const deps = {
       clock: systemClock,
-      disk: { list: () => numbers([2]) },
+      disk: { list: () => numbers(walHere), hasVolume: () => Promise.resolve(hasWal) },
       nodes: { get: () => ({ status: { conditions: [{ type: 'Ready', status: 'True' }] } }) },
       transport: { list: (home: 'b' | 'c', volume: 'data' | 'wal') => numbers(copies[home][volume]) },
     };
@@ -23,8 +23,13 @@ describe('the copies from which an old disk catches up', () => {
 
   it('are all on one machine', async () => assert.equal(await find([6, 7]), 'b data@1.6,wal@1.7'));
 
-  it('leave out a sibling that is the same there, or absent', async () => {
-    assert.deepEqual([await find([1, 2]), await find([])], ['b data@1.6', 'b data@1.6']);
+  it('leave out a sibling that is the same there, or on neither disk', async () => {
+    assert.deepEqual([await find([1, 2]), await find([], '1.9/x', false, [], false)], ['b data@1.6', 'b data@1.6']);
+  });
+
+  it('are older ones if the machine with the newest lacks a sibling that the old disk has', async () => {
+    const found = [await find([]), await find([], '1.9/x', false, [])];
+    assert.deepEqual(found, ['c data@1.4,wal@1.4', 'c data@1.4,wal@1.4']);
   });
 
   it('include a sibling of another node only if it is newer there', async () => {
