@@ -33,7 +33,7 @@ async function ask({ clock, transport }: Deps, home: string, { volume, lineage }
 }
 
 /** What to fetch of the siblings from `home`. Undefined if one of them would stay at another instant. */
-async function siblingsAt(deps: Deps, home: string, siblings: readonly Wanted[]): Promise<Member[] | undefined> {
+async function siblingsAt(deps: Deps, home: string, siblings: readonly Wanted[]) {
   const members: Member[] = [];
   const answers = await Promise.all(siblings.map(async (one) => ({ ...one, ...(await ask(deps, home, one)) })));
   for (const { volume, isCopy, ancestor, newest } of answers) {
@@ -49,7 +49,7 @@ async function siblingsAt(deps: Deps, home: string, siblings: readonly Wanted[])
     if (!ancestor) return undefined;
     members.push({ volume, number: ancestor });
   }
-  return members;
+  return { members, hasAll: answers.every(({ newest }) => newest) };
 }
 
 /**
@@ -67,10 +67,14 @@ export async function findNewestSet(
   const sources = (await Promise.all(ready.map(async (home) => ({ home, ...(await ask(deps, home, own)) }))))
     .flatMap(({ home, ancestor }) => (ancestor ? { home, number: ancestor } : []))
     .sort((a, b) => compareNumbers(a.number, b.number));
+  let partial;
   for (const { home, number } of sources.reverse()) {
     const rest = await siblingsAt(deps, home, siblings);
-    if (rest)
-      return { home, set: [{ volume: own.volume, number }, ...rest].sort((a, b) => (a.volume < b.volume ? -1 : 1)) };
+    if (!rest) continue;
+    const set = [{ volume: own.volume, number }, ...rest.members].sort((a, b) => (a.volume < b.volume ? -1 : 1));
+    if (rest.hasAll) return { home, set };
+    // A sibling that is lost everywhere must not hold up the rest.
+    partial ??= { home, set };
   }
-  return undefined;
+  return partial;
 }

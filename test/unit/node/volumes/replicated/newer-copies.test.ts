@@ -8,8 +8,8 @@ describe('the copies from which an old disk catches up', () => {
   const numbers = (counts: number[]) => Promise.resolve(counts.map((count) => ({ term: 1, count })));
 
   /** The old disk has snapshot 1.2 of `wal`, and node `b` has the newest of `data`. */
-  async function find(walAtB: number[], lineage = '1.9/x', isCopy = false, walHere = [2], hasWal = true) {
-    const copies = { b: { data: [5, 6], wal: walAtB }, c: { data: [4], wal: [4] } };
+  async function find(walAtB: number[], lineage = '1.9/x', isCopy = false, walHere = [2], hasWal = true, walAtC = [4]) {
+    const copies = { b: { data: [5, 6], wal: walAtB }, c: { data: [4], wal: walAtC } };
     const deps = {
       clock: systemClock,
       disk: { list: () => numbers(walHere), hasVolume: () => Promise.resolve(hasWal) },
@@ -23,13 +23,16 @@ describe('the copies from which an old disk catches up', () => {
 
   it('are all on one machine', async () => assert.equal(await find([6, 7]), 'b data@1.6,wal@1.7'));
 
-  it('leave out a sibling that is the same there, or on neither disk', async () => {
-    assert.deepEqual([await find([1, 2]), await find([], '1.9/x', false, [], false)], ['b data@1.6', 'b data@1.6']);
+  it('leave out a sibling that is the same there, or on no disk', async () => {
+    assert.deepEqual([await find([1, 2]), await find([], '1.9/x', false, [], false, [])], ['b data@1.6', 'b data@1.6']);
   });
 
-  it('are older ones if the machine with the newest lacks a sibling that the old disk has', async () => {
-    const found = [await find([]), await find([], '1.9/x', false, [])];
-    assert.deepEqual(found, ['c data@1.4,wal@1.4', 'c data@1.4,wal@1.4']);
+  it('are older ones if the machine with the newest lacks a sibling', async () => {
+    assert.deepEqual([await find([]), await find([], '1.9/x', false, [], false)], Array(2).fill('c data@1.4,wal@1.4'));
+  });
+
+  it('are none if only the old disk has a sibling, even without a snapshot', async () => {
+    for (const here of [[2], []]) assert.equal(await find([], '1.9/x', false, here, true, []), undefined);
   });
 
   it('include a sibling of another node only if it is newer there', async () => {
