@@ -44,22 +44,24 @@ describe('a worker', function () {
     await sim.until(scenario(), 300_000).finally(() => world.end());
   });
 
-  it('does not lead alone after it has missed its removal', async () => {
-    const world = await World.boot(1, 3, undefined, { roleChanges: true });
-    const { sim } = world.cluster;
-    const [asked, , leaving] = sim.peers as [SimPeer, SimPeer, SimPeer];
-    const scenario = async () => {
-      world.roles?.demote(leaving, asked);
-      while (!world.roles?.isPrepared(leaving)) await world.sleep(1);
-      await isolate(world, leaving);
-      const leadsAlone = () => leaving.isUp && leaving.replica.view?.members.length === 1;
-      assert.ok(await world.waitFor(() => !leaving.isUp || leadsAlone(), 30_000));
-      assert.equal(leadsAlone(), false);
-      await world.roles.finish();
-    };
-    await sim.until(scenario(), 300_000).finally(() => world.end());
-    assert.deepEqual([...world.problems.keys()], []);
-  });
+  // Of two peers, the first is the tie-breaker.
+  for (const peers of [2, 3])
+    it(`does not lead alone after it has missed its removal from ${peers} peers`, async () => {
+      const world = await World.boot(1, peers, undefined, { roleChanges: true });
+      const { sim } = world.cluster;
+      const [leaving, asked] = sim.peers as [SimPeer, SimPeer];
+      const scenario = async () => {
+        world.roles?.demote(leaving, asked);
+        while (!world.roles?.isPrepared(leaving)) await world.sleep(1);
+        await isolate(world, leaving);
+        const leadsAlone = () => leaving.isUp && leaving.replica.view?.members.length === 1;
+        assert.ok(await world.waitFor(() => !leaving.isUp || leadsAlone(), 30_000));
+        assert.equal(leadsAlone(), false);
+        await world.roles.finish();
+      };
+      await sim.until(scenario(), 300_000).finally(() => world.end());
+      assert.deepEqual([...world.problems.keys()], []);
+    });
 
   it('completes its demotion although a lagging peer has refused its join', async () => {
     const world = await World.boot(1, 4, undefined, { roleChanges: true });

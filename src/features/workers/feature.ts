@@ -18,7 +18,7 @@ import { conflict } from '../../api/errors.js';
 import { NODES } from '../../api/resource.js';
 import type { Node } from '../../api/types/core-v1.js';
 import { isReadyWorker, workerUser } from '../../api/workers/nodes.js';
-import type { Cancel } from '../../base/clock.js';
+import type { Cancel, Clock } from '../../base/clock.js';
 import { ServiceGroup, type Service } from '../../base/lifecycle.js';
 import { Informer } from '../../client/informer.js';
 import { majorityState } from '../../cluster/majority-state.js';
@@ -38,6 +38,11 @@ export interface Workers extends Feature {
 
 /** A peer that is being demoted restarts then at the latest: it may not hear of its removal. */
 export const DEMOTION_MS = 20_000;
+
+export function beginDemotion(replica: WorkersParts['replica'], clock: Clock, restart: () => void): Cancel {
+  replica.expectRemoval();
+  return clock.timer(DEMOTION_MS, restart);
+}
 
 const outdatedAmong = (peers: readonly MeshPeer[]) =>
   peers.flatMap(({ name, attributes }) => (lacksCapability(attributes, 'workers') ? [name] : [])).join(', ');
@@ -118,8 +123,7 @@ export function createWorkers(
     if (!peers().some(({ id, liveness }) => id !== peerMesh.selfId && liveness === 'alive'))
       throw conflict({ group: 'skein.dev', resource: 'peers' }, nodeName, 'no other full peer is running');
     await prepareDemotion(config.dataDir, token);
-    replica.expectRemoval();
-    cancels.push(base.clock.timer(DEMOTION_MS, () => parts.onFailure(new RoleChange('worker'))));
+    cancels.push(beginDemotion(replica, base.clock, () => parts.onFailure(new RoleChange('worker'))));
   }
 
   return {

@@ -5,7 +5,7 @@
  */
 import { keyString } from '../object-store.js';
 import type { ReplicaContext } from './context.js';
-import { REGISTRY_KEY, registryOf, type PeerRegistry } from './peer-registry.js';
+import { holdsMajority, REGISTRY_KEY, registryOf, type PeerRegistry } from './peer-registry.js';
 import { isQuorum } from './quorum.js';
 import { revokedPeerKey } from './revoked-peer.js';
 import type { View } from './view.js';
@@ -44,7 +44,8 @@ export class Hold {
   permits(group: readonly string[], registry = this.registry): boolean {
     const { context } = this;
     const { holdMs } = context.options;
-    if (this.isLeaving) return isQuorum(registry, group) || this.isBeingRemoved;
+    // The other half can commit the removal of the tie-breaker.
+    if (this.isLeaving && registry) return holdsMajority(registry, group) || this.isBeingRemoved;
     if (holdMs === 0 || this.isAlone || !registry || isQuorum(registry, group)) return true;
     if (registry.peers.every(({ id }) => group.includes(id) || context.isStopped(id))) return true;
     if (this.isBeingRemoved) return true;

@@ -229,7 +229,7 @@ export class Replica implements Service, ObjectStore {
     return this.electionState.mode;
   }
 
-  /** Until its next start, this peer serves requests only with a quorum: it may not hear of its removal. */
+  /** Until its next start, this peer serves requests only with a majority: it may not hear of its removal. */
   expectRemoval(): void {
     this.electionState.hold.isLeaving = true;
   }

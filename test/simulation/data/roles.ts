@@ -14,7 +14,7 @@ import { revokedPeerKey } from '../../../src/store/replication/revoked-peer.js';
 import type { SimPeer } from '../../simulator/sim-cluster.js';
 import type { RoleApi } from '../../simulator/sim-role-api.js';
 import type { SimWorker } from '../../simulator/sim-worker.js';
-import { DEMOTION_MS } from '../../../src/features/workers/feature.js';
+import { beginDemotion, DEMOTION_MS } from '../../../src/features/workers/feature.js';
 import { retriesDemotion } from '../../../src/features/workers/role.js';
 import type { Command } from './commands.js';
 import { repair } from './faults.js';
@@ -160,8 +160,7 @@ export class RoleChanges {
     if (!token || !peer.life || peer.disk.isFull || !isReached || aliveAt(peer).length < 2) return;
     this.prepared = ledger.changing = peer;
     ledger.restarting = peer.id;
-    peer.replica.expectRemoval();
-    peer.life.clock.timer(DEMOTION_MS, () => peer.crash());
+    beginDemotion(peer.replica, peer.life.clock, () => peer.crash());
     const remove = () => this.call(at, (api) => api.removePeer(peer.peerId));
     const removal = remove().then((answer) => (this.repeatRemoval = answer === undefined ? remove : undefined));
     const refusal = await this.comeBackAsWorker(peer, at, token);
