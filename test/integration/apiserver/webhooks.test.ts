@@ -278,6 +278,21 @@ describe('admission webhooks and policies', function () {
     await client.delete(CONFIGMAPS, 'default', 'x');
   });
 
+  for (const verb of ['delete', 'patch'] as const) {
+    it(`shows the newest object in a ${verb} at a peer that has not applied it yet`, async () => {
+      const old = await client.create(CONFIGMAPS, configMap('x', { locked: 'yes' }));
+      await client.update(CONFIGMAPS, configMap('x', { locked: 'no' }));
+      handlers.set('/v', ({ oldObject }) => ({ allowed: (oldObject as { data?: Json }).data?.['locked'] === 'no' }));
+      await validating('v', hook('/v'));
+      const [get, barrier] = [store.get.bind(store), store.barrier.bind(store)];
+      store.get = (key) => (key.name === 'x' ? old : get(key));
+      store.barrier = () => barrier().then(() => void (store.get = get));
+      if (verb === 'delete') await client.delete(CONFIGMAPS, 'default', 'x');
+      else await client.patch(CONFIGMAPS, 'default', 'x', 'merge', { data: { a: '1' } });
+      assert.equal(seen.length, 1);
+    });
+  }
+
   it('leaves out what selectors, rules and match conditions leave out', async () => {
     handlers.set('/deny', () => ({ allowed: false }));
     await validating(

@@ -123,6 +123,8 @@ export class WebhookStage {
       // Replies are remembered by id: a new attempt is another write.
       return once(`${id}~${count}`);
     };
+    // A denial never reaches the sequencer, so nobody would notice that it was about an outdated object.
+    if (request.verb !== 'create') await store.barrier();
     return (await once(id)) ?? this.contention.retry(request, again);
   }
 
