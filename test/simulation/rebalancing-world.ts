@@ -228,7 +228,9 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'a node goes into maintenance': {
     floor: REPLICAS,
     async strike(world) {
-      const mark = formatMaintenance({ reason: 'upgrade', until: world.sim.clock.nowMs() + 2 * MINUTE });
+      // Only the agents' clocks have skipped ahead.
+      const until = (world.holder().life?.clock.nowMs() ?? 0) + 2 * MINUTE;
+      const mark = formatMaintenance({ reason: 'upgrade', until });
       await world.patch(NODES, '', world.anyPeer().id, { metadata: { annotations: { [MAINTENANCE]: mark } } });
       await world.until('the move ends', 10_000, () => !world.starting());
     },
