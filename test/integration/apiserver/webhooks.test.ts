@@ -286,7 +286,7 @@ describe('admission webhooks and policies', function () {
       await validating('v', hook('/v'));
       const [get, barrier] = [store.get.bind(store), store.barrier.bind(store)];
       store.get = (key) => (key.name === 'x' ? old : get(key));
-      store.barrier = () => barrier().then(() => void (store.get = get));
+      store.barrier = () => barrier().finally(() => void (store.get = get));
       if (verb === 'delete') await client.delete(CONFIGMAPS, 'default', 'x');
       else await client.patch(CONFIGMAPS, 'default', 'x', 'merge', { data: { a: '1' } });
       assert.equal(seen.length, 1);
