@@ -4,6 +4,7 @@
  */
 import type { Manifest, SavedVolume } from './catalog.js';
 import { claimClassifier, isOf, objectsOf, type StoredObject } from './contents.js';
+import { planCopy } from './copy-plan.js';
 import type { BackupRestoreSpec } from './resources.js';
 import { unboundClaim } from './restored-claims.js';
 import { controllerOf, type KubeObject, type OwnerReference } from '../object.js';
@@ -87,7 +88,10 @@ export function planNamespace(
     }
     return { object: unboundClaim(claim, volume && restore), volume };
   });
-  return { objects, warnings };
+  const { namespace = '', toNamespace = namespace } = names;
+  if (toNamespace === namespace) return { objects, warnings };
+  const copy = planCopy(objects, namespace);
+  return { objects: copy.objects, warnings: [...warnings, ...copy.warnings] };
 }
 
 /** @param planClaim returns the claim to create in place of a stored one, or undefined to leave it out. */

@@ -5,6 +5,9 @@ import { ALIASES, aliasesOf } from './class-aliases.js';
 
 export const CONTROLLER = 'skein.dev/ingress';
 
+/** The class of the Ingresses and Gateways in the copy of a namespace. No controller serves it, on purpose. */
+export const STOPPED_CLASS = 'stopped.backup.skein.dev';
+
 const DEFAULT = 'ingressclass.kubernetes.io/is-default-class';
 
 const TRAEFIK = 'traefik.ingress.kubernetes.io/router.';
@@ -39,6 +42,7 @@ export function isServed(ingress: Ingress, classes: readonly IngressClass[]): bo
 export function missingClassAdvice(ingress: Ingress, classes: readonly IngressClass[]): string | undefined {
   const name = classNameOf(ingress);
   const own = classes.find(isOurs);
+  if (name === STOPPED_CLASS) return undefined;
   if (name === undefined || !own || classes.some((one) => one.metadata.name === name)) return undefined;
   // The annotation is free text, which must not get into a command.
   if (dns1123Subdomain(name).length > 0) return 'The annotation kubernetes.io/ingress.class names no IngressClass.';
