@@ -22,6 +22,7 @@ import { Controller } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
 import type { SharedDeps } from '../deps.js';
 import { SERVICE_NAME } from '../endpointslice/plan.js';
+import { recordedPorts, withPorts } from './allocation.js';
 import { ownGateways, placesOf, standIns } from './gateways.js';
 import { httpPorts } from './http-ports.js';
 import { stateOf } from './nodes.js';
@@ -73,7 +74,7 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
     if (gone) forget(service);
     if (isOurs(service) && !gone) ours.add(key);
     else ours.delete(key);
-    if (before || ours.has(key)) wake();
+    if (before || ours.has(key) || recordedPorts(service)) wake();
   };
   services.addHandler({
     onUpsert: (service) => changed(service, false),
@@ -128,6 +129,9 @@ export function loadBalancerController(deps: SharedDeps, options: LoadBalancerOp
     // The address holders are written first, and only then are the addresses published.
     await putMap(ADDRESS_HOLDERS.name, holderMap, writeHolders(plan.holders));
     await putMap(GATEWAY_ADDRESSES.name, placeMap, placesOf(gateways, asking, plan, pools));
+    // A Service that becomes a load balancer again must not bring back the ports that it gave up.
+    for (const service of services.list())
+      if (service.spec?.type !== 'LoadBalancer' && recordedPorts(service)) await putStatus(service, { ips: [] });
     for (const service of mine) await putStatus(service, plan.assignments.get(keyOf(service)));
   }
 
@@ -175,11 +179,14 @@ function assignmentWriter(deps: SharedDeps, retry: () => void) {
     if (!assignment) return;
     say(service, assignment.shadowing ? 'PortsShadowed' : 'AddressNotAssigned', assignment.problem ?? '');
     const before = (service.status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip);
-    if (isDeepStrictEqual(before, assignment.ips)) return;
+    const { conditions: old = [], ...rest } = service.status ?? {};
+    const conditions = withPorts(service, assignment.ports, deps.clock.nowMs());
+    if (isDeepStrictEqual([before, old], [assignment.ips, conditions])) return;
     const ingress = assignment.ips.map((ip) => ({ ip, ipMode: 'VIP' }));
     const loadBalancer = ingress.length > 0 ? { ingress } : {};
     try {
-      await client.updateStatus(SERVICES, { ...service, status: { ...service.status, loadBalancer } });
+      const status = { ...rest, loadBalancer, ...(conditions.length > 0 && { conditions }) };
+      await client.updateStatus(SERVICES, { ...service, status });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

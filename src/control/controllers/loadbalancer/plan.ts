@@ -12,12 +12,16 @@
  * All of them are of the Service's own families, the first first, from pools one of each. Where no pool has any of its
  * families it lives on the nodes; where one is missing it gets the other, unless its policy requires both.
  *
+ * An address or a port stays with its Service until that is deleted or stops asking for it, whatever happens to its
+ * pods and whatever other objects ask for.
+ *
  * The node that answers for an address stays the same while it is ready and has a ready endpoint. It is on the
  * address's link; if no endpoint is, any ready node there forwards to them, unless the policy is Local.
  */
 import { ADDRESS, POOL, SHARED } from '../../../api/skein/load-balancer-annotations.js';
 import { keyOf, type Stored } from '../../../api/object.js';
 import type { Service } from '../../../api/types/core-v1.js';
+import { recordedPorts } from './allocation.js';
 import { nodesOnLan } from './lans.js';
 import { canonical, familyOf, firstFree, hasFamily, poolOf, type Family, type Pool } from './pools.js';
 import type { NodeState } from './nodes.js';
@@ -48,6 +52,8 @@ export interface Assignment {
   /** Why there are none or too few, or whom they are in the way of. */
   readonly problem?: string;
   readonly shadowing?: boolean;
+  /** The ports of the nodes that are this Service's, also while it has no address. */
+  readonly ports?: readonly string[];
 }
 
 export interface AddressPlan {
@@ -63,10 +69,11 @@ export const isOurs = ({ spec, metadata }: Service): boolean =>
 export function planAddresses(situation: Situation): AddressPlan {
   const taken = new Taken(situation);
   const assignments = new Map<string, Assignment>();
-  // A Service that has an address keeps it; ties go to the older Service.
+  // Two can hold the same after a partition. Then one with an address comes first, and then the older.
   const order = situation.services.toSorted(
     (a, b) => Number(present(b).length > 0) - Number(present(a).length > 0) || compare(ageOf(a), ageOf(b)),
   );
+  for (const service of order) keepHeld(service, situation, taken);
   for (const service of order) assignments.set(keyOf(service), assign(service, situation, taken));
   return { assignments, holders: chooseHolders(assignments, situation) };
 }
@@ -77,14 +84,39 @@ const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);
 const annotation = ({ metadata }: Service, names: readonly string[]) =>
   names.map((name) => metadata.annotations?.[name]?.trim()).find((value) => value);
 
-function assign(service: Service, situation: Situation, taken: Taken): Assignment {
-  const { pools, nodes } = situation;
-  const asked = annotation(service, ADDRESS) ?? (service.spec?.loadBalancerIP || undefined);
+function wishesOf(service: Service, { pools }: Situation) {
+  const asked = (annotation(service, ADDRESS) ?? (service.spec?.loadBalancerIP || undefined))?.split(/[\s,]+/);
   const poolName = annotation(service, POOL);
-  const before = present(service);
-  if (asked !== undefined) return askedFor(service, asked, pools, taken);
-  const onNodes = before.length > 0 && before.every((ip) => nodes.some(({ addresses }) => addresses.includes(ip)));
   const chosen = poolName === undefined ? pools : pools.filter(({ name }) => name === poolName);
+  return { asked: asked?.map(canonical), poolName, chosen };
+}
+
+/** Without a record, a Service at the addresses of nodes holds all of its ports. */
+function heldPorts(service: Service, taken: Taken): readonly string[] | undefined {
+  const isOnNodes = () => present(service).some((ip) => taken.nodeOf(ip) !== undefined);
+  return recordedPorts(service) ?? (isOnNodes() ? nodePortsOf(service) : undefined);
+}
+
+/** Sets aside what the Service has and still asks for, before anybody gets something new. */
+function keepHeld(service: Service, situation: Situation, taken: Taken): void {
+  const { asked, poolName, chosen } = wishesOf(service, situation);
+  for (const ip of present(service)) {
+    const isWanted = asked ? asked.includes(ip) && poolOf(situation.pools, ip) : poolOf(chosen, ip);
+    if (isWanted && taken.accepts(service, ip)) taken.add(service, ip);
+  }
+  if (asked || poolName !== undefined) return;
+  const held = new Set(heldPorts(service, taken));
+  taken.addOnNodes(
+    service,
+    nodePortsOf(service).filter((port) => held.has(port)),
+  );
+}
+
+function assign(service: Service, situation: Situation, taken: Taken): Assignment {
+  const { asked, poolName, chosen } = wishesOf(service, situation);
+  const before = present(service);
+  if (asked) return askedFor(service, asked, situation.pools, taken);
+  const onNodes = heldPorts(service, taken) !== undefined;
   const pooled = familiesOf(service).filter((family) => hasFamily(chosen, family));
   if (poolName === undefined && (pooled.length === 0 || onNodes)) return onNodesOf(service, situation, taken);
   if (chosen.length === 0) return { ips: [], problem: `there is no address pool "${poolName}"` };
@@ -104,8 +136,7 @@ function assign(service: Service, situation: Situation, taken: Taken): Assignmen
 }
 
 /** One address, or one of each family. */
-function askedFor(service: Service, asked: string, pools: readonly Pool[], taken: Taken): Assignment {
-  const ips = asked.split(/[\s,]+/).map(canonical);
+function askedFor(service: Service, ips: readonly string[], pools: readonly Pool[], taken: Taken): Assignment {
   for (const ip of ips) {
     if (!poolOf(pools, ip)) return { ips: [], problem: `the address ${ip} is in no address pool` };
     const family = familyOf(ip);
@@ -123,34 +154,38 @@ function askedFor(service: Service, asked: string, pools: readonly Pool[], taken
 }
 
 function onNodesOf(service: Service, { nodes, endpoints }: Situation, taken: Taken): Assignment {
-  const local = service.spec?.externalTrafficPolicy === 'Local' ? endpoints.get(keyOf(service)) : undefined;
-  const wanted = nodes.filter(
-    ({ usable, name }) => usable && (service.spec?.externalTrafficPolicy !== 'Local' || local?.has(name) === true),
-  );
+  const kept = taken.ownOnNodes(service);
+  const refused = (problem: string) => ({ ips: [], problem, ...(kept.length > 0 && { ports: kept }) });
   const conflict = taken.conflictOnNodes(service);
-  if (conflict !== undefined) return { ips: [], problem: conflict };
-  const hidden = portsOf(service).find((port) => taken.isHttp(port));
-  const had = present(service).length > 0;
-  if (hidden !== undefined && !had) {
+  if (conflict !== undefined) return refused(conflict);
+  const hidden = portsOf(service).filter((port) => taken.isHttp(port));
+  const isKept = (port: string) => familiesOf(service).some((family) => kept.includes(`${family} ${port}`));
+  const added = hidden.find((port) => !isKept(port));
+  if (added !== undefined) {
     const way = 'choose another port, or give the cluster an address pool';
-    return { ips: [], problem: `port ${hidden} of the nodes serves Ingresses and Gateways: ${way}` };
+    return refused(`port ${added} of the nodes serves Ingresses and Gateways: ${way}`);
   }
-  const problem = hidden && `port ${hidden} of the nodes leads here, so no Ingress or Gateway is reached at it`;
-  // Nobody is ready: most likely it is us who cannot see them. Better old addresses than none.
-  const known = wanted.length > 0 || local ? wanted.flatMap(({ addresses }) => addresses) : present(service);
-  const all = [...new Set(known)].toSorted(compare);
+  const problem = hidden[0] && `port ${hidden[0]} of the nodes leads here, so no Ingress or Gateway is reached at it`;
+  const isLocal = service.spec?.externalTrafficPolicy === 'Local';
+  const wanted = nodes.filter(({ usable, name }) => usable && (!isLocal || endpoints.get(keyOf(service))?.has(name)));
+  // While nothing is ready the old addresses stay, or their clients would reach whatever else listens at the port.
+  const old = present(service).filter((ip) => !isLocal || taken.nodeOf(ip) !== undefined);
+  const all = [...new Set(wanted.length > 0 ? wanted.flatMap(({ addresses }) => addresses) : old)].toSorted(compare);
   const ips = familiesOf(service).flatMap((family) => all.filter((ip) => familyOf(ip) === family));
-  if (ips.length === 0 && all.length > 0) {
-    return { ips, problem: `no ready node has an ${familiesOf(service).join(' or ')} address` };
-  }
-  taken.addOnNodes(service);
-  return { ips, ...(problem ? { problem, shadowing: true } : {}) };
+  if (ips.length === 0 && all.length > 0)
+    return refused(`no ready node has an ${familiesOf(service).join(' or ')} address`);
+  const ports = nodePortsOf(service);
+  taken.addOnNodes(service, ports);
+  return { ips, ports, ...(problem ? { problem, shadowing: true } : {}) };
 }
 
 const familiesOf = ({ spec }: Service): readonly Family[] =>
   spec?.ipFamilies?.length ? (spec.ipFamilies as Family[]) : ['IPv4'];
 
 const portsOf = ({ spec }: Service) => (spec?.ports ?? []).map(({ protocol = 'TCP', port }) => `${port}/${protocol}`);
+
+const nodePortsOf = (service: Service) =>
+  familiesOf(service).flatMap((family) => portsOf(service).map((port) => `${family} ${port}`));
 
 /** Tracks which Service has which address and port. */
 class Taken {
@@ -182,6 +217,7 @@ class Taken {
     const key = annotation(service, SHARED);
     const ports = new Set(portsOf(service));
     for (const other of this.byIp.get(ip) ?? []) {
+      if (other === service) continue;
       const name = keyOf(other);
       if (key === undefined || annotation(other, SHARED) !== key) return `is taken by ${name}`;
       const same = portsOf(other).find((port) => ports.has(port));
@@ -194,19 +230,20 @@ class Taken {
   }
 
   /** A pool may have been given with too wide a range. */
-  private nodeOf(ip: string): string | undefined {
+  nodeOf(ip: string): string | undefined {
     return this.situation.nodes.find(({ addresses }) => addresses.includes(ip))?.name;
   }
 
   add(service: Service, ip: string): void {
-    this.byIp.set(ip, [...(this.byIp.get(ip) ?? []), service]);
+    const holders = this.byIp.get(ip) ?? [];
+    if (!holders.includes(service)) this.byIp.set(ip, [...holders, service]);
   }
 
   conflictOnNodes(service: Service): string | undefined {
     for (const port of portsOf(service)) {
       const holder = familiesOf(service)
         .map((family) => this.onNodes.get(`${family} ${port}`))
-        .find(Boolean);
+        .find((key) => key !== undefined && key !== keyOf(service));
       if (holder !== undefined) return `port ${port} of the nodes is taken by ${holder}`;
       if (port.endsWith('/TCP') && this.situation.reservedPorts.has(Number.parseInt(port, 10))) {
         return `port ${port} is the machines' own: choose another port, or give the cluster an address pool`;
@@ -215,10 +252,13 @@ class Taken {
     return undefined;
   }
 
-  addOnNodes(service: Service): void {
-    for (const family of familiesOf(service)) {
-      for (const port of portsOf(service)) this.onNodes.set(`${family} ${port}`, keyOf(service));
-    }
+  /** Leaves out the ports that another Service has. */
+  addOnNodes(service: Service, ports: readonly string[]): void {
+    for (const port of ports) if (!this.onNodes.has(port)) this.onNodes.set(port, keyOf(service));
+  }
+
+  ownOnNodes(service: Service): string[] {
+    return nodePortsOf(service).filter((port) => this.onNodes.get(port) === keyOf(service));
   }
 }
 

@@ -2,7 +2,15 @@ import assert from 'node:assert/strict';
 import type { Stored } from '../../../../../src/api/object.js';
 import { ADDRESS_HOLDERS } from '../../../../../src/api/skein/address-holders.js';
 import { GATEWAYCLASSES, GATEWAYS } from '../../../../../src/api/gateway/resources.js';
-import { CONFIGMAPS, ENDPOINTSLICES, EVENTS, NODES, SERVICES } from '../../../../../src/api/resource.js';
+import {
+  CONFIGMAPS,
+  ENDPOINTSLICES,
+  EVENTS,
+  INGRESSCLASSES,
+  INGRESSES,
+  NODES,
+  SERVICES,
+} from '../../../../../src/api/resource.js';
 import type { Service } from '../../../../../src/api/types/core-v1.js';
 import type { Gateway } from '../../../../../src/api/types/gateway-v1.js';
 import { requireNetwork } from '../../../../../src/base/ip-address.js';
@@ -216,6 +224,15 @@ describe('addresses of load balancers', () => {
     );
   });
 
+  it('stay with their Service when an older one asks for them, or changes its pool', () => {
+    const given = { pools: pools({ default: '10.1.0.1', dmz: '10.2.0.1' }) };
+    for (const wish of [{ 'skein.dev/addresses': '10.2.0.1' }, { 'metallb.universe.tf/address-pool': 'dmz' }]) {
+      const [old, young] = [service('old', 80, {}, wish), service('young')];
+      const { ips } = plan([holding(old, '10.1.0.1'), holding(young, '10.2.0.1')], given);
+      assert.deepEqual([ips('old'), ips('young')], [[], ['10.2.0.1']]);
+    }
+  });
+
   it('are never those of nodes, however wide the pool is', () => {
     const given = { pools: pools({ default: '10.0.0.0/24, fd00::/64' }) };
     const dual = service('web', 80, { ipFamilies: ['IPv4', 'IPv6'] });
@@ -282,7 +299,7 @@ describe('load balancer controller', () => {
     h = harness();
     await h.client.create(NODES, { metadata: { name: 'a' } });
     await ready('a', '10.0.0.1', true);
-    await h.run(loadBalancerController(h, { reservedPorts: new Set() }));
+    await h.run(loadBalancerController(h, { reservedPorts: new Set(), ingressPorts: [80] }));
   });
   afterEach(() => h.stop());
 
@@ -303,6 +320,77 @@ describe('load balancer controller', () => {
     await ready('a', '10.0.0.9', true);
     await h.clock.advance(100);
     assert.deepEqual(ingress(), [{ ip: '10.0.0.9', ipMode: 'VIP' }]);
+  });
+
+  describe('keeps a port of the nodes for its Service', () => {
+    const settled = async (write: Promise<unknown>) => {
+      await write;
+      await h.clock.advance(1_000);
+    };
+    const ips = (name: string) =>
+      h.client
+        .all(SERVICES)
+        .find(({ metadata }) => metadata.name === name)
+        ?.status?.loadBalancer?.ingress?.map(({ ip }) => ip) ?? [];
+    const edit = (name: string, spec: object) => settled(h.client.patch(SERVICES, 'ns', name, 'merge', { spec }));
+    const addProxy = () => settled(h.client.create(SERVICES, service('proxy', 80, { externalTrafficPolicy: 'Local' })));
+    const addIngress = async () => {
+      await h.client.create(INGRESSCLASSES, { metadata: { name: 'skein' }, spec: { controller: 'skein.dev/ingress' } });
+      const spec = { ingressClassName: 'skein' };
+      await settled(h.client.create(INGRESSES, { metadata: { namespace: 'user', name: 'page' }, spec }));
+    };
+    const startProxy = () =>
+      settled(
+        h.client.create(ENDPOINTSLICES, {
+          metadata: { namespace: 'ns', name: 'proxy', labels: { 'kubernetes.io/service-name': 'proxy' } },
+          addressType: 'IPv4',
+          endpoints: [{ addresses: ['10.244.0.2'], nodeName: 'a' }],
+        }),
+      );
+
+    it('while its pod restarts beside an Ingress', async () => {
+      await addProxy();
+      await startProxy();
+      await addIngress();
+      await settled(h.client.delete(ENDPOINTSLICES, 'ns', 'proxy'));
+      assert.deepEqual(ips('proxy'), ['10.0.0.1']);
+      await settled(ready('a', '10.0.0.9', true));
+      assert.deepEqual(ips('proxy'), []);
+      await startProxy();
+      assert.deepEqual(ips('proxy'), ['10.0.0.9']);
+    });
+
+    it('before its first pod is ready', async () => {
+      await addProxy();
+      await addIngress();
+      await startProxy();
+      assert.deepEqual(ips('proxy'), ['10.0.0.1']);
+    });
+
+    it('when an older Service adds that port, which gets it once it is given up', async () => {
+      await settled(h.client.create(SERVICES, service('old', 81)));
+      await settled(h.client.create(SERVICES, service('young', 80)));
+      await edit('old', { ports: [{ port: 81 }, { port: 80 }] });
+      await settled(h.client.create(SERVICES, service('third', 81)));
+      assert.deepEqual(['old', 'young', 'third'].map(ips), [[], ['10.0.0.1'], []]);
+      await edit('young', { ports: [{ port: 82 }] });
+      assert.deepEqual(['old', 'young', 'third'].map(ips), [['10.0.0.1'], ['10.0.0.1'], []]);
+    });
+
+    it('when an earlier owner becomes a load balancer again', async () => {
+      await settled(h.client.create(SERVICES, service('old')));
+      await edit('old', { type: 'ClusterIP' });
+      await settled(h.client.create(SERVICES, service('young')));
+      await edit('old', { type: 'LoadBalancer' });
+      assert.deepEqual(['old', 'young'].map(ips), [[], ['10.0.0.1']]);
+    });
+
+    it('but gives it no further port that serves Ingresses', async () => {
+      await settled(h.client.create(SERVICES, service('web', 81)));
+      await addIngress();
+      await edit('web', { ports: [{ port: 80 }] });
+      assert.deepEqual(ips('web'), []);
+    });
   });
 
   it('leaves Services of another class alone', async () => {
