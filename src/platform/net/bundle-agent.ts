@@ -3,15 +3,21 @@
  * self-signed, because Go gives it no authority key identifier. The webhooks of Knative and Tekton have such
  * certificates. Nothing is sent to a server before it is verified.
  */
+import 'reflect-metadata';
 import { X509Certificate } from 'node:crypto';
 import { Agent, type AgentOptions, type RequestOptions } from 'node:https';
 import { checkServerIdentity, type TLSSocket } from 'node:tls';
+import { X509Certificate as Decoded } from '@peculiar/x509';
 import type { Clock } from '../../base/clock.js';
 
 /** `serverAuth` and `anyExtendedKeyUsage`. */
 const SERVER_USAGES: ReadonlySet<string> = new Set(['1.3.6.1.5.5.7.3.1', '2.5.29.37.0']);
-/** The identifier of the extension in DER. Such constraints are not evaluated here, so their CA does not count. */
-const NAME_CONSTRAINTS = Buffer.from('0603551d1e', 'hex');
+/** Such constraints are not evaluated here, so their CA does not count. */
+const NAME_CONSTRAINTS = '2.5.29.30';
+/** Key usage, alternative names, basic constraints and extended key usage. No other may be critical (RFC 5280, 4.2). */
+const KNOWN_EXTENSIONS: ReadonlySet<string> = new Set(['2.5.29.15', '2.5.29.17', '2.5.29.19', '2.5.29.37']);
+/** By their hash, if they name one. Like Go, this leaves out MD5 and SHA-1. */
+const STRONG_SIGNATURES: ReadonlySet<string> = new Set(['SHA-256', 'SHA-384', 'SHA-512', 'Ed25519']);
 
 function parsed(pem: string | Buffer): X509Certificate[] {
   try {
@@ -22,6 +28,22 @@ function parsed(pem: string | Buffer): X509Certificate[] {
   }
 }
 
+/** The checks for which Node.js does not show enough of a certificate. */
+function isUnderstood(leaf: X509Certificate, authority: X509Certificate): boolean {
+  try {
+    const [own, issuer] = [new Decoded(leaf.raw), new Decoded(authority.raw)];
+    const { name = '', hash } = own.signatureAlgorithm as { name?: string; hash?: { name: string } };
+    return (
+      STRONG_SIGNATURES.has(hash?.name ?? name) &&
+      issuer.extensions.every(({ type }) => type !== NAME_CONSTRAINTS) &&
+      [...own.extensions, ...issuer.extensions].every(({ critical, type }) => !critical || KNOWN_EXTENSIONS.has(type))
+    );
+  } catch {
+    // error-exempt: a certificate that cannot be decoded is refused.
+    return false;
+  }
+}
+
 function isIssuedBy(leaf: X509Certificate, authority: X509Certificate, nowMs: number): boolean {
   const isUsable = ({ validFrom, validTo, keyUsage }: X509Certificate) =>
     Date.parse(validFrom) <= nowMs &&
@@ -29,10 +51,10 @@ function isIssuedBy(leaf: X509Certificate, authority: X509Certificate, nowMs: nu
     (!keyUsage || keyUsage.some((usage) => SERVER_USAGES.has(usage)));
   return (
     authority.ca &&
-    !authority.raw.includes(NAME_CONSTRAINTS) &&
     leaf.issuer === authority.subject &&
     [leaf, authority].every(isUsable) &&
-    leaf.verify(authority.publicKey)
+    leaf.verify(authority.publicKey) &&
+    isUnderstood(leaf, authority)
   );
 }
 

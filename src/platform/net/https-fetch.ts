@@ -7,7 +7,6 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Clock } from '../../base/clock.js';
 import { trusting } from '../../base/ca-bundle.js';
-import { BundleAgent } from './bundle-agent.js';
 
 export interface FetchInit {
   readonly method?: string;
@@ -31,6 +30,8 @@ export class FetchError extends Error {
 /** The function rejects with a {@link FetchError}. */
 export function httpsFetch(clock: Clock, { ca, timeoutMs, maxBytes }: HttpsFetchOptions): HttpsFetch {
   return async (url, { method = 'GET', headers = {}, body } = {}) => {
+    // Its certificate parser would slow down the start of every command.
+    const { BundleAgent } = await import('./bundle-agent.js');
     const deadline = new AbortController();
     const cancel = clock.timer(timeoutMs, () => deadline.abort());
     try {

@@ -28,6 +28,8 @@ interface Issued {
   readonly name: string;
   readonly pem: string;
   readonly key: webcrypto.CryptoKey;
+  /** The hash with which it signs others. */
+  readonly hash?: string;
 }
 
 async function issue(name: string, by?: Issued, days = 1, ...more: Extension[]): Promise<Issued> {
@@ -37,7 +39,7 @@ async function issue(name: string, by?: Issued, days = 1, ...more: Extension[]):
     issuer: `CN=${by?.name ?? name}`,
     notBefore: new Date(Date.now() - 2 * DAY_MS),
     notAfter: new Date(Date.now() + days * DAY_MS),
-    signingAlgorithm: ALGORITHM,
+    signingAlgorithm: { ...ALGORITHM, hash: by?.hash ?? ALGORITHM.hash },
     publicKey,
     signingKey: by?.key ?? key,
     extensions: [
@@ -119,16 +121,23 @@ describe('a CA bundle', () => {
 
     const onlyExample = new Extension('2.5.29.30', true, Buffer.from('300da00b300982076578616d706c65', 'hex'));
     const forClients = new ExtendedKeyUsageExtension([ExtendedKeyUsage.clientAuth]);
+    const unknown = (isCritical: boolean) => new Extension('1.2.3.4', isCritical, Buffer.from('0500', 'hex'));
+    assert(
+      await agentAccepts(authority.pem, await issue('hook', { ...authority, hash: 'SHA-384' }, 1, unknown(false))),
+    );
     const refused: Record<string, [Issued, Issued]> = {
       'self-signed': [authority, await issue('hook')],
       'of another CA': [root, leaf],
       expired: [authority, await issue('hook', authority, -1)],
       'for clients': [authority, await issue('hook', authority, 1, forClients)],
+      'signed with SHA-1': [authority, await issue('hook', { ...authority, hash: 'SHA-1' })],
+      'with an unknown critical extension': [authority, await issue('hook', authority, 1, unknown(true))],
       misnamed: [root, await issue('other', root)],
     };
     for (const [why, by] of Object.entries({
       'a misnamed namesake': await issue('other', undefined, 1, AS_CA),
       'of an expired CA': await issue('hook', undefined, -1, AS_CA),
+      'of a CA with an unknown critical extension': await issue('hook', undefined, 1, AS_CA, unknown(true)),
       'of no CA': await issue('hook'),
       'outside the constraints': await issue('hook', undefined, 1, AS_CA, onlyExample),
     }))
