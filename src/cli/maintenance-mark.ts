@@ -6,6 +6,7 @@ import { isForbidden, isNotFound } from '../api/errors.js';
 import {
   formatMaintenance,
   inMaintenance,
+  isMarkedByWorker,
   MAINTENANCE,
   maintenanceOf,
   type Maintenance,
@@ -64,7 +65,7 @@ export async function whileMarked<T>(
 
 type Cluster = Pick<Client, 'get' | 'patch' | 'list'> & { readonly connection: Pick<HttpClient['connection'], 'json'> };
 
-/** Returns a sentence about a reboot or a shutdown that is under way, if there is one. */
+/** Returns a sentence about a reboot or a shutdown that is under way, other than by a worker's own word. */
 async function otherMaintenance(client: Cluster, nowMs: number): Promise<string | undefined> {
   const status = await client.connection.json<RebootStatus>({ path: REBOOTS_PATH }).catch((error: unknown) => {
     // An earlier release has no rounds.
@@ -73,7 +74,9 @@ async function otherMaintenance(client: Cluster, nowMs: number): Promise<string 
   });
   if (status?.round?.current) return 'a round of reboots is in progress (see `skein reboot --status`)';
   const { items } = await client.list(NODES);
-  const away = items.find((node) => inMaintenance(node, nowMs) && maintenanceOf(node)?.reason !== 'upgrade');
+  const away = items.find(
+    (node) => inMaintenance(node, nowMs) && maintenanceOf(node)?.reason !== 'upgrade' && !isMarkedByWorker(node),
+  );
   const mark = away && maintenanceOf(away);
   return mark && `node ${away.metadata.name} is away for a ${formatMaintenance(mark)}`;
 }

@@ -1,5 +1,5 @@
 /** Decides whether the majority, the volumes and the workloads can do without one machine for a while. Pure. */
-import { inMaintenance, maintenanceOf } from '../../api/skein/maintenance.js';
+import { inMaintenance, isMarkedByWorker, maintenanceOf } from '../../api/skein/maintenance.js';
 import { isReady } from '../../api/readiness.js';
 import { nodesOfVolume } from '../../api/storage/claims.js';
 import { copyStateOf } from '../../api/storage/current-copies.js';
@@ -82,7 +82,8 @@ export function checkDrain(cluster: ClusterState, node: string): DrainCheck {
   const { boundClaims, ...volumes } = volumesWithout(cluster, node);
   const destinations = destinationsFrom(cluster, node, boundClaims);
   const away = nodes
-    .filter((one) => inMaintenance(one, nowMs) && (nameOf(one) !== node || maintenanceOf(one)?.reason !== 'reboot'))
+    .filter((one) => inMaintenance(one, nowMs))
+    .filter((one) => (nameOf(one) === node ? maintenanceOf(one)?.reason !== 'reboot' : !isMarkedByWorker(one)))
     .map((one) => `the ${maintenanceOf(one)?.reason} of node ${nameOf(one)} to end`);
   return {
     ...volumes,

@@ -67,6 +67,13 @@ describe('the maintenance mark of `skein upgrade`', () => {
     assert.deepEqual([await beside('upgrade', 60_000), await beside('reboot', -1)], ['upgraded', 'upgraded']);
   });
 
+  it('upgrades beside a worker that has marked itself', async () => {
+    const { client, guarded } = world();
+    const annotations = { [MAINTENANCE]: formatMaintenance({ reason: 'shutdown', until: clock.nowMs() + 60_000 }) };
+    client.seed(NODES, { metadata: { name: 'b', annotations, labels: { 'skein.dev/kubelet': 'worker' } } });
+    assert.equal(await guarded(() => Promise.resolve({})), 'upgraded');
+  });
+
   it('does not stop the work if it cannot be written', async () => {
     const { client, warnings, upgrade } = world();
     client.failNext({ verb: 'patch', error: forbidden(NODES, 'a', 'no') });

@@ -37,6 +37,14 @@ describe('whether a machine can be spared', () => {
     assert.deepEqual(objections({ nodes, nowMs: NOW + MINUTE }), []);
   });
 
+  it('does not wait for a mark that another machine, a worker, may have set itself', () => {
+    const annotations = { [MAINTENANCE]: formatMaintenance({ reason: 'shutdown', until: NOW + MINUTE }) };
+    const peer = node('b', { annotations });
+    const worker = { ...peer, metadata: { ...peer.metadata, labels: { 'skein.dev/kubelet': 'worker' } } };
+    assert.deepEqual(objections({ nodes: [node('a'), peer] }), ['the shutdown of node b to end']);
+    assert.deepEqual(objections({ nodes: [node('a'), worker] }), []);
+  });
+
   it('calls a volume without copies downtime only while it is in use', () => {
     assert.deepEqual(objections({ volumes: [volume('a')] }), []);
     assert.deepEqual(objections({ volumes: [volume('b')], pods: [DB] }), []);
