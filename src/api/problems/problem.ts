@@ -109,7 +109,7 @@ export const subjectOf = (kind: string, { metadata }: Stored): Subject => ({
 });
 
 export const nameOf = ({ kind, namespace, name }: Subject): string =>
-  name ? `${kind} ${namespace && `${namespace}/`}${name}` : kind;
+  name || namespace ? `${kind} ${namespace && `${namespace}/`}${name}` : kind;
 
 export const keyOf = (rule: string, { kind, namespace, name }: Subject): string =>
   `${rule}/${kind}/${namespace}/${name}`;
@@ -124,9 +124,10 @@ function groupOf({ kind, namespace }: Subject): string {
 /** Makes every problem, so that each text is one printable line of bounded length. */
 export function problem(fields: Diagnosis & Pick<Problem, 'rule' | 'about'>): Problem {
   const { rule, severity, cause, remedy, message } = fields;
-  // The kind and name in an owner reference or an Event can be any text.
+  // The kind and name in an owner reference or an Event can be any text. A kind of several words could pose as
+  // a subject in another namespace.
   const about = {
-    kind: oneLine(fields.about.kind, 63),
+    kind: oneLine(fields.about.kind, 63).replaceAll(/[^\w.…-]/g, '_'),
     namespace: oneLine(fields.about.namespace, 63),
     name: oneLine(fields.about.name, 253),
   };

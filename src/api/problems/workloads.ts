@@ -1,7 +1,8 @@
 /** The problems of the cluster's workloads, Services and claims, with the nodes that they depend on. Pure. */
 import { groupBy } from '../../base/group-by.js';
+import { QUARANTINE_LABEL } from '../skein/quarantine-label.js';
 import { POOLS_NAME, POOLS_NAMESPACE } from '../skein/address-holders.js';
-import { controllerOf, type KubeObject } from '../object.js';
+import { controllerOf, type KubeObject, type Stored } from '../object.js';
 import { CONFIGMAPS, DEPLOYMENTS, JOBS, PERSISTENTVOLUMECLAIMS, SERVICES } from '../resource.js';
 import type { Event, Pod } from '../types/core-v1.js';
 import { warningsIn } from './events.js';
@@ -35,7 +36,14 @@ export function workloadProblems(world: World): Problem[] {
   const homes = new Map(placements.pods.map(({ metadata }) => [metadata.uid, metadata.namespace]));
   const isAboutOwn = ({ metadata: { namespace }, involvedObject: { uid } }: Event) =>
     uid === undefined || (homes.get(uid) ?? namespace) === namespace;
-  const [pods, warnings] = [split(placements.pods), split(warningsIn(world).filter(isAboutOwn))];
+  // Any user can write an Event. That of a real quarantine has the name of its record, which is in `kube-system`.
+  const records = new Set(
+    list(CONFIGMAPS, 'kube-system').flatMap(({ metadata }) =>
+      metadata.labels?.[QUARANTINE_LABEL] === undefined ? [] : metadata.name,
+    ),
+  );
+  const isRecorded = ({ metadata, reason }: Stored<Event>) => reason !== 'Quarantined' || records.has(metadata.name);
+  const [pods, warnings] = [split(placements.pods), split(warningsIn(world).filter(isAboutOwn).filter(isRecorded))];
   const [deployments, jobs] = [split(list(DEPLOYMENTS)), split(list(JOBS))];
   const services = split(list(SERVICES));
   const claims = split(list(PERSISTENTVOLUMECLAIMS));

@@ -5,11 +5,12 @@
  */
 import { controllerOf } from '../../api/object.js';
 import type { ResourceRef } from '../../api/resource.js';
+import { QUARANTINE_LABEL } from '../../api/skein/quarantine-label.js';
 import type { ConfigMap } from '../../api/types/core-v1.js';
 import type { Subject, WorkItem } from '../../client/supervisor.js';
 
 export const RECORD_NAMESPACE = 'kube-system';
-export const RECORD_LABEL = 'skein.dev/quarantine';
+export const RECORD_LABEL = QUARANTINE_LABEL;
 
 /**
  * | state | meaning |

@@ -136,6 +136,24 @@ describe('what is wrong in a cluster', () => {
     );
   });
 
+  it('believes the Event of a quarantine only if that is recorded', () => {
+    const titles = (recorded: string) => {
+      const involvedObject = { kind: 'StatefulSet', name: 'db' };
+      const metadata = { namespace: 'default', name: 'q' };
+      const events = [{ metadata, involvedObject, type: 'Warning', reason: 'Quarantined' }];
+      const labels = { 'skein.dev/quarantine': 'true' };
+      const configmaps = [{ metadata: { namespace: 'kube-system', name: recorded, labels } }];
+      return allRules()(worldWith({ events, configmaps }, NOW)).map(({ title }) => title);
+    };
+    assert.deepEqual([titles('q'), titles('other')], [['StatefulSet db is quarantined'], []]);
+  });
+
+  it("lets no kind pose as another namespace's object", () => {
+    const involvedObject = { kind: 'StatefulSet kube-system/dns', namespace: 'team' };
+    const found = objectProblems({ ...none, warnings: [{ metadata: {}, involvedObject, reason: 'Quarantined' }] }, NOW);
+    assert.equal(found[0]?.title, 'StatefulSet_kube-system_dns team/ is quarantined');
+  });
+
   it('sees a Service that selects nothing', () => {
     const service = {
       metadata: { name: 'shop', namespace: 'team', creationTimestamp: ago(90) },
