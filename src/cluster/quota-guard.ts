@@ -5,6 +5,9 @@
  * and again after each change of voters, so a store that began or was merged far above its quota has it too.
  * One namespace gets only a part of it. Pods are judged by the growth of pods alone, so that nothing else can keep them
  * from being replaced.
+ *
+ * All namespaces but the largest may also use half of the reserve for any object, so that one namespace that fills the
+ * store does not stop the others.
  */
 import { forbidden } from '../api/errors.js';
 import { controllerOf, type KubeObject } from '../api/object.js';
@@ -17,6 +20,8 @@ import { weightOf } from '../store/weight.js';
 const NODES_GROUP = 'system:nodes';
 /** As shares of the quota. */
 const RESERVE = { total: 1 / 4, namespace: 1 / 16 };
+/** The share of the reserve that is open to any write outside the largest namespace. */
+const OPEN_SHARE = 1 / 2;
 /** Enough to scale, to cordon or to change an image, with the entry for a new field manager. */
 const SMALL_GROWTH_BYTES = 1024;
 /** Leases and statuses need no reserve while their object is no larger than this. */
@@ -57,10 +62,17 @@ function allowance(request: Request, key: ObjectKey, before: KubeObject | undefi
 
 const copyOf = ({ bytes, byNamespace }: Tally): Tally => ({ bytes, byNamespace: new Map(byNamespace) });
 
-/** How much of the reserve the growth since `start` has used, for a write in that namespace. */
+const largestOf = ({ byNamespace }: Tally) => [...byNamespace].reduce((a, b) => (b[1] > a[1] ? b : a), ['', 0])[0];
+
+/**
+ * How much of the reserve the growth since `start` has used, for a write in that namespace. Writes that always pass can
+ * take a namespace beyond its part, and that excess does not count against the others.
+ */
 function reserveUsed(now: Tally, start: Tally, namespace: string, quotaBytes: number): number {
-  const own = (now.byNamespace.get(namespace) ?? 0) - (start.byNamespace.get(namespace) ?? 0);
-  return Math.max(0, own / RESERVE.namespace, (now.bytes - start.bytes) / RESERVE.total) / quotaBytes;
+  const growthOf = (name: string) => (now.byNamespace.get(name) ?? 0) - (start.byNamespace.get(name) ?? 0);
+  let all = now.bytes - start.bytes;
+  for (const name of now.byNamespace.keys()) all -= Math.max(0, growthOf(name) - RESERVE.namespace * quotaBytes);
+  return Math.max(0, growthOf(namespace) / RESERVE.namespace, all / RESERVE.total) / quotaBytes;
 }
 
 export function quotaExecutor(
@@ -68,7 +80,7 @@ export function quotaExecutor(
   quota: { readonly bytes: number; readonly usedBytes: number },
   store: () => Pick<Replica, 'usage' | 'view'>,
 ): WriteExecutor {
-  let full: { readonly group: string; readonly all: Tally; readonly pods: Tally } | undefined;
+  let full: { readonly group: string; readonly all: Tally; readonly pods: Tally; readonly largest: string } | undefined;
   return (transaction, submitted) => {
     if (quota.usedBytes < quota.bytes) {
       full = undefined;
@@ -78,7 +90,8 @@ export function quotaExecutor(
     if (isUnlimited(request)) return executor(transaction, submitted);
     const { usage, view } = store();
     const group = [view?.epoch.n, view?.voters].join();
-    if (full?.group !== group) full = { group, all: copyOf(usage), pods: copyOf(usage.pods) };
+    if (full?.group !== group)
+      full = { group, all: copyOf(usage), pods: copyOf(usage.pods), largest: largestOf(usage) };
     const start = full;
     const guarded: WriteTransaction = {
       nowMs: transaction.nowMs,
@@ -93,7 +106,8 @@ export function quotaExecutor(
           key.namespace,
           quota.bytes,
         );
-        if (used < allowance(request, key, transaction.get(key), object)) return transaction.put(key, object);
+        const isOpen = key.namespace !== start.largest && used < OPEN_SHARE;
+        if (isOpen || used < allowance(request, key, transaction.get(key), object)) return transaction.put(key, object);
         const remedy = 'delete objects, or raise the quota; `skein status` shows what takes the most';
         throw forbidden(key, key.name, `the store quota of ${bytesText(quota.bytes)} is used up: ${remedy}`);
       },

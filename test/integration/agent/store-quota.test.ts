@@ -80,6 +80,10 @@ describe('the store quota', function () {
     await api.call('POST', leases('default'), { metadata: { name: 'lock' } });
   });
 
+  it('takes the objects of other namespaces', async () => {
+    await api.call('POST', '/api/v1/namespaces/default/secrets', { metadata: { name: 'new' }, stringData: { a: 'b' } });
+  });
+
   it('lets pods be replaced and scaled, and machines be invited', async () => {
     await running(1);
     const [{ metadata }] = await api.list(PODS);

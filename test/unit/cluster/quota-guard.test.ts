@@ -41,10 +41,24 @@ describe('the quota guard', () => {
     replica.usage.set('/secrets/apps/large', QUOTA);
     create('configmaps', 'apps', 'first', true);
     // As when an operator rewrites large objects, whose records then hold their earlier states.
-    replica.usage.set('/secrets/apps/large', 2 * QUOTA);
+    for (const namespace of ['apps', 'b', 'c', 'd']) replica.usage.set(`/secrets/${namespace}/large`, 2 * QUOTA);
     assert.throws(() => create('configmaps', 'other', 'second', true), REFUSAL);
     create('pods', 'apps', 'web');
     create('pods', 'other', 'web');
+  });
+
+  it('keeps a bounded reserve that the largest namespace cannot use', () => {
+    const { replica, create } = stage();
+    replica.usage.set('coordination.k8s.io/leases/greedy/large', QUOTA);
+    assert.throws(() => create('secrets', 'greedy', 'new'), REFUSAL);
+    replica.usage.set('coordination.k8s.io/leases/greedy/large', 2 * QUOTA);
+    create('namespaces', '', 'team');
+    assert.throws(() => {
+      for (let i = 0; i < 1_000; i++) create('secrets', 'team', `s${i}`);
+    }, REFUSAL);
+    assert.equal(replica.usage.byNamespace.get('team'), QUOTA / 32);
+    create('secrets', 'other', 'new');
+    create('configmaps', 'team', 'of-a-controller', true);
   });
 
   it("bounds the pods of each namespace, and those of all, by the pods' reserve", () => {
