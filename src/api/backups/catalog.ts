@@ -7,6 +7,7 @@
 import { rfc3339 } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
 import { compareText } from '../../base/text-order.js';
+import { someOf } from '../problems/text.js';
 import { BackupError, type ListedBackup, type Part } from './resources.js';
 
 export const MANIFEST_FILE = 'backup.json';
@@ -77,6 +78,9 @@ export function timeOfBackup(id: string): number {
   return year === undefined ? NaN : Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
 }
 
+export const restoringText = (id: string): string =>
+  `restoring from backup ${id}, taken at ${rfc3339(timeOfBackup(id))}`;
+
 const nameTags = ({ id, cluster, schedule }: BackupName) => [
   `backup=${id}`,
   `cluster=${cluster}`,
@@ -133,7 +137,14 @@ export function backupsIn(snapshots: readonly ResticSnapshot[]): StoredBackup[] 
 export const listed = (backups: readonly StoredBackup[]): ListedBackup[] =>
   backups
     .filter(({ manifest }) => manifest !== undefined)
-    .map(({ id, timeMs, cluster, schedule, complete }) => ({ id, time: rfc3339(timeMs), cluster, schedule, complete }));
+    .map(({ id, timeMs, cluster, schedule, complete, affected }) => ({
+      id,
+      time: rfc3339(timeMs),
+      cluster,
+      schedule,
+      complete,
+      ...(affected.length > 0 && { problemsIn: someOf(affected, 3) }),
+    }));
 
 /**
  * The backups to restore from, the newest first: the one that is named, else those of the cluster `own`, else those of

@@ -93,6 +93,8 @@ export interface ListedBackup {
   readonly cluster: string;
   readonly schedule: string;
   readonly complete: boolean;
+  /** The namespaces about which it has a warning, or of which it lacks something. */
+  readonly problemsIn?: string;
 }
 
 export interface BackupScheduleStatus {

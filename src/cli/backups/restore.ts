@@ -1,5 +1,6 @@
 /** `skein backup restore`: a claim or a namespace, into the running cluster. */
 import type { Command } from 'commander';
+import { restoringText } from '../../api/backups/catalog.js';
 import { BACKUP_API_VERSION, BACKUPRESTORES, isFinished } from '../../api/backups/resources.js';
 import { dns1123Label, dns1123Subdomain } from '../../api/names.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
@@ -56,13 +57,17 @@ async function restore(what: string, flags: Flags, context: CliContext): Promise
   });
   context.stdout.write(`restore "${created.metadata.name}" created\n`);
   if (!flags.wait) return;
-  let shown: string | undefined;
+  const said = new Set<string>();
+  const sayOnce = (stream: CliContext['stdout'], text: string) => {
+    if (!said.has(text)) stream.write(`${printable(text)}\n`);
+    said.add(text);
+  };
   const status = await follow(client, context, BACKUPRESTORES, created, (current) => {
-    const { phase, message } = current.status ?? {};
-    if (phase !== 'Failed' && message !== undefined && message !== shown)
-      context.stdout.write(`${printable((shown = message))}\n`);
+    const { phase, backup, message, warnings = [] } = current.status ?? {};
+    if (backup !== undefined) sayOnce(context.stdout, restoringText(backup));
+    for (const warning of warnings) sayOnce(context.stderr, `Warning: ${warning}`);
+    if (phase !== 'Failed' && message !== undefined) sayOnce(context.stdout, message);
     return isFinished(current) ? current.status : undefined;
   });
-  for (const warning of status.warnings ?? []) context.stderr.write(`Warning: ${printable(warning)}\n`);
   if (status.phase === 'Failed') throw new CliError(printable(status.message ?? 'the restore failed'));
 }

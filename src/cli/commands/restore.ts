@@ -1,6 +1,7 @@
 /** `skein restore`: a backup becomes the data directory of a new cluster's first agent. */
 import type { Command } from 'commander';
 import { restoreWarning } from '../../api/backups/catalog.js';
+import { someOf } from '../../api/problems/text.js';
 import type { Restored } from '../../admin/offline/restore.js';
 import { systemRandom } from '../../base/random.js';
 import { launchedCommand } from '../../platform/host/launcher.js';
@@ -89,7 +90,10 @@ async function restoreTarget(url: string, flags: Flags, context: CliContext): Pr
     warn(
       `the volumes were on ${machines} machines and may all go to the first; to spread them, restore again with --replace --nodes ${machines}`,
     );
-  if (passedOver > 0) warn(`newer backups that are incomplete: ${passedOver}; \`skein backup list --from\` shows them`);
+  for (const { id, affected } of passedOver) {
+    const where = affected.length > 0 ? `, with problems in ${someOf(affected, 5)}` : '';
+    warn(`the newer backup ${id} was passed over: it is incomplete${where}`);
+  }
   for (const problem of manifest.problems) warn(restoreWarning(problem));
   for (const claim of objects.missing) warn(`claim ${claim} stays Pending: the backup does not have its data`);
 }

@@ -25,12 +25,13 @@ export const scheduleTable = (schedules: readonly BackupHealth[], nowMs: number)
 
 export const backupTable = (backups: readonly ListedBackup[], nowMs: number): string =>
   columns([
-    ['BACKUP', 'TAKEN', 'STATE', 'SCHEDULE', 'CLUSTER'],
-    ...backups.map(({ id, time, complete, schedule, cluster }) => [
+    ['BACKUP', 'TAKEN', 'STATE', 'SCHEDULE', 'CLUSTER', 'PROBLEMS IN'],
+    ...backups.map(({ id, time, complete, schedule, cluster, problemsIn = complete ? '<none>' : '<all>' }) => [
       id,
       ago(time, nowMs),
       complete ? 'complete' : 'incomplete',
       schedule,
       cluster,
+      problemsIn,
     ]),
   ]);

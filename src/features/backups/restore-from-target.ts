@@ -52,8 +52,8 @@ export interface TargetRestoreOptions {
 
 export interface RestoredFromTarget extends Restored {
   readonly manifest: Manifest;
-  /** Incomplete backups that are newer. */
-  readonly passedOver: number;
+  /** The newer backups, which are incomplete. */
+  readonly passedOver: readonly StoredBackup[];
   readonly objects: Pick<NewMachines, 'claims' | 'missing' | 'schedules'>;
 }
 
@@ -99,7 +99,7 @@ export async function restoreFromTarget(
       replace,
       rewrite: (records) => rewritten(records, objects, added),
     });
-    return { ...restored, manifest, passedOver: options.backup === undefined ? found.indexOf(backup) : 0, objects };
+    return { ...restored, manifest, passedOver: found.slice(0, found.indexOf(backup)), objects };
   });
 }
 

@@ -1,26 +1,21 @@
 /**
- * Chooses the backup of a BackupRestore and creates its objects. Nothing that existed before is changed, except a blank
- * default ServiceAccount, so it can be done twice.
+ * Creates the objects of a BackupRestore. Nothing that existed before is changed, except a blank default
+ * ServiceAccount, so it can be done twice.
  */
-import { candidates, restoreWarning, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
+import { restoreWarning, type Manifest, type StoredBackup } from '../../../api/backups/catalog.js';
 import { isOf, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
 import { BackupError, type BackupRestore, type RestoredClaim } from '../../../api/backups/resources.js';
 import { isRestoredClaim } from '../../../api/backups/restored-claims.js';
 import { ApiError, isAlreadyExists, isNotFound } from '../../../api/errors.js';
 import type { KubeObject, Stored } from '../../../api/object.js';
 import { blobsOf, RECORD_LABEL, recordOf, toConfigMap } from '../../../api/registry/records.js';
-import {
-  CONFIGMAPS,
-  NAMESPACES,
-  PERSISTENTVOLUMECLAIMS,
-  PERSISTENTVOLUMES,
-  type ResourceRef,
-} from '../../../api/resource.js';
+import { CONFIGMAPS, NAMESPACES, PERSISTENTVOLUMES, type ResourceRef } from '../../../api/resource.js';
 import { isNetworkLabel } from '../../../api/skein/compose-networks.js';
 import type { ConfigMap, PersistentVolumeClaim } from '../../../api/types/core-v1.js';
 import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
 import type { OpenTarget } from './actions.js';
+import { problemsOf } from './backup-choice.js';
 import {
   laterMetadata,
   managersOf,
@@ -29,49 +24,7 @@ import {
   type PlannedObject,
 } from '../../../api/backups/namespace-plan.js';
 
-/** Each costs a request to the target. */
-const MAX_MANIFESTS_READ = 50;
-
-const problemsOf = ({ problems }: Manifest, { namespace, claim }: BackupRestore['spec']) =>
-  problems.filter(
-    (one) => one.namespace === undefined || (one.namespace === namespace && (claim ?? one.claim) === one.claim),
-  );
-
-/**
- * Returns the id of the named backup, or else of the newest one that has everything requested. Throws
- * {@link BackupError}.
- */
-export async function chooseBackup(
-  client: Client,
-  target: OpenTarget,
-  cluster: string,
-  { spec }: BackupRestore,
-): Promise<string> {
-  const { namespace, claim, toNamespace = namespace, toClaim = claim } = spec;
-  if (namespace === undefined)
-    throw new BackupError('spec.namespace is required: `skein restore` restores a whole cluster');
-  if (toClaim !== undefined && (await find(client, PERSISTENTVOLUMECLAIMS, toNamespace, toClaim)))
-    throw new BackupError(`the claim ${toNamespace}/${toClaim} exists: delete it first, or restore under another name`);
-  const isPassedOver = ({ affected }: StoredBackup) =>
-    spec.backup === undefined && claim === undefined && affected.includes(namespace);
-  const found = candidates(await target.list(), spec.backup, cluster).filter((backup) => !isPassedOver(backup));
-  for (const backup of found.slice(0, MAX_MANIFESTS_READ)) {
-    const manifest = await target.manifestOf(backup);
-    const hasIt =
-      claim === undefined
-        ? manifest.namespaces.includes(namespace)
-        : manifest.volumes.some((one) => one.namespace === namespace && one.claim === claim);
-    if (hasIt && (spec.backup !== undefined || problemsOf(manifest, spec).length === 0)) return backup.id;
-  }
-  const what = claim === undefined ? `the namespace ${namespace}` : `the claim ${namespace}/${claim}`;
-  throw new BackupError(
-    spec.backup === undefined
-      ? `no recent backup has all of ${what}: name one with --backup`
-      : `backup ${spec.backup} does not have ${what}`,
-  );
-}
-
-const find = (client: Client, resource: ResourceRef, namespace: string | undefined, name: string) =>
+export const find = (client: Client, resource: ResourceRef, namespace: string | undefined, name: string) =>
   client.get(resource, namespace ?? '', name).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
     return undefined;

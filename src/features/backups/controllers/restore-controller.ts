@@ -9,8 +9,9 @@
  * | `RestoringVolumes` | each claim's data is sent to its node; failures are retried. It fails in the end if an archive was unusable, or no claim got its data |
  */
 import type { Stored } from '../../../api/object.js';
-import { candidates, type StoredBackup } from '../../../api/backups/catalog.js';
+import { candidates, restoringText } from '../../../api/backups/catalog.js';
 import {
+  BackupError,
   BACKUPRESTORES,
   hasBackupCode,
   type BackupRestore,
@@ -27,9 +28,10 @@ import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Controller, ReconcileResult } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
+import { chooseBackup } from './backup-choice.js';
 import { holdsVolumes, planRestoredClaim } from './claim-plan.js';
 import { objectController, type BackupControllerDeps } from './object-controller.js';
-import { chooseBackup, ObjectRestore } from './object-restore.js';
+import { find, ObjectRestore } from './object-restore.js';
 import { writeStatus } from './status.js';
 
 const LOOK_MS = 1_000;
@@ -96,21 +98,21 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
   });
 }
 
-function passedOver(backups: readonly StoredBackup[], { id, cluster }: StoredBackup): string[] {
-  const newer = backups.filter((one) => one.cluster === cluster && one.manifest !== undefined && one.id > id);
-  if (newer.length === 0) return [];
-  return [`newer backups that lack some of it or have a warning about it: ${newer.length}; name one with --backup`];
-}
-
 async function choose(deps: BackupControllerDeps, restore: Stored<BackupRestore>, signal: AbortSignal): Promise<void> {
   const { client, actions } = deps;
-  const backup = await chooseBackup(
-    client,
-    await actions.open(restore.spec.target, signal),
-    actions.clusterId,
-    restore,
-  );
-  await update(deps, restore, { phase: 'RestoringObjects', backup, message: `restoring from backup ${backup}` });
+  const { spec } = restore;
+  const { namespace, claim, toNamespace = namespace, toClaim = claim } = spec;
+  if (namespace === undefined)
+    throw new BackupError('spec.namespace is required: `skein restore` restores a whole cluster');
+  if (toClaim !== undefined && (await find(client, PERSISTENTVOLUMECLAIMS, toNamespace, toClaim)))
+    throw new BackupError(`the claim ${toNamespace}/${toClaim} exists: delete it first, or restore under another name`);
+  const { id, passedOver } = await chooseBackup(await actions.open(spec.target, signal), actions.clusterId, spec);
+  await update(deps, restore, {
+    phase: 'RestoringObjects',
+    backup: id,
+    message: restoringText(id),
+    warnings: passedOver,
+  });
 }
 
 async function restoreObjects(
@@ -123,10 +125,8 @@ async function restoreObjects(
   const work = new ObjectRestore(client, target, restore);
   const backups = await target.list();
   await update(deps, restore, { objectsSince: restore.status?.objectsSince ?? rfc3339(clock.nowMs()) });
-  for (const backup of candidates(backups, restore.status?.backup).slice(0, 1)) {
-    if (restore.spec.backup === undefined) work.warnings.push(...passedOver(backups, backup));
-    await work.run(backup);
-  }
+  work.warnings.push(...(restore.status?.warnings ?? []));
+  for (const backup of candidates(backups, restore.status?.backup).slice(0, 1)) await work.run(backup);
   const { claims, warnings, created } = work;
   const more = warnings.length > MAX_WARNINGS ? [`and ${warnings.length - MAX_WARNINGS} more`] : [];
   const phase = (restore.spec.minNodes ?? 0) > 1 ? 'WaitingForNodes' : 'RestoringVolumes';
