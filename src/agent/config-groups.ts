@@ -6,7 +6,14 @@ type Key = keyof typeof agentConfigSchema.shape;
 const GROUPS: Readonly<Record<string, readonly Key[]>> = {
   'This machine': ['name', 'dataDir', 'address', 'listenAddress', 'tlsNames', 'join', 'witness', 'mdns', 'niceness'],
   'Node and cloud provider': ['nodeLabels', 'nodeTaints', 'cloudProvider', 'providerId', 'cloudLoadBalancers'],
-  Capacity: ['maxPods', 'reservedMegabytes', 'reservedMillicores', 'storeQuotaMegabytes'],
+  Capacity: [
+    'maxPods',
+    'reservedMegabytes',
+    'reservedMillicores',
+    'reservedPids',
+    'podPidsLimit',
+    'storeQuotaMegabytes',
+  ],
   Ports: ['apiPort', 'p2pPort', 'wireguardPort', 'kubeletPort', 'readOnlyPort', 'proxyHealthPort', 'readOnlyDetails'],
   'Containers, images and volumes': [
     'runtime',

@@ -339,6 +339,18 @@ export const agentConfigSchema = z.strictObject({
     .min(0, 'must be 0 or more')
     .default(0)
     .describe('CPU that pods cannot request, in thousandths of a core'),
+  reservedPids: integer
+    .min(0, 'must be 0 or more')
+    .optional()
+    .describe(
+      "Processes and threads that pods together must leave to the rest of the machine. Default: a tenth of the machine's, but at least 1,000 or half of them",
+    ),
+  podPidsLimit: integer
+    .min(-1, 'must be -1 or more')
+    .optional()
+    .describe(
+      'Processes and threads that one pod may have; -1 or 0 for no limit. Default: no limit, or four fifths of what all pods may have on a machine that allows fewer than 10,000',
+    ),
   historyEvents: positive.default(10_000).describe('Number of events kept for watches to resume from'),
   changesPerObject: positive.default(50).describe('Number of changes per object kept for `skein history`'),
   changesMegabytes: positive

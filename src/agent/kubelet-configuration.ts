@@ -14,6 +14,7 @@ export const kubeletConfiguration = (config: AgentConfig, clusterDns: readonly s
   clusterDomain: config.clusterDomain,
   clusterDNS: clusterDns,
   maxPods: config.maxPods,
+  podPidsLimit: config.podPidsLimit,
   containerLogMaxSize: `${config.containerLogMegabytes}Mi`,
   containerLogMaxFiles: config.containerLogFiles,
   podLogsDir: `${logDirectoryOf(config)}/pods`,

@@ -28,6 +28,7 @@ import { endPods } from '../node/runtime/leftover-pods.js';
 import type { LocalNode } from '../cluster/node-name-claim.js';
 import { createPolicies, removePolicies } from '../node/policy/node-policies.js';
 import { createPodLogs } from './pod-logs.js';
+import { ProcessLimits } from '../node/runtime/process-limits.js';
 import { measuredRuntime } from '../node/runtime/measured-runtime.js';
 import { createNodeVolumes } from '../node/volumes/node-volumes.js';
 import { EventEmitter } from 'node:events';
@@ -63,7 +64,8 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
     settings,
   );
   const { network, ruleEvents, dns, proxy } = networking;
-  const engine = measuredRuntime(await createRuntime(deps, config, nodeName, network), deps);
+  const processLimits = runsPods(config) ? new ProcessLimits({ ...deps, command: launchedCommand }, config) : undefined;
+  const engine = measuredRuntime(await createRuntime({ ...deps, processLimits }, config, nodeName, network), deps);
   const policies =
     network &&
     createPolicies({ ...deps, ...settings, nodes, network, calls: servers.calls, runtime: engine }, nodeName);
@@ -113,6 +115,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
       nodes,
       ...(ruleEvents ? [ruleEvents] : []),
       ...(network ? [network, networkLeftovers(network, runtime)] : []),
+      ...(processLimits ? [limitsOfRunningPods(processLimits, runtime)] : []),
       ...(network ? [settings.sites.forNode({ ...deps, nodes }, network)] : []),
       ...(policies ? [policies.enforcer] : []),
       dns,
@@ -156,6 +159,12 @@ function formerRuntime(deps: NodeDeps, { config, nodeName }: NodeSettings): Serv
     deps.log,
   );
 }
+
+const limitsOfRunningPods = (limits: ProcessLimits, runtime: Runtime): Service => ({
+  name: 'process-limits',
+  start: async () => limits.adopt(await runtime.list()),
+  stop: () => Promise.resolve(),
+});
 
 /** Releases the addresses of lost sandboxes before pods ask for new ones. */
 function networkLeftovers(network: NodeNetwork, runtime: Runtime): Service {

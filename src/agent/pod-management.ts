@@ -97,6 +97,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
         return network ? resolver.forPods(clusterDns) : resolver.settings;
       },
       isCurrent: settings.isCurrent,
+      groupsPods: (config.podPidsLimit ?? 0) > 0,
       security: { appArmor: hasAppArmor(), allowedUnsafeSysctls: words(config.allowedUnsafeSysctls) },
     },
   );

@@ -1,5 +1,6 @@
 /** Creates the container runtime that the configuration names, and loads no other. */
 import { join } from 'node:path';
+import type { ProcessLimits } from '../node/runtime/process-limits.js';
 import type { PodNetwork, Runtime } from '../node/runtime/runtime.js';
 import type { AgentConfig } from './config.js';
 import { type NodeDeps } from '../node/kubelet/node-kubelet.js';
@@ -10,7 +11,7 @@ const handlersOf = ({ runtimeHandlers }: AgentConfig) =>
   );
 
 export async function createRuntime(
-  deps: NodeDeps,
+  deps: NodeDeps & { readonly processLimits?: ProcessLimits | undefined },
   config: AgentConfig,
   nodeName: string,
   network: PodNetwork | undefined,

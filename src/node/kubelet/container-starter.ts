@@ -58,6 +58,8 @@ export interface NodeContext {
   readonly allocatable: Readonly<Record<string, string | number>>;
   /** Without it, the node has no AppArmor and allows safe sysctls only. */
   readonly security?: NodeSecurity;
+  /** Every pod with a sandbox gets a cgroup, so that its containers share one limit of processes. */
+  readonly groupsPods?: boolean | undefined;
   readonly bootId?: string;
   /** Where seccomp profiles of this machine lie; the first that has one wins. */
   readonly seccompDirectories?: readonly string[];
@@ -137,7 +139,10 @@ export class ContainerStarter {
     try {
       const handler = await handlerOf(this.deps.client, pod);
       const userNamespace = pod.spec?.hostUsers === false;
-      const limits = needsPodCgroup(pod) ? podCgroupLimits(pod) : undefined;
+      const lone = handler === undefined && !userNamespace && isLone(pod);
+      const isGrouped =
+        node.groupsPods === true && podContainers(pod).length > 1 && !lone && runtime.features().podLimits;
+      const limits = needsPodCgroup(pod) || isGrouped ? podCgroupLimits(pod) : undefined;
       const sandbox = await runtime.runSandbox({
         ...identityOf(pod),
         attempt,
@@ -148,7 +153,7 @@ export class ContainerStarter {
         shareProcessNamespace: pod.spec?.shareProcessNamespace ?? false,
         privileged: podContainers(pod).some(({ spec }) => spec.securityContext?.privileged === true),
         seLinux: pod.spec?.securityContext?.seLinuxOptions,
-        lone: handler === undefined && !userNamespace && isLone(pod),
+        lone,
         userNamespace,
         limits,
         handler,

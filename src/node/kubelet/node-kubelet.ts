@@ -70,6 +70,7 @@ export interface NodeKubeletSettings {
   readonly clusterDns: ClusterDns;
   readonly hostDns: DnsSettings;
   readonly security?: NodeSecurity;
+  readonly groupsPods?: boolean;
   /** True once the local copy of the cluster's state is as new as the group's. */
   readonly isCurrent: () => boolean;
 }
@@ -116,6 +117,7 @@ export function createKubelet(deps: NodeKubeletDeps, settings: NodeKubeletSettin
           return settings.hostDns;
         },
         ...(settings.security ? { security: settings.security } : {}),
+        groupsPods: settings.groupsPods,
         // The second is where Kubernetes' guides and operators put them.
         seccompDirectories: [join(settings.root, 'seccomp'), '/var/lib/kubelet/seccomp'],
         bootId: machine.bootId,

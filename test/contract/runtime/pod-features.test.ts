@@ -11,6 +11,9 @@ import { ContainerdRuntime } from '../../../src/node/runtime/containerd/containe
 import { readHost } from '../../../src/node/runtime/containerd/host.js';
 import { DockerRuntime } from '../../../src/node/runtime/docker/docker-runtime.js';
 import { memoryCgroupOf } from '../../../src/node/runtime/oom.js';
+import { pidsCgroupOf, ProcessLimits } from '../../../src/node/runtime/process-limits.js';
+import { systemCommand } from '../../../src/platform/host/command.js';
+import { eventually } from '../../support/eventually.js';
 import type { ContainerConfig, Mount, Runtime, Sandbox } from '../../../src/node/runtime/runtime.js';
 import { startContainerd } from '../../simulator/containerd-host.js';
 import { busyboxRoot, findOrStartDocker } from '../../simulator/docker-host.js';
@@ -18,6 +21,7 @@ import { archiveOf, containerIn, NO_NETWORK, podOf, removeAll, shell, tarOf } fr
 
 const IMAGE = 'features:skein';
 const DATA = 'data:skein';
+const POD_PIDS = 40;
 const MIB = 1 << 20;
 const limits = (mebibytes: number, cpuQuotaUs = 0) => ({
   cpuShares: 2,
@@ -73,7 +77,11 @@ for (const kind of ['containerd', 'docker'] as const) {
       }
       stopHost = () => host.stop();
       directory = await mkdtemp(join(tmpdir(), 'skein-features-'));
-      const deps = { clock: systemClock, log: silentLogger, network: NO_NETWORK };
+      const processLimits = new ProcessLimits(
+        { log: silentLogger, command: systemCommand },
+        { podPidsLimit: POD_PIDS },
+      );
+      const deps = { clock: systemClock, log: silentLogger, network: NO_NETWORK, processLimits };
       const options = { stateDirectory: directory, scope: `features-${process.pid}` };
       runtime =
         'address' in host
@@ -119,6 +127,26 @@ for (const kind of ['containerd', 'docker'] as const) {
       await runtime.removeContainer(id);
       await runtime.removeSandbox(pod.id);
       assert.equal(existsSync(parent), false);
+    });
+
+    it("limits the processes of a pod's containers together, and those of all pods", async () => {
+      const pod = await runtime.runSandbox({ ...podOf(`leaking-${process.pid}`), limits: limits(0) });
+      // A shell exits when a fork fails, so a subshell forks.
+      const leak = { command: ['sh', '-c', '(for i in $(seq 30); do sleep 600 & done); exec sleep 600'], args: [] };
+      const ids = [await run('first', leak, pod), await run('second', leak, pod)];
+      const { root, parts } = await pidsCgroupOf(pod.pid);
+      const figure = async (up: number, name: string) =>
+        Number(await readFile(join(root, ...parts.slice(0, -up), name), 'utf8'));
+      await eventually(
+        'the pod is at its limit',
+        60_000,
+        async () => (await figure(1, 'pids.current')) >= POD_PIDS - 2,
+      );
+      assert.equal(await figure(1, 'pids.max'), POD_PIDS);
+      assert.match(parts.at(-3)!, /^kubepods/);
+      assert.ok((await figure(2, 'pids.max')) < Number(await readFile('/proc/sys/kernel/pid_max', 'utf8')));
+      for (const id of ids) await runtime.removeContainer(id);
+      await runtime.removeSandbox(pod.id);
     });
 
     it("leaves out the image's groups only under the strict policy, and reports the user", async () => {

@@ -17,6 +17,7 @@ import { errorText, type Logger } from '../../../base/log.js';
 import { systemCommand, type Command } from '../../../platform/host/command.js';
 import { readCgroup } from '../cgroup-use.js';
 import { PodCgroups } from '../pod-cgroups.js';
+import type { ProcessLimits } from '../process-limits.js';
 import { connectToPod } from '../port-forward.js';
 import { ResolvConfFiles } from '../resolv-conf.js';
 import { RuntimeError } from '../runtime.js';
@@ -85,6 +86,8 @@ export interface ContainerdRuntimeDependencies {
   readonly network?: PodNetwork;
   /** Runs `mount`, `cp` and `apparmor_parser`; absent: as children of this process. */
   readonly command?: Command;
+  /** Absent: the processes of pods are not limited. */
+  readonly processLimits?: ProcessLimits | undefined;
 }
 
 type Observed = { readonly sandboxes: readonly Sandbox[]; readonly containers: readonly Container[] };
@@ -413,6 +416,7 @@ export class ContainerdRuntime implements Runtime {
 
   /** Starts the program. The start time is recorded first, so that it is known even if the exit is missed. */
   private async begin(known: TrackedContainer, pid: number): Promise<void> {
+    await this.deps.processLimits?.confine(known.id, pid);
     this.sandboxes.isSettled(known.id);
     await this.containers.began(known, pid, this.deps.clock.nowMs());
     try {

@@ -17,6 +17,7 @@ import { readHost } from '../containerd/host.js';
 import { NO_MEMORY_CGROUP, type LogLimits } from '../containerd/launcher.js';
 import { readLog } from '../containerd/logs.js';
 import { PodCgroups } from '../pod-cgroups.js';
+import type { ProcessLimits } from '../process-limits.js';
 import { connectToPod } from '../port-forward.js';
 import { RuntimeError } from '../runtime.js';
 import type * as R from '../runtime.js';
@@ -55,6 +56,8 @@ export interface CriRuntimeDependencies {
   /** Absent: what runs can be listed and removed, but nothing is started, served or installed. */
   readonly network?: R.PodNetwork | undefined;
   readonly command?: Command;
+  /** Absent: the processes of pods are not limited. */
+  readonly processLimits?: ProcessLimits | undefined;
 }
 
 const RELIST_MS = 1_000;
@@ -161,9 +164,11 @@ export class CriRuntime implements R.Runtime {
     return this.inventory.observe(uid);
   }
 
-  runSandbox(config: R.SandboxConfig): Promise<R.Sandbox> {
+  async runSandbox(config: R.SandboxConfig): Promise<R.Sandbox> {
     const { machine, cni } = this.need();
-    return this.changing(config.uid, this.sandboxes.run(config, machine, cni));
+    const sandbox = await this.changing(config.uid, this.sandboxes.run(config, machine, cni));
+    await this.deps.processLimits?.confine(sandbox.id, sandbox.pid);
+    return sandbox;
   }
 
   updateSandbox(id: string, limits: R.CgroupLimits): Promise<void> {
@@ -206,6 +211,10 @@ export class CriRuntime implements R.Runtime {
   async startContainer(id: string): Promise<void> {
     const { pod } = await this.inventory.needContainer(id);
     await this.changing(pod.uid, this.client.call(CRI.startContainer, { id }, { code: 'ERR_RUN_CONTAINER' }));
+    if (!this.deps.processLimits) return;
+    // The container runs, whether or not the runtime answers now.
+    const seen = await this.inventory.observe(pod.uid).catch(() => undefined);
+    await this.deps.processLimits.confine(id, seen?.containers.find((one) => one.id === id)?.pid ?? 0);
   }
 
   async updateContainer(id: string, limits: R.CgroupLimits): Promise<void> {

@@ -43,7 +43,7 @@ import { InspectionCache } from './inspection-cache.js';
 import { Inventory } from './inventory.js';
 import { containerName, DEFAULT_SCOPE, LABEL, podOf } from './labels.js';
 import { Listing, type Observed } from './listing.js';
-import { joinOf, sandboxOf } from './observation.js';
+import { joinOf, sandboxOf, type InspectedContainer } from './observation.js';
 import { SingleContainerPods } from './single-container-pods.js';
 import { enableGroupKill } from '../oom.js';
 import { lowestOomScore, mayRaiseLimits } from '../oom-score.js';
@@ -51,6 +51,8 @@ import { openFilesLimit } from '../open-files.js';
 import { PAUSE_IMAGE } from './pause-image.js';
 import { hasKernel } from '../kernel-version.js';
 import { PodCgroups } from '../pod-cgroups.js';
+import type { ProcessLimits } from '../process-limits.js';
+import { findCgroupParent } from './cgroup-parent.js';
 import { connectToPod } from '../port-forward.js';
 import { ResolvConfFiles } from '../resolv-conf.js';
 import { StagedMounts } from '../staged-mounts.js';
@@ -88,6 +90,8 @@ export interface DockerRuntimeDependencies {
   readonly network?: PodNetwork;
   /** Runs `ctr`; absent: as a child of this process. */
   readonly command?: Command;
+  /** Absent: the processes of pods are not limited. */
+  readonly processLimits?: ProcessLimits | undefined;
 }
 
 export class DockerRuntime implements Runtime {
@@ -116,6 +120,8 @@ export class DockerRuntime implements Runtime {
   private openFiles: number | undefined;
   private directory: Promise<string | undefined> | undefined;
   private engineFeatures = PLAIN_ENGINE;
+  private engineCgroup: string | undefined;
+  private findingCgroup: Promise<void> | undefined;
 
   constructor(
     private readonly deps: DockerRuntimeDependencies,
@@ -137,6 +143,7 @@ export class DockerRuntime implements Runtime {
     this.imageVolumes = new ImageVolumes(this.engine, this.staging);
     this.strictUsers = new StrictUsers(this.engine, this.scope);
     const started = async (id: string) => {
+      await this.confine(id);
       await this.readUser(id);
       await this.killAsGroup(id);
     };
@@ -179,6 +186,8 @@ export class DockerRuntime implements Runtime {
     const files = seen.map(({ Config }) => Config.Labels[LABEL.resolvConf] ?? '');
     await this.resolvConfs.sweep(new Set([...files, ...this.lone.resolvConfPaths]));
     await this.lone.sweep(seen);
+    // Only new containers wait for this.
+    this.findingCgroup = this.findCgroup(seen);
     this.events ??= new EngineEvents(this.engine, this.deps.clock, this.deps.log, this.scope, {
       changed: (change) => this.changed(change),
       connected: () => {
@@ -192,6 +201,7 @@ export class DockerRuntime implements Runtime {
   }
 
   async stop(): Promise<void> {
+    await this.findingCgroup;
     await this.events?.stop();
     this.events = undefined;
     await this.network.close();
@@ -212,6 +222,7 @@ export class DockerRuntime implements Runtime {
 
   async runSandbox(config: SandboxConfig): Promise<Sandbox> {
     if (config.userNamespace) throw new RuntimeError('ERR_SANDBOX', 'Docker has no user namespaces for single pods');
+    await this.findingCgroup;
     const resolvConfPath = await this.resolvConfs.write(config);
     if (this.lone.takes(config)) return this.lone.run(config, resolvConfPath);
     const mode = config.hostNetwork ? 'host' : this.network.managed ? 'bare' : 'bridge';
@@ -221,6 +232,7 @@ export class DockerRuntime implements Runtime {
     try {
       await this.containers.start(id, 'ERR_SANDBOX');
       const seen = await this.inspections.refresh(id);
+      await this.confine(id);
       if (config.limits) await this.updateSandbox(id, config.limits);
       if (!config.hostNetwork) await this.attachNetwork(id, seen.State.Pid);
       return sandboxOf(seen, this.network.of(id));
@@ -261,6 +273,7 @@ export class DockerRuntime implements Runtime {
   }
 
   private async create(config: ContainerConfig, warn?: Warn): Promise<string> {
+    await this.findingCgroup;
     if (this.lone.has(config.sandboxId)) return this.lone.create(config, this.setting(), warn);
     const place = joinOf(await this.inspections.known(config.sandboxId));
     const body = containerSpecification(config, place, this.setting());
@@ -412,8 +425,25 @@ export class DockerRuntime implements Runtime {
 
   private setting(): ContainerSetting {
     const log = this.options.log ?? { maxSize: '10m', maxFiles: 5 };
-    const { scope, openFiles, engineFeatures: features } = this;
-    return { log, scope, lowestOomScore: this.lowestOomScore, openFiles, features };
+    const { scope, openFiles, engineFeatures: features, engineCgroup } = this;
+    return { log, scope, lowestOomScore: this.lowestOomScore, openFiles, features, engineCgroup };
+  }
+
+  private async findCgroup(seen: readonly InspectedContainer[]): Promise<void> {
+    if (!this.deps.processLimits || !this.isHere || this.engineFeatures.bySystemd) return;
+    try {
+      this.engineCgroup = await findCgroupParent(this.engine, seen, { image: PAUSE_IMAGE, scope: this.scope });
+    } catch (error) {
+      this.deps.log.warn("failed to find the engine's cgroup: pods have no common limit of processes", {
+        error: errorText(error),
+      });
+    }
+  }
+
+  private async confine(id: string): Promise<void> {
+    if (!this.deps.processLimits || !this.isHere) return;
+    const seen = await this.inspections.present(id).catch(() => undefined);
+    await this.deps.processLimits.confine(id, seen?.State.Pid ?? 0);
   }
 
   private async withStrictUser(config: ContainerConfig): Promise<ContainerConfig> {

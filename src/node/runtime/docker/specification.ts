@@ -67,6 +67,8 @@ interface Setting {
   /** Scores below it are raised to it. */
   readonly lowestOomScore: number;
   readonly features: EngineFeatures;
+  /** The cgroup in which the `cgroupfs` driver puts containers, if it is known. */
+  readonly engineCgroup?: string | undefined;
 }
 
 export interface SandboxSetting extends Setting {
@@ -102,7 +104,7 @@ export function sandboxSpecification(config: SandboxConfig, setting: SandboxSett
       Sysctls: config.sysctls,
       OomScoreAdj: Math.max(SANDBOX_OOM_SCORE, setting.lowestOomScore),
       CpuShares: 2,
-      ...(config.limits ? podGroupOf(config.uid, setting.features) : groupOf(setting.features)),
+      ...(config.limits ? podGroupOf(config.uid, setting) : groupOf(setting)),
       ReadonlyRootfs: true,
       SecurityOpt: ['no-new-privileges', NO_SECCOMP, ...seLinuxOptions(config.seLinux)],
       LogConfig: { Type: 'none' },
@@ -115,10 +117,13 @@ export function sandboxSpecification(config: SandboxConfig, setting: SandboxSett
  * Pods share the CPU with each other, and together they have as much of it as the services of the machine. By itself
  * systemd puts each container beside those, where one without requests weighs a hundredth of a service.
  */
-const groupOf = ({ bySystemd }: EngineFeatures) => (bySystemd ? { CgroupParent: 'kubepods.slice' } : {});
+function groupOf({ features, engineCgroup }: Setting): object {
+  if (features.bySystemd) return { CgroupParent: 'kubepods.slice' };
+  return engineCgroup === undefined ? {} : { CgroupParent: `${engineCgroup}/kubepods` };
+}
 
-const podGroupOf = (uid: string, { bySystemd }: EngineFeatures) => ({
-  CgroupParent: (bySystemd ? '' : '/') + podCgroupOf(uid, bySystemd),
+const podGroupOf = (uid: string, { features: { bySystemd }, engineCgroup = '' }: Setting) => ({
+  CgroupParent: (bySystemd ? '' : `${engineCgroup}/`) + podCgroupOf(uid, bySystemd),
 });
 
 /** The same fields when a container is created and when it is updated. */
@@ -195,7 +200,7 @@ export function containerSpecification(
       ...granted.hostConfig,
       ...runtimeOf(config),
       ...limitsOf(resources),
-      ...('id' in place && place.cgroupParent ? { CgroupParent: place.cgroupParent } : groupOf(setting.features)),
+      ...('id' in place && place.cgroupParent ? { CgroupParent: place.cgroupParent } : groupOf(setting)),
       OomScoreAdj: Math.max(resources.oomScoreAdj, setting.lowestOomScore),
       ...(ulimits.length > 0 ? { Ulimits: ulimits } : {}),
       Privileged: config.privileged,

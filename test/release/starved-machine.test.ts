@@ -1,0 +1,156 @@
+/** A machine that a pod starves of processes or of disk bandwidth keeps its volume, and one whose disk hangs holds up no other. */
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
+import { basename } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { VOLUME_FENCE_MS } from '../../src/node/volumes/replicated/lease-plan.js';
+import { pidsCgroupOf } from '../../src/node/runtime/process-limits.js';
+import type { Api } from '../e2e/harness/api.js';
+import { useCluster } from '../e2e/harness/cluster.js';
+import { must, run } from '../e2e/harness/command.js';
+import { note } from '../e2e/harness/report.js';
+import { eventually } from '../support/eventually.js';
+
+const WAIT_MS = 120_000;
+const LOAD_MS = 40_000;
+const BYTES_PER_SECOND = 10_000_000;
+const MACHINE_PIDS = 500;
+const PODS = '/api/v1/namespaces/default/pods';
+const IS_V2 = existsSync('/sys/fs/cgroup/cgroup.controllers');
+
+const pod = (name: string, script: string, volume: object = { emptyDir: {} }) => ({
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { name },
+  spec: {
+    nodeSelector: { 'kubernetes.io/hostname': 'h1' },
+    terminationGracePeriodSeconds: 0,
+    containers: [
+      {
+        name,
+        image: 'busybox:skein',
+        command: ['sh', '-c', script],
+        volumeMounts: [{ name: 'data', mountPath: '/data' }],
+      },
+    ],
+    volumes: [{ name: 'data', ...volume }],
+  },
+});
+
+describe('a starved machine', function () {
+  this.timeout(300_000);
+  let device: string | undefined;
+  let api: Api;
+  const machine = () => `/sys/fs/cgroup${IS_V2 ? '' : '/pids'}/skein-lab-${cluster.lab.name}/h1`;
+
+  /** Writeback is not charged to a pod on cgroup v1, so the device is limited in the root cgroup. */
+  async function throttle(bytesPerSecond: number): Promise<void> {
+    const numbers = (await readFile(`/sys/block/${basename(device!)}/dev`, 'utf8')).trim();
+    await writeFile('/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device', `${numbers} ${bytesPerSecond}`);
+  }
+
+  // This runs before the lab goes down.
+  after(async () => {
+    if (device === undefined) return;
+    await run('fsfreeze', ['--unfreeze', cluster.agent(1).dataDir]);
+    if (!IS_V2) await throttle(0);
+  });
+  const cluster = useCluster(3, { agents: false, env: { SKEIN_EVICTION_HARD: 'nodefs.available<1%' } });
+
+  async function start(manifest: ReturnType<typeof pod>): Promise<void> {
+    await api.call('POST', PODS, manifest);
+    const path = `${PODS}/${manifest.metadata.name}`;
+    await eventually(`${path} runs`, WAIT_MS, async () => (await api.get(path)).status.phase === 'Running');
+  }
+
+  before(async () => {
+    const { dataDir } = cluster.agent(1);
+    await mkdir(dataDir, { recursive: true });
+    await must('truncate', ['--size=8G', `${dataDir}.img`]);
+    await must('mkfs.ext4', ['-q', `${dataDir}.img`]);
+    // The device is detached with the last mount.
+    await must('mount', ['-o', 'loop', `${dataDir}.img`, dataDir]);
+    device = (await must('findmnt', ['-no', 'SOURCE', dataDir])).trim();
+    await rmdir(`${dataDir}/lost+found`);
+    await mkdir(machine(), { recursive: true });
+    await writeFile(`${machine()}/pids.max`, String(MACHINE_PIDS));
+    await cluster.startAgents();
+    api = await cluster.api(2);
+    await api.call('POST', '/api/v1/namespaces/default/persistentvolumeclaims', {
+      metadata: { name: 'data' },
+      spec: {
+        storageClassName: 'skein-replicated',
+        accessModes: ['ReadWriteOnce'],
+        resources: { requests: { storage: '64Mi' } },
+      },
+    });
+    await start(
+      pod('db', 'while echo >>/data/rows; do sleep 0.1; done', { persistentVolumeClaim: { claimName: 'data' } }),
+    );
+  });
+
+  /** The longest time between two renewals of the volume's Lease within `forMs`, as another machine sees them. */
+  async function longestGapMs(forMs: number): Promise<number> {
+    const untilMs = Date.now() + forMs;
+    let longest = 0;
+    for (; Date.now() < untilMs; await sleep(250)) {
+      const leases = await api.list('/apis/coordination.k8s.io/v1/namespaces/kube-system/leases');
+      const { spec } = leases.find(({ metadata }) => metadata.name.startsWith('volume-'))!;
+      assert.equal(spec.holderIdentity, 'h1');
+      longest = Math.max(longest, Date.now() - Date.parse(spec.renewTime));
+    }
+    return longest;
+  }
+
+  it('keeps processes for the agent and for other pods while a pod leaks them', async () => {
+    await start(pod('leak', '(while :; do sleep 600 & done); exec sleep 600'));
+    const container = (await api.get(`${PODS}/leak`)).status.containerStatuses[0].containerID.split('//')[1];
+    const { root, parts } = await pidsCgroupOf(Number(await cluster.lab.pidOf(1, container)));
+    const figure = async (path: string) => Number(await readFile(path, 'utf8'));
+    await eventually('a fork has failed', WAIT_MS, async () =>
+      /max [1-9]/.test(await readFile(`${root}/${parts.join('/')}/pids.events`, 'utf8')),
+    );
+    assert.equal(await figure(`${machine()}/kubepods/pids.max`), MACHINE_PIDS / 2);
+    assert.ok((await figure(`${machine()}/pids.current`)) <= MACHINE_PIDS / 2);
+    await cluster.kubectlMust(2, ['exec', 'db', '--', 'sh', '-c', 'sleep 0 & wait']);
+    await api.call('DELETE', `${PODS}/leak`);
+  });
+
+  it("renews a volume's Lease while a pod writes large files to a slow disk", async function () {
+    if (IS_V2) this.skip();
+    await throttle(BYTES_PER_SECOND);
+    await start(
+      pod('download', 'while :; do dd if=/dev/zero of=/data/part bs=1M count=250; mv /data/part /data/file; done'),
+    );
+    const gapMs = await longestGapMs(LOAD_MS);
+    note(`renewals were at most ${gapMs} ms apart`);
+    const events = await api.list('/api/v1/namespaces/default/events');
+    await throttle(0);
+    await api.call('DELETE', `${PODS}/download`);
+    assert.ok(gapMs < VOLUME_FENCE_MS);
+    assert.deepEqual(
+      events.filter(({ reason }) => reason === 'VolumeFenced'),
+      [],
+    );
+  });
+
+  it('renews the Lease while its disk hangs, moves its roles, and is named in the status', async () => {
+    const { dataDir } = cluster.agent(1);
+    await must('fsfreeze', ['--freeze', dataDir]);
+    const gapMs = await longestGapMs(25_000);
+    note(`renewals were at most ${gapMs} ms apart`);
+    assert.ok(gapMs < VOLUME_FENCE_MS);
+    const status = cluster.agent(2).skein('status', '--data-dir', cluster.agent(2).dataDir);
+    const { value } = await eventually('the status names the disk', WAIT_MS, async () => {
+      const { stdout } = await run(status.program, status.args, { env: status.env });
+      return /h1.* has a disk that hangs or fails/.test(stdout) && stdout;
+    });
+    note(value);
+    for (const role of ['scheduler', 'controllers', 'api'] as const)
+      await eventually(`h1 has given up ${role}`, WAIT_MS, async () => (await cluster.holder(role, 2)) !== 1);
+    await api.call('POST', '/api/v1/namespaces/default/configmaps', { metadata: { name: 'written' } });
+    await must('fsfreeze', ['--unfreeze', dataDir]);
+    await cluster.allReady();
+  });
+});
