@@ -1,9 +1,9 @@
 /**
  * Finds the users of a volume on this machine, as the kernel reports them: every process that has the volume among its
  * mounts, except those that only see it at the node's own mount point. Such mounts are identified here by a basic
- * regular expression for lines of mountinfo(5), which a small shell can search for too.
+ * regular expression for lines of mountinfo(5), which the native guard searches for.
  */
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 
 interface MountLine {
   /** `major:minor` */
@@ -14,8 +14,11 @@ interface MountLine {
   readonly source: string;
 }
 
-async function ownMounts(): Promise<MountLine[]> {
-  const lines = (await readFile('/proc/self/mountinfo', 'utf8')).split('\n').map((line) => line.split(' '));
+/** Read without the thread pool, which a slow disk can occupy: a deadline must not wait for that. */
+function ownMounts(): MountLine[] {
+  const lines = readFileSync('/proc/self/mountinfo', 'utf8')
+    .split('\n')
+    .map((line) => line.split(' '));
   return lines
     .filter((words) => words.length > 6)
     .map((words) => ({
@@ -32,7 +35,7 @@ const escaped = (text: string) => text.replace(/[.*[\]^$\\]/g, '\\$&');
 export async function poolWriters(mount: string, volume: string): Promise<string> {
   // The path is on btrfs already, or mounted here from a file: use the last mount with the longest matching path.
   const on = ({ point }: MountLine) => point === '/' || mount === point || mount.startsWith(`${point}/`);
-  const candidates = (await ownMounts()).filter(on);
+  const candidates = ownMounts().filter(on);
   const longest = Math.max(...candidates.map(({ point }) => point.length));
   const source = candidates.findLast(({ point }) => point.length === longest)?.source ?? '';
   return `/volumes/${escaped(volume)}[/ ].* - btrfs ${escaped(source)} `;
@@ -50,7 +53,7 @@ export const containerWriters = (ids: readonly string[]): string | undefined =>
  * the machine's own disk.
  */
 export async function mountWriters(isPlace: (point: string) => boolean): Promise<string | undefined> {
-  const mounts = await ownMounts();
+  const mounts = ownMounts();
   const found = mounts.find(({ point }) => isPlace(point));
   if (!found) return undefined;
   const isWhole = found.root === '/';

@@ -10,6 +10,7 @@ import { silentLogger } from '../../../src/base/log.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { copyHandlers, copyNodes } from '../../../src/features/federation/volumes/node-transport.js';
 import { systemCommand } from '../../../src/platform/host/command.js';
+import { unmountBelow } from '../../../src/platform/host/mounts.js';
 import { WriterGuard } from '../../../src/platform/host/writer-guard.js';
 import { poolWriters } from '../../../src/platform/host/writers.js';
 import type { TakeFrozen } from '../../../src/node/volumes/replicated/snapshots.js';
@@ -60,6 +61,7 @@ export async function startMachine(clock: Clock = systemClock) {
         const loops = execFileSync('losetup', ['-j', join(directory, 'volumes/pool.img'), '-n', '-O', 'NAME']);
         for (const device of loops.toString().split('\n').filter(Boolean)) execFileSync('losetup', ['-d', device]);
       }
+      await unmountBelow(directory);
       await rm(directory, { recursive: true, force: true });
     },
   };

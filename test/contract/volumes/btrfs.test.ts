@@ -17,7 +17,7 @@ import { removeDataDirectory } from '../../../src/installation/data-directory.js
 import { archiveHandlers } from '../../../src/node/volumes/archives/volume-archives.js';
 import { MachinePool } from '../../../src/node/volumes/pool/machine-pool.js';
 import { WriterGuard } from '../../../src/platform/host/writer-guard.js';
-import { refusesWrites } from '../../../src/platform/host/mounts.js';
+import { refusesWrites, unmountBelow } from '../../../src/platform/host/mounts.js';
 import { mountWriters, poolWriters } from '../../../src/platform/host/writers.js';
 import { STALL_MS } from '../../../src/node/volumes/subvolumes/pace.js';
 import { Snapshots } from '../../../src/node/volumes/replicated/snapshots.js';
@@ -49,6 +49,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
         execFileSync('umount', [pool.mount]);
         for (const device of loopsOf(directory)) execFileSync('losetup', ['-d', device]);
       }
+      await unmountBelow(directory);
       await rm(directory, { recursive: true, force: true });
     }
   });

@@ -6,12 +6,14 @@ import { once } from 'node:events';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, rmdir, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir, uptime } from 'node:os';
-import { join, resolve } from 'node:path';
-import { systemCommand } from '../../../src/platform/host/command.js';
+import { join } from 'node:path';
+import { systemCommand, type Command } from '../../../src/platform/host/command.js';
+import { watchersOf } from '../../../src/platform/host/guard-directory.js';
+import { refusesWrites, unmountBelow } from '../../../src/platform/host/mounts.js';
 import { takeOverGuard, WriterGuard } from '../../../src/platform/host/writer-guard.js';
 import { mountWriters } from '../../../src/platform/host/writers.js';
 import { eventually } from '../../support/eventually.js';
-import { isFrozen } from '../../support/frozen.js';
+import { canRun, isFrozen } from '../../support/frozen.js';
 
 const HIERARCHIES = ['/sys/fs/cgroup', '/sys/fs/cgroup/unified', '/sys/fs/cgroup/freezer'].filter((root) =>
   existsSync(join(root, 'cgroup.procs')),
@@ -26,6 +28,22 @@ const VOLUMES = ['data', 'wal'];
   let guard: WriterGuard;
   const writersOf = (volume: string) => mountWriters((point) => point === join(directory, volume));
   const guardFile = (name: string) => join(directory, 'volumes/guard', name);
+  const guards = () => watchersOf(guardFile('')).map(({ pid }) => pid);
+  const holdAsBefore = async (seconds: number) =>
+    writeFile(guardFile('data.hold'), `${Math.floor(uptime()) + seconds}\n${await writersOf('data')}\n\n`);
+  const none = () => Promise.resolve(undefined);
+  let subvolumeOf: () => Promise<undefined>;
+  let run: Command['run'];
+  const guardOf = (dataDir: string) =>
+    new WriterGuard(
+      {
+        command: { run: (...words) => run(...words) },
+        monotonicMs: () => performance.now(),
+        writersOf,
+        subvolumeOf: () => subvolumeOf(),
+      },
+      dataDir,
+    );
 
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'skein-freezing-'));
@@ -34,18 +52,16 @@ const VOLUMES = ['data', 'wal'];
       for (const name of [volume, `inner-${volume}`]) await mkdir(join(directory, name));
       execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', join(directory, volume)]);
     }
-    const subvolumeOf = () => Promise.resolve(undefined);
-    guard = new WriterGuard(
-      { command: systemCommand, monotonicMs: () => performance.now(), writersOf, subvolumeOf },
-      directory,
-    );
+    subvolumeOf = none;
+    run = (...words) => systemCommand.run(...words);
+    guard = guardOf(directory);
   });
 
   afterEach(async () => {
     await guard.end('data');
     for (const cleanUp of cleanUps.splice(0)) await cleanUp();
     for (const volume of VOLUMES) await guard.release(volume);
-    for (const volume of VOLUMES) execFileSync('umount', ['--lazy', join(directory, volume)]);
+    await unmountBelow(directory);
     await rm(directory, { recursive: true, maxRetries: 3 });
   });
 
@@ -99,46 +115,157 @@ const VOLUMES = ['data', 'wal'];
     });
   }
 
-  it('is not confused with the processes of a host that mounts the volume during the search', async () => {
-    // The guard runs `timeout` between its looks at its own mounts and at those of others.
-    await writeFile(join(directory, 'timeout'), '#!/bin/sh\nmount -t tmpfs late inner-data; shift 3; exec "$@"', {
-      mode: 0o755,
-    });
-    const script = `sleep 600 & PATH=$PWD:$PATH sh "$0" end ' - tmpfs late ' && kill $! || exit; wait $!; echo $?`;
-    // In a PID namespace, a guard that errs can kill nothing else.
-    const args = ['--pid', '--fork', '--mount-proc', 'sh', '-c', script, resolve('native/shell/volume-guard.sh')];
-    assert.equal(execFileSync('unshare', args, { cwd: directory, encoding: 'utf8', stdio: 'pipe' }), '143\n');
+  it('is not confused with the services of a host that mounts the volume during the search', async () => {
+    // A service has a copy of the host's mounts, and gets the new ones too.
+    const shared = join(directory, 'wal');
+    execFileSync('mount', ['--make-shared', shared]);
+    await mkdir(join(shared, 'late'));
+    const services = Array.from({ length: 20 }, () =>
+      spawn('unshare', ['--mount', '--propagation', 'slave', 'sh', '-c', 'echo; exec sleep 600']),
+    );
+    cleanUps.push(() => services.forEach((service) => service.kill('SIGKILL')));
+    await Promise.all(services.map(({ stdout }) => once(stdout, 'data')));
+    const source = `late-${randomBytes(8).toString('hex')}`;
+    const loop = `for i in $(seq 100); do mount -t tmpfs ${source} late && umount late || exit; done`;
+    const host = spawn('sh', ['-c', loop], { cwd: shared });
+    while (host.exitCode === null) await guard.kill('data', ` - tmpfs ${source} `);
+    assert.equal(host.exitCode, 0);
+    assert.ok(services.every(({ pid }) => canRun(pid!)));
   });
 
-  it('is left alone by a fence whose volume is released during the search', async () => {
+  it('is left alone by a fence whose volume is released meanwhile', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
-    await writeFile(guardFile('data.hold'), `${Math.floor(uptime())}\n${await writersOf('data')}\n\n`);
-    const release = `#!/bin/sh\nrm -f ${guardFile('data.hold')}; shift 3; exec "$@"`;
-    await writeFile(join(directory, 'timeout'), release, { mode: 0o755 });
-    const env = { ...process.env, PATH: `${directory}:${process.env['PATH']}` };
-    execFileSync('sh', ['native/shell/volume-guard.sh', 'fence', guardFile('data')], { env, stdio: 'pipe' });
+    // An agent of an earlier release removes the file. The guard is held up until then, and has the deadline in memory.
+    await guard.hold('wal', 60_000);
+    const pids = guards();
+    await guard.hold('data', 4_000);
+    for (const one of pids) process.kill(one, 'SIGSTOP');
+    await eventually('the deadline', WAIT_MS, async () => (await guard.remainingMs('data'))! < 0);
+    await rm(guardFile('data.hold'));
+    for (const one of pids) process.kill(one, 'SIGCONT');
+    await guard.kill('wal', '');
     assert.deepEqual(
-      [existsSync(guardFile('data.hold')), existsSync(guardFile('data.ended')), isFrozen(pid)],
-      [false, false, false],
+      [existsSync(guardFile('data.hold')), await guard.endedAtMs('data'), isFrozen(pid)],
+      [false, 0, false],
     );
     await writesAgain();
     await writeFile(join(directory, 'data/from-the-host'), '');
   });
 
-  for (const mark of ['data.lapsed', 'data.frozen']) {
-    it(`is not taken for a latecomer when ${mark} is removed during the search`, async () => {
-      await writer(HIERARCHIES[0]);
-      // No watcher looks into this directory.
-      await writeFile(join(directory, mark), '');
-      const release = `#!/bin/sh\nrm -f ${join(directory, mark)}; shift 3; exec "$@"`;
-      await writeFile(join(directory, 'timeout'), release, { mode: 0o755 });
-      const env = { ...process.env, PATH: `${directory}:${process.env['PATH']}` };
-      const args = ['native/shell/volume-guard.sh', 'resume', join(directory, 'data'), await writersOf('data'), ''];
-      execFileSync('sh', args as string[], { env, stdio: 'pipe' });
-      assert.deepEqual([existsSync(join(directory, mark)), existsSync(join(directory, 'data.ended'))], [false, false]);
-      await writesAgain();
+  it('is not taken for a latecomer after its fenced volume was released', async () => {
+    await guard.pause('data');
+    assert.deepEqual([existsSync(guardFile('data.lapsed')), existsSync(guardFile('data.frozen'))], [true, true]);
+    await guard.release('data');
+    execFileSync('mount', ['-o', 'remount,bind,rw', join(directory, 'data')]);
+    await writer(HIERARCHIES[0]);
+    await guard.hold('data', 60_000);
+    assert.deepEqual([existsSync(guardFile('data.lapsed')), await guard.endedAtMs('data')], [false, 0]);
+    await writesAgain();
+  });
+
+  it('is frozen, sealed, thawed and killed on a machine that has no process left', async () => {
+    const root = ['/sys/fs/cgroup/pids', '/sys/fs/cgroup'].find((one) => existsSync(join(one, 'cgroup.procs')))!;
+    const { pid, exit } = await writer(undefined);
+    await guard.hold('data', 60_000);
+    const full = join(root, `skein-test-full-${process.pid}`);
+    await mkdir(full);
+    const pids = guards();
+    cleanUps.push(async () => {
+      for (const one of pids) await writeFile(join(root, 'cgroup.procs'), String(one));
+      await rmdir(full);
     });
-  }
+    for (const one of pids) await writeFile(join(full, 'cgroup.procs'), String(one));
+    await writeFile(join(full, 'pids.max'), '0');
+    run = () => Promise.reject(new Error('spawn EAGAIN'));
+    await guard.hold('data', 1_000);
+    await eventually('a read-only mount', WAIT_MS, () => refusesWrites(join(directory, 'data')));
+    assert.ok(isFrozen(pid));
+    await guard.hold('data', 60_000);
+    await writesAgain();
+    await guard.end('data');
+    assert.deepEqual(await exit, [null, 'SIGKILL']);
+    assert.doesNotMatch(readFileSync(join(full, 'pids.events'), 'utf8'), /^max 0$/m);
+  });
+
+  it('is frozen and thawed while the data directory is on a disk that takes no writes', async () => {
+    const disk = join(directory, 'disk');
+    await mkdir(disk);
+    execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', disk]);
+    guard = guardOf(disk);
+    const { pid } = await writer(HIERARCHIES[0]);
+    await guard.hold('data', 60_000);
+    execFileSync('mount', ['-o', 'remount,ro', disk]);
+    await guard.hold('data', 3_000);
+    await eventually('the freeze', WAIT_MS, () => isFrozen(pid));
+    await guard.hold('data', 60_000);
+    await writesAgain();
+  });
+
+  it('is renewed and frozen while its pool does not answer', async () => {
+    const { pid } = await writer(HIERARCHIES[0]);
+    await guard.hold('data', 60_000);
+    subvolumeOf = () => new Promise(() => undefined);
+    await guard.hold('data', 600_000);
+    assert.ok((await guard.remainingMs('data'))! > 500_000);
+    await guard.hold('data', 0);
+    await guard.pause('data');
+    await eventually('the freeze', WAIT_MS, () => isFrozen(pid));
+    subvolumeOf = none;
+  });
+
+  it('has a guard that is locked in memory, and that survives being killed', async () => {
+    const { pid } = await writer(HIERARCHIES[0]);
+    await guard.hold('data', 3_000);
+    const statuses = guards().map((one) => ({ one, status: readFileSync(`/proc/${one}/status`, 'utf8') }));
+    const first = statuses.find(({ status }) => status.includes(`PPid:\t${process.pid}\n`))!;
+    assert.match(first.status, /VmLck:\s+[1-9]/);
+    process.kill(first.one, 'SIGKILL');
+    await eventually('the freeze', WAIT_MS, () => isFrozen(pid));
+    // The next agent's guard thaws what this one has frozen.
+    await guardOf(directory).hold('data', 60_000);
+    await writesAgain();
+  });
+
+  it('is frozen for the length of some work, but not past its limit', async () => {
+    const { pid } = await writer(HIERARCHIES[0]);
+    const frozen = () => eventually('the freeze', WAIT_MS, () => isFrozen(pid)).then(() => 'done');
+    assert.equal(await guard.whileFrozen(VOLUMES, frozen, 60_000), 'done');
+    await writesAgain();
+    await assert.rejects(
+      guard.whileFrozen(['data'], () => writesAgain(), 50),
+      /took too long/,
+    );
+    await assert.rejects(
+      guard.whileFrozen(['data'], () => Promise.reject(new Error('broken')), 60_000),
+      /broken/,
+    );
+    await writesAgain();
+    await assert.rejects(
+      guard.whileFrozen(['data'], () => writer(HIERARCHIES[0]), 60_000),
+      /container started/,
+    );
+  });
+
+  it('stays frozen through an upgrade from the last shell guard, whose agent can thaw it after a rollback', async () => {
+    const { pid } = await writer(HIERARCHIES[0]);
+    const script = 'test/fixtures/guard/freezing-guard.sh';
+    await holdAsBefore(0);
+    const earlier = spawn('sh', [script, 'watch', guardFile('')]);
+    cleanUps.push(() => earlier.kill());
+    await eventually('the fence', WAIT_MS, () => refusesWrites(join(directory, 'data')));
+    await Promise.all([once(earlier, 'exit'), takeOverGuard(directory)]);
+    assert.deepEqual([isFrozen(pid), await guard.paused()], [true, ['data']]);
+    await guard.hold('data', 60_000);
+    await writesAgain();
+
+    assert.deepEqual(await once(spawn('sh', [script, 'watch', guardFile('')]), 'exit'), [0, null]);
+    await holdAsBefore(0);
+    await eventually('the fence', WAIT_MS, () => refusesWrites(join(directory, 'data')));
+    await holdAsBefore(60);
+    execFileSync('sh', [script, 'resume', guardFile('data'), (await writersOf('data'))!, '']);
+    await writesAgain();
+    assert.equal(await guard.endedAtMs('data'), 0);
+  });
 
   it('is not frozen when a renewal has come first', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
@@ -148,6 +275,7 @@ const VOLUMES = ['data', 'wal'];
 
   it('is killed if nothing can be noted that would thaw it', async () => {
     const { exit } = await writer(HIERARCHIES[0]);
+    await guard.hold('wal', 60_000);
     await symlink('/nowhere/at/all', guardFile('data.paused'));
     await guard.pause('data');
     assert.deepEqual(await exit, [null, 'SIGKILL']);
@@ -155,8 +283,6 @@ const VOLUMES = ['data', 'wal'];
 
   it('survives an upgrade from a release that kills, and a rollback to it', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
-    const holdAsBefore = async (seconds: number) =>
-      writeFile(guardFile('data.hold'), `${Math.floor(uptime()) + seconds}\n${await writersOf('data')}\n\n`);
     const watchAsBefore = () => spawn('sh', ['test/fixtures/guard/killing-guard.sh', 'watch', guardFile('')]);
     await holdAsBefore(60);
     const earlier = watchAsBefore();

@@ -4,7 +4,8 @@
  */
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
-import { CommandError, type Command } from '../../../platform/host/command.js';
+import type { Command } from '../../../platform/host/command.js';
+import { GuardError } from '../../../platform/host/guard-process.js';
 import type { Service } from '../../../base/lifecycle.js';
 import type { Logger } from '../../../base/log.js';
 import type { Metrics } from '../../../base/metrics.js';
@@ -111,7 +112,7 @@ export class ReplicatedVolumes implements Receiver {
         // Those that wait for the disk cannot exit, but never return to their program.
         killWriters: async (volume) =>
           this.guard.kill(volume, await poolWriters(pool.mount, volume)).catch((error: unknown) => {
-            if (!(error instanceof CommandError) || error.result.code !== 1) throw error;
+            if (!(error instanceof GuardError) || error.reason !== 'EAGAIN') throw error;
           }),
       },
       node,

@@ -32,6 +32,7 @@ describe('native programs', () => {
       cni: nativeProgram('cni', architecture),
       extents: nativeProgram('extents', architecture),
       unpacker: nativeProgram('unpacker', architecture),
+      guard: nativeProgram('guard', architecture),
     };
     for (const [name, file] of Object.entries(programs)) {
       // Older kernels clear the rest of a part's last page in the file, and kill the program when there is no such page.
