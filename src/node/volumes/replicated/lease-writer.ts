@@ -47,7 +47,7 @@ export class LeaseWriter {
     private readonly deps: LeaseWriterDeps,
     private readonly node: string,
   ) {
-    this.receipts = new Receipts(deps.receipts, deps.log);
+    this.receipts = new Receipts(deps.receipts, deps);
   }
 
   async read(volume: string): Promise<Lease | undefined> {

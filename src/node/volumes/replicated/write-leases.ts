@@ -35,6 +35,7 @@ import {
 import { LeaseSurveyor, type LeaseSurveyorDeps } from './lease-surveyor.js';
 import { LeaseWriter, type LeaseWriterDeps } from './lease-writer.js';
 import { continued } from './lineage.js';
+import { orAfter } from './patience.js';
 import { newestOf, type SnapshotNumber } from './snapshot-number.js';
 
 export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps, LeaseSurveyorDeps {
@@ -60,6 +61,7 @@ const CHECK_MS = 500;
 const SWEEP_MS = 2_000;
 /** The poll interval: there is no notification when a copy has arrived. */
 const LOOK_MS = 1_000;
+const STOP_MS = 5_000;
 const TERM_ID_LENGTH = 8;
 const PLAN_AGAIN: Step = { type: 'wait', why: 'the majority was lost for a while', forMs: CHECK_MS };
 
@@ -157,6 +159,8 @@ export class WriteLeases implements Service {
   async stop(): Promise<void> {
     for (const cancel of this.cancels.splice(0)) cancel();
     await Promise.all([...this.held.values()].map((held) => held.fenceIfReplaceable()));
+    // The next agent recognizes its Leases by the receipts. A disk that hangs must not keep this one from stopping.
+    await orAfter(this.deps.clock, this.writer.receipts.saved(), undefined, STOP_MS);
   }
 
   /** Volumes that this node may write to now, with how often each had another holder before. */
