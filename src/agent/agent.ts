@@ -159,6 +159,9 @@ function servicesOf(peer: Peer, enrolment: Enrolment, onFailure: (error: unknown
   );
   const services: Service[] = [
     secondInstanceGuard({ ...base, transport: mesh.transport, replica, endPods, onFailure }, nodeName, dataDir),
+    subscription('store-trouble', () =>
+      replica.subscribe({ onDiskTrouble: (storeTrouble) => mesh.describe({ storeTrouble: storeTrouble ?? '' }) }),
+    ),
     peer.kernelEvents,
     address,
     sites.reports,

@@ -21,6 +21,7 @@ import { majorityExecutor } from '../cluster/majority.js';
 import { majorityState, readOnlyWarning } from '../cluster/majority-state.js';
 import { rebootExecutor } from '../features/reboots/record.js';
 import { rotationExecutor } from '../features/rotation/record.js';
+import { renewsVolume } from '../cluster/volume-renewals.js';
 import { deadNodes } from '../cluster/liveness.js';
 import { createPeerNetwork, type MessageSeal } from '../cluster/peer-network.js';
 import { replicaSettings, type ReplicaConfig } from './replica-settings.js';
@@ -62,6 +63,7 @@ export function createStore(
       disk,
       network: createPeerNetwork(transport, membership, FORMATS, seal),
       policies: kinds,
+      isUrgent: renewsVolume,
       executor: tracedExecutor(
         fencedExecutor(
           majorityExecutor(rebootExecutor(rotationExecutor(warningExecutor(executor, outOfReach, handicap))), {

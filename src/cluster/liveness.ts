@@ -34,6 +34,8 @@ export interface PeerAttributes {
   readonly leaving?: boolean;
   /** Why its disk is unusable, or empty. This is no Node condition, because that disk may hold up all writes. */
   readonly diskFault?: string;
+  /** The `DiskTrouble` of its store, or empty. */
+  readonly storeTrouble?: string;
   /** The size of the objects that it has memory for. */
   readonly storeQuotaBytes?: number;
   /** A neighbour sees it at an address that its machine does not have. */

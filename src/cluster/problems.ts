@@ -49,13 +49,30 @@ export function worldOf(store: ProblemStore, nowMs: number): World {
   };
 }
 
+const STORE_TROUBLES = new Map([
+  ['hung', 'Its store finishes no write, so it takes no part in the cluster until the disk works again.'],
+  ['full', 'Its store has no room, so it takes no part in the cluster until there is.'],
+  ['failed', 'A write to its store failed, so its agent stopped. Its log has the error.'],
+]);
+
 /** The disks that peers and witnesses report with their heartbeats. */
 export function diskProblems(members: readonly Member[]): Problem[] {
   const [severity, summary, remedy] = NODE_FAULTS.DiskUnusable;
   return members.flatMap((member) => {
-    const cause = diskFaultOf(member);
-    if (cause === undefined) return [];
-    const about = named(attributesOf(member).witness ? 'Witness' : 'Node', member.name);
-    return problem({ rule: 'NodeDiskUnusable', about, severity, summary, cause, remedy });
+    const { witness, storeTrouble = '' } = attributesOf(member);
+    // An agent whose disk has failed says so last. Any other trouble may have ended since the peer was heard.
+    const trouble = member.liveness !== 'dead' || storeTrouble === 'failed' ? storeTrouble : '';
+    const cause = diskFaultOf(member) ?? STORE_TROUBLES.get(trouble);
+    const about = named(witness ? 'Witness' : 'Node', member.name);
+    if (cause !== undefined) return problem({ rule: 'NodeDiskUnusable', about, severity, summary, cause, remedy });
+    if (trouble !== 'slow') return [];
+    return problem({
+      rule: 'NodeDiskSlow',
+      about,
+      severity: 'warning',
+      summary: 'has a disk that is too slow for the store',
+      cause: 'A write took more than 10 s within the last minute. Its roles move to other peers, if there are any.',
+      remedy: 'Find what keeps the disk of the data directory busy, or give that directory a disk of its own.',
+    });
   });
 }

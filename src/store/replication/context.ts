@@ -143,7 +143,11 @@ export interface ReplicaContext {
   kubernetesOf?(peer: string): number | undefined;
   isWitness(peer: string): boolean;
   isStopped(peer: string): boolean;
+  /** The disk is full or hangs, so this peer takes no part. */
   isDiskFull(): boolean;
+  isDiskSlow?(): boolean;
+  /** See `ReplicaDeps.isUrgent`. */
+  isUrgent?(request: unknown): boolean;
   declinesRoles?(peer: string): boolean;
   rttMs?(peer: string): number | undefined;
   busyMs?(peer: string): number;

@@ -333,6 +333,7 @@ export class ElectionState {
       head: context.state.head,
       confirms: true,
       ...(context.isDiskFull() ? { isDiskFull: true } : {}),
+      ...(context.isDiskSlow?.() ? { isDiskSlow: true } : {}),
       ...(majorityRttMs === undefined ? {} : { majorityRttMs }),
     };
   }

@@ -10,7 +10,8 @@ import type { Message, SyncMessage } from './messages.js';
 import { LeaderTerm, type LeaderTermEvents } from './leader-term.js';
 import { isRevoked } from './revoked-peer.js';
 import { SyncServer } from './sync-server.js';
-import { compareComponents, componentOf, type Component, type PeerState } from './view.js';
+import { holdsMajority } from './peer-registry.js';
+import { canAcknowledgeWithout, compareComponents, componentOf, type Component, type PeerState } from './view.js';
 
 export class Leader {
   private syncServer: SyncServer | undefined;
@@ -101,12 +102,13 @@ export class Leader {
       electionState.becomeIdle('too few peers are left');
       return;
     }
-    term.setAlive(alive);
+    term.setAlive(this.withoutBlockers(term, alive));
     term.moveDeclinedRoles();
     for (const peer of alive) {
       if (term.view.members.includes(peer)) continue;
       const state = electionState.peerStates.get(peer);
-      if (!state) continue;
+      // A peer whose disk has just recovered would be dropped again until it has reported that.
+      if (!state || (state.isDiskFull && state.size === 0)) continue;
       const isLed = state.size > 0 && alive.includes(state.leader) && state.leader !== context.self;
       if (!isLed) {
         this.invite(peer, term);
@@ -121,6 +123,24 @@ export class Leader {
       }
     }
     if (electionState.term === term) this.handover.consider(term);
+  }
+
+  /**
+   * Members that have left for want of a disk count as away if every write would wait for them, and if the others have
+   * a majority. That lets a witness stand in for the second of two peers.
+   */
+  private withoutBlockers({ view, registry }: LeaderTerm, alive: readonly string[]): readonly string[] {
+    const { context, electionState } = this;
+    const stuck = view.voters.filter((peer) => electionState.peerStates.get(peer)?.isDiskFull === true);
+    if (stuck.length === 0) return alive;
+    if (canAcknowledgeWithout(stuck, view.voters, (peer) => context.isWitness(peer), context.options.ack)) return alive;
+    const others = alive.filter((peer) => !stuck.includes(peer));
+    return holdsMajority(
+      registry,
+      view.voters.filter((peer) => others.includes(peer)),
+    )
+      ? others
+      : alive;
   }
 
   /** False when the promise is none for this term. */

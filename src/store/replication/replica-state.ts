@@ -238,6 +238,11 @@ export class ReplicaState {
     this.deps.storage.appendFrames(this.log.truncate(head)).catch((error: unknown) => this.failed?.(error));
   }
 
+  /** The revision up to which the log is on the disk; undefined if all of it is. */
+  get unsavedAfter(): Revision | undefined {
+    return this.savedRevision < this.head.revision ? this.savedRevision : undefined;
+  }
+
   /** Whether that revision shows here and is on this peer's disk, so that it shows after a restart too. */
   holds(revision: Revision): boolean {
     return revision <= this.appliedPosition.revision && revision <= this.savedRevision;

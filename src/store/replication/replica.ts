@@ -28,17 +28,18 @@ import type { StoreUsage } from '../store-usage.js';
 import { ElectionState, type ReplicaMode } from './election-state.js';
 import { conflictsIn, type MergeConflict, type MergeReport } from './conflict-log.js';
 import type { PeerNetwork, ReplicaContext, ReplicaOptions } from './context.js';
+import { BLOCKING_MS, DiskStall, HUNG_MS } from './disk-stall.js';
 import { Election } from './election.js';
 import { Follower } from './follower.js';
 import { Leader } from './leader.js';
 import { encodeMessage, formatFor } from './messages.js';
-import { REGISTRY_OBJECT, type PeerRegistry, type MajorityStanding } from './peer-registry.js';
+import { holdsMajority, REGISTRY_OBJECT, type PeerRegistry, type MajorityStanding } from './peer-registry.js';
 import { MessageRouter } from './message-router.js';
 import { ReplicaState, type StateLimits } from './replica-state.js';
 import { Requests } from './requests.js';
 import { openStore, type StoreDamage } from './repair.js';
 import { ReplicaStorage } from './storage.js';
-import type { View } from './view.js';
+import { canAcknowledgeWithout, type View } from './view.js';
 import { WitnessOffers } from './witness-offers.js';
 
 export type { ReplicaMode };
@@ -52,6 +53,11 @@ export interface ReplicaDeps {
   readonly network: PeerNetwork;
   readonly policies: KindPolicies;
   readonly executor: WriteExecutor;
+  /**
+   * Whether the request must not wait long for this peer's disk. It is then answered when the sequencer has
+   * acknowledged it, although this peer may not show it yet.
+   */
+  isUrgent?(request: unknown): boolean;
   /** What another build than this one knows, which is tried out; `FORMATS` by default. */
   readonly formats?: VersionRange;
 }
@@ -63,10 +69,15 @@ export interface ReplicaSettings extends ReplicaOptions, StateLimits {
   readonly mayFound: boolean;
 }
 
+/** A `slow` peer only gives up its roles. With any other trouble it takes no part. */
+export type DiskTrouble = 'slow' | 'hung' | 'full' | 'failed';
+
 export interface ReplicaListener {
   /** The view changed; undefined while there is no sequencer. */
   onView?(view: View | undefined): void;
   onMerge?(report: MergeReport): void;
+  /** Undefined when the trouble is over. */
+  onDiskTrouble?(trouble: DiskTrouble | undefined): void;
   /** The disk failed: the replica has stopped taking part. */
   onFailure?(error: unknown): void;
 }
@@ -97,8 +108,11 @@ export class Replica implements Service, ObjectStore {
   private endPace = () => {};
   /** When peers last came or went; monotonic milliseconds. */
   private shakenMs = -Infinity;
-  /** Why the disk takes nothing at present. */
-  private diskWaits: Error | undefined;
+  /** Set while the disk is full. */
+  private noRoom: Error | undefined;
+  private readonly stall = new DiskStall();
+  private isHung = false;
+  private trouble: DiskTrouble | undefined;
   private damage: StoreDamage | undefined;
 
   constructor(
@@ -125,9 +139,13 @@ export class Replica implements Service, ObjectStore {
       kubernetesOf: (peer) => network.kubernetesOf?.(peer),
       isWitness: (peer) => network.isWitness?.(peer) ?? false,
       isStopped: (peer) => network.isStopped?.(peer) ?? false,
-      isDiskFull: () => this.diskWaits !== undefined,
-      declinesRoles: (peer) =>
-        network.declinesRoles?.(peer) === true || this.electionState.peerStates.get(peer)?.isDiskFull === true,
+      isDiskFull: () => this.diskWaits,
+      isDiskSlow: () => this.stall.isSlow,
+      declinesRoles: (peer) => {
+        const state = this.electionState.peerStates.get(peer);
+        const hasBadDisk = peer === network.self ? this.stall.isSlow : (state?.isDiskFull ?? state?.isDiskSlow);
+        return network.declinesRoles?.(peer) === true || hasBadDisk === true;
+      },
       rttMs: (peer) => network.rttMs?.(peer),
       busyMs: (peer) => network.busyMs?.(peer) ?? 0,
       onMerge: (report) => this.listeners.forEach((listener) => listener.onMerge?.(report)),
@@ -256,7 +274,7 @@ export class Replica implements Service, ObjectStore {
 
   /** Why nothing can be written here at present: the disk is full. */
   get diskTrouble(): string | undefined {
-    return this.diskWaits?.message;
+    return this.noRoom?.message;
   }
 
   get usage(): StoreUsage {
@@ -325,7 +343,7 @@ export class Replica implements Service, ObjectStore {
 
   async barrier(signal?: AbortSignal): Promise<Revision> {
     // Alone, this peer still knows what is newest.
-    if (this.diskWaits && this.electionState.mode !== 'leading') throw this.withoutRoom(this.diskWaits);
+    if (this.diskWaits && this.electionState.mode !== 'leading') throw this.withoutDisk();
     const startMs = this.deps.clock.monotonicMs();
     const revision = await this.requests.readRevision();
     if (this.revision < revision) await this.catchUp(revision, startMs, signal);
@@ -350,7 +368,7 @@ export class Replica implements Service, ObjectStore {
   }
 
   write(id: string, request: unknown): Promise<WriteReply> {
-    if (this.diskWaits) return Promise.reject(this.withoutRoom(this.diskWaits));
+    if (this.diskWaits) return Promise.reject(this.withoutDisk());
     return this.requests.write(id, request);
   }
 
@@ -358,7 +376,7 @@ export class Replica implements Service, ObjectStore {
 
   /** Level-triggered: examines all known state and takes the next step, if there is one. */
   private evaluate(): void {
-    if (this.stopped || this.leaveForWantOfRoom()) return;
+    if (this.stopped || this.leaveWithoutDisk()) return;
     this.step();
     this.electionState.reviewHold();
   }
@@ -382,19 +400,58 @@ export class Replica implements Service, ObjectStore {
 
   /**
    * A peer that cannot write would keep the others waiting, so it leaves them, and neither promises nor runs for
-   * election until there is disk space. Alone, it continues as far as it can: reads are answered, writes refused.
+   * election until its disk works again. Alone, it continues as far as it can: reads are answered, writes refused.
    * Returns true while it takes no part.
    */
-  private leaveForWantOfRoom(): boolean {
+  private leaveWithoutDisk(): boolean {
     const { electionState, deps } = this;
     if (!this.diskWaits) return false;
     if (electionState.mode === 'leading' && deps.network.alive().length === 1) return false;
-    if (electionState.mode !== 'idle') electionState.becomeIdle('the disk is full');
+    if (electionState.mode !== 'idle') electionState.becomeIdle(this.noRoom ? 'the disk is full' : 'the disk hangs');
     return true;
   }
 
-  private withoutRoom(why: Error): StoreUnavailable {
-    return new StoreUnavailable(`${why.message} of this peer: it takes part again when there is`, true);
+  /** Whether the disk takes nothing at present. */
+  private get diskWaits(): boolean {
+    return this.noRoom !== undefined || this.isHung;
+  }
+
+  private withoutDisk(): StoreUnavailable {
+    if (!this.noRoom)
+      return new StoreUnavailable('the disk of this peer hangs: it takes part again when it works', true);
+    return new StoreUnavailable(`${this.noRoom.message} of this peer: it takes part again when there is`, true);
+  }
+
+  private reviewStall(): void {
+    const { stall } = this;
+    stall.observe(this.deps.clock.monotonicMs(), this.state.unsavedAfter);
+    this.isHung = stall.ms >= BLOCKING_MS && (this.isHung || this.shouldLeaveAfter(stall.ms));
+    this.reportTrouble(this.noRoom ? 'full' : this.isHung ? 'hung' : stall.isSlow ? 'slow' : undefined);
+  }
+
+  /** Leaving helps only if the others have a majority without this peer. */
+  private shouldLeaveAfter(stalledMs: number): boolean {
+    const { network } = this.deps;
+    const voters = this.view?.voters ?? [];
+    if (
+      !holdsMajority(
+        this.registry,
+        voters.filter((peer) => peer !== network.self),
+      )
+    )
+      return false;
+    const isWitness = (peer: string) => network.isWitness?.(peer) ?? false;
+    return stalledMs >= HUNG_MS || !canAcknowledgeWithout([network.self], voters, isWitness, this.settings.ack);
+  }
+
+  private reportTrouble(trouble: DiskTrouble | undefined): void {
+    if (trouble === this.trouble) return;
+    const { log } = this.deps;
+    if (trouble === 'hung') log.error('the disk hangs: this peer takes no part until it works again');
+    if (trouble === 'slow' && this.trouble === undefined) log.warn('the disk is slow: this peer gives up its roles');
+    this.trouble = trouble;
+    this.electionState.broadcastState();
+    for (const listener of this.listeners) listener.onDiskTrouble?.(trouble);
   }
 
   private onDiskWaiting(why: Error | undefined): void {
@@ -402,13 +459,14 @@ export class Replica implements Service, ObjectStore {
     metrics
       .gauge('skein_store_waiting', '1 while the disk of the store is full and nothing can be written')
       .set(why ? 1 : 0);
-    this.diskWaits = why;
+    this.noRoom = why;
     if (why) log.error('the disk is full: nothing can be written until there is room', { error: errorText(why) });
     else log.info('there is room on the disk again');
     this.evaluate();
   }
 
   private tick(): void {
+    this.reviewStall();
     // The registry may have changed within a view.
     this.witnessOffers.onView(this.view, this.registry);
     const calm = this.isCalm();
@@ -467,6 +525,7 @@ export class Replica implements Service, ObjectStore {
   private fail(error: unknown): void {
     if (this.stopped) return;
     this.deps.log.error('the disk failed: leaving the cluster', { error: errorText(error) });
+    this.reportTrouble('failed');
     // Step down explicitly, so that followers need not wait for this peer's heartbeats to stop.
     this.electionState.becomeIdle('the disk failed');
     this.detach();

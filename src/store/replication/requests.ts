@@ -4,7 +4,8 @@
  *
  * Guarantees: an answer is given once what it tells of shows at this peer and is on its disk, so whoever stays here
  * reads its own writes, whatever becomes of the sequencer; only the sequencer on whose line this peer is is asked and
- * heard. What is refused as unavailable has no effect anywhere. Every wait ends by itself.
+ * heard. An urgent request is answered without that if this peer's disk is slow. What is refused as unavailable has no
+ * effect anywhere. Every wait ends by itself.
  */
 import { afterTerm } from './waiters.js';
 import type { Cancel } from '../../base/clock.js';
@@ -50,6 +51,9 @@ const FORGOTTEN_BODY = Object.freeze({
   metadata: Object.freeze({}),
   status: 'Success',
 });
+
+/** How long an urgent request's answer waits for this peer's disk, in milliseconds. */
+const URGENT_MS = 250;
 
 /** The body of an answer, from history or log when it only refers to it. */
 export const bodyOf = ({ reply, bodyOf: revision }: Answer, state: ReplicaState): unknown =>
@@ -245,15 +249,21 @@ export class Requests {
     const { state, clock, options } = this.context;
     const abort = new AbortController();
     const cancel = clock.timer(options.resendMs, () => abort.abort());
+    const isCurrent = () => this.locate.answering !== undefined && sameEpoch(this.locate.answering, epoch);
+    const hurry = () => void (isCurrent() && this.finish(entry, answer));
+    // A request that was sent again for its body has waited already.
+    const cancelHurry = this.context.isUrgent?.(entry.request)
+      ? clock.timer(entry.full ? 0 : URGENT_MS, hurry)
+      : undefined;
     // error-exempt: the time is up, or the replica stops through ReplicaState.onFailure.
     const isHeld = await state.untilHeld(answer.revision, abort.signal).then(
       () => true,
       () => false,
     );
     cancel();
-    const { answering } = this.locate;
+    cancelHurry?.();
     // In another history the revision is a different write, so that history's sequencer must answer.
-    if (isHeld && answering && sameEpoch(answering, epoch)) this.finish(entry, answer);
+    if (isHeld && isCurrent()) this.finish(entry, answer);
     else entry.sentTo = undefined;
   }
 

@@ -67,6 +67,17 @@ export function acknowledgers(voters: readonly string[], isWitness: (peer: strin
   return full.length > 1 ? full : voters;
 }
 
+/** Whether writes are acknowledged although the disks of the voters in `stuck` take nothing. */
+export function canAcknowledgeWithout(
+  stuck: readonly string[],
+  voters: readonly string[],
+  isWitness: (peer: string) => boolean,
+  ack: Parameters<typeof quorum>[1],
+): boolean {
+  const counted = acknowledgers(voters, isWitness);
+  return counted.filter((peer) => !stuck.includes(peer)).length >= quorum(counted.length, ack);
+}
+
 /** Later in the order of epochs than all given, and held by `leader` alone. */
 export function nextEpoch(leader: string, ...seen: readonly Epoch[]): Epoch {
   return { n: Math.max(0, ...seen.map((epoch) => epoch.n)) + 1, leader };
@@ -88,8 +99,10 @@ export interface PeerState {
   readonly majorityRttMs?: number;
   /** The peer answers `confirm`, which older builds do not. */
   readonly confirms?: true;
-  /** The peer cannot write, so its roles must move although it is alive. */
+  /** The peer's disk is full or hangs, so it takes no part although it is alive. */
   readonly isDiskFull?: true;
+  /** The peer's disk has stalled recently, so its roles must move. */
+  readonly isDiskSlow?: true;
 }
 
 /**
