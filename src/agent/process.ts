@@ -4,7 +4,7 @@
 import { systemClock } from '../base/clock.js';
 import { errorText, type Logger } from '../base/log.js';
 import type { ComponentBase } from '../client/component.js';
-import { createLogger } from '../platform/observability/log.js';
+import { createAgentLogger } from '../platform/observability/log.js';
 import type { PrometheusMetrics } from '../platform/observability/metrics.js';
 import type { AgentConfig } from './config.js';
 
@@ -12,8 +12,8 @@ export interface AgentBase extends ComponentBase {
   readonly metrics: PrometheusMetrics;
 }
 
-export const logOf = ({ logLevel: level, logFormat: format }: AgentConfig): Logger =>
-  createLogger({ level, format, nowMs: () => systemClock.nowMs() });
+export const logOf = ({ logLevel: level, logFormat: format }: AgentConfig, create = createAgentLogger): Logger =>
+  create({ level, format, nowMs: () => systemClock.nowMs() });
 
 export const aborted = (signal: AbortSignal) =>
   new Promise<void>((resolve) => {

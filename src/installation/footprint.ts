@@ -5,7 +5,7 @@
 import { dirname } from 'node:path';
 import type { Action } from './actions.js';
 import { ORIGINAL_STATE, COMMAND, CONFIG_DIR, HOME, NETWORKD, UNIT, UNIT_NAME } from './layout.js';
-import { OPTIONAL_DROP_INS, STOP_ORDER } from './unit.js';
+import { OPTIONAL_DROP_INS, DROP_INS } from './unit.js';
 import { FIREWALLD_FILES, FIREWALLD_RELOAD } from '../node/network/firewalld.js';
 import { PROBE_RULE_PRIORITY, PROBE_TABLES, ROUTE_PROTOCOL } from '../node/network/model.js';
 
@@ -110,7 +110,7 @@ export function planServiceRemoval(
 ): Action[] {
   return [
     { do: 'remove', path: UNIT },
-    ...STOP_ORDER.flatMap(({ path }): Action[] => [
+    ...DROP_INS.flatMap(({ path }): Action[] => [
       { do: 'remove', path },
       { do: 'run', argv: ['rmdir', dirname(path)], unless: /not empty|No such file/ },
     ]),

@@ -19,7 +19,7 @@ import {
 } from './layout.js';
 import { placeBuild } from './program.js';
 import type { OriginalState } from './footprint.js';
-import { NETWORKD_TEXT, STOP_ORDER, UNIT_TEXT } from './unit.js';
+import { NETWORKD_TEXT, DROP_INS, UNIT_TEXT } from './unit.js';
 import { nativeScript } from '../platform/host/native.js';
 
 export interface Installation {
@@ -49,7 +49,7 @@ export function planInstallation({ config, joinToken, build, before, hasOtherCom
     ...(hasOtherCommand ? [] : [{ do: 'link', path: COMMAND, to: `${CURRENT}/bin/skein` } as const]),
     { do: 'write', path: NETWORKD, text: NETWORKD_TEXT, mode: 0o644 },
     { do: 'write', path: UNIT, text: UNIT_TEXT, mode: 0o644 },
-    ...STOP_ORDER.map(({ path, text }) => ({ do: 'write', path, text, mode: 0o644 }) as const),
+    ...DROP_INS.map(({ path, text }) => ({ do: 'write', path, text, mode: 0o644 }) as const),
     { do: 'run', argv: ['systemctl', 'daemon-reload'] },
     { do: 'run', argv: ['systemctl', 'enable', '--quiet', UNIT_NAME] },
   ];

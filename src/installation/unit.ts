@@ -1,4 +1,5 @@
 /** The systemd unit. */
+import { IO_WEIGHT, OOM_SCORE, protectedMebibytes } from '../platform/host/agent-reserve.js';
 import { ALLOCATOR } from '../platform/host/frugal-memory.js';
 import { START_STEP_TIMEOUT_S } from '../platform/host/systemd-notifier.js';
 import { START, UNIT, UNIT_NAME } from './layout.js';
@@ -31,7 +32,7 @@ TimeoutStopSec=60
 LimitNOFILE=1048576
 LimitNPROC=infinity
 TasksMax=infinity
-OOMScoreAdjust=-900
+OOMScoreAdjust=${OOM_SCORE}
 # Niceness counts only within a cgroup. With this weight, a busy container runtime does not delay heartbeats and Leases.
 CPUWeight=1000
 
@@ -54,7 +55,7 @@ const dropIn = (unit: string, comment: string, setting: string) => ({
  * Drop-ins that keep containers and their NFS mounts alive at a shutdown until the agent has stopped: systemd stops
  * units in the reverse of their order. A name that ends in a dash applies to every scope that begins with it.
  */
-export const STOP_ORDER = [
+const STOP_ORDER = [
   dropIn(
     UNIT_NAME,
     'the agent needs these to stop its pods.',
@@ -63,6 +64,21 @@ export const STOP_ORDER = [
   ...['docker', 'skein', 'cri-containerd', 'crio'].map((runtime) =>
     dropIn(`${runtime}-.scope`, 'at a shutdown, containers run until the agent has stopped.', `Before=${UNIT_NAME}`),
   ),
+];
+
+/** The name sorts before that of `systemctl edit`, whose settings therefore win. */
+const reserve = (unit: string, section: string, settings: readonly string[]) => ({
+  path: `${UNIT.replace(UNIT_NAME, unit)}.d/10-skein-reserve.conf`,
+  text: `# Written by skein: pods must not keep the agent from renewing its Leases.\n[${section}]\n${settings.join('\n')}\n`,
+});
+
+const MEMORY_MIN = `MemoryMin=${protectedMebibytes()}M`;
+
+/** The drop-ins of every installation. A service's memory is protected only as far as that of its slice is. */
+export const DROP_INS = [
+  ...STOP_ORDER,
+  reserve(UNIT_NAME, 'Service', [MEMORY_MIN, `IOWeight=${IO_WEIGHT}`]),
+  reserve('system.slice', 'Slice', [MEMORY_MIN]),
 ];
 
 /** Drop-ins that the agent writes at its start, on machines that have the folder `where`. */

@@ -94,6 +94,16 @@ function itRunsPods(): void {
     await remove('limits');
   });
 
+  it('reserves memory and processes for the agent', async () => {
+    const figure = async (path: string) => Number(await guest.must(`cat ${path}`));
+    for (const group of ['system.slice', 'system.slice/skein.service'])
+      assert.ok((await figure(`/sys/fs/cgroup/${group}/memory.min`)) > 0);
+    await guest.must('systemctl daemon-reload');
+    assert.ok(
+      (await figure('/sys/fs/cgroup/kubepods.slice/pids.max')) < (await figure('/proc/sys/kernel/threads-max')),
+    );
+  });
+
   it('resizes a pod that has its own limits and an image volume', async () => {
     const slice = '/sys/fs/cgroup/kubepods.slice/kubepods-pod*.slice';
     await apply('resize');

@@ -6,6 +6,7 @@ import { settingGroups } from '../../agent/config-groups.js';
 import { runsPods } from '../../agent/config-values.js';
 import { agentConfigSchema } from '../../agent/config.js';
 import { ConfigError, environmentName, loadConfig } from '../../agent/config-loader.js';
+import { reserveForAgent } from '../../platform/host/agent-reserve.js';
 import { raisePriority } from '../../platform/host/priority.js';
 import { systemClock } from '../../base/clock.js';
 import { keepCompiledCode } from '../../platform/host/compiled-code.js';
@@ -123,6 +124,7 @@ async function runUntilStopped(
   const given = readConfig(flags, file, context);
   // The priority is raised before the agent is loaded, because loading takes longest when the machine is busy.
   if (runsPods(given)) raisePriority(given.niceness);
+  if (runsPods(given)) reserveForAgent();
   await takeOverGuard(given.dataDir);
   hideToken(flags['join']);
   const warn = (text: string) => void context.stderr.write(`warning: ${text}\n`);

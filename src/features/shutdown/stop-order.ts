@@ -1,13 +1,13 @@
 /**
- * Keeps the drop-ins that decide when the agent stops. The agent does this itself, because `skein upgrade` replaces
- * only the program.
+ * Keeps the drop-ins that decide when the agent stops and what is reserved for it. The agent does this itself, because
+ * `skein upgrade` replaces only the program.
  */
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import type { Command } from '../../platform/host/command.js';
 import { applyAction } from '../../installation/actions.js';
 import { UNIT_NAME } from '../../installation/layout.js';
-import { OPTIONAL_DROP_INS, STOP_ORDER } from '../../installation/unit.js';
+import { OPTIONAL_DROP_INS, DROP_INS } from '../../installation/unit.js';
 
 const textOf = (path: string) => readFile(path, 'utf8').catch(() => '');
 
@@ -16,7 +16,7 @@ export async function ensureStopOrder(command: Command): Promise<void> {
   const groups = (await textOf('/proc/self/cgroup')).split('\n');
   if (!groups.some((line) => line.endsWith(`/${UNIT_NAME}`))) return;
   let isChanged = false;
-  for (const { path, text } of [...STOP_ORDER, ...OPTIONAL_DROP_INS.filter(({ where }) => existsSync(where))]) {
+  for (const { path, text } of [...DROP_INS, ...OPTIONAL_DROP_INS.filter(({ where }) => existsSync(where))]) {
     if ((await textOf(path)) === text) continue;
     await applyAction(command, { do: 'write', path, text, mode: 0o644 });
     isChanged = true;

@@ -1,7 +1,10 @@
 /** Log sinks: JSON lines (pino) for machines, or one readable line each for people. Written to stderr by default. */
+import { fstatSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { isMainThread } from 'node:worker_threads';
 import type { Logger as Pino, pino as createPino } from 'pino';
 import { errorText, type LogFields, type Logger } from '../../base/log.js';
+import { FileSink } from './file-sink.js';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export interface LogSink {
@@ -21,6 +24,22 @@ const LEVELS = ['debug', 'info', 'warn', 'error'] as const;
 export function createLogger(options: LogOptions): Logger {
   const sink: LogSink = options.sink ?? { write: (line) => void process.stderr.write(line) };
   return options.format === 'json' ? jsonLogger(options, sink) : textLogger(options, sink, {});
+}
+
+const STDERR = 2;
+
+/** Like {@link createLogger}, but never waits for the disk of a file that stderr is redirected to. */
+export function createAgentLogger(options: LogOptions): Logger {
+  // Another thread's output goes through the main thread, so it does not wait either.
+  if (!isMainThread || !fstatSync(STDERR).isFile()) return createLogger(options);
+  const sink = new FileSink(STDERR, (count) => {
+    let line = '';
+    const once = createLogger({ ...options, level: 'warn', sink: { write: (text) => void (line = text) } });
+    once.warn('dropped log lines, because the disk is slow', { count });
+    return line;
+  });
+  process.once('exit', () => sink.flush());
+  return createLogger({ ...options, sink });
 }
 
 function jsonLogger({ level, nowMs }: LogOptions, sink: LogSink): Logger {
