@@ -405,10 +405,10 @@ export const agentConfigSchema = z.strictObject({
     .describe("Let the auth-url of any Ingress reach this machine's loopback addresses"),
   evictionHard: thresholds
     .default(
-      'memory.available<100Mi,nodefs.available<10%&2Gi,nodefs.inodesFree<5%,imagefs.available<10%&2Gi,pid.available<2%',
+      'memory.available<100Mi,nodefs.available<10%&2Gi,nodefs.inodesFree<5%,imagefs.available<10%&2Gi,imagefs.inodesFree<5%,pid.available<2%',
     )
     .describe(
-      'Thresholds for node-pressure eviction: the node admits no pods, removes unused images, then evicts pods. With `&`, both values must be crossed',
+      'Thresholds for node-pressure eviction: the node admits no pods, removes old logs, dead containers and unused images, then evicts the pods that use the resource. With `&`, both values must be crossed',
     ),
   registryPort: port
     .default(7450)

@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { diskProbe } from '../platform/host/disk-probe.js';
+import type { Pod } from '../api/types/core-v1.js';
 import { NodeFaults } from '../node/kubelet/node-faults.js';
 import { createNodeFeatures } from '../features/node-feature.js';
 import { dnsIp } from '../api/service-addresses.js';
@@ -77,20 +78,21 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
   const inputs = { ...deps, runtime: withExecGate(engine, volumes.freezes), claims: volumes.claims };
   const features = createNodeFeatures(nodeFeatures(settings, network), inputs, { nodeName, dataDir: config.dataDir });
   const runtime = policies ? guarded(features.runtime, policies) : features.runtime;
+  const podLogs = createPodLogs(
+    { ...deps, runtime },
+    config,
+    nodeName,
+    (namespace, name): Pod | undefined => kubelet.find(namespace, name)?.pod,
+  );
+  const logs = podLogs.service;
   const { images, kubelet, registration, eviction, devices } = createPodManagement(
     deps,
-    { nodes, runtime, volumes: { ...volumes, claims: features.claims }, networking, facts, onStatusChange },
+    { nodes, runtime, volumes: { ...volumes, claims: features.claims }, networking, logs, facts, onStatusChange },
     settings,
   );
   const attached = features.attach({ kubelet, images, volumes });
   const shutdown = createNodeShutdown(deps, { kubelet, registration, nodes, volumes, roles }, { ...config, nodeName });
   status.on('change', () => registration.refresh());
-  const podLogs = createPodLogs(
-    { ...deps, runtime },
-    config,
-    nodeName,
-    (namespace, name) => kubelet.find(namespace, name)?.pod,
-  );
   const handlers = {
     ...volumes.handlers,
     ...settings.handlers,
@@ -123,7 +125,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
       ...(devices ? [devices] : []),
       ...attached.services,
       kubelet,
-      podLogs.service,
+      logs,
       registration,
       // Other nodes route to this one's pods by its address.
       subscription('node-address', () => settings.address.onChange(onStatusChange)),

@@ -16,7 +16,7 @@ import { capacityOptionsOf } from '../node/kubelet/node-capacity.js';
 import { nodeOptionsOf } from '../node/kubelet/node-options.js';
 import { hasAppArmor } from '../node/kubelet/node-security.js';
 import type { Runtime } from '../node/runtime/runtime.js';
-import { createEviction } from '../node/kubelet/eviction/node-eviction.js';
+import { createEviction, type KeptLogs } from '../node/kubelet/eviction/node-eviction.js';
 import { createKubelet, type NodeDeps } from '../node/kubelet/node-kubelet.js';
 import { runsPods } from './config-values.js';
 import type { NodeSettings } from './node-settings.js';
@@ -29,13 +29,14 @@ export interface PodManagementParts {
   readonly runtime: Runtime;
   readonly volumes: Pick<NodeVolumes, 'claims' | 'keepData'>;
   readonly networking: NodeNetworking;
+  readonly logs: KeptLogs;
   readonly facts: Omit<MachineFacts, 'pressure'>;
   /** Something that the Node's status reports has changed. */
   readonly onStatusChange: () => void;
 }
 
 export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, settings: NodeSettings) {
-  const { nodes, runtime, volumes, facts } = parts;
+  const { nodes, runtime, volumes, facts, logs } = parts;
   const { network, proxy, resolver } = parts.networking;
   const { config, nodeName, address } = settings;
   const clusterDns = [dnsIp(settings.serviceCidr)];
@@ -49,10 +50,18 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
   );
   const eviction = createEviction(
     deps,
-    { runtime, command: launchedCommand, peers, onChange: parts.onStatusChange, isWorker: settings.isWorker === true },
+    {
+      runtime,
+      command: launchedCommand,
+      peers,
+      logs,
+      onChange: parts.onStatusChange,
+      isWorker: settings.isWorker === true,
+    },
     {
       config,
       nodeName,
+      caches: [join(config.dataDir, 'backups', 'cache')],
       server: () => peerLabel({ name: nodeName, server: `${address.current}:${config.kubeletPort}` }),
     },
   );

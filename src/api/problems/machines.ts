@@ -4,8 +4,19 @@ import { NODES } from '../resource.js';
 import { REBOOT_BLOCKED } from '../skein/reboots.js';
 import type { Stored } from '../object.js';
 import type { Node } from '../types/core-v1.js';
-import { conditionTypeOf, NODE_FAULTS, type ConditionRule } from './node-faults.js';
-import { CLUSTER, keyOf, named, problem, subjectOf, timeOf, type Problem, type World } from './problem.js';
+import { conditionTypeOf, NODE_FAULTS } from './node-faults.js';
+import {
+  CLUSTER,
+  keyOf,
+  named,
+  problem,
+  subjectOf,
+  timeOf,
+  type ConditionRule,
+  type Problem,
+  type World,
+} from './problem.js';
+import { PRESSURE_CAUSES, SHORTAGES } from './shortages.js';
 import { someOf } from './text.js';
 
 export const NODE_DOWN = 'NodeDown';
@@ -74,6 +85,19 @@ function conditions(node: Stored<Node>): Problem[] {
   if (releaseOf(node.status?.nodeInfo?.kubeletVersion) === UNNAMED_RELEASE)
     for (const fault of Object.keys(NODE_FAULTS))
       if (fault !== 'NetworkPolicyUnenforced') byType.delete(conditionTypeOf(fault));
+  // An agent that does not know a shortage leaves its condition behind, while it renews the others.
+  const renewed = byType.get('Ready')?.lastHeartbeatTime;
+  for (const type of Object.keys(SHORTAGES).map(conditionTypeOf))
+    if (byType.get(type)?.lastHeartbeatTime !== renewed) byType.delete(type);
+  // A pressure and the shortages behind it are one problem.
+  const explained = new Map<string, { cause: string; remedy: string }>();
+  for (const [pressure, shortages] of PRESSURE_CAUSES) {
+    const open = shortages.filter((one) => byType.get(conditionTypeOf(one))?.status === 'True');
+    if (byType.get(pressure)?.status !== 'True' || open.length === 0) continue;
+    const causes = new Set(open.map((one) => byType.get(conditionTypeOf(one))?.message));
+    explained.set(pressure, { cause: [...causes].join(' '), remedy: open.map((one) => SHORTAGES[one][2]).join(' ') });
+    for (const one of open) byType.delete(conditionTypeOf(one));
+  }
   return [...byType.values()].flatMap(({ type, status, reason, message, lastTransitionTime }) => {
     const known = CONDITIONS.get(type);
     if (status !== 'True' || !known) return [];
@@ -85,6 +109,7 @@ function conditions(node: Stored<Node>): Problem[] {
       summary,
       cause: message ?? type,
       remedy,
+      ...explained.get(type),
       sinceMs: timeOf(lastTransitionTime),
       // A failed reboot is final, and is reported although its node may still be marked as away on purpose.
       ...(type === 'RebootFailed' ? { message: reason, afterMs: 0 } : { dependsOn: [[about.name]] }),

@@ -2,9 +2,8 @@
  * The functions that an agent can give up while its node stays ready. A component reports one through
  * {@link FaultReporter}, and the Node's condition `skein.dev/NAME` is true for as long as it lasts.
  */
-import type { Severity } from './problem.js';
-
-export type ConditionRule = readonly [severity: Severity, summary: string, remedy: string];
+import type { ConditionRule } from './problem.js';
+import { SHORTAGES } from './shortages.js';
 
 const CHECK = 'Run `skein check` there, and read the log of its agent.';
 
@@ -62,6 +61,7 @@ export const NODE_FAULTS = {
   PressureUnchecked: ['warning', 'cannot evict pods when memory or disk space runs low', CHECK],
   ImageCollectionFailing: ['warning', 'cannot delete unused images', 'Check its container runtime.'],
   RebootWindowIgnored: ['warning', 'ignores its reboot window', 'Remove the cause, or the setting `rebootWindow`.'],
+  ...SHORTAGES,
 } as const satisfies Record<string, ConditionRule>;
 
 export type NodeFault = keyof typeof NODE_FAULTS;

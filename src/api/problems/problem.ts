@@ -31,6 +31,8 @@ export interface World {
 /** A warning may pass by itself, or costs nothing yet. */
 export type Severity = 'critical' | 'warning';
 
+export type ConditionRule = readonly [severity: Severity, summary: string, remedy: string];
+
 export interface Subject {
   readonly kind: string;
   readonly namespace: string;

@@ -34,6 +34,7 @@ import { StorageOperations } from '../volumes/storage-operations.js';
 import type { BackoffRule } from './container-notes.js';
 import type { NodeContext } from './container-starter.js';
 import type { EndpointDrain } from './endpoint-drain.js';
+import { deadContainers } from './eviction/dead-containers.js';
 import { execAnswer, runCommand } from './hooks.js';
 import { KubeletMetrics, type SyncKind } from './kubelet-metrics.js';
 import { isTerminalPhase, sameStatus, changesOnlyStatus, type Observed } from './pod-model.js';
@@ -284,6 +285,22 @@ export class Kubelet implements Service {
     state.verdict = verdict;
     this.event(state.pod, 'Warning', verdict.reason, verdict.message);
     this.queue.add(uid);
+  }
+
+  /** Removes the exited containers that no pod needs, those of evicted pods first, until there is enough room. */
+  async removeDeadContainers(isEnough: () => Promise<boolean>): Promise<void> {
+    const states = [...this.states.values()].toSorted((a, b) => Number(!a.verdict) - Number(!b.verdict));
+    for (const state of states) {
+      const dead = deadContainers(state);
+      if (dead.length === 0) continue;
+      for (const { id } of dead) {
+        await this.worker
+          .removeContainer(id)
+          .catch((error: unknown) => this.deps.log.warn('dead container not removed', { id, error: errorText(error) }));
+      }
+      this.queue.add(state.uid);
+      if (await isEnough()) return;
+    }
   }
 
   /** From now on, pods that are bound to this node are not started. */

@@ -289,6 +289,12 @@ export class PodWorker {
     this.deps.prober.watch(pod, podIp, probed, ending);
   }
 
+  removeContainer(id: string): Promise<void> {
+    this.terminationMessages.delete(id);
+    this.excused.delete(id);
+    return this.deps.runtime.removeContainer(id);
+  }
+
   private async act(state: PodState, action: Action): Promise<void> {
     const { runtime, keepData } = this.deps;
     if (keepData && keepsData(state.pod)) {
@@ -311,9 +317,7 @@ export class PodWorker {
       case 'remove-sandbox':
         return runtime.removeSandbox(action.id);
       case 'remove-container':
-        this.terminationMessages.delete(action.id);
-        this.excused.delete(action.id);
-        return runtime.removeContainer(action.id);
+        return this.removeContainer(action.id);
       case 'note-backoff': {
         const text = `Back-off restarting failed container ${action.name} in pod ${podText(identityOf(state.pod))}`;
         return this.deps.event(state.pod, 'Warning', 'BackOff', text, action.name);

@@ -7,7 +7,7 @@
  * none removes what another keeps.
  */
 import { mkdir, readdir, readFile, readlink, rm, rmdir, stat, symlink, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { Clock, Cancel } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
@@ -157,19 +157,11 @@ export class PodLogs implements Service {
    * Removes logs of pods that are gone: those older than the time, then the oldest until the rest is within the limit.
    */
   async sweep(): Promise<void> {
-    const { containers } = await this.deps.runtime.list();
-    const alive = new Set(containers.map(({ pod }) => pod.uid));
-    const ids = new Set(containers.map(({ id }) => id));
-    for (const id of this.finished) if (!ids.has(id)) this.finished.delete(id);
-    const gone = [];
-    for (const { folder, pod } of await loggedPods(this.options.folder)) {
-      if (pod.node !== this.options.nodeName || alive.has(pod.uid)) continue;
-      gone.push({ folder, ...(await sizeAndAge(folder)) });
-    }
+    const gone = await this.logsOfGonePods();
     const since = this.deps.clock.nowMs() - this.options.keepMs;
     let bytes = 0;
     let removed = false;
-    for (const one of gone.toSorted((a, b) => b.changedMs - a.changedMs)) {
+    for (const one of gone.toReversed()) {
       bytes += one.bytes;
       if (one.changedMs >= since && bytes <= this.options.keepBytes) continue;
       await rm(one.folder, { recursive: true, force: true });
@@ -178,10 +170,74 @@ export class PodLogs implements Service {
     if (removed) await dropDeadLinks(this.options.folder);
   }
 
+  /** What a short disk can take, the least valuable first. Each container keeps its newest file. */
+  spares(runtimeDirectory: string | undefined) {
+    return [
+      { directory: this.pods, remove: (isEnough: () => Promise<boolean>) => this.dropGonePods(isEnough) },
+      { directory: this.pods, remove: () => this.dropRotatedCopies() },
+      { directory: runtimeDirectory, remove: () => this.dropRotatedOriginals() },
+    ];
+  }
+
+  private async dropGonePods(isEnough: () => Promise<boolean>): Promise<void> {
+    const gone = await this.logsOfGonePods();
+    for (const { folder } of gone) {
+      await rm(folder, { recursive: true, force: true });
+      if (await isEnough()) break;
+    }
+    if (gone.length > 0) await dropDeadLinks(this.options.folder);
+  }
+
+  /** Removes the rotated files and the earlier runs of the pods that are still here. */
+  private async dropRotatedCopies(): Promise<void> {
+    let removed = false;
+    for (const { folder, pod } of await loggedPods(this.options.folder)) {
+      if (pod.node !== this.options.nodeName) continue;
+      for (const container of await namesIn(folder)) {
+        const names = await namesIn(join(folder, container));
+        const newest = `${Math.max(...names.map((name) => Number.parseInt(name, 10) || 0))}.log`;
+        for (const name of names.filter((one) => one !== newest)) {
+          await rm(join(folder, container, name), { force: true });
+          removed = true;
+        }
+      }
+    }
+    if (removed) await dropDeadLinks(this.options.folder);
+  }
+
+  private async dropRotatedOriginals(): Promise<void> {
+    const { runtime } = this.deps;
+    for (const { id } of (await runtime.list()).containers) {
+      const path = await runtime.logFile?.(id).catch(() => undefined);
+      if (path === undefined) continue;
+      const rotated = (await namesIn(dirname(path))).filter((name) => name.startsWith(`${basename(path)}.`));
+      for (const name of rotated.filter((one) => /\.\d+$/.test(one)))
+        await rm(join(dirname(path), name), { force: true });
+    }
+  }
+
+  /** This node's folders of pods that have no container any more, the oldest first. */
+  private async logsOfGonePods(): Promise<{ folder: string; bytes: number; changedMs: number }[]> {
+    // The folders are listed first, so that a pod that starts meanwhile is not taken for one that is gone.
+    const logged = await loggedPods(this.options.folder);
+    const { containers } = await this.deps.runtime.list();
+    const alive = new Set(containers.map(({ pod }) => pod.uid));
+    const ids = new Set(containers.map(({ id }) => id));
+    for (const id of this.finished) if (!ids.has(id)) this.finished.delete(id);
+    const gone = [];
+    for (const { folder, pod } of logged) {
+      if (pod.node !== this.options.nodeName || alive.has(pod.uid)) continue;
+      gone.push({ folder, ...(await sizeAndAge(folder)) });
+    }
+    return gone.toSorted((a, b) => a.changedMs - b.changedMs);
+  }
+
   private complain(error: unknown): void {
     this.deps.log.warn('failed to write pod logs', { error: errorText(error) });
   }
 }
+
+const namesIn = (folder: string): Promise<string[]> => readdir(folder).catch(() => []);
 
 /** Links to logs that are gone; other programs' links are left alone. */
 async function dropDeadLinks(folder: string): Promise<void> {

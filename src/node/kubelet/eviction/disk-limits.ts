@@ -15,6 +15,8 @@ export interface BrokenLimit {
 
 /** Which limit the pod has passed, in upstream's words; undefined when it keeps to all of them. */
 export function brokenDiskLimit(pod: Pod, use: PodUse): BrokenLimit | undefined {
+  // Files that are too many to count are not known to pass a limit.
+  if (podDisk(use) === Infinity) return undefined;
   const { volumes = [], containers, initContainers = [] } = pod.spec ?? { containers: [] };
   for (const { name, emptyDir } of volumes) {
     const limit = emptyDir?.sizeLimit;

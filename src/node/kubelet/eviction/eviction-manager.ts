@@ -1,12 +1,15 @@
 /**
  * Keeps a node that runs short of memory, disk or processes alive, as the kubelet does: says so in the node's
- * conditions, refuses new pods, frees what nobody uses, and then ends pods, one at a time, in upstream's order. Pods
- * that write more than they may are ended whatever the node has left.
+ * conditions, refuses new pods, gives up what skein keeps itself, and then ends the pods that use the resource, one at
+ * a time, in upstream's order. Pods that write more than they may are ended whatever the node has left.
  *
- * One round at a time. What cannot be read counts as enough: nothing is ended on a guess.
+ * Counting files can take minutes, so each condition and the pods' limits are worked on side by side. What cannot be
+ * read counts as enough: nothing is ended on a guess.
  */
 import type { Stored } from '../../../api/object.js';
 import type { FaultReporter } from '../../../api/problems/node-faults.js';
+import type { Shortage } from '../../../api/problems/shortages.js';
+import { bytesText } from '../../../base/bytes-text.js';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -15,13 +18,16 @@ import type { Pod } from '../../../api/types/core-v1.js';
 import type { Verdict } from '../plan.js';
 import { brokenDiskLimit } from './disk-limits.js';
 import type { MeteredPod, PodMeter } from './pod-meter.js';
-import { evictionMessage, isCritical, ranked, type Candidate } from './rank.js';
+import { amountOf, culprits, evictionMessage, isCritical, leastRelief, ranked, type Candidate } from './rank.js';
+import { NO_POD, TRANSITION_MS, type Finding, type ShortageReport } from './shortage-report.js';
 import {
   conditionOf,
   passed,
   resourceOf,
   type PressureCondition,
+  type Reading,
   type Readings,
+  type Signal,
   type Threshold,
 } from './thresholds.js';
 import { hasDiskLimit } from './usage.js';
@@ -34,10 +40,11 @@ export interface EvictionDeps {
   readonly readings: () => Promise<Readings>;
   /** Pods that run here, with what the runtime has of them. */
   readonly pods: () => readonly MeteredPod[];
-  readonly meter: Pick<PodMeter, 'measure'>;
+  readonly meter: Pick<PodMeter, 'measure' | 'claimed'>;
+  readonly report: Pick<ShortageReport, 'note' | 'expire'>;
   readonly evict: (pod: Stored<Pod>, verdict: Verdict) => void;
-  /** Removes images that no container uses, all that may go. */
-  readonly reclaimImages: () => Promise<void>;
+  /** Gives up what skein keeps on the signal's disk, until there is enough. */
+  readonly reclaim: (signal: Signal, isEnough: () => Promise<boolean>) => Promise<void>;
   /** A Warning on the node. */
   readonly nodeEvent: (reason: string, message: string) => void;
   /** The node's conditions have changed. */
@@ -58,11 +65,26 @@ const GRACE_SECONDS = 1;
 const CLEANUP_MS = 30_000;
 /** Counting a pod's files may take this share of the time at most. */
 const MEASURING_SHARE = 0.05;
+/** The same for the search of all pods, while the disk stays short and none is to blame. */
+const SEARCHING_SHARE = 0.1;
+
+const RESOURCES: Readonly<Record<ReturnType<typeof resourceOf>, readonly [Shortage, (amount: number) => string]>> = {
+  memory: ['ShortOfMemory', (bytes) => `${bytesText(bytes)} of memory`],
+  'ephemeral-storage': ['ShortOfDiskSpace', (bytes) => `${bytesText(bytes)} of disk space`],
+  inodes: ['ShortOfInodes', (count) => `${count} inodes`],
+  pids: ['ShortOfProcesses', (count) => `${count} processes and threads`],
+};
+
+const RECLAIMED: Finding = { text: 'skein has made room by removing old logs, caches, dead containers or images.' };
 
 export class EvictionManager implements Service {
   readonly name = 'kubelet/eviction';
   private cancel: Cancel | undefined;
-  private running: Promise<void> | undefined;
+  /** The work that is under way, by what it is for. */
+  private readonly running = new Map<string, Promise<void>>();
+  private isStopped = false;
+  /** When the pods may be searched again for the cause of a signal. */
+  private readonly searchAtMs = new Map<Signal, number>();
   private readonly evictions;
   private readonly observedMs = new Map<PressureCondition, number>();
   private shown = '';
@@ -80,13 +102,12 @@ export class EvictionManager implements Service {
 
   start(): Promise<void> {
     const look = () => {
-      this.running ??= this.check()
+      void this.check()
         .then(() => this.deps.faults?.set('PressureUnchecked', undefined))
         .catch((error: unknown) => {
           this.deps.log.warn('failed to check node pressure', { error: errorText(error) });
           this.deps.faults?.set('PressureUnchecked', errorText(error));
-        })
-        .finally(() => (this.running = undefined));
+        });
     };
     this.cancel = this.deps.clock.interval(this.options.intervalMs ?? 10_000, look);
     return Promise.resolve();
@@ -94,12 +115,13 @@ export class EvictionManager implements Service {
 
   async stop(): Promise<void> {
     this.cancel?.();
-    await this.running;
+    this.isStopped = true;
+    await Promise.allSettled(this.running.values());
   }
 
   /** The conditions that the node is in, or was in a moment ago. */
   conditions(): readonly PressureCondition[] {
-    const since = this.deps.clock.monotonicMs() - (this.options.transitionMs ?? 300_000);
+    const since = this.deps.clock.monotonicMs() - (this.options.transitionMs ?? TRANSITION_MS);
     return [...this.observedMs].filter(([, atMs]) => atMs > since).map(([condition]) => condition);
   }
 
@@ -119,33 +141,38 @@ export class EvictionManager implements Service {
     return { reason: 'Evicted', message, rejected: true };
   }
 
-  /** Checks the node once. */
+  /** Checks the node once. Work that an earlier check began is neither repeated nor waited for. */
   async check(): Promise<void> {
-    const met = this.met(await this.deps.readings());
-    this.note(met);
-    const pods = this.deps.pods();
-    if (await this.endBreakers(pods)) return;
-    const [threshold] = met;
-    if (!threshold || this.isEnding(pods)) return;
-    const resource = resourceOf(threshold.signal);
-    this.deps.nodeEvent('EvictionThresholdMet', `Attempting to reclaim ${resource}`);
-    if (conditionOf(threshold.signal) === 'DiskPressure') {
-      await this.deps.reclaimImages();
-      if (!passed(threshold, await this.deps.readings())) return;
-    }
-    await this.endOne(pods, threshold);
+    let met: Threshold[] = [];
+    await this.alone('readings', async () => {
+      const readings = await this.deps.readings();
+      met = this.options.thresholds.filter((threshold) => passed(threshold, readings));
+      this.note(met);
+    });
+    const relieve = async (condition: PressureCondition) => {
+      for (const threshold of met) if (conditionOf(threshold.signal) === condition) await this.relieve(threshold);
+    };
+    const conditions = new Set(met.map(({ signal }) => conditionOf(signal)));
+    await Promise.all([
+      this.alone('limits', () => this.endBreakers(this.deps.pods())),
+      ...[...conditions].map((condition) => this.alone(condition, () => relieve(condition))),
+    ]);
   }
 
-  /** Memory first: without it nothing else can be done. */
-  private met(readings: Readings): Threshold[] {
-    return this.options.thresholds
-      .filter((threshold) => passed(threshold, readings))
-      .toSorted((a, b) => Number(b.signal === 'memory.available') - Number(a.signal === 'memory.available'));
+  private async alone(purpose: string, work: () => Promise<void>): Promise<void> {
+    if (this.running.has(purpose) || this.isStopped) return;
+    const done = work().finally(() => this.running.delete(purpose));
+    this.running.set(purpose, done);
+    await done;
   }
 
   private note(met: readonly Threshold[]): void {
     const now = this.deps.clock.monotonicMs();
-    for (const { signal } of met) this.observedMs.set(conditionOf(signal), now);
+    for (const { signal } of met) {
+      this.observedMs.set(conditionOf(signal), now);
+      this.deps.report.note(RESOURCES[resourceOf(signal)][0]);
+    }
+    this.deps.report.expire();
     const shown = this.conditions().join(' ');
     if (shown === this.shown) return;
     this.shown = shown;
@@ -160,50 +187,88 @@ export class EvictionManager implements Service {
     return false;
   }
 
-  private async endOne(pods: readonly MeteredPod[], threshold: Threshold): Promise<void> {
-    const memory = resourceOf(threshold.signal) === 'memory';
-    const candidates: Candidate[] = [];
-    for (const metered of pods) {
-      if (isCritical(metered.pod)) continue;
-      candidates.push({
-        pod: metered.pod,
-        use: await this.deps.meter.measure(metered, memory ? { memory } : { disk: true }),
-      });
+  /** The reading, if the threshold is still passed. */
+  private async stillShort(threshold: Threshold): Promise<Reading | undefined> {
+    const readings = await this.deps.readings();
+    return passed(threshold, readings) && !this.isStopped ? readings[threshold.signal] : undefined;
+  }
+
+  private async relieve(threshold: Threshold): Promise<void> {
+    const { clock, meter, report, pods } = this.deps;
+    const { signal } = threshold;
+    const [shortage] = RESOURCES[resourceOf(signal)];
+    const isDisk = conditionOf(signal) === 'DiskPressure';
+    if (this.isEnding(pods())) return;
+    this.deps.nodeEvent('EvictionThresholdMet', `Attempting to reclaim ${resourceOf(signal)}`);
+    if (isDisk) {
+      const isEnough = async () => !(await this.stillShort(threshold));
+      if (await isEnough()) return;
+      await this.deps.reclaim(signal, isEnough);
+      if (await isEnough()) return report.note(shortage, RECLAIMED);
     }
-    const reading = (await this.deps.readings())[threshold.signal];
+    const beganMs = clock.monotonicMs();
+    if (beganMs < (this.searchAtMs.get(signal) ?? 0)) return;
+    const measured: Candidate[] = [];
+    for (const one of pods())
+      if (!this.isStopped) measured.push({ pod: one.pod, use: await meter.measure(one, signal) });
     // Counting took a while: perhaps there is enough again.
-    if (!reading || !passed(threshold, { [threshold.signal]: reading })) return;
-    const [first] = ranked(candidates, threshold);
-    if (!first) {
-      this.deps.log.warn('eviction threshold met, but no pod can be evicted', { signal: threshold.signal });
-      return;
+    const reading = await this.stillShort(threshold);
+    if (!reading) return;
+    const evictable = measured.filter(({ pod }) => !isCritical(pod));
+    const [first] = ranked(culprits(evictable, threshold, reading), threshold);
+    if (first && !this.isEnding(pods())) this.end(first, threshold, reading);
+    report.note(shortage, await this.blame(measured, threshold, reading, isDisk && !first));
+    if (first) return;
+    this.deps.log.warn('eviction threshold met, but no eviction would help', { signal });
+    const pauseMs = Math.min(TRANSITION_MS, (clock.monotonicMs() - beganMs) / SEARCHING_SHARE);
+    if (isDisk) this.searchAtMs.set(signal, beganMs + pauseMs);
+  }
+
+  /** Finds the pod that uses most, whether or not it can be evicted. */
+  private async blame(
+    measured: readonly Candidate[],
+    threshold: Threshold,
+    reading: Reading,
+    withClaims: boolean,
+  ): Promise<Finding> {
+    const uses = measured.map((one) => ({ pod: one.pod, amount: amountOf(one, threshold), where: '' }));
+    for (const one of withClaims ? this.deps.pods() : []) {
+      const amount = this.isStopped ? 0 : await this.deps.meter.claimed(one, threshold.signal);
+      uses.push({ pod: one.pod, amount, where: ' in its claims, which no eviction frees' });
     }
+    const [most] = uses.toSorted((a, b) => b.amount - a.amount);
+    const resource = resourceOf(threshold.signal);
+    const least = resource === 'memory' ? reading.capacity / 10 : leastRelief(threshold, reading);
+    if (!most || most.amount < least) return NO_POD;
+    const amount = most.amount === Infinity ? 'more files than can be counted' : RESOURCES[resource][1](most.amount);
+    return { pod: most.pod, text: `used the most: ${amount}${most.where}.` };
+  }
+
+  private end(first: Candidate, threshold: Threshold, reading: Reading): void {
     this.victim = { uid: first.pod.metadata.uid, sinceMs: this.deps.clock.monotonicMs() };
     const message = evictionMessage(first, threshold, reading);
     this.evictions?.inc({ eviction_signal: threshold.signal });
     this.deps.evict(first.pod, { reason: 'Evicted', message, graceSeconds: GRACE_SECONDS, disruption: true });
   }
 
-  /** Ends the pods that wrote more than they may; true when there were some. */
-  private async endBreakers(pods: readonly MeteredPod[]): Promise<boolean> {
+  /** Ends the pods that wrote more than they may. */
+  private async endBreakers(pods: readonly MeteredPod[]): Promise<void> {
     const { clock, meter, evict } = this.deps;
     const here = new Set(pods.map(({ pod }) => pod.metadata.uid));
     for (const uid of this.measureAtMs.keys()) if (!here.has(uid)) this.measureAtMs.delete(uid);
-    let some = false;
     for (const metered of pods) {
       const { pod } = metered;
       const uid = pod.metadata.uid;
       const beganMs = clock.monotonicMs();
-      if (!hasDiskLimit(pod) || isCritical(pod) || (this.measureAtMs.get(uid) ?? 0) > beganMs) continue;
-      const use = await meter.measure(metered, { disk: true });
+      if (this.isStopped || !hasDiskLimit(pod) || isCritical(pod) || (this.measureAtMs.get(uid) ?? 0) > beganMs)
+        continue;
+      const use = await meter.measure(metered);
       this.measureAtMs.set(uid, clock.monotonicMs() + (clock.monotonicMs() - beganMs) / MEASURING_SHARE);
       const broken = use && brokenDiskLimit(pod, use);
       if (!broken) continue;
       const { signal, message } = broken;
       this.evictions?.inc({ eviction_signal: signal });
       evict(pod, { reason: 'Evicted', message, graceSeconds: GRACE_SECONDS });
-      some = true;
     }
-    return some;
   }
 }

@@ -1,20 +1,17 @@
 /** Reads the eviction signals of this machine: free memory, disk space, inodes and process ids. */
-import { readFile, statfs } from 'node:fs/promises';
-import type { Runtime } from '../../runtime/runtime.js';
+import { stat, statfs } from 'node:fs/promises';
+import type { Cgroups } from './cgroups.js';
+import { fieldOf, kernelNumber, kernelText } from './kernel-files.js';
 import type { Reading, Readings } from './thresholds.js';
 
-export async function imageRoom(runtime: Runtime): Promise<Reading | undefined> {
-  const directory = await runtime.imageDirectory().catch(() => undefined);
-  return directory === undefined ? undefined : (await readDisk(directory)).room;
-}
-
 interface Disk {
-  readonly room: Reading | undefined;
-  readonly inodes: Reading | undefined;
+  readonly room?: Reading | undefined;
+  readonly inodes?: Reading | undefined;
 }
 
 /** Counts as df(1) does: space reserved for root is not available. */
-async function readDisk(path: string): Promise<Disk> {
+export async function readDisk(path: string | undefined): Promise<Disk> {
+  if (path === undefined) return {};
   try {
     const { blocks, bfree, bavail, bsize, files, ffree } = await statfs(path);
     return {
@@ -23,34 +20,51 @@ async function readDisk(path: string): Promise<Disk> {
       inodes: files === 0 ? undefined : { available: ffree, capacity: files },
     };
   } catch {
-    return { room: undefined, inodes: undefined };
+    return {};
   }
 }
 
-export async function readMachine(dataDir: string, images: () => Promise<Reading | undefined>): Promise<Readings> {
-  const [nodefs, imagefs, memory, pids] = await Promise.all([readDisk(dataDir), images(), readMemory(), readPids()]);
+/** Whether removing files in one directory makes room in the other. */
+export async function shareDisk(a: string | undefined, b: string | undefined): Promise<boolean> {
+  if (a === undefined || b === undefined) return false;
+  try {
+    const [one, other] = await Promise.all([stat(a), stat(b)]);
+    if (one.dev === other.dev) return true;
+    // Subvolumes of one btrfs file system have different device numbers.
+    const [x, y] = await Promise.all([statfs(a), statfs(b)]);
+    return x.files === 0 && x.type === y.type && x.blocks === y.blocks;
+  } catch {
+    return false;
+  }
+}
+
+export async function readMachine(dataDir: string, imageDir: string | undefined, cgroups: Cgroups): Promise<Readings> {
+  const [nodefs, imagefs] = await Promise.all([readDisk(dataDir), readDisk(imageDir)]);
   const readings = {
-    'memory.available': memory,
+    'memory.available': tightest(memoryRoom(cgroups)),
     'nodefs.available': nodefs.room,
     'nodefs.inodesFree': nodefs.inodes,
-    'imagefs.available': imagefs,
-    'pid.available': pids,
+    'imagefs.available': imagefs.room,
+    'imagefs.inodesFree': imagefs.inodes,
+    'pid.available': tightest(processRoom(cgroups)),
   };
   return Object.fromEntries(Object.entries(readings).filter(([, reading]) => reading !== undefined));
 }
 
-async function readMemory(): Promise<Reading | undefined> {
-  const text = await readFile('/proc/meminfo', 'utf8').catch(() => '');
-  // regex-exempt: the names are constants, and the text is the kernel's.
-  const bytes = (name: string) => Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(text)?.[1] ?? NaN) * 1024;
-  const [available, capacity] = [bytes('MemAvailable'), bytes('MemTotal')];
-  return Number.isFinite(available) && Number.isFinite(capacity) ? { available, capacity } : undefined;
+const tightest = (readings: readonly Reading[]) => readings.toSorted((a, b) => a.available - b.available).at(0);
+
+const isKnown = ({ available, capacity }: Reading) => Number.isFinite(available) && capacity > 0;
+
+/** What the kernel has left, and what each cgroup that pods share has. */
+export function memoryRoom(cgroups: Cgroups): Reading[] {
+  const text = kernelText(`${cgroups.proc}/meminfo`);
+  const machine = { available: fieldOf(text, 'MemAvailable:') * 1024, capacity: fieldOf(text, 'MemTotal:') * 1024 };
+  return [machine, ...cgroups.memoryRoom()].filter(isKnown);
 }
 
-async function readPids(): Promise<Reading | undefined> {
-  const read = (path: string) => readFile(path, 'utf8').catch(() => '');
-  const [load, max] = await Promise.all([read('/proc/loadavg'), read('/proc/sys/kernel/pid_max')]);
-  const running = Number(/\/(\d+)/.exec(load)?.[1] ?? NaN);
-  const capacity = Number(max);
-  return Number.isFinite(running) && capacity > 0 ? { available: capacity - running, capacity } : undefined;
+export function processRoom(cgroups: Cgroups): Reading[] {
+  const { proc } = cgroups;
+  const running = Number(/\/(\d+)/.exec(kernelText(`${proc}/loadavg`))?.[1] ?? NaN);
+  const capacity = Math.min(...['pid_max', 'threads-max'].map((name) => kernelNumber(`${proc}/sys/kernel/${name}`)));
+  return [{ available: capacity - running, capacity }, ...cgroups.processRoom()].filter(isKnown);
 }

@@ -10,14 +10,24 @@ import { parseThresholds } from './thresholds.js';
 import type { Kubelet } from '../kubelet.js';
 import type { Image, Runtime } from '../../runtime/runtime.js';
 import type { NodeDeps } from '../node-kubelet.js';
-import { imageRoom, readMachine } from './machine-readings.js';
+import { Cgroups } from './cgroups.js';
+import { readDisk, readMachine } from './machine-readings.js';
+import { emptyCache, reclaim, type Spare } from './reclaim.js';
+import { ShortageReport } from './shortage-report.js';
 
-type ManagedKubelet = Pick<Kubelet, 'running' | 'evict'>;
+type ManagedKubelet = Pick<Kubelet, 'running' | 'evict' | 'removeDeadContainers'>;
+
+/** The logs that the agent keeps of pods. */
+export interface KeptLogs {
+  /** What can be given up, the least valuable first. */
+  spares(imageDirectory: string | undefined): readonly Spare[];
+}
 
 export interface EvictionParts {
   readonly runtime: Runtime;
   readonly command: Command;
   readonly peers: PeerImages;
+  readonly logs: KeptLogs;
   /** The node's conditions have changed. */
   readonly onChange: () => void;
   /** No node fetches images from a worker, so it need keep none. */
@@ -32,6 +42,8 @@ export interface EvictionSettings {
     readonly imageGcLowPercent: number;
   };
   readonly nodeName: string;
+  /** Directories whose files can be fetched again. */
+  readonly caches: readonly string[];
   /** How other nodes name this one among the holders of an image. */
   readonly server: () => string;
 }
@@ -54,7 +66,8 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
   const nodeEvent = (reason: string, message: string) =>
     events.event(nodeReference(nodeName), 'Warning', reason, message);
   const managed = new ManagedImages(config.dataDir);
-  const room = () => imageRoom(runtime);
+  const imageDirectory = () => runtime.imageDirectory().catch(() => undefined);
+  const room = async () => (await readDisk(await imageDirectory())).room;
   const collector = new ImageCollector(
     {
       ...deps,
@@ -67,15 +80,28 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
     { highPercent: config.imageGcHighPercent, lowPercent: config.imageGcLowPercent },
   );
   let kubelet: ManagedKubelet | undefined;
+  const pods = () => kubelet?.running() ?? [];
+  const cgroups = new Cgroups(() => pods().flatMap(({ containers }) => containers));
+  const report = new ShortageReport(deps);
+  const spares = (imageDir: string | undefined): Spare[] => [
+    ...settings.caches.map((directory) => ({ directory, remove: () => emptyCache(directory, deps.clock.nowMs()) })),
+    ...parts.logs.spares(imageDir),
+    { directory: imageDir, remove: async (isEnough) => kubelet?.removeDeadContainers(isEnough) },
+    { directory: imageDir, remove: () => collector.collectAll() },
+  ];
   const manager = new EvictionManager(
     {
       ...deps,
       nodeEvent,
-      readings: () => readMachine(config.dataDir, room),
-      pods: () => kubelet?.running() ?? [],
-      meter: new PodMeter({ runtime, command, root: config.dataDir }),
+      readings: async () => readMachine(config.dataDir, await imageDirectory(), cgroups),
+      pods,
+      report,
+      meter: new PodMeter({ runtime, command, clock: deps.clock, cgroups, root: config.dataDir, imageDirectory }),
       evict: (pod, verdict) => kubelet?.evict(pod, verdict),
-      reclaimImages: async () => void (await collector.collectAll()),
+      reclaim: async (signal, isEnough) => {
+        const imageDir = await imageDirectory();
+        await reclaim(deps.log, spares(imageDir), signal.startsWith('nodefs') ? config.dataDir : imageDir, isEnough);
+      },
       onChange: parts.onChange,
     },
     { thresholds: parseThresholds(config.evictionHard) },

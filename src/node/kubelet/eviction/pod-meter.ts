@@ -1,11 +1,17 @@
-/** Measures what pods use: memory and written files by the runtime, `emptyDir` volumes by du(1). */
+/** Measures what pods use of memory, processes, disk space and inodes. It needs no new process for that. */
 import { join } from 'node:path';
+import type { Clock } from '../../../base/clock.js';
 import type { Command } from '../../../platform/host/command.js';
 import type { Container, Runtime } from '../../runtime/runtime.js';
 import { pathSegment } from '../../volumes/safe-paths.js';
 import { identityOf } from '../pod-model.js';
 import type { Stored } from '../../../api/object.js';
 import type { Pod } from '../../../api/types/core-v1.js';
+import type { Cgroups } from './cgroups.js';
+import { mountsIn, sum } from './kernel-files.js';
+import { shareDisk } from './machine-readings.js';
+import { resourceOf, type Signal } from './thresholds.js';
+import { treeUse, type Unit } from './tree-use.js';
 import { diskVolumes, type ContainerUse, type PodUse } from './usage.js';
 
 export interface MeteredPod {
@@ -16,75 +22,106 @@ export interface MeteredPod {
 interface Deps {
   readonly runtime: Pick<Runtime, 'stats' | 'diskUse'>;
   readonly command: Command;
+  readonly clock: Clock;
+  readonly cgroups: Cgroups;
   /** The node's data directory. */
   readonly root: string;
+  readonly imageDirectory: () => Promise<string | undefined>;
 }
 
-/** A directory of millions of files takes minutes to count; then the pod counts as not measured. */
-const DU_TIMEOUT_MS = 60_000;
+const NOTHING: ContainerUse = { memoryBytes: 0, writtenBytes: 0, logBytes: 0 };
 
 export class PodMeter {
   constructor(private readonly deps: Deps) {}
 
   /**
-   * Measures only what is requested, because disk usage is expensive to count. Returns undefined when it cannot be
-   * determined.
+   * Measures what the pod's eviction would free of the signal's resource; without a signal, the bytes that it has
+   * written to any disk. Returns undefined when that cannot be determined.
    */
-  async measure(
-    { pod, containers }: MeteredPod,
-    wanted: { readonly memory?: boolean; readonly disk?: boolean },
-  ): Promise<PodUse | undefined> {
+  async measure({ pod, containers }: MeteredPod, signal?: Signal): Promise<PodUse | undefined> {
+    const { runtime, cgroups, root } = this.deps;
+    const none = { containers: new Map(), volumes: new Map() };
+    if (signal === 'pid.available') return { ...none, count: sum(containers.map((one) => cgroups.tasks(one))) };
     try {
-      const uses = new Map<string, ContainerUse>();
-      for (const container of containers) {
-        const use = await this.container(container, wanted);
-        const before = uses.get(container.name);
-        // Earlier runs of a container still have their files and logs.
-        uses.set(container.name, before ? added(before, use) : use);
+      if (signal === 'memory.available') {
+        const memory = async ({ id, state }: Container) => ({
+          ...NOTHING,
+          memoryBytes: (state === 'running' ? await runtime.stats(id) : undefined)?.memoryBytes ?? 0,
+        });
+        return { ...none, containers: await byName(containers, memory) };
       }
-      return { containers: uses, volumes: wanted.disk ? await this.volumes(pod) : new Map() };
+      const imageDir = await this.deps.imageDirectory();
+      const isOneDisk = !signal || imageDir === undefined || (await shareDisk(root, imageDir));
+      const layers = isOneDisk || signal.startsWith('imagefs') ? containers : [];
+      const names = isOneDisk || signal.startsWith('nodefs') ? diskVolumes(pod) : [];
+      const unit = signal ? unitOf(signal) : 'bytes';
+      const written = await byName(layers, (one) => this.written(one, unit));
+      const volumes = new Map<string, number>();
+      const base = join(root, 'pods', identityOf(pod).uid, 'volumes', 'kubernetes.io~empty-dir');
+      for (const name of names)
+        volumes.set(name, await treeUse(this.deps, join(base, pathSegment('volume name', name)), unit));
+      if (unit === 'bytes') return { containers: written, volumes };
+      return { ...none, count: sum([...[...written.values()].map((one) => one.writtenBytes), ...volumes.values()]) };
     } catch {
       return undefined;
     }
   }
 
-  private async container(
-    { id, state }: Container,
-    wanted: { readonly memory?: boolean; readonly disk?: boolean },
-  ): Promise<ContainerUse> {
-    const { runtime } = this.deps;
-    const [memory, disk] = await Promise.all([
-      wanted.memory && state === 'running' ? runtime.stats(id) : undefined,
-      wanted.disk ? runtime.diskUse(id) : undefined,
-    ]);
-    return {
-      memoryBytes: memory?.memoryBytes ?? 0,
-      writtenBytes: disk?.writtenBytes ?? 0,
-      logBytes: disk?.logBytes ?? 0,
-    };
+  /** What the pod's claims hold on the signal's disk, which an eviction would not free. */
+  async claimed({ pod, containers }: MeteredPod, signal: Signal): Promise<number> {
+    const { cgroups, root } = this.deps;
+    const disk = signal.startsWith('nodefs') ? root : await this.deps.imageDirectory();
+    const claims = new Set(pod.spec?.volumes?.flatMap((one) => (one.persistentVolumeClaim ? one.name : [])));
+    let total = 0;
+    for (const container of containers) {
+      if (claims.size === 0 || cgroups.of(container, 'cpu') === undefined) continue;
+      const process = join(cgroups.proc, String(container.pid));
+      const mounts = mountsIn(join(process, 'mountinfo'));
+      const spec = pod.spec?.containers.find(({ name }) => name === container.name);
+      for (const { name, mountPath, readOnly } of spec?.volumeMounts ?? []) {
+        const mount = mounts.findLast(({ point }) => point === join('/', mountPath, '.'));
+        // Network file systems are not touched, because they may hang.
+        if (readOnly || !mount?.source.startsWith('/dev/') || !claims.delete(name)) continue;
+        const path = join(process, 'root', mount.point);
+        const isPool = mount.type === 'btrfs' && mount.source.startsWith('/dev/loop') && unitOf(signal) === 'bytes';
+        if (await shareDisk(isPool ? root : path, disk)) total += await treeUse(this.deps, path, unitOf(signal));
+      }
+    }
+    return total;
   }
 
-  private async volumes(pod: Stored<Pod>): Promise<Map<string, number>> {
-    const names = diskVolumes(pod);
-    const base = join(this.deps.root, 'pods', identityOf(pod).uid, 'volumes', 'kubernetes.io~empty-dir');
-    const sizes = new Map<string, number>();
-    if (names.length === 0) return sizes;
-    // Files that vanish meanwhile make du complain; what it counted holds all the same.
-    const { stdout } = await this.deps.command.run(
-      'du',
-      ['-s', '-x', '-B1', '--', ...names.map((name) => join(base, pathSegment('volume name', name)))],
-      { timeoutMs: DU_TIMEOUT_MS },
-    );
-    for (const line of stdout.split('\n')) {
-      const [bytes, path] = line.split('\t');
-      if (path !== undefined) sizes.set(path.slice(base.length + 1), Number(bytes));
-    }
-    return sizes;
+  /** The container's own files and its logs, in the given unit. */
+  private async written(container: Container, unit: Unit): Promise<ContainerUse> {
+    const { runtime, cgroups } = this.deps;
+    // The engine gives up on a layer of millions of files.
+    const use = await runtime.diskUse(container.id, unit === 'inodes').catch(() => undefined);
+    const logBytes = use?.logBytes ?? 0;
+    const known = unit === 'bytes' ? use?.writtenBytes : use?.writtenInodes;
+    if (known !== undefined || cgroups.of(container, 'cpu') === undefined)
+      return { ...NOTHING, logBytes, writtenBytes: known ?? 0 };
+    const layer = mountsIn(join(cgroups.proc, String(container.pid), 'mountinfo'))
+      .find(({ point }) => point === '/')
+      ?.options.find((option) => option.startsWith('upperdir='))
+      ?.slice('upperdir='.length);
+    return { ...NOTHING, logBytes, writtenBytes: layer === undefined ? 0 : await treeUse(this.deps, layer, unit) };
   }
 }
 
-const added = (a: ContainerUse, b: ContainerUse): ContainerUse => ({
-  memoryBytes: a.memoryBytes + b.memoryBytes,
-  writtenBytes: a.writtenBytes + b.writtenBytes,
-  logBytes: a.logBytes + b.logBytes,
-});
+const unitOf = (signal: Signal): Unit => (resourceOf(signal) === 'inodes' ? 'inodes' : 'bytes');
+
+/** Earlier runs of a container still have their files and logs, so the runs are added up. */
+async function byName(
+  containers: readonly Container[],
+  measure: (container: Container) => Promise<ContainerUse>,
+): Promise<Map<string, ContainerUse>> {
+  const uses = new Map<string, ContainerUse>();
+  for (const container of containers) {
+    const [a, b] = [uses.get(container.name) ?? NOTHING, await measure(container)];
+    uses.set(container.name, {
+      memoryBytes: a.memoryBytes + b.memoryBytes,
+      writtenBytes: a.writtenBytes + b.writtenBytes,
+      logBytes: a.logBytes + b.logBytes,
+    });
+  }
+  return uses;
+}

@@ -2,12 +2,13 @@
 import type { Stored } from '../../../api/object.js';
 import { Quantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';
+import { sum } from './kernel-files.js';
 import { limitOf, resourceOf, type Reading, type Threshold } from './thresholds.js';
 import { bytesOf, diskOf, podDisk, podMemory, requested, type PodUse } from './usage.js';
 
 export interface Candidate {
   readonly pod: Stored<Pod>;
-  /** Undefined when it could not be measured: such pods go first, as upstream has it. */
+  /** Undefined when it could not be measured. */
   readonly use: PodUse | undefined;
 }
 
@@ -20,18 +21,38 @@ export function isCritical({ metadata, spec }: Pod): boolean {
   return mirror || (source !== undefined && source !== 'api') || (spec?.priority ?? 0) >= SYSTEM_CRITICAL;
 }
 
+/** What a pod uses of the threshold's resource; 0 if that is unknown. */
+export function amountOf({ use }: Candidate, { signal }: Threshold): number {
+  if (!use) return 0;
+  return use.count ?? (resourceOf(signal) === 'memory' ? podMemory(use) : podDisk(use));
+}
+
+/** A pod that uses less than this share of what the largest uses is not the cause, whatever its priority. */
+const LEAST_SHARE = 0.1;
+
+/** Pods that together use less than this cannot relieve the machine. Any memory that is freed helps. */
+export function leastRelief(threshold: Threshold, { capacity }: Reading): number {
+  const resource = resourceOf(threshold.signal);
+  if (resource === 'memory') return 1;
+  return resource === 'pids' ? capacity / 10 : Math.min(limitOf(threshold, capacity) / 2, capacity / 10);
+}
+
+/** The pods whose eviction would free enough to matter. */
+export function culprits(candidates: readonly Candidate[], threshold: Threshold, reading: Reading): Candidate[] {
+  const amounts = candidates.map((one) => amountOf(one, threshold));
+  if (sum(amounts) < leastRelief(threshold, reading)) return [];
+  const least = LEAST_SHARE * Math.max(...amounts);
+  return candidates.filter((one) => amountOf(one, threshold) >= least);
+}
+
 /** Sorts in eviction order: pods whose usage exceeds their request, then by lower priority, then by larger excess. */
 export function ranked(candidates: readonly Candidate[], threshold: Threshold): Candidate[] {
   const resource = resourceOf(threshold.signal);
-  const excess = ({ pod, use }: Candidate): number => {
-    if (!use) return Infinity;
-    if (resource === 'memory') return podMemory(use) - requested(pod, 'memory');
-    return podDisk(use) - requested(pod, 'ephemeral-storage');
-  };
+  const isRequested = resource === 'memory' || resource === 'ephemeral-storage';
+  const excess = (one: Candidate) => amountOf(one, threshold) - (isRequested ? requested(one.pod, resource) : 0);
   const priority = ({ pod }: Candidate) => pod.spec?.priority ?? 0;
   // Processes and inodes cannot be requested: only the priority counts, then the usage.
-  const exceeds = (candidate: Candidate) =>
-    resource === 'memory' || resource === 'ephemeral-storage' ? Number(excess(candidate) > 0) : 0;
+  const exceeds = (one: Candidate) => Number(isRequested && excess(one) > 0);
   return candidates.toSorted(
     (a, b) => exceeds(b) - exceeds(a) || priority(a) - priority(b) || compare(excess(b), excess(a)),
   );
@@ -52,7 +73,7 @@ export function evictionMessage({ pod, use }: Candidate, threshold: Threshold, r
     if (!container) continue;
     const used = resource === 'memory' ? container.memoryBytes : diskOf(container);
     const request = resources?.requests?.[resource] ?? '0';
-    if (used <= bytesOf(request)) continue;
+    if (used <= bytesOf(request) || used === Infinity) continue;
     text += `Container ${name} was using ${binary(used)}, request is ${request}, has larger consumption of ${resource}. `;
   }
   return text;

@@ -3,6 +3,7 @@ import { annotatedList, COPIED_VOLUMES } from '../../../api/skein/docker-annotat
 import { parseQuantity } from '../../../api/quantity.js';
 import type { Pod } from '../../../api/types/core-v1.js';
 import { podRequests } from '../../../api/quota/pod-resources.js';
+import { sum } from './kernel-files.js';
 
 export interface ContainerUse {
   readonly memoryBytes: number;
@@ -16,6 +17,8 @@ export interface PodUse {
   readonly containers: ReadonlyMap<string, ContainerUse>;
   /** Bytes of each `emptyDir` on disk, by the volume's name. */
   readonly volumes: ReadonlyMap<string, number>;
+  /** The number of processes or inodes, where that was asked for. */
+  readonly count?: number;
 }
 
 export const diskOf = ({ writtenBytes, logBytes }: ContainerUse): number => writtenBytes + logBytes;
@@ -51,5 +54,3 @@ export function hasDiskLimit(pod: Pod): boolean {
 }
 
 export const bytesOf = (quantity: string | number): number => parseQuantity(quantity).value;
-
-const sum = (values: readonly number[]) => values.reduce((total, value) => total + value, 0);

@@ -6,6 +6,7 @@ import { PrometheusMetrics } from '../../../../../src/platform/observability/met
 import { brokenDiskLimit } from '../../../../../src/node/kubelet/eviction/disk-limits.js';
 import { EvictionManager } from '../../../../../src/node/kubelet/eviction/eviction-manager.js';
 import { evictionMessage, ranked } from '../../../../../src/node/kubelet/eviction/rank.js';
+import { ShortageReport } from '../../../../../src/node/kubelet/eviction/shortage-report.js';
 import { parseThresholds, passed, type Readings } from '../../../../../src/node/kubelet/eviction/thresholds.js';
 import type { PodUse } from '../../../../../src/node/kubelet/eviction/usage.js';
 import type { Verdict } from '../../../../../src/node/kubelet/plan.js';
@@ -127,6 +128,9 @@ describe('eviction manager', () => {
   let evicted: [string | undefined, Verdict][];
   let events: string[];
   let reclaim: () => void;
+  let counting: (name: string) => Promise<void>;
+  let claimed: Record<string, number>;
+  let causes: Record<string, string | undefined>;
   let manager: EvictionManager;
   let metrics: PrometheusMetrics;
 
@@ -138,6 +142,8 @@ describe('eviction manager', () => {
     evicted = [];
     events = [];
     reclaim = () => undefined;
+    counting = () => Promise.resolve();
+    [claimed, causes] = [{}, {}];
     metrics = new PrometheusMetrics();
     manager = new EvictionManager(
       {
@@ -146,13 +152,21 @@ describe('eviction manager', () => {
         log: silentLogger,
         readings: () => Promise.resolve(readings),
         pods: () => pods.map((one) => ({ pod: one, containers: [] })),
-        meter: { measure: (one) => Promise.resolve(uses[one.pod.metadata.name ?? '']) },
+        meter: {
+          measure: (one) => counting(one.pod.metadata.name).then(() => uses[one.pod.metadata.name]),
+          claimed: (one) => Promise.resolve(claimed[one.pod.metadata.name] ?? 0),
+        },
+        report: new ShortageReport({ clock, faults: { set: (fault, cause) => (causes[fault] = cause) } }),
         evict: (one, verdict) => evicted.push([one.metadata.name, verdict]),
-        reclaimImages: () => Promise.resolve(reclaim()),
+        reclaim: () => Promise.resolve(reclaim()),
         nodeEvent: (reason, message) => events.push(`${reason}: ${message}`),
         onChange: () => events.push(`conditions: ${manager.conditions().join(' ')}`),
       },
-      { thresholds: parseThresholds('memory.available<100Mi,nodefs.available<10%') },
+      {
+        thresholds: parseThresholds(
+          'memory.available<100Mi,nodefs.available<10%,nodefs.inodesFree<5%,pid.available<2%',
+        ),
+      },
     );
   });
 
@@ -190,6 +204,62 @@ describe('eviction manager', () => {
       'conditions: DiskPressure',
       'EvictionThresholdMet: Attempting to reclaim ephemeral-storage',
     ]);
+  });
+
+  const names = () => evicted.map(([name]) => name);
+  const counted = (count: number): PodUse => ({ ...use(0), count });
+
+  for (const [signal, shortage, hog, database, text] of [
+    ['nodefs.available', 'ShortOfDiskSpace', use(0, 500 * MI), use(GI, MI), '500 MiB of disk space'],
+    ['nodefs.inodesFree', 'ShortOfInodes', counted(GI / 2), counted(40), `${GI / 2} inodes`],
+    ['pid.available', 'ShortOfProcesses', counted(GI / 2), counted(8), `${GI / 2} processes and threads`],
+  ] as const) {
+    it(`for ${signal}, ends and names the pod that uses it, and not the one of lower priority`, async () => {
+      pods = [pod('database'), pod('hog', { priority: 100 })];
+      uses = { hog, database };
+      readings = low(signal);
+      await manager.check();
+      pods = [pod('database')];
+      await clock.advance(60_000);
+      await manager.check();
+      assert.deepEqual(names(), ['hog']);
+      assert.equal(causes[shortage], `Pod default/hog used the most: ${text}.`);
+      readings = {};
+      await clock.advance(300_000);
+      await manager.check();
+      assert.equal(causes[shortage], undefined);
+    });
+  }
+
+  it('ends no pod that it could not measure, or whose data would stay', async () => {
+    pods = [pod('unknown'), pod('database')];
+    uses = { database: use(0, MI) };
+    readings = low('nodefs.available');
+    await manager.check();
+    assert.match(causes['ShortOfDiskSpace'] ?? '', /^No single pod/);
+    claimed = { database: 800 * MI };
+    await manager.check();
+    assert.match(causes['ShortOfDiskSpace'] ?? '', /^Pod default.database .* 800 MiB of disk space in its claims/);
+    assert.deepEqual(names(), []);
+  });
+
+  it('acts on memory while it still counts the files of a pod', async () => {
+    const files = pod('files', { volumes: [{ name: 'scratch', emptyDir: { sizeLimit: '1Gi' } }] });
+    let finish: () => void = () => undefined;
+    const begun = new Promise<void>((began) => {
+      counting = () => (began(), new Promise((resolve) => (finish = resolve)));
+    });
+    pods = [files];
+    const first = manager.check();
+    await begun;
+    counting = () => Promise.resolve();
+    pods = [files, pod('hog')];
+    uses = { hog: use(GI) };
+    readings = low('memory.available');
+    await manager.check();
+    assert.deepEqual(names(), ['hog']);
+    finish();
+    await first;
   });
 
   it('keeps a condition for five minutes and refuses pods meanwhile', async () => {
