@@ -78,13 +78,8 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
   const inputs = { ...deps, runtime: withExecGate(engine, volumes.freezes), claims: volumes.claims };
   const features = createNodeFeatures(nodeFeatures(settings, network), inputs, { nodeName, dataDir: config.dataDir });
   const runtime = policies ? guarded(features.runtime, policies) : features.runtime;
-  const podLogs = createPodLogs(
-    { ...deps, runtime },
-    config,
-    nodeName,
-    (namespace, name): Pod | undefined => kubelet.find(namespace, name)?.pod,
-  );
-  const logs = podLogs.service;
+  const findPod = (namespace: string, name: string): Pod | undefined => kubelet.find(namespace, name)?.pod;
+  const { service: logs, handlers: logHandlers } = createPodLogs({ ...deps, runtime }, config, nodeName, findPod);
   const { images, kubelet, registration, eviction, devices } = createPodManagement(
     deps,
     { nodes, runtime, volumes: { ...volumes, claims: features.claims }, networking, logs, facts, onStatusChange },
@@ -97,7 +92,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
     ...volumes.handlers,
     ...settings.handlers,
     ...policies?.handlers,
-    ...podLogs.handlers,
+    ...logHandlers,
     ...attached.handlers,
   };
   const server = createKubeletServer(
@@ -134,6 +129,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
       ...(ingress ? [ingress] : []),
       ...workerDiskProbe(deps, settings),
       eviction.manager,
+      eviction.shortages,
       eviction.collector,
       shutdown,
     ],

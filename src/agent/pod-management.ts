@@ -62,6 +62,7 @@ export function createPodManagement(deps: NodeDeps, parts: PodManagementParts, s
       config,
       nodeName,
       caches: [join(config.dataDir, 'backups', 'cache')],
+      ownsMachine: runsPods(config),
       server: () => peerLabel({ name: nodeName, server: `${address.current}:${config.kubeletPort}` }),
     },
   );

@@ -14,13 +14,13 @@ const CODES: Readonly<Record<number, string>> = {
 };
 
 export function endText({ reason, exitCode, signal }: ContainerStateTerminated): string {
-  if (reason === 'OOMKilled') return 'exceeded its memory limit and was OOM-killed';
+  if (reason === 'OOMKilled') return "exceeded its memory limit or its machine's memory, and was OOM-killed";
   if (reason === 'ContainerCannotRun') return 'could not be started';
   return CODES[exitCode] ?? (signal ? `was killed by signal ${signal}` : `exited with code ${exitCode}`);
 }
 
 export function endRemedy({ reason, exitCode }: ContainerStateTerminated): string {
-  if (reason === 'OOMKilled') return 'Raise its memory limit, or let it use less.';
+  if (reason === 'OOMKilled') return 'Raise its memory limit if it has one, or let it use less.';
   if (exitCode === 127 || exitCode === 126 || reason === 'ContainerCannotRun')
     return 'Check its command and the image.';
   if (exitCode === 0) return 'Use a Job for work that finishes, or give it a long-running command.';

@@ -1,5 +1,7 @@
 /** postStart and preStop hooks. */
 import type { Clock } from '../../base/clock.js';
+import { Pace } from '../../base/pace.js';
+import { LINE_OVERHEAD, OUTPUT_BURST, OUTPUT_RATES } from '../runtime/output-rate.js';
 import { errorText } from '../../base/log.js';
 import type { Container as ContainerSpec, LifecycleHandler, Pod } from '../../api/types/core-v1.js';
 import type { ProbeAnswer } from '../probes/checks.js';
@@ -34,9 +36,12 @@ export async function runCommand(
   const abort = new AbortController();
   const parts: Uint8Array[] = [];
   let size = 0;
+  const pace = new Pace(clock, OUTPUT_BURST);
   const collect = (data: Uint8Array) => {
     if (size < MAX_OUTPUT) parts.push(data);
     size += data.length;
+    const waitMs = pace.charge(data.length + LINE_OVERHEAD, OUTPUT_RATES.least);
+    return waitMs > 0 ? clock.sleep(waitMs, abort.signal).catch(() => undefined) : undefined;
   };
   const output = () => Buffer.concat(parts).subarray(0, MAX_OUTPUT).toString('utf8');
   let late = false;

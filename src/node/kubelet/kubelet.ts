@@ -278,6 +278,11 @@ export class Kubelet implements Service {
       .map(({ pod, observed }) => ({ pod, containers: observed.containers }));
   }
 
+  /** The same for all pods of this node, also those that have ended. */
+  observed(): ReturnType<Kubelet['running']> {
+    return [...this.states.values()].map(({ pod, observed }) => ({ pod, containers: observed.containers }));
+  }
+
   /** Ends the pod for good, whatever its containers do. It stays in the API as failed. */
   evict({ metadata: { uid } }: Stored<Pod>, verdict: Verdict): void {
     const state = this.states.get(uid);

@@ -1,7 +1,7 @@
 /**
  * Copies a container's log from the engine's file to one in CRI format, each line once, even across restarts of the
  * agent. A silent container costs nothing: its file is watched by the kernel. One that logs a lot is polled a few times
- * a second.
+ * a second, and read no faster than its pace: what the engine removes before that is missing from the copy.
  */
 import { existsSync, watch } from 'node:fs';
 import type { Clock } from '../../base/clock.js';
@@ -11,6 +11,8 @@ import { RotatedFile } from '../runtime/rotated-file.js';
 
 /** How long lines gather before they are copied, in milliseconds. */
 const GATHER_MS = 200;
+/** How often a file that cannot be watched is read, in milliseconds. */
+const POLL_MS = 1_000;
 /** How far lines may be out of order, in milliseconds. */
 const DISORDER_MS = 1_000;
 /** The number of bytes at the end that are searched for the last line. */
@@ -21,6 +23,8 @@ export interface LogCopyOptions {
   readonly from: string;
   readonly to: string;
   readonly limits: RotationLimits;
+  /** Is told of the bytes that were read, and returns the milliseconds to wait before more are read. */
+  readonly charge?: (bytes: number) => number;
   /** Hears what has been written. */
   readonly onLines?: (lines: readonly LogLine[]) => void;
 }
@@ -29,7 +33,7 @@ export class LogCopy {
   private readonly source: RotatedFile;
   private readonly target: CriFile;
   private ended = false;
-  private stopped = false;
+  private readonly stopping = new AbortController();
   private wake: () => void = () => undefined;
   /** The last line that was copied in an earlier life, until it is found. */
   private last: LogLine | undefined;
@@ -53,7 +57,7 @@ export class LogCopy {
       while (!this.stopped) {
         // Asked before reading: what was written until the end is read then.
         const { ended } = this;
-        if (await this.copy()) await this.clock.sleep(GATHER_MS);
+        if (await this.copy()) await this.pause(GATHER_MS);
         else if (ended) return;
         else await this.change();
       }
@@ -70,8 +74,16 @@ export class LogCopy {
 
   /** What is not copied yet is copied by the next life. */
   stop(): void {
-    this.stopped = true;
+    this.stopping.abort();
     this.wake();
+  }
+
+  private pause(ms: number): Promise<void> {
+    return this.clock.sleep(ms, this.stopping.signal).catch(() => undefined);
+  }
+
+  private get stopped(): boolean {
+    return this.stopping.signal.aborted;
   }
 
   /** False when there was nothing new. */
@@ -81,11 +93,21 @@ export class LogCopy {
       const lines = await this.source.read();
       if (lines.length === 0 || this.stopped) return any;
       any = true;
+      if (this.wasCopied(lines)) continue;
       const fresh = lines.map(parseLine).filter((line) => line !== undefined && this.isNew(line)) as LogLine[];
-      if (fresh.length === 0) continue;
-      await this.target.append(fresh.map(toCri).join(''));
-      this.options.onLines?.(fresh);
+      if (fresh.length > 0) {
+        await this.target.append(fresh.map(toCri).join(''));
+        this.options.onLines?.(fresh);
+      }
+      const waitMs = this.options.charge?.(lines.reduce((bytes, line) => bytes + line.length + 1, 0)) ?? 0;
+      if (waitMs > 0) await this.pause(waitMs);
     }
+  }
+
+  /** Whether an earlier life has copied all of these lines. Only the last is parsed, so they need no pace. */
+  private wasCopied(lines: readonly string[]): boolean {
+    const newest = this.last && parseLine(lines.at(-1) ?? '');
+    return newest !== undefined && Date.parse(newest.time) < Date.parse(this.last?.time ?? '') - DISORDER_MS;
   }
 
   /** An engine writes two streams side by side: their lines may be out of order by a little. */
@@ -110,7 +132,9 @@ export class LogCopy {
       try {
         watcher = watch(this.source.path, () => resolve());
         watcher.on('error', () => resolve());
-      } catch {
+      } catch (error) {
+        // The machine has no inotify watch or instance left.
+        if ((error as NodeJS.ErrnoException).code !== 'ENOENT') return void this.clock.timer(POLL_MS, resolve);
         // The file has been rotated, and the runtime has not created the next one yet.
         if (existsSync(`${this.source.path}.1`)) return void this.clock.timer(GATHER_MS, resolve);
         // The file is gone, and so is anything that could write more.

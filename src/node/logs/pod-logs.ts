@@ -11,8 +11,10 @@ import { basename, dirname, join } from 'node:path';
 import type { Clock, Cancel } from '../../base/clock.js';
 import type { Service } from '../../base/lifecycle.js';
 import { errorText, type Logger } from '../../base/log.js';
+import { Pace } from '../../base/pace.js';
 import type { Pod } from '../../api/types/core-v1.js';
-import type { Container, Runtime } from '../runtime/runtime.js';
+import { OUTPUT_BURST, OUTPUT_RATES, outputRate } from '../runtime/output-rate.js';
+import type { Container, PodIdentity, Runtime } from '../runtime/runtime.js';
 import type { RotationLimits } from './cri-file.js';
 import { LogCopy } from './log-copy.js';
 import type { LogFeed } from './log-feed.js';
@@ -32,7 +34,7 @@ export interface PodLogsDeps {
   readonly runtime: Runtime;
   readonly clock: Clock;
   readonly log: Logger;
-  /** The pod, for its labels. */
+  /** The pod, for its labels and its CPU limit. */
   readonly pod: (namespace: string, name: string) => Pod | undefined;
   /** Receives container output as it is written. */
   readonly feed?: LogFeed;
@@ -45,6 +47,11 @@ const MAX_RUNS = 5;
 /** Kernels take names of 255 bytes. */
 const MAX_NAME = 255;
 
+interface Account {
+  bytes: number;
+  readonly pace: Pace;
+}
+
 export class PodLogs implements Service {
   readonly name = 'pod-logs';
   private readonly copies = new Map<string, { readonly copy: LogCopy; readonly done: Promise<void> }>();
@@ -52,11 +59,16 @@ export class PodLogs implements Service {
   private readonly looking = new Map<string, Promise<void>>();
   private cancel: readonly Cancel[] = [];
   private stopping = false;
+  /** What has been read of all pods, and of each by its uid. A pod's pace outlives its containers' restarts. */
+  private readonly all: Account;
+  private readonly accounts = new Map<string, Account>();
 
   constructor(
     private readonly deps: PodLogsDeps,
     private readonly options: PodLogsOptions,
-  ) {}
+  ) {
+    this.all = { bytes: 0, pace: new Pace(deps.clock, 4 * OUTPUT_BURST) };
+  }
 
   async start(): Promise<void> {
     const { runtime, clock } = this.deps;
@@ -116,7 +128,13 @@ export class PodLogs implements Service {
       const { path: to, note } = await this.place(container);
       const onLines = this.deps.feed?.source(note, container.name);
       const { limits } = this.options;
-      const copy = new LogCopy(this.deps.clock, { from, to, limits, ...(onLines ? { onLines } : {}) });
+      const copy = new LogCopy(this.deps.clock, {
+        from,
+        to,
+        limits,
+        charge: this.chargeTo(pod),
+        ...(onLines ? { onLines } : {}),
+      });
       const done = copy
         .run()
         .catch((error: unknown) => this.complain(error))
@@ -129,6 +147,22 @@ export class PodLogs implements Service {
       this.podOf.set(id, pod.uid);
     }
     if (state === 'exited') this.copies.get(id)?.copy.end();
+  }
+
+  /** The bytes that have been read of a pod's logs, or of all. */
+  bytesRead(uid?: string): number {
+    return (uid === undefined ? this.all : this.accounts.get(uid))?.bytes ?? 0;
+  }
+
+  private chargeTo({ namespace, name, uid }: PodIdentity): (bytes: number) => number {
+    const own = this.accounts.get(uid) ?? { bytes: 0, pace: new Pace(this.deps.clock, OUTPUT_BURST) };
+    this.accounts.set(uid, own);
+    const rate = outputRate(this.deps.pod(namespace, name));
+    return (bytes) => {
+      own.bytes += bytes;
+      this.all.bytes += bytes;
+      return Math.max(own.pace.charge(bytes, rate), this.all.pace.charge(bytes, OUTPUT_RATES.node));
+    };
   }
 
   /** Makes the folder and the link of a container's log. */
@@ -224,6 +258,7 @@ export class PodLogs implements Service {
     const alive = new Set(containers.map(({ pod }) => pod.uid));
     const ids = new Set(containers.map(({ id }) => id));
     for (const id of this.finished) if (!ids.has(id)) this.finished.delete(id);
+    for (const uid of this.accounts.keys()) if (!alive.has(uid)) this.accounts.delete(uid);
     const gone = [];
     for (const { folder, pod } of logged) {
       if (pod.node !== this.options.nodeName || alive.has(pod.uid)) continue;

@@ -148,6 +148,10 @@ export class EvictionManager implements Service {
       const readings = await this.deps.readings();
       met = this.options.thresholds.filter((threshold) => passed(threshold, readings));
       this.note(met);
+      // Usually the images are on the disk of the data directory, and one search of it is enough.
+      const diskOf = ({ signal }: Threshold) =>
+        `${resourceOf(signal)} ${readings[signal]?.capacity} ${readings[signal]?.available}`;
+      met = met.filter((one, at, all) => all.findIndex((other) => diskOf(other) === diskOf(one)) === at);
     });
     const relieve = async (condition: PressureCondition) => {
       for (const threshold of met) if (conditionOf(threshold.signal) === condition) await this.relieve(threshold);

@@ -13,12 +13,16 @@ import type { NodeDeps } from '../node-kubelet.js';
 import { Cgroups } from './cgroups.js';
 import { readDisk, readMachine } from './machine-readings.js';
 import { emptyCache, reclaim, type Spare } from './reclaim.js';
+import { oomGauge } from './oom-gauge.js';
+import { bandwidthGauge, cpuGauge, logGauge, type LogVolume } from './rate-gauges.js';
 import { ShortageReport } from './shortage-report.js';
+import { ShortageWatch } from './shortage-watch.js';
+import { conntrackGauge, inotifyGauge, openFilesGauge, processGauge } from './table-gauges.js';
 
-type ManagedKubelet = Pick<Kubelet, 'running' | 'evict' | 'removeDeadContainers'>;
+type ManagedKubelet = Pick<Kubelet, 'running' | 'observed' | 'evict' | 'removeDeadContainers'>;
 
 /** The logs that the agent keeps of pods. */
-export interface KeptLogs {
+export interface KeptLogs extends LogVolume {
   /** What can be given up, the least valuable first. */
   spares(imageDirectory: string | undefined): readonly Spare[];
 }
@@ -44,12 +48,15 @@ export interface EvictionSettings {
   readonly nodeName: string;
   /** Directories whose files can be fetched again. */
   readonly caches: readonly string[];
+  /** False where pods are no containers: such agents share their machine, and its shortages are not theirs. */
+  readonly ownsMachine: boolean;
   /** How other nodes name this one among the holders of an image. */
   readonly server: () => string;
 }
 
 export interface Eviction {
   readonly manager: EvictionManager;
+  readonly shortages: ShortageWatch;
   readonly collector: ImageCollector;
   readonly managed: ManagedImages;
   /**
@@ -106,6 +113,20 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
     },
     { thresholds: parseThresholds(config.evictionHard) },
   );
+  const gauges = [
+    processGauge(cgroups),
+    oomGauge(cgroups, deps.clock),
+    cpuGauge(cgroups),
+    bandwidthGauge(cgroups, async () => [config.dataDir, (await imageDirectory()) ?? config.dataDir]),
+    openFilesGauge(cgroups),
+    inotifyGauge(cgroups),
+    conntrackGauge(cgroups, command),
+    logGauge(parts.logs),
+  ];
+  const shortages = new ShortageWatch(
+    { ...deps, report, pods: () => kubelet?.observed() ?? [] },
+    settings.ownsMachine ? gauges : [],
+  );
   const pressure = () => {
     const conditions = new Set(manager.conditions());
     return Promise.resolve({
@@ -114,7 +135,7 @@ export function createEviction(deps: NodeDeps, parts: EvictionParts, settings: E
       pids: conditions.has('PIDPressure'),
     });
   };
-  return { manager, collector, managed, pressure, manage: (given) => void (kubelet = given) };
+  return { manager, shortages, collector, managed, pressure, manage: (given) => void (kubelet = given) };
 }
 
 /**

@@ -2,7 +2,9 @@
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import type { Clock } from '../../../base/clock.js';
+import { Pace } from '../../../base/pace.js';
 import type { Pod } from '../../../api/types/core-v1.js';
+import { LINE_OVERHEAD, OUTPUT_BURST, outputRate } from '../../runtime/output-rate.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { chooseLog } from '../log-choice.js';
 
@@ -24,8 +26,11 @@ export async function sendLogs(
   response.writeHead(200, { 'Content-Type': 'text/plain' });
   response.flushHeaders();
   let left = numberOf(query, 'limitBytes') ?? Infinity;
+  const follow = query.get('follow') === 'true';
+  // The burst covers what the log holds already.
+  const [pace, rate] = [new Pace(clock, 4 * OUTPUT_BURST), outputRate(pod)];
   const chunks = runtime.logs(chosen.id, {
-    follow: query.get('follow') === 'true',
+    follow,
     tailLines: numberOf(query, 'tailLines'),
     sinceMs: sinceOf(query, clock),
     timestamps: query.get('timestamps') === 'true',
@@ -37,6 +42,8 @@ export async function sendLogs(
       left -= part.length;
       if (!response.write(part) && !abort.signal.aborted) await once(response, 'drain', { signal: abort.signal });
       if (left <= 0 || abort.signal.aborted) break;
+      const waitMs = follow ? pace.charge(data.length + LINE_OVERHEAD, rate) : 0;
+      if (waitMs > 0) await clock.sleep(waitMs, abort.signal);
     }
   } catch (error) {
     if (!abort.signal.aborted) throw error;

@@ -47,6 +47,21 @@ describe('the list of problems', () => {
     assert.deepEqual(rules(OLD), ['NodeNetworkPolicyUnenforced']);
   });
 
+  it('explains a pressure by its shortage, unless an earlier release has left that behind', () => {
+    const problems = (lastHeartbeatTime: string) => {
+      const conditions = [
+        { type: 'Ready', status: 'True', lastHeartbeatTime: 'now' },
+        { type: 'DiskPressure', status: 'True', message: 'kubelet has disk pressure' },
+        { type: 'skein.dev/ShortOfInodes', status: 'True', message: 'Pod a/b', lastHeartbeatTime },
+        { type: 'skein.dev/ShortOfCPU', status: 'True', message: 'Pod a/c', lastHeartbeatTime },
+      ];
+      const nodes = [{ metadata: { name: 'a' }, status: { nodeInfo: { kubeletVersion: NEW }, conditions } }];
+      return found({ nodes }).map(({ rule, cause }) => `${rule}: ${cause}`);
+    };
+    assert.deepEqual(problems('now'), ['NodeDiskPressure: Pod a/b', 'NodeShortOfCPU: Pod a/c']);
+    assert.deepEqual(problems('earlier'), ['NodeDiskPressure: kubelet has disk pressure']);
+  });
+
   it('asks for a confirmation after a salvage', () => {
     assert.match(found({ configmaps: [salvageNote('uid', '')] })[0]?.remedy ?? '', /skein store confirm/);
   });

@@ -451,4 +451,25 @@ describe('kubelet', () => {
     assert.ok(reasons().includes('Evicted'));
     await until(() => kubelet.running().length === 0);
   });
+
+  it('gives up the dead containers that it does not need, and keeps their status', async () => {
+    programs = ({ attempt }) => (attempt === 0 ? { exitAfterMs: 100, exitCode: 3 } : {});
+    const shed = async () => {
+      await kubelet.removeDeadContainers(() => Promise.resolve(false));
+      return (await runtime.list()).containers.map(({ attempt }) => attempt);
+    };
+    await create({ restartPolicy: 'Always' });
+    await until(() => web()?.restartCount === 1 && web()?.state?.running !== undefined, 10);
+    assert.deepEqual(await shed(), [1]);
+    await until(() => kubelet.running()[0]?.containers.length === 1);
+    assert.equal(web()?.lastState?.terminated?.exitCode, 3);
+    const [running] = kubelet.running();
+    assert.ok(running);
+    kubelet.evict(running.pod, { reason: 'Evicted', message: 'No room. ', graceSeconds: 1 });
+    await until(() => kubelet.running().length === 0 && web()?.state?.terminated !== undefined, 10);
+    const { status } = pod() ?? {};
+    assert.deepEqual(await shed(), []);
+    await until(() => kubelet.observed()[0]?.containers.length === 0);
+    assert.deepEqual(pod()?.status, status);
+  });
 });

@@ -16,10 +16,13 @@ import { join } from 'node:path';
 import { systemClock } from '../../../../src/base/clock.js';
 import { silentLogger } from '../../../../src/base/log.js';
 import type { Pod } from '../../../../src/api/types/core-v1.js';
+import { Pace } from '../../../../src/base/pace.js';
+import { LogCopy } from '../../../../src/node/logs/log-copy.js';
 import { LogFeed } from '../../../../src/node/logs/log-feed.js';
 import { FollowedLogs, mergedLogs } from '../../../../src/node/logs/merged-logs.js';
 import { PodLogs, removeKeptLogs, type PodLogsOptions } from '../../../../src/node/logs/pod-logs.js';
 import type { Container, Runtime, RuntimeEvent } from '../../../../src/node/runtime/runtime.js';
+import { ManualClock } from '../../../simulator/manual-clock.js';
 import { eventually } from '../../../support/eventually.js';
 
 const BEGIN = Date.parse('2026-01-01T00:00:00Z');
@@ -205,6 +208,46 @@ describe('logs for collectors', () => {
     assert.deepEqual(await readdir(pods), ['default_other_uid']);
     await removeKeptLogs(join(root, 'log'), 'n2');
     assert.deepEqual(await readdir(join(root, 'log')), []);
+  });
+
+  it('gives a short disk the logs of deleted pods, oldest first, and then rotated files', async () => {
+    const logs = await start();
+    for (const pod of ['a1', 'a2', 'b1']) {
+      await run(pod);
+      await say(`${pod}-0`, 'said\n');
+      await until('\n', async () => (await kept(pod)).slice(-1));
+    }
+    const pods = join(root, 'log/pods');
+    const live = join(pods, 'default_b1_uid-b1/c');
+    for (const file of ['c/0.log', '.pod.json']) await utimes(join(pods, 'default_a2_uid-a2', file), 1, 1);
+    await writeFile(join(live, '0.log.20260101-000000'), 'old');
+    await writeFile(join(root, 'engine/b1-0.1'), 'old');
+    containers = containers.filter(({ pod }) => pod.name === 'b1');
+    const spares = logs.spares(root);
+    await spares[0]?.remove(() => Promise.resolve(true));
+    assert.deepEqual((await readdir(pods)).toSorted(), ['default_a1_uid-a1', 'default_b1_uid-b1']);
+    for (const spare of spares) await spare.remove(() => Promise.resolve(false));
+    assert.deepEqual(await readdir(pods), ['default_b1_uid-b1']);
+    assert.deepEqual(await readdir(live), ['0.log']);
+    assert.deepEqual((await readdir(join(root, 'engine'))).toSorted(), ['a1-0', 'a2-0', 'b1-0']);
+  });
+
+  it('reads a flood no faster than its pace, and stops at once', async () => {
+    await say('flood', ...Array.from({ length: 10_000 }, () => `${'x'.repeat(100)}\n`));
+    const clock = new ManualClock();
+    const pace = new Pace(clock, 0);
+    let bytes = 0;
+    const copy = new LogCopy(clock, {
+      from: join(root, 'engine/flood'),
+      to: join(root, 'copy.log'),
+      limits: { maxBytes: 1e9, maxFiles: 2 },
+      charge: (read) => ((bytes += read), pace.charge(read, 60_000)),
+    });
+    const done = copy.run();
+    await eventually('a block is read', 5_000, () => Promise.resolve(bytes > 0));
+    copy.stop();
+    await done;
+    assert.ok(bytes <= 65_536, `${bytes} bytes were read`);
   });
 
   it('merges what all pods with the same labels said, by time', async () => {
