@@ -17,6 +17,8 @@ export interface CommandResult {
   readonly output: string;
 }
 
+/** A probe runs again and again, so fewer bytes of its output are read at full speed. */
+const PROBE_BURST = 2 * 2 ** 20;
 const LATE = 'timed out';
 /** How long an engine on a busy machine may take to begin the command of a probe, in milliseconds. */
 const BEGIN_LIMIT_MS = 20_000;
@@ -36,7 +38,7 @@ export async function runCommand(
   const abort = new AbortController();
   const parts: Uint8Array[] = [];
   let size = 0;
-  const pace = new Pace(clock, OUTPUT_BURST);
+  const pace = new Pace(clock, sinceBegun ? PROBE_BURST : OUTPUT_BURST);
   const collect = (data: Uint8Array) => {
     if (size < MAX_OUTPUT) parts.push(data);
     size += data.length;

@@ -60,7 +60,7 @@ export function cpuGauge(cgroups: Cgroups): Gauge {
         least: DOMINANT * used,
         measure: ({ containers }) => sum(containers.map((one) => cpuSeconds(cgroups.of(one, 'cpuacct')))),
         describe: (cores, { spec }) =>
-          cores > 1.1 * (podRequests(spec).get('cpu')?.value ?? 0)
+          cores * 1000 > 1.1 * (podRequests(spec).get('cpu')?.milliValue ?? 0)
             ? `used most of the CPU time, ${cores.toFixed(1)} cores, which is more than it requests.`
             : undefined,
       };

@@ -13,6 +13,7 @@ import { ShortageReport } from '../../../../../src/node/kubelet/eviction/shortag
 import { ShortageWatch, type Gauge } from '../../../../../src/node/kubelet/eviction/shortage-watch.js';
 import { conntrackGauge, openFilesGauge, processGauge } from '../../../../../src/node/kubelet/eviction/table-gauges.js';
 import { treeUse } from '../../../../../src/node/kubelet/eviction/tree-use.js';
+import { outputRate } from '../../../../../src/node/runtime/output-rate.js';
 import type { Container } from '../../../../../src/node/runtime/runtime.js';
 import { systemCommand } from '../../../../../src/platform/host/command.js';
 import { ManualClock } from '../../../../simulator/manual-clock.js';
@@ -70,7 +71,7 @@ for (const version of [1, 2]) {
       put('proc/self/mountinfo', `30 20 0:26 / ${root}/cgroup rw shared:4 - ${type}`);
       put('proc/meminfo', 'MemTotal:  8388608 kB\nMemAvailable:  4194304 kB');
       add('database');
-      add('hog');
+      add('hog', { requests: { cpu: '1100m' }, limits: { cpu: '1900m' } });
     });
     afterEach(() => rmSync(root, { recursive: true }));
 
@@ -173,6 +174,14 @@ for (const version of [1, 2]) {
     });
   });
 }
+
+describe('the pace of a pod’s output', () => {
+  it('follows its CPU limit, within bounds', () => {
+    const rate = (limits: Record<string, string>) =>
+      outputRate({ metadata: {}, spec: { containers: [{ name: 'c', resources: { limits } }] } }) / MI;
+    assert.deepEqual([rate({ cpu: '50m' }), rate({ cpu: '500m' }), rate({ cpu: '8' }), rate({})], [1, 2, 4, 4]);
+  });
+});
 
 describe('the size of a tree', () => {
   it('is the same when no process can be started', async () => {
