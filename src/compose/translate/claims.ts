@@ -16,9 +16,10 @@ import {
 } from './names.js';
 
 export const DEFAULT_STORAGE_CLASS = 'skein-replicated';
-const LOCAL_STORAGE_CLASS = 'skein-local';
+/** Volumes of these classes stay on the machine where they were made. */
+const LOCAL_STORAGE_CLASSES = new Set(['skein-local', 'skein-directory']);
 /** Pods that share a ReadWriteOnce volume of these classes are scheduled onto one node, in every release. */
-const KEEPS_PODS_TOGETHER = new Set([DEFAULT_STORAGE_CLASS, LOCAL_STORAGE_CLASS]);
+const KEEPS_PODS_TOGETHER = new Set([DEFAULT_STORAGE_CLASS, ...LOCAL_STORAGE_CLASSES]);
 const DEFAULT_BYTES = 10 * 1024 ** 3;
 
 interface Claim {
@@ -145,7 +146,7 @@ export class Claims {
   placeOf(name: string): { readonly node: string; readonly isFixed: boolean } | undefined {
     const kept = this.kept(name);
     const node = kept && annotationOf(kept, ANNOTATION.selectedNode);
-    return node === undefined ? undefined : { node, isFixed: this.classOf(name) === LOCAL_STORAGE_CLASS };
+    return node === undefined ? undefined : { node, isFixed: LOCAL_STORAGE_CLASSES.has(this.classOf(name)) };
   }
 
   /** `overlapping` has the services that can have several pods at once. */

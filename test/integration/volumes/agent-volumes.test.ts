@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { chown, copyFile, mkdtemp, readdir, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { ANNOTATION } from '../../../src/api/storage/claims.js';
 import type { PersistentVolumeClaim } from '../../../src/api/types/core-v1.js';
 import { unmountBelow } from '../../../src/platform/host/mounts.js';
@@ -104,6 +104,12 @@ async function portFlags(): Promise<string[]> {
       'NAME|PROVISIONER|RECLAIMPOLICY|VOLUMEBINDINGMODE|ALLOWVOLUMEEXPANSION|AGE',
       'skein-local (default)|volumes.skein.dev|Delete|WaitForFirstConsumer|true|1s',
     ]);
+  });
+
+  it('are plain directories outside the pool in the class skein-directory', async () => {
+    const volume = basename(dirname(await claim('fast', { storageClassName: 'skein-directory' })));
+    assert.ok((await stat(join(dir, 'data/volumes/plain', volume))).isDirectory());
+    await ok('delete', 'pvc', 'fast');
   });
 
   it('go along with a backup, and come back with their owners into a volume that is empty', async () => {
