@@ -14,13 +14,17 @@ const COPY_MS = 5 * MINUTE_MS;
 /** A backup that runs for longer is overdue. */
 const BACKUP_MS = 24 * 60 * MINUTE_MS;
 
-export function copyProblems({ list }: World): Problem[] {
+export function copyProblems({ list, missing }: World): Problem[] {
+  const nodes = list(NODES);
+  const onlyMachine = nodes.length === 1 && missing.every(({ witness }) => witness) ? nodes[0] : undefined;
   const leases = new Map(list(LEASES, 'kube-system').map((lease) => [lease.metadata.name, lease]));
-  const ready = new Set(list(NODES).flatMap((node) => (isReady(node) ? [node.metadata.name] : [])));
+  const ready = new Set(nodes.flatMap((node) => (isReady(node) ? [node.metadata.name] : [])));
   return list(PERSISTENTVOLUMES).flatMap((volume) => {
     const lease = leases.get(writeLeaseName(volume.metadata.name));
     const state = copyStateOf(volume, lease, (node) => ready.has(node));
     if (!state?.isReplicated || state.current.length > 0 || volume.status?.phase !== 'Bound') return [];
+    // A cluster of one machine has no place for a copy, so nothing has failed.
+    if (state.writer === onlyMachine?.metadata.name) return [];
     const { namespace = '', name = '' } = volume.spec?.claimRef ?? {};
     const withFault = (node: string) => [node, state.reports.get(node)?.fault].filter(Boolean).join(': ');
     const outdated =

@@ -6,6 +6,7 @@ import { DEFAULT_STORAGE_CLASS } from '../translate/claims.js';
 import { objectName, SERVICE_LABEL } from '../translate/names.js';
 import type { ServicePlan, Translation } from '../translate/translate.js';
 import { claimText, containersOf, serviceOf } from './changes.js';
+import type { Observed } from './observe.js';
 import { isClaim } from './project-client.js';
 
 function publishedAt({ metadata, spec, status }: Service, pods: readonly Pod[]): string[] {
@@ -58,7 +59,28 @@ function volumesOf({ claims }: Translation, live: readonly KubeObject[]): string
   });
 }
 
-export function summaryOf(translation: Translation, live: readonly KubeObject[], pods: readonly Pod[]): string[] {
+type Before = Pick<Observed, 'claims' | 'machines'>;
+
+function copiesOf({ claims }: Translation, before: Before): string[] {
+  const replicated = claims.filter(({ object }) => object.spec?.storageClassName === DEFAULT_STORAGE_CLASS);
+  if (replicated.length === 0) return [];
+  if (before.machines.nodes?.length !== 1)
+    return [
+      'if a machine dies, its replicated volumes fail over to copies, and the last seconds of writes are lost, even synced ones',
+    ];
+  const known = new Set(before.claims.map(({ metadata }) => metadata.name));
+  return replicated.every(({ object }) => known.has(object.metadata.name ?? ''))
+    ? []
+    : ['the cluster has one machine, so its replicated volumes have no copy until another machine joins'];
+}
+
+/** `before` is what this `up` found when it began. */
+export function summaryOf(
+  translation: Translation,
+  live: readonly KubeObject[],
+  pods: readonly Pod[],
+  before: Before,
+): string[] {
   const restarted = translation.services.filter((one) => !one.hasRestartPolicy).map(({ name }) => name);
   return [
     ...translation.services.flatMap((service) => addressesOf(service, live, pods)),
@@ -66,11 +88,7 @@ export function summaryOf(translation: Translation, live: readonly KubeObject[],
       ({ name, others }) => `network ${name}: shared${others.length > 0 ? ` with ${others.join(', ')}` : ''}`,
     ),
     ...volumesOf(translation, live),
-    ...(translation.claims.some(({ object }) => object.spec?.storageClassName === DEFAULT_STORAGE_CLASS)
-      ? [
-          'if a machine dies, its replicated volumes fail over to copies, and the last seconds of writes are lost, even synced ones',
-        ]
-      : []),
+    ...copiesOf(translation, before),
     ...(restarted.length > 0
       ? [`restarted after a failure, although Docker would need restart for that: ${restarted.join(', ')}`]
       : []),

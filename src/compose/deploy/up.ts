@@ -276,7 +276,8 @@ export async function up(unlocked: Session, source: Source, request: UpRequest):
     const facts = request.discardContainerData ? latest : await withTrashNodes(session, latest);
     const whole = await deploy(session, source, request, facts, images);
     report.progress(`Project ${client.project} is up in the namespace ${client.namespace}.\n`);
-    for (const line of summaryOf(partOf(whole, neededIn(whole, request)), await client.running(), await client.pods()))
+    const part = partOf(whole, neededIn(whole, request));
+    for (const line of summaryOf(part, await client.running(), await client.pods(), observed))
       report.progress(`    ${printable(line)}\n`);
   });
 }

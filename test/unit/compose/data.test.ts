@@ -4,6 +4,7 @@ import { isOutdatedClaim } from '../../../src/compose/deploy/changes.js';
 import { heldServices, withoutHeld } from '../../../src/compose/deploy/container-data.js';
 import { knownAfter, outcomeOf, planInspections } from '../../../src/compose/deploy/inspection.js';
 import { byPreference } from '../../../src/compose/deploy/machines.js';
+import { summaryOf } from '../../../src/compose/deploy/summary.js';
 import { recordedImages } from '../../../src/compose/translate/images.js';
 import { Warnings } from '../../../src/compose/warnings.js';
 import { imagesWith, translated, type Json } from './project.js';
@@ -35,6 +36,20 @@ const podOn = ({ workload }: Result, name: string, nodeName: string): Json => {
 };
 
 describe("a Compose project's data", () => {
+  it('has no copy on a cluster of one machine, which `up` mentions when it creates the volume', () => {
+    const result = translated(
+      'services: {db: {image: db, restart: always, volumes: ["rows:/data"]}}\nvolumes: {rows: }',
+    );
+    const said = (nodes: string[], claims: Json[]) =>
+      summaryOf(result.translation, [], [], {
+        claims,
+        machines: { nodes: nodes.map((name) => node(name)), pods: [], homes: [] },
+      }).join();
+    assert.match(said(['a'], []), /^the cluster has one machine, so .* no copy/);
+    assert.equal(said(['a'], bound(result)), '');
+    assert.match(said(['a', 'b'], bound(result)), /fail over to copies/);
+  });
+
   describe('in volumes without a name', () => {
     const knownImages = imagesWith({ db: { Volumes: { '/srv/store/data/': {} } } });
     const db = (more = '', rest = '') =>
@@ -183,12 +198,17 @@ volumes: {va: , vb: , vc: }`;
       }
     });
 
-    it('is refused where local volumes are already on different machines', () => {
-      const first = translated(bridged(), {}, { storageClass: 'skein-local' });
-      const claims = bound(first, (name) => ({ 'volume.kubernetes.io/selected-node': `of-${name}` }));
-      assert.throws(() => translated(bridged(), {}, { claims }), /cannot move: va on of-va, vb on of-vb/);
-      assert.equal(claimsOf(translated(bridged('profiles: [backup]'), {}, { claims }), 'a'), 'va');
-    });
+    for (const storageClass of ['skein-local', 'skein-directory'])
+      it(`is refused where volumes of ${storageClass} are already on different machines`, () => {
+        const first = translated(bridged(), {}, { storageClass });
+        assert.deepEqual(
+          first.translation.claims.map(({ object }) => object.spec?.accessModes?.join()),
+          Array(3).fill('ReadWriteOnce'),
+        );
+        const claims = bound(first, (name) => ({ 'volume.kubernetes.io/selected-node': `of-${name}` }));
+        assert.throws(() => translated(bridged(), {}, { claims }), /cannot move: va on of-va, vb on of-vb/);
+        assert.equal(claimsOf(translated(bridged('profiles: [backup]'), {}, { claims }), 'a'), 'va');
+      });
   });
 
   describe('in paths of a machine', () => {

@@ -6,6 +6,7 @@ import {
   INGRESSES,
   JOBS,
   NAMESPACES,
+  NODES,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   SECRETS,
@@ -97,6 +98,19 @@ describe('the rules of alerts', function () {
     assert.deepEqual(await stage.pass(10_000), [['firing VolumeWithoutCopy data']]);
     volume('');
     assert.deepEqual(await stage.pass(6 * MINUTE_MS), [['resolved VolumeWithoutCopy data']]);
+  });
+
+  it('report a volume without a copy only while the cluster has a second machine', async () => {
+    stage.peers = stage.peers.slice(0, 1);
+    for (const name of ['b', 'c']) stage.delete(NODES, '', name);
+    stage.add(PERSISTENTVOLUMES, '', 'v', {
+      metadata: { name: 'v', annotations: { [COPIES]: 'a' } },
+      spec: { csi: { driver: SKEIN_DRIVER }, claimRef: { namespace: 'shop', name: 'data' } },
+      status: { phase: 'Bound' },
+    });
+    assert.deepEqual(await stage.pass(10 * MINUTE_MS), []);
+    stage.node('b');
+    assert.deepEqual(await stage.pass(6 * MINUTE_MS), [['firing VolumeWithoutCopy data']]);
   });
 
   it('report an overdue backup until one succeeds, and no suspended schedule', async () => {
