@@ -17,6 +17,7 @@ import { policies } from './policies.js';
 import { proxy } from './proxy.js';
 import { rebuild } from './rebuild.js';
 import { currentLoad, describeRun, render, type Outcome, type Report } from './report.js';
+import { rest } from './rest.js';
 import { restart } from './restart.js';
 import { rollout } from './rollout.js';
 import { scale } from './scale.js';
@@ -43,6 +44,7 @@ const BENCHES: readonly Bench[] = [
   ingresses,
   rollout,
   idle,
+  ...rest,
   link,
   deploy,
   restart,
@@ -66,7 +68,7 @@ const HELP = `usage: scripts/bench [NAME…] [--out FILE] [--rounds N] [--second
 Measures skein and, where there is a peer, the peer in the same run on the same hosts, and prints both and their ratio.
 Without names everything is measured, which takes about an hour. Keep the machine otherwise idle.
 
-${BENCHES.map(({ name, about }) => `  ${name.padEnd(10)} ${about}`).join('\n')}
+${BENCHES.map(({ name, about }) => `  ${name.padEnd(14)} ${about}`).join('\n')}
 
   --out FILE        append the results as one line of JSON
   --rounds N        repetitions of what is measured once a round (3); medians are shown
@@ -76,6 +78,7 @@ ${BENCHES.map(({ name, about }) => `  ${name.padEnd(10)} ${about}`).join('\n')}
 
 Benchmarks on hosts need root, Docker and no registry; etcd is measured where it is installed (Debian: etcd-server).
 SKEIN_E2E_LAB names the lab they make (bench).
+The benchmarks rest-* wait for SKEIN_BENCH_SETTLE_SECONDS (40), and then count for SKEIN_BENCH_REST_SECONDS (60).
 `;
 
 const { values, positionals } = parseArgs({
