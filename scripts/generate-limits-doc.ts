@@ -91,7 +91,7 @@ const ROWS: Record<string, Record<string, string>> = {
     'Commands in the pods': 'features/backups/controllers/hooks NAMESPACE_HOOK_SECONDS*1000 MAX_COMMAND_LENGTH',
     'Attributes of one file': 'node/volumes/archives/tar-reader MAX_RECORDS MAX_HEADER_BYTES',
     'Backups in a schedule': 'features/backups/controllers/clean-up MAX_LISTED',
-    'Backups searched': 'features/backups/controllers/object-restore MAX_MANIFESTS_READ',
+    'Backups searched': 'features/backups/controllers/backup-choice MAX_MANIFESTS_READ',
   },
   workers: {
     'Connections through': 'features/workers/machine/pass-through MAX_CONNECTIONS',
