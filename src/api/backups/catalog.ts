@@ -8,7 +8,7 @@ import { rfc3339 } from '../../base/clock.js';
 import { isRecord } from '../../base/is-record.js';
 import { compareText } from '../../base/text-order.js';
 import { someOf } from '../problems/text.js';
-import { BackupError, type ListedBackup, type Part } from './resources.js';
+import { BackupError, type ListedBackup, type Part, type SavedPath, type UnsavedData } from './resources.js';
 
 export const MANIFEST_FILE = 'backup.json';
 /** The file in the format that `skein backup` writes. */
@@ -34,6 +34,8 @@ export interface SavedVolume extends Part {
 export interface Problem {
   readonly namespace?: string;
   readonly claim?: string;
+  /** Set if it is about a path of a machine, whose name as a claim is then in `claim`. */
+  readonly path?: string;
   readonly message: string;
   /**
    * No data that the cluster still has was left out, or the namespace's users caused it. Every other problem makes the
@@ -46,7 +48,10 @@ export interface Manifest extends BackupName {
   readonly format: 1;
   readonly namespaces: readonly string[];
   readonly volumes: readonly SavedVolume[];
+  readonly paths?: readonly SavedPath[];
   readonly images?: Part;
+  /** Absent in the backups of earlier releases. */
+  readonly unsaved?: readonly UnsavedData[];
   readonly problems: readonly Problem[];
 }
 
@@ -88,7 +93,11 @@ const nameTags = ({ id, cluster, schedule }: BackupName) => [
 ];
 export const partTags = (name: BackupName): string[] => [...nameTags(name), 'part'];
 
-export const partsOf = ({ volumes, images }: Manifest): Part[] => [...volumes, ...(images ? [images] : [])];
+export const partsOf = ({ volumes, paths = [], images }: Manifest): Part[] => [
+  ...volumes,
+  ...paths,
+  ...(images ? [images] : []),
+];
 
 const AFFECTED = 'affected=';
 /** Tags are one argument of restic, which Linux limits to 128 KiB. */
@@ -160,8 +169,10 @@ export function candidates(backups: readonly StoredBackup[], id: string | undefi
   );
 }
 
-export const problemText = ({ namespace, claim, message }: Problem): string =>
-  claim === undefined ? message : `claim ${namespace}/${claim}: ${message}`;
+export function problemText({ namespace, claim, path, message }: Problem): string {
+  if (path !== undefined) return `path ${path} of ${namespace}: ${message}`;
+  return claim === undefined ? message : `claim ${namespace}/${claim}: ${message}`;
+}
 
 /** The warning for a user who restores from the backup. */
 export const restoreWarning = (problem: Problem): string =>
@@ -191,6 +202,8 @@ export function parseManifest(text: string): Manifest {
     hasTexts(value, 'id', 'cluster', 'schedule') &&
     isListOf(value['namespaces'], (name) => typeof name === 'string') &&
     isListOf(value['volumes'], (volume) => hasTexts(volume, 'namespace', 'claim', 'node') && isPart(volume)) &&
+    isListOf(value['paths'] ?? [], (one) => hasTexts(one, 'namespace', 'claim', 'node', 'path') && isPart(one)) &&
+    isListOf(value['unsaved'] ?? [], (one) => hasTexts(one, 'namespace', 'what')) &&
     isListOf(value['problems'], (problem) => hasTexts(problem, 'message')) &&
     (value['images'] === undefined || isPart(value['images']));
   if (!isValid) throw new BackupError(`${MANIFEST_FILE} of the backup is malformed`);

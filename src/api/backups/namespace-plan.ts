@@ -5,7 +5,8 @@
 import type { Manifest, SavedVolume } from './catalog.js';
 import { claimClassifier, isOf, objectsOf, type StoredObject } from './contents.js';
 import { planCopy } from './copy-plan.js';
-import type { BackupRestoreSpec } from './resources.js';
+import { claimFor, withClaimsForPaths } from './host-paths.js';
+import type { BackupRestoreSpec, SavedPath } from './resources.js';
 import { unboundClaim } from './restored-claims.js';
 import { controllerOf, type KubeObject, type OwnerReference } from '../object.js';
 import { CLUSTER_REGISTRY } from '../registry/names.js';
@@ -88,10 +89,19 @@ export function planNamespace(
     }
     return { object: unboundClaim(claim, volume && restore), volume };
   });
-  const { namespace = '', toNamespace = namespace } = names;
+  const { namespace = '', claim, toNamespace = namespace, toClaim } = names;
+  const paths = (manifest.paths ?? []).filter((one) => one.namespace === namespace);
+  const asClaim = (one: SavedPath) => claimFor(one, toNamespace, toClaim ?? one.claim, restore);
+  if (claim !== undefined)
+    return { objects: [...objects, ...paths.filter((one) => one.claim === claim).map(asClaim)], warnings };
   if (toNamespace === namespace) return { objects, warnings };
-  const copy = planCopy(objects, namespace);
-  return { objects: copy.objects, warnings: [...warnings, ...copy.warnings] };
+  const moved = objects.map((one) => ({
+    ...one,
+    object: withClaimsForPaths(`${one.resource.group}/${one.resource.resource}`, one.object, paths),
+  }));
+  const copy = planCopy<PlannedObject>([...paths.map(asClaim), ...moved], namespace);
+  const notes = paths.map(({ path, node, claim: name }) => `the files of ${path} on ${node} are in the claim ${name}`);
+  return { objects: copy.objects, warnings: [...warnings, ...notes, ...copy.warnings] };
 }
 
 /** @param planClaim returns the claim to create in place of a stored one, or undefined to leave it out. */

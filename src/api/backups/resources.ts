@@ -1,6 +1,7 @@
 /** The objects of scheduled backups. Both kinds are cluster-scoped, so no role within a namespace reaches them. */
 import type { KubeObject } from '../object.js';
 import type { ResourceRef } from '../resource.js';
+import type { ArchiveNote } from './archive-note.js';
 
 export const BACKUP_GROUP = 'backup.skein.dev';
 export const BACKUP_API_VERSION = `${BACKUP_GROUP}/v1`;
@@ -17,9 +18,14 @@ export const BACKUP_ANNOTATION = {
   /** On a schedule: a new value starts a backup, or a trial restore. */
   run: `${BACKUP_GROUP}/run`,
   trial: `${BACKUP_GROUP}/trial`,
+  /** On a schedule: the data that backups need not hold, one item a line. */
+  accepted: `${BACKUP_GROUP}/accepted`,
+  /** `true` on a restore. It is no field, because clusters keep the definition that they first got. */
+  replace: `${BACKUP_GROUP}/replace`,
   /** On a claim. */
   skip: `${BACKUP_GROUP}/skip`,
   /** On a pod. */
+  hostPaths: `${BACKUP_GROUP}/host-paths`,
   command: `${BACKUP_GROUP}/command`,
   container: `${BACKUP_GROUP}/container`,
   timeoutSeconds: `${BACKUP_GROUP}/timeout-seconds`,
@@ -35,6 +41,7 @@ export class BackupError extends Error {
       | 'ERR_RESTIC_TIMEOUT'
       | 'ERR_NO_REPOSITORY'
       | 'ERR_NO_ROOM'
+      | 'ERR_PATH_REFUSED'
       | 'ERR_UNUSABLE_ARCHIVE' = 'ERR_BACKUP',
   ) {
     super(message);
@@ -97,7 +104,18 @@ export interface ListedBackup {
   readonly problemsIn?: string;
 }
 
+/** Writable data that a backup does not hold. */
+export interface UnsavedData {
+  readonly namespace: string;
+  /** Such as `the path /srv/db`. */
+  readonly what: string;
+  /** It is a claim with the annotation to skip it, so it needs no further consent. */
+  readonly isSkipped?: boolean;
+}
+
 export interface BackupScheduleStatus {
+  /** What the last backup does not hold; at most 200 items, first those that had not been accepted. */
+  readonly unsaved?: readonly UnsavedData[] | undefined;
   /** Why the spec cannot be used. */
   readonly invalid?: string | undefined;
   /** The URL at which a repository was seen. None is ever created there again. */
@@ -127,6 +145,19 @@ export interface Part {
   readonly sha256: string;
 }
 
+/** A directory of a machine. */
+export interface SavedPath extends Part {
+  readonly namespace: string;
+  readonly node: string;
+  readonly path: string;
+  /** The name under which it is restored as a claim. */
+  readonly claim: string;
+}
+
+export interface NotedPart extends Part {
+  readonly note?: ArchiveNote | undefined;
+}
+
 export interface RestoredClaim {
   readonly namespace: string;
   readonly name: string;
@@ -149,7 +180,26 @@ export interface BackupRestoreSpec {
   readonly minNodes?: number;
 }
 
+/** What a restore replaces, and how far it has come. */
+export interface Replaced {
+  readonly claims: readonly { readonly name: string; readonly uid: string }[];
+  /** Each with the node that gets it. */
+  readonly paths: readonly SavedPath[];
+  /** The paths that have been replaced, by their `claim`. */
+  readonly loaded: readonly string[];
+  /** The workloads, each with the merge patch that starts it again. */
+  readonly stopped: readonly {
+    readonly resource: string;
+    readonly name: string;
+    readonly uid: string;
+    readonly start: string;
+  }[];
+}
+
 export interface BackupRestoreStatus {
+  readonly replaced?: Replaced;
+  /** How many paths of machines have got their files. */
+  readonly restoredPaths?: number;
   readonly phase?: 'RestoringObjects' | 'WaitingForNodes' | 'RestoringVolumes' | 'Completed' | 'Failed';
   readonly backup?: string;
   readonly message?: string;

@@ -1,5 +1,13 @@
 /** What `skein status`, the dashboard and the metrics say about backups. Pure. */
-import { isFinished, type BackupRestore, type BackupSchedule, type Run } from './resources.js';
+import { oneLine } from '../problems/text.js';
+import {
+  BACKUP_ANNOTATION,
+  isFinished,
+  type BackupRestore,
+  type BackupSchedule,
+  type Run,
+  type UnsavedData,
+} from './resources.js';
 
 export interface BackupHealth {
   readonly name: string;
@@ -21,6 +29,16 @@ export const healthOf = ({ metadata, spec, status = {} }: BackupSchedule): Backu
   nextTime: status.nextTime,
   lastResult: status.lastRun?.result,
 });
+
+export const unsavedText = ({ namespace, what }: UnsavedData): string => `${oneLine(what, 300)} of ${namespace}`;
+
+export const acceptedBy = ({ metadata }: BackupSchedule): string[] =>
+  metadata.annotations?.[BACKUP_ANNOTATION.accepted]?.split('\n').filter(Boolean) ?? [];
+
+export function unacceptedBy(schedule: BackupSchedule, unsaved = schedule.status?.unsaved ?? []): UnsavedData[] {
+  const accepted = new Set(acceptedBy(schedule));
+  return unsaved.filter((one) => !one.isSkipped && !accepted.has(unsavedText(one)));
+}
 
 export function scheduleWarnings({ metadata, spec, status = {} }: BackupSchedule, nowMs: number): string[] {
   const { invalid, lastRun, lastTrial, nextTime, retentionFailure } = status;

@@ -12,6 +12,7 @@ const WITH_TEMPLATE = [...SCALED, 'apps/daemonsets', 'batch/jobs'];
 interface WorkloadSpec {
   readonly replicas?: number;
   readonly suspend?: boolean;
+  readonly persistentVolumeClaimRetentionPolicy?: { readonly whenScaled?: string };
   readonly template?: PodTemplateSpec;
   readonly jobTemplate?: { readonly spec?: { readonly template?: PodTemplateSpec } };
 }
@@ -37,8 +38,14 @@ export const switchWith = (stopped: object, started: object): Switch => ({
 
 /** Undefined for a workload that is stopped already. A pod can be stopped only before it is created. */
 export function switchOf(kind: string, object: KubeObject): Switch | undefined {
-  const { replicas = 1, suspend, template } = (object.spec ?? {}) as WorkloadSpec;
-  if (SCALED.includes(kind)) return replicas === 0 ? undefined : switchWith({ replicas: 0 }, { replicas });
+  const { replicas = 1, suspend, template, ...spec } = (object.spec ?? {}) as WorkloadSpec;
+  if (SCALED.includes(kind)) {
+    // Such a StatefulSet would delete its claims.
+    const deletes = spec.persistentVolumeClaimRetentionPolicy?.whenScaled === 'Delete';
+    const policy = (whenScaled: string) => deletes && { persistentVolumeClaimRetentionPolicy: { whenScaled } };
+    if (replicas === 0) return undefined;
+    return switchWith({ replicas: 0, ...policy('Retain') }, { replicas, ...policy('Delete') });
+  }
   if (kind.startsWith('batch/')) return suspend ? undefined : switchWith({ suspend: true }, { suspend: false });
   if (kind === '/pods') {
     const { schedulingGates } = (object.spec ?? {}) as PodSpec;

@@ -195,6 +195,23 @@ export const NODE_METHODS = {
     body: 'data',
     result: { status: 204, headers: { warning: 'warning' } },
   },
+  /** Sends the files of a directory of the machine. */
+  'archives.savePath': {
+    ...ARCHIVE,
+    route: 'POST /skein/v1/path-archives/save',
+    parameters: { path: text },
+    body: 'json',
+    result: { stream: TAR },
+  },
+  /** Fills a directory of the machine. With `replace`, one that has files is renamed first. Returns notes. */
+  'archives.loadPath': {
+    ...ARCHIVE,
+    route: 'POST /skein/v1/path-archives/load',
+    parameters: { path: text, replace: flag, archiveBytes: number },
+    body: 'framed',
+    result: { json: listOf(text) },
+    maxBytes: 32_768,
+  },
 
   /** Saves a volume of the called peer to the target of a running backup. A failure is part of the result. */
   'backups.save': {

@@ -1,6 +1,6 @@
 /** Volumes without a current copy, and backups that fail or are overdue. Pure. */
 import { BACKUPRESTORES, BACKUPSCHEDULES, isFinished } from '../backups/resources.js';
-import { scheduleWarnings } from '../backups/summary.js';
+import { scheduleWarnings, unacceptedBy, unsavedText } from '../backups/summary.js';
 import { isReady } from '../readiness.js';
 import { CONFIGMAPS, LEASES, NODES, PERSISTENTVOLUMES } from '../resource.js';
 import { SALVAGE_NOTE } from '../skein/salvage.js';
@@ -77,6 +77,23 @@ export function backupProblems({ list, nowMs }: World): Problem[] {
     });
   });
 }
+
+export const unsavedProblems = ({ list }: World): Problem[] =>
+  list(BACKUPSCHEDULES).flatMap((schedule) => {
+    const texts = unacceptedBy(schedule).map(unsavedText);
+    if (texts.length === 0) return [];
+    const command = `skein backup accept --schedule ${schedule.metadata.name}`;
+    return problem({
+      rule: 'DataNotBackedUp',
+      about: subjectOf('BackupSchedule', schedule),
+      severity: 'warning',
+      summary: 'leaves out data that pods write',
+      cause: `Its backups do not hold ${someOf(texts, 5)}.`,
+      remedy:
+        'Include a path with `x-skein: {backup: true}` on its Compose mount, or the annotation backup.skein.dev/host-paths ' +
+        `on its pod, and run \`skein backup run\`. To go without a backup, run \`${command}\`; --dry-run lists all.`,
+    });
+  });
 
 export const restoreProblems = ({ list }: World): Problem[] =>
   list(BACKUPRESTORES)

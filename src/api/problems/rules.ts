@@ -4,7 +4,7 @@
  */
 import { errorText } from '../../base/log.js';
 import { certificateRule } from './certificates.js';
-import { backupProblems, copyProblems, restoreProblems, salvageProblems } from './data.js';
+import { backupProblems, copyProblems, restoreProblems, salvageProblems, unsavedProblems } from './data.js';
 import { eventProblems } from './events.js';
 import { isolationProblems, releaseProblems } from './fleet.js';
 import { machineProblems } from './machines.js';
@@ -20,6 +20,7 @@ export function allRules(local: Rule = () => []): Rule {
     releases: releaseProblems,
     isolation: isolationProblems,
     backups: backupProblems,
+    unsaved: unsavedProblems,
     restores: restoreProblems,
     salvage: salvageProblems,
     events: eventProblems,

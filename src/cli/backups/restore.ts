@@ -1,7 +1,7 @@
 /** `skein backup restore`: a claim or a namespace, into the running cluster. */
 import type { Command } from 'commander';
 import { restoringText } from '../../api/backups/catalog.js';
-import { BACKUP_API_VERSION, BACKUPRESTORES, isFinished } from '../../api/backups/resources.js';
+import { BACKUP_ANNOTATION, BACKUP_API_VERSION, BACKUPRESTORES, isFinished } from '../../api/backups/resources.js';
 import { dns1123Label, dns1123Subdomain } from '../../api/names.js';
 import { addConnectionOptions, connect, type ConnectionFlags } from '../connection.js';
 import type { CliContext } from '../context.js';
@@ -11,6 +11,7 @@ import { follow, scheduleNamed } from './schedules.js';
 
 interface Flags extends ConnectionFlags {
   readonly as?: string;
+  readonly replace?: boolean;
   readonly backup?: string;
   readonly schedule?: string;
   readonly wait: boolean;
@@ -20,10 +21,14 @@ export function configureRestore(command: Command, context: CliContext): void {
   command
     .summary('Restore a namespace or a claim from an off-site backup')
     .description(
-      'Restore a namespace or one claim into the running cluster. Objects that exist are left as they are. `skein restore` restores a whole cluster.',
+      'Restore a namespace or one claim into the running cluster. Objects that exist are left as they are, and so is their data without --replace. `skein restore` restores a whole cluster.',
     )
     .argument('<namespace[/claim]>', 'What to restore')
     .option('--as <namespace[/claim]>', 'Restore it under this name')
+    .option(
+      '--replace',
+      "Replace only the data: stop the workloads, put today's data in the trash, and start them again",
+    )
     .option('--backup <id>', 'Backup to restore from (default: the newest that has all of it)')
     .option('--schedule <name>', 'Schedule whose target is read (default: the only one)')
     .option('--no-wait', 'Do not wait for the data');
@@ -38,6 +43,7 @@ function placeOf(text: string): { readonly namespace: string; readonly claim: st
 }
 
 async function restore(what: string, flags: Flags, context: CliContext): Promise<void> {
+  if (flags.replace && flags.as !== undefined) throw new UsageError('give --replace or --as, not both');
   const [from, to] = [placeOf(what), placeOf(flags.as ?? what)];
   if ((from.claim === undefined) !== (to.claim === undefined))
     throw new UsageError(`--as takes ${from.claim === undefined ? 'a NAMESPACE' : 'NAMESPACE/CLAIM'} here`);
@@ -46,7 +52,10 @@ async function restore(what: string, flags: Flags, context: CliContext): Promise
   const created = await client.create(BACKUPRESTORES, {
     apiVersion: BACKUP_API_VERSION,
     kind: BACKUPRESTORES.kind,
-    metadata: { generateName: `${to.namespace.slice(0, 50)}-` },
+    metadata: {
+      generateName: `${to.namespace.slice(0, 50)}-`,
+      ...(flags.replace && { annotations: { [BACKUP_ANNOTATION.replace]: 'true' } }),
+    },
     spec: {
       target: spec.target,
       namespace: from.namespace,
@@ -69,5 +78,7 @@ async function restore(what: string, flags: Flags, context: CliContext): Promise
     if (phase !== 'Failed' && message !== undefined) sayOnce(context.stdout, message);
     return isFinished(current) ? current.status : undefined;
   });
+  if (status.objectsSince !== undefined && status.replaced?.claims.length)
+    context.stdout.write(`\`skein volume trash list\` shows the data that the claims had before\n`);
   if (status.phase === 'Failed') throw new CliError(printable(status.message ?? 'the restore failed'));
 }

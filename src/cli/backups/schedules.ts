@@ -1,5 +1,6 @@
 /** Finds BackupSchedules, and follows their runs. */
 import { BACKUP_ANNOTATION, BACKUPSCHEDULES, type BackupSchedule } from '../../api/backups/resources.js';
+import { unacceptedBy, unsavedText } from '../../api/backups/summary.js';
 import { isNotFound } from '../../api/errors.js';
 import type { KubeObject, Stored } from '../../api/object.js';
 import type { ResourceRef } from '../../api/resource.js';
@@ -66,16 +67,22 @@ export async function awaitRun(
     backup,
     message = '',
     warnings,
-  } = await follow(client, context, BACKUPSCHEDULES, schedule, ({ metadata, status }) => {
+    unsaved,
+  } = await follow(client, context, BACKUPSCHEDULES, schedule, (current) => {
+    const { metadata, status } = current;
     if (status?.invalid && status.invalid !== schedule.status?.invalid) throw new CliError(status.invalid);
     const run = isTrial ? status?.lastTrial : status?.lastRun;
     // Somebody else's request may have replaced this one before it began.
     const latest = metadata.annotations?.[isTrial ? BACKUP_ANNOTATION.trial : BACKUP_ANNOTATION.run];
-    return run && [request, latest].includes(run.request) && run.result !== 'Running' ? run : undefined;
+    const hasEnded = run && [request, latest].includes(run.request) && run.result !== 'Running';
+    return hasEnded ? { ...run, unsaved: isTrial ? [] : unacceptedBy(current) } : undefined;
   });
   const what = isTrial ? `trial restore${backup ? ` of ${backup}` : ''}` : `backup ${backup}`;
   if (result !== 'Succeeded')
     throw new CliError(`${what} ${result === 'Failed' ? 'failed' : 'is incomplete'}: ${printable(message)}`);
   if (warnings) context.stderr.write(`Warning: ${what}: ${printable(message)}\n`);
   else context.stdout.write(`${what}: ${printable(message)}\n`);
+  for (const one of unsaved) context.stderr.write(`Warning: it does not hold ${printable(unsavedText(one))}\n`);
+  if (unsaved.length > 0)
+    context.stderr.write('`skein status` says how to include that data, or to accept its absence\n');
 }

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import type { Command } from 'commander';
 import { systemRandom } from '../../base/random.js';
 import { launchedCommand } from '../../platform/host/launcher.js';
+import { configureAccept } from '../backups/accept.js';
 import { configureRestore } from '../backups/restore.js';
 import { configureRun, configureSchedule } from '../backups/schedule.js';
 import { scheduleNamed } from '../backups/schedules.js';
@@ -41,6 +42,7 @@ export function configure(command: Command, context: CliContext): void {
   configureSchedule(command.command('schedule'), context);
   configureRun(command.command('run'), context);
   configureList(command.command('list'), context);
+  configureAccept(command.command('accept'), context);
   configureRestore(command.command('restore'), context);
 }
 

@@ -1,6 +1,7 @@
 /** `skein restore`: a backup becomes the data directory of a new cluster's first agent. */
 import type { Command } from 'commander';
 import { restoreWarning } from '../../api/backups/catalog.js';
+import { unsavedText } from '../../api/backups/summary.js';
 import { someOf } from '../../api/problems/text.js';
 import type { Restored } from '../../admin/offline/restore.js';
 import { systemRandom } from '../../base/random.js';
@@ -95,6 +96,11 @@ async function restoreTarget(url: string, flags: Flags, context: CliContext): Pr
     warn(`the newer backup ${id} was passed over: it is incomplete${where}`);
   }
   for (const problem of manifest.problems) warn(restoreWarning(problem));
+  for (const one of manifest.unsaved ?? []) warn(`the backup does not hold ${unsavedText(one)}`);
+  for (const { namespace, path, node } of manifest.paths ?? []) {
+    const command = `skein backup restore ${namespace} --replace --backup ${manifest.id}`;
+    warn(`path ${path} on ${node} is not restored yet: when its pods have a machine, run \`${command}\``);
+  }
   for (const claim of objects.missing) warn(`claim ${claim} stays Pending: the backup does not have its data`);
 }
 

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { makeDirectories, renameForGood } from '../../base/directories.js';
+import { NoteReader, noteWarning } from '../../api/backups/archive-note.js';
 import { fromFirst, OUTDATED_COPY_HEADER, sourcesOf, type VolumeSource } from '../../api/backups/volume-sources.js';
 import { isNotFound } from '../../api/errors.js';
 import { NODE_METHODS } from '../../api/node-calls/methods.js';
@@ -77,10 +78,11 @@ export async function saveVolumes(client: HttpClient, directory: string, context
       try {
         const sources = sourcesOf(volume, await leaseOf(client, volume), (await client.list(NODES)).items);
         const { name } = volume.metadata;
-        const { source } = await fromFirst(sources, (one) =>
+        const { source, saved: note } = await fromFirst(sources, (one) =>
           download(client, aliases.get(`${one.node}/${name}`) ?? name, one, file),
         );
-        if (source.warning !== undefined) context.stderr.write(`Warning: ${key}: ${source.warning}\n`);
+        for (const warning of [source.warning, noteWarning(note)])
+          if (warning !== undefined) context.stderr.write(`Warning: ${key}: ${warning}\n`);
         context.stdout.write(`files of ${key} saved to ${file}\n`);
       } catch (error) {
         failed++;
@@ -121,8 +123,10 @@ async function download(client: HttpClient, volume: string, { node, warning }: V
       accept: 'application/x-tar',
       headers,
     });
-    await pipeline(content, createWriteStream(`${file}.part`, { mode: 0o600, flush: true }));
+    const reader = new NoteReader();
+    await pipeline(reader.read(content), createWriteStream(`${file}.part`, { mode: 0o600, flush: true }));
     await renameForGood(`${file}.part`, file);
+    return reader.note();
   } catch (error) {
     await rm(`${file}.part`, { force: true });
     throw error;

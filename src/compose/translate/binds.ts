@@ -3,6 +3,7 @@
  * without files becomes a volume. Directories that contain each other do so in the containers too.
  */
 import { posix } from 'node:path';
+import { BACKUP_ANNOTATION } from '../../api/backups/resources.js';
 import { COPIED_VOLUMES, DIRECTORY_MARK } from '../../api/skein/docker-annotations.js';
 import { isRecord } from '../../base/is-record.js';
 import { RELATIVE } from '../read/long-forms.js';
@@ -33,6 +34,13 @@ export function noteHostPath(draft: Draft, path: string, mount: Field): void {
   if (mayHoldData(path)) draft.hostPaths.set(posix.resolve(path), mount);
 }
 
+/** `options` is the `x-skein` of a mount or volume whose files are in a path of the machine. */
+export function noteBackup(draft: Draft, volume: string, options: Field, { readOnly }: Placement): void {
+  if (!options.get('backup').flag()) return;
+  if (readOnly) options.get('backup').warnOfData('has no effect on a read-only mount');
+  else draft.annotate(BACKUP_ANNOTATION.hostPaths, volume);
+}
+
 function hostMount(draft: Draft, mount: Field, path: string, placement: Placement): void {
   const propagation = mount.get('bind').get('propagation').text()?.replace(/^r/, '');
   const mountPropagation =
@@ -40,7 +48,8 @@ function hostMount(draft: Draft, mount: Field, path: string, placement: Placemen
   noteHostPath(draft, path, mount);
   if (/^\/var\/lib\/docker\/volumes(\/|$)/.test(path))
     mount.warnOfData("skein's volumes are not in Docker's directory, so a backup of it lacks their data");
-  attach(draft, { hostPath: { path } }, { ...placement, ...present({ mountPropagation }) });
+  const name = attach(draft, { hostPath: { path } }, { ...placement, ...present({ mountPropagation }) });
+  noteBackup(draft, name, mount.get('x-skein'), placement);
 }
 
 const isOutside = ({ project }: Context, mount: Field) =>

@@ -81,6 +81,8 @@ export class Claims {
   use(name: string, origin: string, service: string, options?: Field): void {
     const bytes = options?.get('size').bytes();
     const storageClass = options?.get('storage_class').text();
+    if (options?.get('backup').flag() === false)
+      options.get('backup').warn(`has no effect on a claim: annotate ${name} with backup.skein.dev/skip=true`);
     const known = this.claims.get(name);
     if (known && known.origin !== origin) {
       const text = `${origin} and ${known.origin} would both be the claim ${name}; rename one`;

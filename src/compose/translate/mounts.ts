@@ -3,7 +3,14 @@ import { posix } from 'node:path';
 import { COPIED_VOLUMES, DOCKER_SOCKET, FILLED_VOLUMES } from '../../api/skein/docker-annotations.js';
 import { quote } from '../problems.js';
 import { attach, isMounted, type Placement, type Source } from './attach.js';
-import { addEmptyDirectories, addInnerVolumes, bindMount, noteHostPath, type ProjectDirectories } from './binds.js';
+import {
+  addEmptyDirectories,
+  addInnerVolumes,
+  bindMount,
+  noteBackup,
+  noteHostPath,
+  type ProjectDirectories,
+} from './binds.js';
 import { donorsOf } from './dependencies.js';
 import { addStandIn, isSocketMount, socketMountsOf } from './docker-socket.js';
 import { definitionOf, present, type Draft } from './draft.js';
@@ -72,6 +79,7 @@ function volumeMount(draft: Draft, mount: Field, placement: Placement): void {
   const readOnly = flagsOf(volume.get('driver_opts')).includes('ro') || undefined;
   const name = attach(draft, source, { ...placement, ...present({ subPath, readOnly }) });
   if (isFilled) draft.annotate(FILLED_VOLUMES, name);
+  if (source.hostPath) noteBackup(draft, name, volume.get('x-skein'), { ...placement, ...present({ readOnly }) });
 }
 
 function grantedContent({ context }: Draft, definition: Field): Buffer {

@@ -262,6 +262,7 @@ const archivesOf = (known: PoolParts, replicated: ReplicatedVolumes, nodeName: s
     ...known,
     node: nodeName,
     frozen: (volume, path, use) => replicated.archives.frozen(volume, path, use),
+    whileFrozen: (...args) => replicated.whileDirectoryFrozen(...args),
     frozenCopy: (...args) => replicated.archives.frozenCopy(...args),
     isCopy: (volume) => replicated.archives.isCopy(volume),
     has: (volume) => replicated.has(volume),

@@ -4,6 +4,8 @@
  * regular expression for lines of mountinfo(5), which the native guard searches for.
  */
 import { readFileSync } from 'node:fs';
+import { realpath } from 'node:fs/promises';
+import { posix } from 'node:path';
 
 interface MountLine {
   /** `major:minor` */
@@ -60,4 +62,17 @@ export async function mountWriters(isPlace: (point: string) => boolean): Promise
   const system = mounts.find(({ point }) => point === '/');
   if (isWhole && found.device === system?.device) return undefined;
   return isWhole ? ` ${found.device} /` : ` ${found.device} ${escaped(found.root)}[/ ]`;
+}
+
+/** Identifies the mounts of a directory of this machine, and of what is inside it. */
+export async function directoryWriters(directory: string): Promise<string> {
+  const path = (await realpath(directory)).replace(
+    /[ \t\n\\]/g,
+    (one) => `\\${one.charCodeAt(0).toString(8).padStart(3, '0')}`,
+  );
+  const around = ownMounts().filter(({ point }) => point === '/' || `${path}/`.startsWith(`${point}/`));
+  const longest = Math.max(...around.map(({ point }) => point.length));
+  const { device = '', root = '', point = '' } = around.findLast((one) => one.point.length === longest) ?? {};
+  const shown = posix.join(root, posix.relative(point, path));
+  return shown === '/' ? ` ${device} /` : ` ${device} ${escaped(shown)}[/ ]`;
 }

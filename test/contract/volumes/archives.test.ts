@@ -77,6 +77,8 @@ function archiveOf(
       volumes: { get: volumeOf } as never,
       frozen: (_name, path, use) => use(path),
       frozenCopy: () => Promise.resolve(false),
+      clock: new ManualClock(),
+      whileFrozen: () => assert.fail('no volume here is a plain directory'),
       isCopy: () => Promise.resolve(false),
       has: async (name) => (await pool.find(name)) !== undefined,
       unpacked: () => Promise.resolve(),

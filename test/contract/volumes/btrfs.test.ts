@@ -446,6 +446,8 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
       } as never,
       frozen: (_name, where, use) => use(where),
       frozenCopy: () => Promise.resolve(false),
+      clock: new ManualClock(),
+      whileFrozen: () => assert.fail('no volume here is a plain directory'),
       trash: new Trash({ clock: new ManualClock(), log: silentLogger, disk: new PoolTrashDisk(systemCommand, pool) }),
       isCopy: () => Promise.resolve(false),
       has: async (name) => (await pool.find(name)) !== undefined,

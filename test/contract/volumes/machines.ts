@@ -208,6 +208,7 @@ async function createAgent(site: Site, node: string, root: string) {
     claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
     node,
     frozen: (volume, path, use) => volumes.archives.frozen(volume, path, use),
+    whileFrozen: (...args) => volumes.whileDirectoryFrozen(...args),
     frozenCopy: (...args) => volumes.archives.frozenCopy(...args),
     trash: new Trash({ ...deps, disk: new PoolTrashDisk(command, deps.pool) }),
     has: (volume) => volumes.has(volume),

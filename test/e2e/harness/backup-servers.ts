@@ -55,7 +55,7 @@ async function prepare(folder: string) {
 }
 
 /** Starts one `sshd -i` for each connection, which takes only the generated key and offers only SFTP. Needs root. */
-export async function sftpServer(folder: string): Promise<BackupServer> {
+export async function sftpServer(folder: string, address = '127.0.0.1'): Promise<BackupServer> {
   const { root, passphrase } = await prepare(folder);
   const [hostKey, sshKey] = [join(folder, 'host-key'), join(folder, 'ssh-key')];
   await Promise.all([hostKey, sshKey].map(generateKey));
@@ -75,12 +75,12 @@ export async function sftpServer(folder: string): Promise<BackupServer> {
       stdio: [socket, socket, 'ignore'],
     }).unref();
     socket.destroy();
-  }).listen(0, '127.0.0.1');
+  }).listen(0, address);
   await once(server, 'listening');
   const directory = join(root, 'cluster');
   return {
     place: {
-      url: `sftp://root@127.0.0.1:${(server.address() as AddressInfo).port}/${directory}`,
+      url: `sftp://root@${address}:${(server.address() as AddressInfo).port}/${directory}`,
       hostKey: await readFile(`${hostKey}.pub`, 'utf8'),
     },
     credentials: { passphrase: PASSPHRASE, sshKey: await readFile(sshKey, 'utf8') },

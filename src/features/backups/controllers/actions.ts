@@ -4,7 +4,8 @@
  */
 import type { BackupName, Manifest, Problem, StoredBackup } from '../../../api/backups/catalog.js';
 import type { StoredObject } from '../../../api/backups/contents.js';
-import type { BackupTarget, Part } from '../../../api/backups/resources.js';
+import type { BackupTarget, NotedPart, Part, SavedPath } from '../../../api/backups/resources.js';
+import type { HostPath } from '../../../api/backups/host-paths.js';
 import type { Hook } from './hooks.js';
 import type { HeldVolume } from '../../../api/backups/volume-sources.js';
 
@@ -40,7 +41,11 @@ export interface OpenTarget {
   removeStaleLocks(): Promise<void>;
   capture(withKeys: boolean): Promise<Capture>;
   /** `overdue` interrupts this volume alone. */
-  saveVolume(name: BackupName, job: VolumeJob, overdue: AbortSignal): Promise<Part>;
+  saveVolume(name: BackupName, job: VolumeJob, overdue: AbortSignal): Promise<NotedPart>;
+  /** This and {@link loadPath} throw `ERR_PATH_REFUSED` when trying again would not help. */
+  savePath(name: BackupName, path: HostPath, overdue: AbortSignal): Promise<NotedPart>;
+  /** Resolves with notes for the user. Without `replace`, a directory that has files is refused. */
+  loadPath(saved: SavedPath, replace: boolean): Promise<string[]>;
   /** `blobs` has sizes by digest. */
   saveImages(name: BackupName, blobs: ReadonlyMap<string, number>): Promise<Part>;
   forget(snapshots: readonly string[]): Promise<void>;

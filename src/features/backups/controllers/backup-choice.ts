@@ -10,6 +10,7 @@ const MAX_EXPLAINED = 5;
 
 export interface Choice {
   readonly id: string;
+  readonly manifest: Manifest;
   /** Sentences about the newer backups. */
   readonly passedOver: readonly string[];
 }
@@ -19,10 +20,10 @@ export const problemsOf = ({ problems }: Manifest, { namespace, claim }: BackupR
     (one) => one.namespace === undefined || (one.namespace === namespace && (claim ?? one.claim) === one.claim),
   );
 
-const has = ({ namespaces, volumes }: Manifest, { namespace = '', claim }: BackupRestoreSpec) =>
+const has = ({ namespaces, volumes, paths = [] }: Manifest, { namespace = '', claim }: BackupRestoreSpec) =>
   claim === undefined
     ? namespaces.includes(namespace)
-    : volumes.some((one) => one.namespace === namespace && one.claim === claim);
+    : [...volumes, ...paths].some((one) => one.namespace === namespace && one.claim === claim);
 
 /**
  * Takes the named backup, else the newest that has everything requested without a warning, else the newest that has it
@@ -33,12 +34,12 @@ export async function chooseBackup(target: OpenTarget, cluster: string, spec: Ba
   const what = claim === undefined ? `the namespace ${namespace}` : `the claim ${namespace}/${claim}`;
   const found = candidates(await target.list(), named, cluster);
   const reasons: string[] = [];
-  const choiceAt = (at: number): Choice => {
+  const choiceAt = (at: number, manifest: Manifest): Choice => {
     const explained = reasons.slice(0, Math.min(at, MAX_EXPLAINED));
     const more = at > explained.length ? [`${at - explained.length} more newer backups were passed over`] : [];
-    return { id: found[at]?.id ?? '', passedOver: [...explained, ...more] };
+    return { id: found[at]?.id ?? '', manifest, passedOver: [...explained, ...more] };
   };
-  let withWarnings: number | undefined;
+  let withWarnings: Choice | undefined;
   for (const [at, backup] of found.entries()) {
     // Its tags tell that it has a problem. Reading many of those would leave no requests for an older, good one.
     const isAffected = claim === undefined && backup.affected.includes(namespace);
@@ -46,12 +47,12 @@ export async function chooseBackup(target: OpenTarget, cluster: string, spec: Ba
     if (reasons.length >= MAX_MANIFESTS_READ) break;
     const manifest = await target.manifestOf(backup);
     const [hasIt, problems] = [has(manifest, spec), problemsOf(manifest, spec)];
-    if (hasIt && (named !== undefined || problems.length === 0)) return choiceAt(at);
-    if (hasIt && problems.every(({ isWarning }) => isWarning)) withWarnings ??= at;
+    if (hasIt && (named !== undefined || problems.length === 0)) return choiceAt(at, manifest);
+    if (hasIt && problems.every(({ isWarning }) => isWarning)) withWarnings ??= choiceAt(at, manifest);
     const why = problems.length > 0 ? firstFew(problems.map(problemText)) : `it does not have ${what}`;
     reasons.push(`the newer backup ${backup.id} was passed over: ${why}`);
   }
-  if (withWarnings !== undefined) return choiceAt(withWarnings);
+  if (withWarnings !== undefined) return withWarnings;
   throw new BackupError(
     named === undefined
       ? `no recent backup has all of ${what}: name one with --backup`

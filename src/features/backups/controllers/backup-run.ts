@@ -1,12 +1,25 @@
 /**
- * Runs one backup: the objects as of one revision, then each volume that they name, then the registry's images. A part
- * that fails does not stop the others. Problems that a namespace's users can cause at will (a failing command, a claim
- * that is deleted or Lost) are only warnings.
+ * Runs one backup: the objects as of one revision, then each volume and path that they name, then the registry's
+ * images. A part that fails does not stop the others. Problems that a namespace's users can cause at will (a failing
+ * command, a claim that is deleted or Lost) are only warnings.
  */
 import type { Stored } from '../../../api/object.js';
+import { noteWarning, type ArchiveNote } from '../../../api/backups/archive-note.js';
 import type { BackupName, Manifest, Problem, SavedVolume } from '../../../api/backups/catalog.js';
 import { claimClassifier, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
-import { BackupError, BACKUPRESTORES, type BackupRestore, type Part } from '../../../api/backups/resources.js';
+import { hostPathsOf, includedPathsOf, isWithin, usesPath, type HostPath } from '../../../api/backups/host-paths.js';
+import {
+  BackupError,
+  BACKUPRESTORES,
+  hasBackupCode,
+  type BackupRestore,
+  type NotedPart,
+  type Part,
+  type SavedPath,
+  type UnsavedData,
+} from '../../../api/backups/resources.js';
+import { omissionsOf } from '../../../api/backups/unsaved-data.js';
+import { writtenVolumes } from '../../../api/backups/workloads.js';
 import { fromFirst, sourcesOf } from '../../../api/backups/volume-sources.js';
 import { isNotFound } from '../../../api/errors.js';
 import { blobsOf, recordOf } from '../../../api/registry/records.js';
@@ -53,8 +66,16 @@ export interface BackupRunDeps {
 /** The time limit for all volumes of one namespace together, so that the others are saved before the run's deadline. */
 const NAMESPACE_VOLUME_HOURS = 12;
 
+/** `hasCompany`: a pod uses the directory together with other data, which is saved at another instant. */
+const flawOf = (note: ArchiveNote | undefined, hasCompany: boolean) =>
+  noteWarning(note) ??
+  (note?.wasBusy && hasCompany
+    ? "it is a plain directory in use, so it was not saved at one instant with its pod's other data"
+    : undefined);
+
 export class BackupRun {
   private readonly volumes: SavedVolume[] = [];
+  private readonly paths: SavedPath[] = [];
   private readonly problems: Problem[] = [];
   /** Why each pod's command failed, by pod uid. Each command runs once, however many claims the pod has. */
   private readonly hooks = new Map<string, string | undefined>();
@@ -80,13 +101,16 @@ export class BackupRun {
       this.problems.push({ namespace: metadata.name ?? '', message, isWarning: true });
     }
     await this.saveClaims(capture.objects);
+    const unsaved = await this.savePaths(capture.objects);
     const images = await this.saveImages(capture.objects);
     const manifest: Manifest = {
       format: 1,
       ...this.name,
       namespaces: objectsOf(capture.objects, NAMESPACES).map(({ metadata }) => metadata.name ?? ''),
       volumes: this.volumes,
+      ...(this.paths.length > 0 && { paths: this.paths }),
       ...(images ? { images } : {}),
+      unsaved,
       problems: this.problems,
     };
     await capture.commit(manifest);
@@ -111,6 +135,49 @@ export class BackupRun {
     }
   }
 
+  /** Resolves with the writable data that the backup does not hold. */
+  private async savePaths(objects: readonly StoredObject[]): Promise<readonly UnsavedData[]> {
+    const included: HostPath[] = [];
+    for (const pods of groupBy(objectsOf<Stored<Pod>>(objects, PODS), ({ metadata }) => metadata.namespace).values()) {
+      for (const path of hostPathsOf(pods)) {
+        included.push(path);
+        await this.savePath(path, pods);
+      }
+    }
+    const { unsaved, unreached } = omissionsOf(objects, included);
+    const message = 'it was not saved, because no pod that asks for it is on a node';
+    for (const one of unreached) this.problems.push({ ...one, message, isWarning: true });
+    return unsaved;
+  }
+
+  private async savePath(wanted: HostPath, pods: readonly Stored<Pod>[]): Promise<void> {
+    const { target, signal } = this.deps;
+    const { namespace, node, path, claim } = wanted;
+    const tell = (message: string, isWarning = true) =>
+      this.problems.push({ namespace, claim, path: `${path} on ${node}`, message, isWarning });
+    const users = pods.filter(({ spec }) => spec?.nodeName === node && usesPath(spec, path));
+    for (const pod of users) {
+      const failure = await this.runHookOf(pod);
+      if (failure !== undefined) tell(`the command in pod ${pod.metadata.name} failed: ${failure}`);
+    }
+    try {
+      const { note, ...part } = await this.savePart(namespace, (overdue) =>
+        target.savePath(this.name, wanted, overdue),
+      );
+      this.paths.push({ ...wanted, ...part });
+      const hasCompany = users.some(
+        (pod) =>
+          includedPathsOf(pod).some((other) => !isWithin(other, path)) ||
+          writtenVolumes(pod.spec).some(({ persistentVolumeClaim }) => persistentVolumeClaim),
+      );
+      const flaw = flawOf(note, hasCompany);
+      if (flaw !== undefined) tell(flaw);
+    } catch (error) {
+      signal.throwIfAborted();
+      tell(`it was not saved: ${errorText(error)}`, hasBackupCode(error, 'ERR_PATH_REFUSED'));
+    }
+  }
+
   private async saveGroup(group: ClaimGroup): Promise<void> {
     const { signal } = this.deps;
     await this.hold(group).catch((error: unknown) => {
@@ -119,7 +186,7 @@ export class BackupRun {
         this.warn(claim, `it was not saved at one instant with its pod's other claims: ${errorText(error)}`);
     });
     for (const claim of group.claims) {
-      await this.saveClaim(claim).catch(async (error: unknown) => {
+      await this.saveClaim(claim, group.claims.length > 1).catch(async (error: unknown) => {
         signal.throwIfAborted();
         if (await this.isDeleted(claim)) this.warn(claim, 'it was deleted before its volume was saved');
         else this.report(claim, errorText(error));
@@ -170,7 +237,7 @@ export class BackupRun {
     return failures;
   }
 
-  private async saveClaim(saved: Stored<PersistentVolumeClaim>): Promise<void> {
+  private async saveClaim(saved: Stored<PersistentVolumeClaim>, hasCompany: boolean): Promise<void> {
     const { client } = this.deps;
     const { namespace, name: claim } = saved.metadata;
     const failures = await this.runHooksFor(saved);
@@ -185,7 +252,7 @@ export class BackupRun {
       volume: volume.spec?.csi?.volumeHandle ?? '',
       capacityBytes: capacityOf(volume).value,
     };
-    const { source, saved: part } = await fromFirst(sources, ({ node, warning }) =>
+    const { source, saved: noted } = await fromFirst(sources, ({ node, warning }) =>
       this.saveVolume({
         ...job,
         node,
@@ -193,29 +260,38 @@ export class BackupRun {
         orOutdated: warning !== undefined,
       }),
     );
+    const { note, ...part } = noted;
     this.volumes.push({ namespace, claim, node: source.node, ...part });
+    const flaw = flawOf(note, hasCompany);
+    if (flaw !== undefined) this.warn(saved, flaw);
     if (source.warning !== undefined) this.warn(saved, source.warning);
     // A pod can cause this, so it must not spoil the backup for other namespaces.
     if (saved.status?.conditions?.some(({ type }) => type === NESTED_SUBVOLUMES))
       this.warn(saved, `its archive is incomplete: ${NESTED_TEXT}`);
   }
 
-  private async saveVolume(job: VolumeJob): Promise<Part> {
-    const { clock, target, signal } = this.deps;
+  private saveVolume(job: VolumeJob): Promise<NotedPart> {
+    return this.savePart(job.namespace, (overdue) => this.deps.target.saveVolume(this.name, job, overdue));
+  }
+
+  private async savePart(namespace: string, save: (overdue: AbortSignal) => Promise<NotedPart>): Promise<NotedPart> {
+    const { clock, signal } = this.deps;
     signal.throwIfAborted();
-    const [spentMs, beganMs] = [this.volumeMs.get(job.namespace) ?? 0, clock.monotonicMs()];
+    const [spentMs, beganMs] = [this.volumeMs.get(namespace) ?? 0, clock.monotonicMs()];
     const leftMs = NAMESPACE_VOLUME_HOURS * 3_600_000 - spentMs;
     const tooLong = new BackupError(`the namespace has used its ${NAMESPACE_VOLUME_HOURS} hours for volumes`);
     if (leftMs <= 0) throw tooLong;
     const overdue = new AbortController();
     const cancel = clock.timer(leftMs, () => overdue.abort(tooLong));
     try {
-      return await target.saveVolume(this.name, job, overdue.signal);
+      const part = await save(overdue.signal);
+      // The node took the directory for a quiet one. It now sees the change, and copies the directory first.
+      return part.note?.torn !== undefined && !part.note.wasBusy ? await save(overdue.signal) : part;
     } catch (error) {
       throw overdue.signal.aborted ? tooLong : error;
     } finally {
       cancel();
-      this.volumeMs.set(job.namespace, spentMs + clock.monotonicMs() - beganMs);
+      this.volumeMs.set(namespace, spentMs + clock.monotonicMs() - beganMs);
     }
   }
 

@@ -16,6 +16,7 @@ import { errorText } from '../../../base/log.js';
 import type { Client } from '../../../client/client.js';
 import type { OpenTarget } from './actions.js';
 import { problemsOf } from './backup-choice.js';
+import { fillPaths } from './path-restore.js';
 import {
   laterMetadata,
   managersOf,
@@ -35,6 +36,7 @@ export class ObjectRestore {
   readonly warnings: string[] = [];
   /** How many objects this restore has made. */
   created = 0;
+  filledPaths = 0;
   /** By the uid in the backup. */
   private readonly uids = new Map<string, string>();
 
@@ -58,9 +60,22 @@ export class ObjectRestore {
     if (home.object.metadata.deletionTimestamp)
       throw new BackupError(`the namespace ${toNamespace} is still being deleted`);
     if (home.isNew) await this.setMetadata(NAMESPACES, home.object, [], managersOf(original));
-    if (spec.claim === undefined) await this.restoreImages(stored, manifest, home.object);
-    const { objects, warnings } = planNamespace(stored, manifest, metadata.name, spec);
-    this.warnings.push(...problemsOf(manifest, spec).map(restoreWarning), ...warnings);
+    const isReplacing = this.restore.status?.replaced !== undefined;
+    const isWhole = spec.claim === undefined && !isReplacing;
+    if (isWhole) await this.restoreImages(stored, manifest, home.object);
+    const plan = planNamespace(stored, manifest, metadata.name, spec);
+    const objects = isReplacing ? plan.objects.filter(({ volume }) => volume) : plan.objects;
+    const unsaved = (manifest.unsaved ?? []).filter((one) => one.namespace === namespace && spec.claim === undefined);
+    this.warnings.push(
+      ...problemsOf(manifest, spec).map(restoreWarning),
+      ...unsaved.map(({ what }) => `the backup does not hold ${what}`),
+      ...(isReplacing ? [] : plan.warnings),
+    );
+    if (isWhole && toNamespace === namespace) {
+      const { filled, warnings } = await fillPaths(this.client, this.target, manifest, namespace);
+      this.filledPaths = filled;
+      this.warnings.push(...warnings);
+    }
     const created: PlannedObject[] = [];
     for (const planned of objects) if (await this.create(planned)) created.push(planned);
     for (const { resource, object, owners, managers } of created)

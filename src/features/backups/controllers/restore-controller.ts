@@ -4,21 +4,24 @@
  * | phase | done in it |
  * |---|---|
  * | none | the backup is chosen; a failure here is final, since nothing has been changed |
- * | `RestoringObjects` | the namespace, its images and its objects are created; it fails if there is nothing to create |
+ * | `RestoringObjects` | data that is replaced goes to the trash. The namespace, its images and its objects are created; it fails if there is nothing to create |
  * | `WaitingForNodes` | nothing, until `minNodes` are ready |
  * | `RestoringVolumes` | each claim's data is sent to its node; failures are retried. It fails in the end if an archive was unusable, or no claim got its data |
  */
 import type { Stored } from '../../../api/object.js';
-import { candidates, restoringText } from '../../../api/backups/catalog.js';
+import { candidates, restoreWarning, restoringText } from '../../../api/backups/catalog.js';
 import {
+  BACKUP_ANNOTATION,
   BackupError,
   BACKUPRESTORES,
   hasBackupCode,
   type BackupRestore,
   type BackupRestoreStatus,
+  type Replaced,
   type RestoredClaim,
 } from '../../../api/backups/resources.js';
 import { isNotFound } from '../../../api/errors.js';
+import { counted } from '../../../api/problems/text.js';
 import { storageClassOf } from '../../../api/quota/usage.js';
 import { NODES, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS, STORAGECLASSES } from '../../../api/resource.js';
 import { ANNOTATION, isFullyBound } from '../../../api/storage/claims.js';
@@ -28,10 +31,11 @@ import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import type { Controller, ReconcileResult } from '../../../client/controller.js';
 import type { Informer } from '../../../client/informer.js';
-import { chooseBackup } from './backup-choice.js';
+import { chooseBackup, problemsOf } from './backup-choice.js';
 import { holdsVolumes, planRestoredClaim } from './claim-plan.js';
 import { objectController, type BackupControllerDeps } from './object-controller.js';
 import { find, ObjectRestore } from './object-restore.js';
+import { planReplacement, Replacement } from './replacement.js';
 import { writeStatus } from './status.js';
 
 const LOOK_MS = 1_000;
@@ -71,11 +75,13 @@ export function restoreController(deps: BackupControllerDeps, informer: Informer
     };
     progress.set(restore.metadata.uid, state);
     try {
+      const replaced = phase === 'RestoringObjects' && !restore.status?.objectsSince && restore.status?.replaced;
       if (phase === undefined) await choose(deps, restore, signal);
+      else if (replaced) await makeRoom(deps, restore, replaced, signal);
       else if (phase === 'RestoringObjects') await restoreObjects(deps, restore, signal);
       else if (phase === 'WaitingForNodes') await awaitNodes(deps, restore);
       else await restoreVolumes(deps, restore, state, signal);
-      return { requeueAfterMs: phase === undefined || phase === 'RestoringObjects' ? 0 : LOOK_MS };
+      return { requeueAfterMs: phase === undefined || (phase === 'RestoringObjects' && !replaced) ? 0 : LOOK_MS };
     } catch (error) {
       if (signal.aborted) return;
       events.event(restore, 'Warning', 'RestoreFailed', errorText(error));
@@ -104,15 +110,41 @@ async function choose(deps: BackupControllerDeps, restore: Stored<BackupRestore>
   const { namespace, claim, toNamespace = namespace, toClaim = claim } = spec;
   if (namespace === undefined)
     throw new BackupError('spec.namespace is required: `skein restore` restores a whole cluster');
-  if (toClaim !== undefined && (await find(client, PERSISTENTVOLUMECLAIMS, toNamespace, toClaim)))
-    throw new BackupError(`the claim ${toNamespace}/${toClaim} exists: delete it first, or restore under another name`);
-  const { id, passedOver } = await chooseBackup(await actions.open(spec.target, signal), actions.clusterId, spec);
-  await update(deps, restore, {
-    phase: 'RestoringObjects',
-    backup: id,
-    message: restoringText(id),
-    warnings: passedOver,
-  });
+  const replaces = restore.metadata.annotations?.[BACKUP_ANNOTATION.replace] === 'true';
+  if (replaces && (toNamespace !== namespace || toClaim !== claim))
+    throw new BackupError('a restore that replaces data cannot give it another name');
+  if (!replaces && toClaim !== undefined && (await find(client, PERSISTENTVOLUMECLAIMS, toNamespace, toClaim)))
+    throw new BackupError(`the claim ${toNamespace}/${toClaim} exists: add --replace, or restore under another name`);
+  const target = await actions.open(spec.target, signal);
+  const { id, passedOver, manifest } = await chooseBackup(target, actions.clusterId, spec);
+  const status = { phase: 'RestoringObjects', backup: id, message: restoringText(id), warnings: passedOver } as const;
+  if (!replaces) return update(deps, restore, status);
+  // Only the user can weigh older data against doubtful data.
+  const doubts = [...passedOver, ...problemsOf(manifest, spec).map(restoreWarning)];
+  if (spec.backup === undefined && doubts.length > 0) {
+    const message = `nothing was replaced, because the newest backup has a problem: name one with --backup, such as ${id}`;
+    return fail(deps, restore, message, { warnings: doubts.slice(0, MAX_WARNINGS) });
+  }
+  const { replaced, warnings } = await planReplacement(client, restore, manifest);
+  await update(deps, restore, { ...status, replaced, warnings: warnings.slice(0, MAX_WARNINGS) });
+}
+
+async function makeRoom(
+  deps: BackupControllerDeps,
+  restore: Stored<BackupRestore>,
+  replaced: Replaced,
+  signal: AbortSignal,
+): Promise<void> {
+  const { client, clock, actions } = deps;
+  const replacement = new Replacement(client, restore, replaced);
+  try {
+    const message = await replacement.clear(() => actions.open(restore.spec.target, signal));
+    await update(deps, restore, message === undefined ? { objectsSince: rfc3339(clock.nowMs()) } : { message });
+  } catch (error) {
+    if (!hasBackupCode(error, 'ERR_PATH_REFUSED')) throw error;
+    await replacement.startWorkloads();
+    await fail(deps, restore, errorText(error));
+  }
 }
 
 async function restoreObjects(
@@ -128,15 +160,23 @@ async function restoreObjects(
   work.warnings.push(...(restore.status?.warnings ?? []));
   for (const backup of candidates(backups, restore.status?.backup).slice(0, 1)) await work.run(backup);
   const { claims, warnings, created } = work;
+  const { replaced } = restore.status ?? {};
+  // Their pods wait until the new claims have their data.
+  if (replaced) await new Replacement(client, restore, replaced).startWorkloads();
+  const restoredPaths = replaced?.loaded.length ?? work.filledPaths;
   const more = warnings.length > MAX_WARNINGS ? [`and ${warnings.length - MAX_WARNINGS} more`] : [];
   const phase = (restore.spec.minNodes ?? 0) > 1 ? 'WaitingForNodes' : 'RestoringVolumes';
-  const status = { claims, warnings: [...warnings.slice(0, MAX_WARNINGS), ...more] };
-  const hasWork = restore.spec.claim === undefined ? created + claims.length > 0 : claims.length > 0;
+  const status = {
+    claims,
+    warnings: [...warnings.slice(0, MAX_WARNINGS), ...more],
+    ...(restoredPaths > 0 && { restoredPaths }),
+  };
+  const hasWork = restore.spec.claim === undefined ? created + claims.length + restoredPaths > 0 : claims.length > 0;
   if (hasWork) return update(deps, restore, { ...status, phase });
   await fail(
     deps,
     restore,
-    'nothing was restored: objects that exist are left as they are, so delete them first, or restore under another name',
+    'nothing was restored: objects that exist are left as they are, so replace their data with --replace, or restore under another name',
     status,
   );
 }
@@ -197,7 +237,8 @@ async function restoreVolumes(
     const why = step.type === 'wait' ? step.why : failure && `${failure.why} (retrying)`;
     waiting.push(why === undefined ? '' : `; claim ${wanted.namespace}/${wanted.name}: ${why}`);
   }
-  const message = `${state.bound.size} of ${claims.length} volumes are restored${waiting.filter(Boolean).slice(0, 3).join('')}`;
+  const paths = restore.status?.restoredPaths ? `${counted(restore.status.restoredPaths, 'path')} and ` : '';
+  const message = `${paths}${state.bound.size} of ${claims.length} volumes are restored${waiting.filter(Boolean).slice(0, 3).join('')}`;
   if (waiting.length === 0) return finish(deps, restore, state, message);
   await update(deps, restore, { message });
   // A claim that has not failed yet is loaded first; then all claims are checked again.

@@ -14,6 +14,8 @@ import {
   type BackupScheduleStatus,
   type Run,
 } from '../../../api/backups/resources.js';
+import { unacceptedBy } from '../../../api/backups/summary.js';
+import { counted, oneLine } from '../../../api/problems/text.js';
 import { rfc3339 } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix } from '../../../base/random.js';
@@ -29,6 +31,7 @@ import { writeStatus } from './status.js';
 
 /** The check interval, which also bounds how late a clock jump is noticed. */
 const LOOK_MS = 60_000;
+const MAX_UNSAVED = 200;
 const BUSY_MS = 1_000;
 /** The longest wait for a majority that has just returned to count. */
 const SETTLE_MS = 10_000;
@@ -118,13 +121,16 @@ export function scheduleController(deps: BackupControllerDeps, informer: Informe
   });
 }
 
-function outcomeOf({ id, problems, volumes, images }: Manifest, { startTime }: Run): Outcome {
+function outcomeOf(manifest: Manifest, schedule: BackupSchedule, { startTime }: Run): Outcome {
+  const { id, problems, volumes, paths = [], images, unsaved: all = [] } = manifest;
+  const listed = [...new Set([...unacceptedBy(schedule, all), ...all])].slice(0, MAX_UNSAVED);
+  const unsaved = listed.length > 0 ? listed.map((one) => ({ ...one, what: oneLine(one.what, 300) })) : undefined;
   const failure = failureIn(problems);
-  if (failure !== undefined) return { result: 'Incomplete', message: failure };
-  const saved = `saved the objects${images ? ', the images' : ''} and ${volumes.length} volume${volumes.length === 1 ? '' : 's'}`;
+  if (failure !== undefined) return { result: 'Incomplete', message: failure, status: { unsaved } };
+  const saved = `saved the objects${images ? ', the images' : ''}${paths.length > 0 ? `, ${counted(paths.length, 'path')}` : ''} and ${counted(volumes.length, 'volume')}`;
   return {
     result: 'Succeeded',
-    status: { lastGoodBackup: id, lastGoodTime: startTime },
+    status: { lastGoodBackup: id, lastGoodTime: startTime, unsaved },
     ...withWarnings(saved, problems),
   };
 }
@@ -164,7 +170,7 @@ async function backUp(
   const name = { id: run.backup ?? '', cluster: actions.clusterId, schedule: metadata.name };
   const outcome = await new BackupRun({ ...deps, target, signal }, name)
     .run(spec.withCA === true)
-    .then((manifest) => outcomeOf(manifest, run), failed);
+    .then((manifest) => outcomeOf(manifest, schedule, run), failed);
   // The backup is valid regardless of the pruning, which may take hours.
   if (outcome.status) await update(deps, schedule, outcome.status);
   return { ...outcome, status: await cleanUp(deps, schedule, target, name.id, outcome.result) };

@@ -1,6 +1,6 @@
 /** A volume's files from and to the node that has it. The node sees only its own volume, and nothing of the target. */
 import { Readable } from 'node:stream';
-import { BackupError } from '../../../api/backups/resources.js';
+import { BackupError, type SavedPath } from '../../../api/backups/resources.js';
 import { NodeCallError, type NodeCalls } from '../../../client/node-calls/calls.js';
 import type { Bytes } from '../../../platform/host/piped-command.js';
 import { MAX_BYTES, notesIn, TRIAL } from '../../../node/volumes/archives/protocol.js';
@@ -14,6 +14,41 @@ function asBackupError(error: unknown): never {
   throw new BackupError(error.message, error.code === 'ERR_POOL_FULL' ? 'ERR_NO_ROOM' : 'ERR_BACKUP');
 }
 
+function asPathError(error: unknown): never {
+  if (!(error instanceof NodeCallError)) throw error;
+  if (error.code === 'ERR_UNSUPPORTED') throw new BackupError('its node must be upgraded first', 'ERR_PATH_REFUSED');
+  const isFinal = error.code === 'ERR_VOLUME_REFUSED' || error.code === 'ERR_UNUSABLE_ARCHIVE';
+  throw new BackupError(error.message, isFinal ? 'ERR_PATH_REFUSED' : 'ERR_BACKUP');
+}
+
+export async function withPathArchive<T>(
+  calls: NodeCalls,
+  { node, path }: Pick<SavedPath, 'node' | 'path'>,
+  signal: AbortSignal,
+  use: (content: Bytes) => Promise<T>,
+): Promise<T> {
+  const { content } = await calls.call(node, 'archives.savePath', { path }, { signal }).catch(asPathError);
+  try {
+    return await use(checkedArchive(content));
+  } finally {
+    content.destroy();
+  }
+}
+
+/** Resolves with the node's notes when all files are on its disk. */
+export async function sendPathArchive(
+  calls: NodeCalls,
+  { node, path, bytes }: SavedPath,
+  replace: boolean,
+  signal: AbortSignal,
+  content: Bytes,
+): Promise<string[]> {
+  const options = { data: Readable.from(content, { objectMode: false }), signal };
+  const parameters = { path, replace, archiveBytes: bytes };
+  const notes = await calls.call(node, 'archives.loadPath', parameters, options).catch(asPathError);
+  return notes.slice(0, 2).map((note) => note.slice(0, MAX_NOTES_LENGTH));
+}
+
 export interface VolumePlace {
   readonly node: string;
   readonly volume: string;
@@ -25,10 +60,7 @@ export interface ArchiveSource extends VolumePlace {
   readonly orOutdated?: boolean | undefined;
 }
 
-/**
- * The archive is of one instant where the volume is on btrfs. It fails when it grows beyond `maxBytes`, or if a restore
- * would refuse it.
- */
+/** The archive fails when it grows beyond `maxBytes`, or if a restore would refuse it. */
 export async function withArchive<T>(
   calls: NodeCalls,
   { node, volume, maxBytes = Infinity, orOutdated = false }: ArchiveSource,

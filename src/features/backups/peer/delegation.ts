@@ -4,13 +4,14 @@
  *
  * The request names a schedule and not a target, so a caller can send neither a volume nor credentials anywhere else.
  */
+import { noteFrom } from '../../../api/backups/archive-note.js';
 import { isPart, timeOfBackup, type BackupName } from '../../../api/backups/catalog.js';
 import {
   BackupError,
   BACKUPSCHEDULES,
   hasBackupCode,
   type BackupTarget,
-  type Part,
+  type NotedPart,
 } from '../../../api/backups/resources.js';
 import { dns1123Label, dns1123Subdomain } from '../../../api/names.js';
 import { errorText } from '../../../base/log.js';
@@ -35,14 +36,15 @@ export async function delegate(
   calls: NodeCalls,
   { name, job }: Delegated,
   signal: AbortSignal,
-): Promise<Part | undefined> {
+): Promise<NotedPart | undefined> {
   const { namespace, claim, volume, orOutdated } = job;
   const parameters = { id: name.id, schedule: name.schedule, namespace, claim, volume, orOutdated };
   try {
     const { part, error, unable } = await calls.call(job.node, 'backups.save', parameters, { signal });
     if (unable === true) return undefined;
     if (!isPart(part)) throw new BackupError(String(error));
-    return { snapshot: part.snapshot, file: part.file, bytes: part.bytes, sha256: part.sha256 };
+    const { snapshot, file, bytes, sha256, note } = part as NotedPart;
+    return { snapshot, file, bytes, sha256, note: noteFrom(note) };
   } catch (error) {
     if (error instanceof NodeCallError) return undefined;
     throw error;
@@ -52,7 +54,7 @@ export async function delegate(
 export interface DelegateDeps {
   readonly client: Client;
   readonly cluster: string;
-  save(work: Delegated, signal: AbortSignal): Promise<Part>;
+  save(work: Delegated, signal: AbortSignal): Promise<NotedPart>;
 }
 
 export const delegationHandlers = (deps: DelegateDeps): NodeHandlers => ({

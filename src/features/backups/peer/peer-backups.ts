@@ -3,8 +3,9 @@
  * worker learns nothing of the target.
  */
 import { join, resolve } from 'node:path';
+import { NoteReader } from '../../../api/backups/archive-note.js';
 import { IMAGES_FILE, STORE_FILE, volumeFile, type BackupName } from '../../../api/backups/catalog.js';
-import { BACKUP_NAMESPACE, type BackupTarget, type Part } from '../../../api/backups/resources.js';
+import { BACKUP_NAMESPACE, type BackupTarget, type NotedPart, type Part } from '../../../api/backups/resources.js';
 import { credentialsIn } from '../../../api/backups/target.js';
 import { KUBELET_LABEL } from '../../../api/skein/node-kinds.js';
 import { NODES, SECRETS } from '../../../api/resource.js';
@@ -14,11 +15,17 @@ import type { Client } from '../../../client/client.js';
 import type { BackupActions, OpenTarget, VolumeJob } from '../controllers/actions.js';
 import type { Hook } from '../controllers/hooks.js';
 import type { Command } from '../../../platform/host/command.js';
-import type { PipedDeps } from '../../../platform/host/piped-command.js';
+import type { Bytes, PipedDeps } from '../../../platform/host/piped-command.js';
 import type { BlobStore } from '../../registry/blobs/blob-store.js';
 import type { SharedBlobs } from '../../registry/blobs/shared-blobs.js';
 import { packBlobs, unpackBlobs } from '../node/image-archive.js';
-import { sendArchive, withArchive, type ArchiveDestination } from '../node/node-archives.js';
+import {
+  sendArchive,
+  sendPathArchive,
+  withArchive,
+  withPathArchive,
+  type ArchiveDestination,
+} from '../node/node-archives.js';
 import { runInPod } from '../node/pod-command.js';
 import { Repository } from '../node/repository.js';
 import { checkRestic, Restic } from '../node/restic.js';
@@ -42,6 +49,12 @@ export interface PeerBackupsDeps {
 
 /** Headers and padding make an archive of many small files several times their size. */
 const maxArchiveBytes = (capacityBytes: number) => 4 * capacityBytes + 2 ** 30;
+
+async function saveNoted(repository: Repository, name: BackupName, file: string, content: Bytes): Promise<NotedPart> {
+  const reader = new NoteReader();
+  const part = await repository.savePart(name, file, reader.read(content));
+  return { ...part, note: reader.note() };
+}
 
 export class PeerBackups implements BackupActions {
   readonly clusterId: string;
@@ -91,6 +104,19 @@ export class PeerBackups implements BackupActions {
         const either = AbortSignal.any([signal, overdue]);
         return this.saveVolume(await this.repository(target, either, this.cache), { target, name, job }, either);
       },
+      savePath: async (name, path, overdue) => {
+        const either = AbortSignal.any([signal, overdue]);
+        const own = await this.repository(target, either, this.cache);
+        const file = volumeFile(path.namespace, path.claim);
+        return withPathArchive(deps.servers.calls, path, either, (content) => saveNoted(own, name, file, content));
+      },
+      loadPath: async (saved, replace) => {
+        let notes: string[] = [];
+        await repository.readPart(saved, async (content) => {
+          notes = await sendPathArchive(deps.servers.calls, saved, replace, signal, content);
+        });
+        return notes;
+      },
       saveImages: async (name, wanted) => {
         const { blobs } = await deps.registry();
         return repository.savePart(
@@ -126,7 +152,7 @@ export class PeerBackups implements BackupActions {
     return delegationHandlers({ ...this.deps, cluster: this.clusterId, save });
   }
 
-  private async saveOwnVolume({ target, name, job }: Delegated, signal: AbortSignal): Promise<Part> {
+  private async saveOwnVolume({ target, name, job }: Delegated, signal: AbortSignal): Promise<NotedPart> {
     return this.stream(
       await this.repository(target, signal, this.cache),
       name,
@@ -135,7 +161,7 @@ export class PeerBackups implements BackupActions {
     );
   }
 
-  private async saveVolume(repository: Repository, work: Delegated, signal: AbortSignal): Promise<Part> {
+  private async saveVolume(repository: Repository, work: Delegated, signal: AbortSignal): Promise<NotedPart> {
     const { name, job } = work;
     const isPeer = (await this.deps.client.get(NODES, '', job.node)).metadata.labels?.[KUBELET_LABEL] === undefined;
     if (!isPeer) return this.stream(repository, name, job, signal, maxArchiveBytes(job.capacityBytes));
@@ -149,10 +175,10 @@ export class PeerBackups implements BackupActions {
     job: VolumeJob,
     signal: AbortSignal,
     maxBytes?: number,
-  ): Promise<Part> {
+  ): Promise<NotedPart> {
     const file = volumeFile(job.namespace, job.claim);
     return withArchive(this.deps.servers.calls, { ...job, maxBytes }, signal, (content) =>
-      repository.savePart(name, file, content),
+      saveNoted(repository, name, file, content),
     );
   }
 

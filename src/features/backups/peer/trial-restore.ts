@@ -7,6 +7,7 @@ import { createReadStream } from 'node:fs';
 import { join } from 'node:path';
 import { STORE_FILE, type Manifest, type SavedVolume, type StoredBackup } from '../../../api/backups/catalog.js';
 import { isOf, objectsOf, type StoredObject } from '../../../api/backups/contents.js';
+import { claimBytesFor } from '../../../api/backups/host-paths.js';
 import { BackupError, hasBackupCode, type Part } from '../../../api/backups/resources.js';
 import { unboundClaim } from '../../../api/backups/restored-claims.js';
 import { keyOf } from '../../../api/object.js';
@@ -43,8 +44,10 @@ export async function tryRestore(deps: TrialDeps, backup: StoredBackup): Promise
   const { repository } = deps;
   const manifest = await repository.manifestOf(backup);
   const { records, shapes } = await tryStore(deps, backup, manifest);
-  const { volumes, images } = manifest;
-  const { unpacked, read, problems } = await tryVolumes(deps, volumes, shapes);
+  const { volumes, paths = [], images } = manifest;
+  for (const one of paths)
+    shapes.set(`${one.namespace}/${one.claim}`, { bytes: claimBytesFor(one), isDirectory: true });
+  const { unpacked, read, problems } = await tryVolumes(deps, [...volumes, ...paths], shapes);
   if (images) await repository.readPart(images, async (content) => void (await unpackBlobs(content, checkBlob)));
   const restored = `restored ${records} objects${images ? ', the images' : ''} and ${unpacked} volume${unpacked === 1 ? '' : 's'}`;
   return { message: restored + (read > 0 ? `; ${read} more were only read, for lack of disk space` : ''), problems };

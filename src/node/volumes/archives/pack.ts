@@ -19,20 +19,27 @@ export interface PackOptions {
   readonly hidden?: readonly string[];
   /** Leaves the access times of the files as they are, which only root and their owner may ask for. */
   readonly keepsAccessTimes?: boolean;
+  /** Only these entries are archived, directories without their contents. Latin-1 strings that begin with a dot. */
+  readonly only?: readonly string[] | undefined;
+  /** The caller ends the output. */
+  readonly keepsOpen?: boolean;
 }
 
 const contentsPattern = (path: string) => `./${path.replaceAll(/[\\*?[\]]/g, '\\$&')}/?*`;
 
-/** Ends `output` only if the archive is whole. */
-export async function pack(directory: string, output: Writable, options: PackOptions = {}): Promise<void> {
+/** Ends `output` only if the archive is whole. Resolves with whether tar saw a file change while it read it. */
+export async function pack(directory: string, output: Writable, options: PackOptions = {}): Promise<boolean> {
   const excluded = [`./${STAGING}`, ...(options.hidden ?? []).map(contentsPattern)].map((one) => `--exclude=${one}`);
   const reading = options.keepsAccessTimes ? ['--atime-preserve=system'] : [];
-  const scope = [...reading, '--one-file-system', `--directory=${directory}`, '--anchored', ...excluded, '.'];
+  const names = options.only ? ['--no-recursion', '--null', '--files-from=-'] : ['.'];
+  const scope = [...reading, '--one-file-system', `--directory=${directory}`, '--anchored', ...excluded, ...names];
   const child = spawn('tar', ['--create', '--file=-', ...EVERYTHING, ...STABLE, ...scope], {
-    stdio: ['ignore', 'pipe', 'pipe'],
+    stdio: 'pipe',
     // In another locale tar would convert file names, and TAR_OPTIONS could leave files out.
     env: { PATH: process.env['PATH'], LC_ALL: 'C' },
   });
+  // If tar stops reading, its exit code gives the reason.
+  child.stdin.on('error', () => undefined).end(options.only?.map((path) => `${path}\0`).join('') ?? '', 'latin1');
   let said = '';
   child.stderr.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-500)));
   const ended = new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve));
@@ -47,5 +54,6 @@ export async function pack(directory: string, output: Writable, options: PackOpt
   }
   const code = await ended;
   if (code !== 0 && code !== CHANGED) throw new Error(`tar ended with ${code}: ${said.trim()}`);
-  output.end();
+  if (!options.keepsOpen) output.end();
+  return code === CHANGED;
 }

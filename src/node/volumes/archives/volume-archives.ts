@@ -1,9 +1,9 @@
 /**
  * The `archives` methods: the files of a volume as a tar archive, out of this machine and into it, for backups.
  *
- * An archive is of one instant where the volume is on btrfs. Saving is refused when this machine has neither the volume
- * nor its final copy. Loading is refused when the volume has files already or is being loaded, or when this machine has
- * a copy of it.
+ * An archive is of one instant unless its note says otherwise. Saving is refused when this machine has neither the
+ * volume nor its final copy. Loading is refused when the volume has files already or is being loaded, or when this
+ * machine has a copy of it.
  */
 import { dirname, join } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
@@ -20,12 +20,14 @@ import type { NodeHandlers, ParametersOf } from '../../../client/node-calls/call
 import { NESTED_TEXT } from '../../../api/storage/claims.js';
 import { deferred } from '../../../base/deferred.js';
 import { Refusal } from './archive-error.js';
+import { DirectorySaver, INSTANT_VOLUME, type DirectorySaverDeps } from './directory-saver.js';
 import { expectedVolume, type ExpectedVolumeDeps } from './expected-volume.js';
+import { HostDirectories } from './host-directories.js';
 import { pack } from './pack.js';
 import { TRIAL, warningOf } from './protocol.js';
 import { refuseUnlessEmpty, SPARED_BY_LOAD, VolumeFiller } from './volume-filler.js';
 
-export interface VolumeArchivesDeps extends ExpectedVolumeDeps {
+export interface VolumeArchivesDeps extends ExpectedVolumeDeps, Pick<DirectorySaverDeps, 'clock' | 'whileFrozen'> {
   readonly command: Command;
   readonly log: Logger;
   readonly pool: MachinePool;
@@ -65,6 +67,9 @@ export function archiveHandlers(deps: VolumeArchivesDeps): NodeHandlers {
         : undefined,
       content: await archives.save(volume, orOutdated === 'true'),
     }),
+    'archives.savePath': async ({ path }) => ({ content: await archives.savePath(path) }),
+    'archives.loadPath': ({ path, replace, archiveBytes }, { data }) =>
+      archives.hostDirectories.load(path, replace, archiveBytes, data.iterator({ destroyOnReturn: false }) as Bytes),
     async 'archives.load'(parameters, { data }) {
       const notes = await archives.take(parameters, data.iterator({ destroyOnReturn: false }) as Bytes);
       return { warning: notes.length > 0 ? warningOf(notes) : undefined };
@@ -72,15 +77,19 @@ export function archiveHandlers(deps: VolumeArchivesDeps): NodeHandlers {
   };
 }
 
-/** Erases the scratch volume of a trial that was under way when the agent ended. */
+/** Erases the scratch volumes of a trial or a backup that was under way when the agent ended. */
 export function trialCleaner({ trash, log }: Pick<VolumeArchivesDeps, 'trash' | 'log'>): Service {
   let erasing = Promise.resolve();
   return {
     name: 'trial-cleaner',
     start() {
-      erasing = trash.eraseScratch(TRIAL_VOLUME).catch((error: unknown) => {
-        log.warn('failed to erase the volume of an interrupted trial restore', { error: errorText(error) });
-      });
+      erasing = Promise.all(
+        [TRIAL_VOLUME, INSTANT_VOLUME].map((volume) =>
+          trash.eraseScratch(volume).catch((error: unknown) => {
+            log.warn('failed to erase a scratch volume', { volume, error: errorText(error) });
+          }),
+        ),
+      ).then(() => undefined);
       return Promise.resolve();
     },
     stop: () => erasing,
@@ -91,12 +100,16 @@ type Load = ParametersOf<'archives.load'>;
 const bytesIn = (text: string | undefined) => (text === undefined ? undefined : Number(text));
 
 class VolumeArchives {
+  readonly hostDirectories: HostDirectories;
   private readonly loading = new Set<string>();
   private readonly trials = new KeyedMutex();
   private readonly filler: VolumeFiller;
+  private readonly directories: DirectorySaver;
 
   constructor(private readonly deps: VolumeArchivesDeps) {
     this.filler = new VolumeFiller(deps.command, deps.pool);
+    this.hostDirectories = new HostDirectories(deps, this.filler);
+    this.directories = new DirectorySaver(deps, this.filler);
   }
 
   /** Resolves with the notes on how the volume differs from the archive. */
@@ -118,9 +131,9 @@ class VolumeArchives {
   save(volume: string, orOutdated: boolean): Promise<Readable> {
     const begun = deferred<Readable>();
     const content = new PassThrough().on('error', () => undefined);
-    const send = (still: string) => {
+    const send = async (still: string) => {
       begun.resolve(content);
-      return pack(still, content);
+      await (still.startsWith(this.deps.pool.mount) ? pack(still, content) : this.directories.save(still, content));
     };
     this.withStill(volume, orOutdated, send).catch((error: unknown) => {
       this.deps.log.warn('failed to make the archive of a volume', { volume, error: errorText(error) });
@@ -128,6 +141,16 @@ class VolumeArchives {
       if (!content.writableEnded) content.destroy(error as Error);
     });
     return begun.promise;
+  }
+
+  async savePath(path: string): Promise<Readable> {
+    const directory = await this.hostDirectories.source(path);
+    const content = new PassThrough().on('error', () => undefined);
+    this.directories.save(directory, content).catch((error: unknown) => {
+      this.deps.log.warn('failed to make the archive of a path', { path, error: errorText(error) });
+      content.destroy(error as Error);
+    });
+    return content;
   }
 
   private async withStill(volume: string, orOutdated: boolean, use: (path: string) => Promise<void>): Promise<void> {

@@ -62,6 +62,8 @@ const textOf = (path: string) =>
     return '';
   });
 
+const newPlan = async () => new UnpackPlan(idsIn(await textOf('/etc/passwd'), await textOf('/etc/group')));
+
 /** What an interrupted load has left does not count. */
 export async function refuseUnlessEmpty(volume: string, path: string): Promise<void> {
   for await (const { name } of await opendir(path))
@@ -87,7 +89,7 @@ export class VolumeFiller {
     const path = await this.pool.find(name);
     if (path === undefined) throw new PoolError('ERR_POOL', `there is no volume ${name} on this machine`);
     const btrfs = path.startsWith(this.pool.mount) ? (await this.pool.btrfs()).pool : undefined;
-    const plan = new UnpackPlan(idsIn(await textOf('/etc/passwd'), await textOf('/etc/group')));
+    const plan = await newPlan();
     const notes: string[] = [];
     const { directory = path, keepsQuota = false } = filling;
     if (!keepsQuota) await btrfs?.limit(path, quotaWhileFilling(Math.max(bytes, archiveBytes)));
@@ -114,6 +116,16 @@ export class VolumeFiller {
     } finally {
       if (!keepsQuota) await btrfs?.limit(path, bytes);
     }
+  }
+
+  /**
+   * Unpacks into a directory that nobody else writes to, over what is there, and checks no free space. Resolves with
+   * the number of devices and attributes that were left out.
+   */
+  async unpackInto(directory: string, content: Bytes): Promise<number> {
+    const plan = await newPlan();
+    const omitted = await this.unpacker.run(directory, plan.steps(content));
+    return omitted + (await this.unpacker.run(directory, [plan.root])) + plan.devices;
   }
 
   /** What may still be written to the disk of the volume at `path`. */

@@ -42,6 +42,14 @@ export class Freezes {
     this.cgroups.set(key, await done.finally(() => this.active.delete(freeze)));
   }
 
+  /** Notes a freeze that may last for seconds. No command waits for it, because its containers are not known. */
+  async excuse(volume: string, work: () => Promise<void>): Promise<void> {
+    const [sinceMs, done] = [this.clock.monotonicMs(), work()];
+    const freeze = { volumes: [volume], sinceMs, affects: () => false, ended: Promise.allSettled([done]) };
+    this.active.add(freeze);
+    await done.finally(() => this.active.delete(freeze));
+  }
+
   async exec<T>(container: string, run: () => Promise<T>): Promise<T> {
     const waits = [...this.active].filter(({ affects }) => affects(container));
     if (waits.length > 0) await Promise.all(waits.map(({ ended }) => ended));

@@ -2,6 +2,7 @@
  * Assembles this node's components for volumes with copies on other machines. Each component is described in its own
  * file.
  */
+import { basename } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { Clock } from '../../../base/clock.js';
 import type { Command } from '../../../platform/host/command.js';
@@ -37,7 +38,7 @@ import { CopyTransport, type Receiver } from './transfer.js';
 import { volumeUses } from './volume-users.js';
 import { sizeOfCopy, type CopySizeDeps } from './worker-copies.js';
 import type { WriteLeases } from './write-leases.js';
-import { poolWriters } from '../../../platform/host/writers.js';
+import { directoryWriters, poolWriters } from '../../../platform/host/writers.js';
 import type { NodeCalls } from '../../../client/node-calls/calls.js';
 
 export interface ReplicatedVolumesDeps extends Pick<ReplicationDeps, 'leaveAlone'> {
@@ -77,6 +78,9 @@ export class ReplicatedVolumes implements Receiver {
   private readonly disk: PoolReplicaDisk;
   private readonly replica: LocalReplica;
   private readonly transport: CopyTransport;
+  /** By their subjects, the writers of the directories that are being frozen. */
+  private readonly directories = new Map<string, string>();
+  private directorySerial = 0;
   private opened: Promise<Snapshots> | undefined;
 
   constructor(
@@ -86,8 +90,8 @@ export class ReplicatedVolumes implements Receiver {
   ) {
     const { clock, pool } = deps;
     const isShared = (volume: string) => isDriversVolume(deps.volumes.get('', volume));
-    const writersOf = (volume: string) =>
-      isShared(volume) ? deps.sharedWriters(volume) : poolWriters(pool.mount, volume);
+    const writersOf = async (volume: string) =>
+      this.directories.get(volume) ?? (isShared(volume) ? deps.sharedWriters(volume) : poolWriters(pool.mount, volume));
     const subvolumeOf = async (volume: string) => {
       const path = isShared(volume) ? undefined : await pool.find(volume);
       return path?.startsWith(pool.mount) ? path : undefined;
@@ -132,6 +136,17 @@ export class ReplicatedVolumes implements Receiver {
       parts.map(({ volume }) => volume),
       () => this.guard.snapshotFrozen(parts),
     );
+
+  /** Runs `work` while the containers that mount a plain directory, or something inside it, are frozen. */
+  async whileDirectoryFrozen(directory: string, work: () => Promise<void>, limitMs: number): Promise<void> {
+    const subject = `directory.${++this.directorySerial}`;
+    this.directories.set(subject, await directoryWriters(directory));
+    try {
+      await this.freezes.excuse(basename(directory), () => this.guard.whileFrozen([subject], work, limitMs));
+    } finally {
+      this.directories.delete(subject);
+    }
+  }
 
   /** Whether the volume is read-only because this node may not write to it, and not because of its disk. */
   async isFenced(volume: string): Promise<boolean> {

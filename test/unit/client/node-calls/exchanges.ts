@@ -122,6 +122,17 @@ export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
     ...streams('tar'),
     result: { content: 'tar', warning: undefined },
   },
+  'archives.savePath': {
+    parameters: { path: '/srv/db' },
+    request: { line: 'POST /skein/v1/path-archives/save', body: '{"path":"/srv/db"}' },
+    ...streams('tar'),
+  },
+  'archives.loadPath': {
+    parameters: { path: '/srv/db', replace: true, archiveBytes: 3 },
+    data: 'tar',
+    request: framed('path-archives/load', '{"path":"/srv/db","replace":true,"archiveBytes":3}', 'tar'),
+    ...answers('["a note"]'),
+  },
   'archives.load': {
     parameters: { volume: '_trial', archiveBytes: '3', volumeBytes: '1024', isDirectory: 'false' },
     data: 'tar',

@@ -1,0 +1,101 @@
+/**
+ * The paths of machines that pods ask to have backed up. Only a pod can ask, and not a template: admission has let that
+ * pod write to the path, so a backup gives its namespace nothing that it could not reach. Pure.
+ */
+import { createHash } from 'node:crypto';
+import { posix } from 'node:path';
+import type { KubeObject } from '../object.js';
+import { PERSISTENTVOLUMECLAIMS } from '../resource.js';
+import type { PersistentVolumeClaim, Pod, PodSpec, PodTemplateSpec } from '../types/core-v1.js';
+import { BACKUP_ANNOTATION, type SavedPath } from './resources.js';
+import { unboundClaim } from './restored-claims.js';
+import { containersIn, hostPathOf, podOf, writtenVolumes } from './workloads.js';
+
+export interface HostPath {
+  readonly namespace: string;
+  readonly node: string;
+  readonly path: string;
+  /** The name under which it is restored as a claim. */
+  readonly claim: string;
+}
+
+export const isWithin = (path: string, directory: string): boolean => `${path}/`.startsWith(`${directory}/`);
+
+export function includedPathsOf({ metadata, spec }: PodTemplateSpec): string[] {
+  const names = metadata?.annotations?.[BACKUP_ANNOTATION.hostPaths]?.split(',').map((name) => name.trim());
+  return names ? writtenVolumes(spec).flatMap((one) => (names.includes(one.name) && hostPathOf(one)) || []) : [];
+}
+
+function claimNameOf(node: string, path: string): string {
+  const words =
+    posix
+      .basename(path)
+      .toLowerCase()
+      .slice(0, 30)
+      .match(/[a-z\d]+/g) ?? [];
+  return ['path', ...words, createHash('sha256').update(`${node}:${path}`).digest('hex').slice(0, 8)].join('-');
+}
+
+/** Each path once, and none that is inside another. `pods` are those of one namespace. */
+export function hostPathsOf(pods: readonly Pod[]): HostPath[] {
+  const all = new Map<string, HostPath>();
+  for (const pod of pods) {
+    const [{ namespace = '' }, node] = [pod.metadata, pod.spec?.nodeName];
+    if (!node || pod.status?.phase === 'Failed') continue;
+    for (const path of includedPathsOf(pod))
+      all.set(`${node}:${path}`, { namespace, node, path, claim: claimNameOf(node, path) });
+  }
+  const isInner = (node: string, path: string): boolean =>
+    path !== '/' && (all.has(`${node}:${posix.dirname(path)}`) || isInner(node, posix.dirname(path)));
+  return [...all.values()].filter(({ node, path }) => !isInner(node, path));
+}
+
+/** The node that gets a path back: the one whose pods have it now, because its machine may have been replaced. */
+export function homeOf({ node, path }: SavedPath, saved: readonly SavedPath[], pods: readonly Pod[]): string {
+  const [present, ...more] = hostPathsOf(pods).filter((one) => one.path === path);
+  return present && more.length === 0 && saved.filter((one) => one.path === path).length === 1 ? present.node : node;
+}
+
+/** Whether the pod mounts the path, something inside it, or a directory around it for writing. */
+export const usesPath = (spec: PodSpec | undefined, path: string): boolean =>
+  (spec?.volumes ?? []).some((one) => isWithin(hostPathOf(one) ?? '', path)) ||
+  writtenVolumes(spec).some((one) => one.hostPath && isWithin(path, hostPathOf(one) ?? ''));
+
+/** Room for the files, and for what a rehearsal adds to them. */
+export const claimBytesFor = ({ bytes }: SavedPath): number => Math.ceil((1.5 * bytes) / 2 ** 30) * 2 ** 30;
+
+/** The claim that gets the files of a saved path. */
+export function claimFor(saved: SavedPath, namespace: string, name: string, restore: string) {
+  const claim: PersistentVolumeClaim = {
+    apiVersion: 'v1',
+    kind: PERSISTENTVOLUMECLAIMS.kind,
+    metadata: { namespace, name },
+    spec: {
+      accessModes: ['ReadWriteOnce'],
+      storageClassName: 'skein-local',
+      resources: { requests: { storage: `${claimBytesFor(saved) / 2 ** 30}Gi` } },
+    },
+  };
+  const { status: _, ...object } = unboundClaim(claim, restore);
+  return { resource: PERSISTENTVOLUMECLAIMS, object, uid: '', owners: [], managers: [], volume: saved };
+}
+
+/** Returns the workload with claims in place of the saved paths. A path that several machines had is left. */
+export function withClaimsForPaths(kind: string, original: KubeObject, saved: readonly SavedPath[]): KubeObject {
+  if (saved.length === 0 || kind === 'apps/daemonsets' || !podOf(kind, original)) return original;
+  const object = structuredClone(original);
+  const spec = podOf(kind, object)?.spec;
+  for (const volume of spec?.volumes ?? []) {
+    const path = hostPathOf(volume) ?? '';
+    const [around, ...more] = saved.filter((one) => isWithin(path, one.path));
+    if (!around || more.length > 0) continue;
+    delete volume.hostPath;
+    volume.persistentVolumeClaim = { claimName: around.claim };
+    const inner = posix.relative(around.path, path);
+    for (const mount of containersIn(spec).flatMap(({ volumeMounts = [] }) => volumeMounts)) {
+      const key = mount.subPathExpr ? 'subPathExpr' : 'subPath';
+      if (mount.name === volume.name && inner !== '') mount[key] = posix.join(inner, mount[key] ?? '');
+    }
+  }
+  return object;
+}

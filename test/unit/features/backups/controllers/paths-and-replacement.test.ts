@@ -1,0 +1,255 @@
+import assert from 'node:assert/strict';
+import type { ArchiveNote } from '../../../../../src/api/backups/archive-note.js';
+import { backupsIn, manifestTags, type Manifest } from '../../../../../src/api/backups/catalog.js';
+import type { StoredObject } from '../../../../../src/api/backups/contents.js';
+import { BackupError, BACKUPRESTORES, BACKUPSCHEDULES } from '../../../../../src/api/backups/resources.js';
+import type { KubeObject } from '../../../../../src/api/object.js';
+import { unsavedProblems } from '../../../../../src/api/problems/data.js';
+import type { World } from '../../../../../src/api/problems/problem.js';
+import {
+  CONFIGMAPS,
+  CRONJOBS,
+  DEPLOYMENTS,
+  NAMESPACES,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+  STATEFULSETS,
+} from '../../../../../src/api/resource.js';
+import { ANNOTATION, COPIES, SKEIN_DRIVER } from '../../../../../src/api/storage/claims.js';
+import type { BackupActions, OpenTarget } from '../../../../../src/features/backups/controllers/actions.js';
+import { backupControllers } from '../../../../../src/features/backups/controllers/controllers.js';
+import type { Json } from '../../../../e2e/harness/api.js';
+import { harness, type Harness } from '../../../control/controllers/harness.js';
+
+const KINDS = [NAMESPACES, PERSISTENTVOLUMES, PERSISTENTVOLUMECLAIMS, PODS, STATEFULSETS, DEPLOYMENTS, CONFIGMAPS];
+const PLACE = { url: 's3:host/bucket', secretName: 's' };
+const INCLUDED = { 'backup.skein.dev/host-paths': 'v0, v1' };
+const OWNED = [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'db', uid: 'set', controller: true }];
+
+const mounting = (...sources: Json[]) => ({
+  volumes: sources.map((source, at) => ({ name: `v${at}`, ...source })),
+  containers: [{ name: 'c', volumeMounts: sources.map((_, at) => ({ name: `v${at}`, mountPath: `/v${at}` })) }],
+});
+const at = (path: string) => ({ hostPath: { path } });
+const CLAIM = { persistentVolumeClaim: { claimName: 'data' } };
+
+describe('backups of what is not on btrfs', () => {
+  let h: Harness;
+  let taken: { manifest: Manifest; objects: StoredObject[] }[];
+  let notes: ArchiveNote[];
+  let done: string[];
+  let pathFailure: Error | undefined;
+  const all = (kind: Json): Json[] => h.client.all(kind);
+  const schedule = () => all(BACKUPSCHEDULES)[0];
+
+  function open(): Promise<Partial<OpenTarget>> {
+    const objects = KINDS.flatMap((kind) => h.client.all<KubeObject>(kind).map((object) => ({ ...kind, object })));
+    const backupOf = (id: string) => taken.find(({ manifest }) => manifest.id === id) ?? assert.fail(id);
+    const part = (what: string) => {
+      done.push(what);
+      return Promise.resolve({ snapshot: '', file: '', bytes: 1, sha256: '', note: notes.shift() });
+    };
+    return Promise.resolve({
+      list: () => Promise.resolve(backupsIn(taken.map(({ manifest }) => ({ id: '', tags: manifestTags(manifest) })))),
+      removeStaleLocks: () => Promise.resolve(),
+      capture: () => Promise.resolve({ objects, commit: async (manifest) => void taken.push({ manifest, objects }) }),
+      saveVolume: (_, { claim }) => part(`save ${claim}`),
+      savePath: (_, { node, path }) => (pathFailure ? Promise.reject(pathFailure) : part(`save ${node}:${path}`)),
+      manifestOf: ({ id }) => Promise.resolve(backupOf(id).manifest),
+      objectsOf: ({ id }) => Promise.resolve(backupOf(id).objects),
+      loadPath: ({ node, path }, replace) =>
+        pathFailure
+          ? Promise.reject(pathFailure)
+          : part(`${replace ? 'replace' : 'fill'} ${node}:${path}`).then(() => []),
+    });
+  }
+
+  function seedClaim(name: string, driver = SKEIN_DRIVER, annotations = {}): void {
+    const metadata = { namespace: 'shop', name, annotations: { [ANNOTATION.bindCompleted]: 'yes', ...annotations } };
+    h.client.seed(PERSISTENTVOLUMECLAIMS, { metadata, spec: { volumeName: name } });
+    h.client.seed(PERSISTENTVOLUMES, {
+      metadata: { name, annotations: { [COPIES]: 'a' } },
+      spec: { claimRef: { namespace: 'shop', name }, capacity: { storage: '1' }, csi: { driver, volumeHandle: name } },
+    });
+  }
+
+  function seedDatabase(spec: Json, annotations = {}, nodeName = 'a'): void {
+    const template = { metadata: { annotations }, spec };
+    const persistentVolumeClaimRetentionPolicy = { whenScaled: 'Delete' };
+    const set = { replicas: 1, template, persistentVolumeClaimRetentionPolicy };
+    if (all(STATEFULSETS).length === 0)
+      h.client.seed(STATEFULSETS, { metadata: { namespace: 'shop', name: 'db' }, spec: set } as Json);
+    const metadata = { namespace: 'shop', name: 'db-0', annotations, ownerReferences: OWNED };
+    h.client.seed(PODS, { metadata, spec: { ...spec, nodeName } });
+  }
+  const endPod = () => h.client.delete(PODS, 'shop', 'db-0', { gracePeriodSeconds: 0 });
+
+  async function backUp(): Promise<Json> {
+    const annotations = { 'backup.skein.dev/run': String(taken.length) };
+    const spec = { schedule: '@every 100h', trialSchedule: 'never', retention: { last: 9 }, target: PLACE };
+    if (schedule()) await h.client.patch(BACKUPSCHEDULES, '', 'main', 'merge', { metadata: { annotations } });
+    else h.client.seed(BACKUPSCHEDULES, { metadata: { name: 'main', annotations }, spec });
+    await h.clock.advance(2_000);
+    return schedule().status.lastRun;
+  }
+
+  async function restore(spec: Json, replace = false): Promise<() => Json> {
+    const name = `r${all(BACKUPRESTORES).length}`;
+    const metadata = { name, annotations: { 'backup.skein.dev/replace': String(replace) } };
+    h.client.seed(BACKUPRESTORES, { metadata, spec: { target: PLACE, namespace: 'shop', ...spec } });
+    await h.clock.advance(5_000);
+    return () => all(BACKUPRESTORES).find((one) => one.metadata.name === name).status;
+  }
+
+  beforeEach(async () => {
+    [h, taken, notes, done, pathFailure] = [harness(), [], [], [], undefined];
+    h.client.seed(NAMESPACES, { metadata: { name: 'shop' } });
+    for (const name of ['a', 'b'])
+      h.client.seed(NODES, { metadata: { name }, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
+    await h.run(backupControllers(h, { clusterId: 'own', hasMajority: () => true, open } as unknown as BackupActions));
+  });
+  afterEach(() => h.stop());
+
+  it('read a directory again that was taken for quiet, and warn if it was not saved at one instant', async () => {
+    seedClaim('data');
+    const [quiet, busy] = [false, true].map((wasBusy) => ({ wasBusy, hasMounts: false }));
+    notes = [{ ...quiet, torn: 'quiet' }, busy] as ArchiveNote[];
+    assert.deepEqual([(await backUp()).warnings, done], [undefined, ['save data', 'save data']]);
+    notes = [{ ...busy, torn: 'no room' }] as ArchiveNote[];
+    assert.match((await backUp()).message, /claim shop\/data: its files changed while they were saved.*\(no room\)/);
+  });
+
+  it('list the writable data that they do not hold, which is a problem until it is accepted', async () => {
+    seedClaim('nas', 'nfs.example');
+    seedClaim('cache', SKEIN_DRIVER, { 'backup.skein.dev/skip': 'true' });
+    const nfs = { nfs: { server: 'nas', path: '/x' } };
+    seedDatabase(
+      mounting(at('/srv/db'), at('/srv/db/wal'), at('/srv/files'), nfs, at('/run/x'), { emptyDir: {} }),
+      INCLUDED,
+    );
+    await backUp();
+    assert.deepEqual(done, ['save a:/srv/db']);
+    const unsaved = ['the NFS export nas:/x', 'the claim cache', 'the claim nas', 'the path /srv/files'];
+    assert.deepEqual(
+      taken[0]?.manifest.unsaved?.map(({ what }) => what),
+      unsaved,
+    );
+    const causes = () => unsavedProblems({ list: all } as unknown as World).map(({ cause }) => cause);
+    const accept = (...items: string[]) =>
+      h.client.patch(BACKUPSCHEDULES, '', 'main', 'merge', {
+        metadata: { annotations: { 'backup.skein.dev/accepted': items.map((one) => `${one} of shop`).join('\n') } },
+      });
+    await accept('the NFS export nas:/x');
+    assert.deepEqual(causes(), ['Its backups do not hold the claim nas of shop, the path /srv/files of shop.']);
+    await accept(...unsaved);
+    assert.deepEqual(causes(), []);
+  });
+
+  it('read no path for a template alone, and say so', async () => {
+    seedDatabase(mounting(at('/srv/db')), INCLUDED);
+    await endPod();
+    assert.match((await backUp()).message, /path \/srv\/db of shop: it was not saved, because no pod/);
+    assert.deepEqual(done, []);
+  });
+
+  it('are incomplete if the node of a path fails, and have a warning if it refuses', async () => {
+    seedDatabase(mounting(at('/srv/db')), INCLUDED);
+    pathFailure = new BackupError('it is not a directory', 'ERR_PATH_REFUSED');
+    assert.equal((await backUp()).warnings, 1);
+    pathFailure = new Error('node a does not answer');
+    assert.equal((await backUp()).result, 'Incomplete');
+  });
+
+  it('give a copy claims in place of the paths, and load no path for it', async () => {
+    seedDatabase(mounting(at('/srv/db'), at('/srv/db/wal')), INCLUDED);
+    await backUp();
+    const status = await restore({ toNamespace: 'copy' });
+    const [{ name }] = status().claims;
+    const { replicas, template } = all(STATEFULSETS).find(({ metadata }) => metadata.namespace === 'copy').spec;
+    assert.deepEqual([replicas, done], [1, ['save a:/srv/db']]);
+    assert.deepEqual(
+      template.spec.volumes,
+      ['v0', 'v1'].map((one) => ({ name: one, persistentVolumeClaim: { claimName: name } })),
+    );
+    assert.deepEqual(
+      template.spec.containers[0].volumeMounts.map(({ subPath }: Json) => subPath),
+      [undefined, 'wal'],
+    );
+  });
+
+  it('fill a path in a plain restore only while no pod uses it', async () => {
+    seedDatabase(mounting(at('/srv/db')), INCLUDED);
+    await backUp();
+    assert.match((await restore({}))().warnings.join(), /was not restored: a pod uses it/);
+    await endPod();
+    assert.equal((await restore({}))().message, '1 path and 0 of 0 volumes are restored');
+    assert.deepEqual(done.slice(1), ['fill a:/srv/db']);
+  });
+
+  describe('with --replace', () => {
+    const specs = () => [STATEFULSETS, DEPLOYMENTS, CRONJOBS].map((kind) => all(kind)[0].spec);
+    const uids = () => all(PERSISTENTVOLUMECLAIMS).map(({ metadata }) => metadata.uid);
+    beforeEach(async () => {
+      seedClaim('data');
+      seedDatabase(mounting(at('/srv/db'), CLAIM), INCLUDED);
+      const metadata = { namespace: 'shop', name: 'other' };
+      h.client.seed(DEPLOYMENTS, { metadata, spec: { replicas: 2, template: { spec: mounting() } } } as Json);
+      h.client.seed(CRONJOBS, { metadata, spec: { suspend: false } } as Json);
+      h.client.seed(CONFIGMAPS, { metadata });
+      await backUp();
+      await h.client.delete(CONFIGMAPS, 'shop', 'other');
+      done = [];
+    });
+
+    it('touch the data only when the pods are gone, restore nothing else, and start what they stopped', async () => {
+      seedClaim('newer');
+      await endPod();
+      seedDatabase(mounting(at('/srv/db'), CLAIM), INCLUDED, 'b');
+      const [before, [old, newer]] = [specs(), uids()];
+      const status = await restore({}, true);
+      assert.deepEqual([status().message, done, uids()], ['waiting for pods to stop: db-0', [], [old, newer]]);
+      const [set, deployment, cron] = specs();
+      const policy = set.persistentVolumeClaimRetentionPolicy.whenScaled;
+      assert.deepEqual([set.replicas, policy, deployment.replicas, cron.suspend], [0, 'Retain', 0, true]);
+      assert.match((await restore({}, true))().message, /^the restore r0 is not finished/);
+      await endPod();
+      await h.clock.advance(5_000);
+      assert.deepEqual([done, specs(), all(CONFIGMAPS)], [['replace b:/srv/db'], before, []]);
+      assert.deepEqual(new Set(uids()), new Set([newer, status().claims[0].uid]));
+      assert.notEqual(status().claims[0].uid, old);
+      assert.deepEqual(status().warnings, ['claim newer is left as it is: the backup does not have its data']);
+    });
+
+    it('stop only the users of one claim', async () => {
+      await restore({ claim: 'data' }, true);
+      assert.deepEqual(
+        specs().map(({ replicas, suspend }) => replicas ?? suspend),
+        [0, 2, false],
+      );
+    });
+
+    it('start the workloads again, and keep the claims, if a path is refused', async () => {
+      const before = [specs(), uids()];
+      pathFailure = new BackupError('no room', 'ERR_PATH_REFUSED');
+      await endPod();
+      const { phase, message } = (await restore({}, true))();
+      assert.deepEqual([phase, specs(), uids()], ['Failed', ...before]);
+      assert.match(message, /^path \/srv\/db on a was not replaced: no room/);
+    });
+
+    it('change nothing if the newest backup has a problem, or a pod without a workload uses the data', async () => {
+      const before = [specs(), uids()];
+      h.client.seed(PODS, { metadata: { namespace: 'shop', name: 'shell' }, spec: mounting(CLAIM) });
+      assert.match((await restore({}, true))().message, /delete shell first$/);
+      notes = [{ wasBusy: true, torn: 'no room', hasMounts: false }];
+      await backUp();
+      assert.match(
+        (await restore({}, true))().message,
+        /^nothing was replaced, because the newest backup has a problem/,
+      );
+      assert.deepEqual([specs(), uids()], before);
+    });
+  });
+});
