@@ -253,7 +253,7 @@ export const agentConfigSchema = z.strictObject({
     .min(0, 'must be 0 or more')
     .default(0)
     .describe(
-      'Size of the btrfs image file for volumes when the data directory is not on btrfs, in GiB; 0: half of the free space when the first volume is created',
+      'Size to which the btrfs image file for volumes may grow when the data directory is not on btrfs, in GiB; 0: as far as the disk has room. Lowering it does not affect an existing file',
     ),
   volumeTrashDays: integer
     .min(0, 'must be 0 or more')
@@ -270,7 +270,7 @@ export const agentConfigSchema = z.strictObject({
     .regex(/^\/dev\/[^\s:,]+$/, 'must be a device, such as /dev/sdb')
     .optional()
     .describe(
-      'Block device for volumes instead of that file. An empty device is formatted; one that holds anything but btrfs is not touched',
+      'Block device for volumes instead of that file. An empty device is formatted, and an existing file moves to it; one that holds anything but btrfs is not touched',
     ),
   kubeletDir: z
     .string()

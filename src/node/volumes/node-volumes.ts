@@ -21,6 +21,7 @@ import { hostPath } from './mounts/host-path.js';
 import type { Importer } from './imports/importer.js';
 import { localProvisioner } from './local/provisioner.js';
 import { objectSource } from './mounts/object-source.js';
+import { FileKeeper } from './pool/file-keeper.js';
 import { MachinePool } from './pool/machine-pool.js';
 import { PoolRecovery } from './pool/recovery.js';
 import { PoolScrubDisk } from './pool/scrub-disk.js';
@@ -150,6 +151,7 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
       trialCleaner(known),
       keeper,
       recovery,
+      new FileKeeper(known, nodeName),
       nfs,
       ...replicated.services,
       drivers,

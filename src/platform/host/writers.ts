@@ -13,7 +13,6 @@ interface MountLine {
   /** The directory of the device that is shown. */
   readonly root: string;
   readonly point: string;
-  readonly source: string;
 }
 
 /** Read without the thread pool, which a slow disk can occupy: a deadline must not wait for that. */
@@ -27,7 +26,6 @@ function ownMounts(): MountLine[] {
       device: words[2] ?? '',
       root: words[3] ?? '',
       point: words[4] ?? '',
-      source: words[words.indexOf('-') + 2] ?? '',
     }));
 }
 
@@ -39,8 +37,9 @@ export async function poolWriters(mount: string, volume: string): Promise<string
   const on = ({ point }: MountLine) => point === '/' || mount === point || mount.startsWith(`${point}/`);
   const candidates = ownMounts().filter(on);
   const longest = Math.max(...candidates.map(({ point }) => point.length));
-  const source = candidates.findLast(({ point }) => point.length === longest)?.source ?? '';
-  return `/volumes/${escaped(volume)}[/ ].* - btrfs ${escaped(source)} `;
+  // The number stays when the btrfs moves to another disk, and the name of its source does not.
+  const device = candidates.findLast(({ point }) => point.length === longest)?.device ?? '';
+  return ` ${device} .*/volumes/${escaped(volume)}[/ ].* - btrfs `;
 }
 
 /**

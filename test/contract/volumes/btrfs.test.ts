@@ -385,17 +385,17 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
   });
 
   it('give room that files had back to the disk, when it is much', async () => {
-    const { directory, pool } = await machine();
-    await pool.create('data', 200 * MIB);
-    const path = (await pool.find('data')) ?? '';
+    const { directory, pool } = await machine(2_048 * MIB);
+    await pool.create('data', 20 * MIB);
     const occupied = async () => (await stat(join(directory, 'volumes/pool.img'))).blocks * 512;
-    execFileSync('dd', ['if=/dev/zero', `of=${path}/large`, 'bs=1M', 'count=120', 'oflag=direct', 'status=none']);
+    await pool.makeRoom(800 * MIB);
+    execFileSync('fallocate', ['-l', '800M', join(pool.mount, 'large')]);
     await pool.trim();
-    assert.ok((await occupied()) > 120 * MIB);
-    await rm(join(path, 'large'));
+    assert.ok((await occupied()) > 800 * MIB);
+    await rm(join(pool.mount, 'large'));
     execFileSync('btrfs', ['filesystem', 'sync', pool.mount]);
     await pool.trim();
-    assert.ok((await occupied()) < 60 * MIB, String(await occupied()));
+    assert.ok((await occupied()) < 400 * MIB, String(await occupied()));
   });
 
   it('are on a disk that is there for them, if it was empty or has a btrfs', async () => {

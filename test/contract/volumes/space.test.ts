@@ -78,6 +78,7 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     const { reservedBytes = NaN, freeBytes } = await pool.room('btrfs');
     assert.equal(Math.round(reservedBytes / MIB), 12);
     await pool.checkReserve();
+    await pool.makeRoom(freeBytes);
     execFileSync('fallocate', ['-l', String(freeBytes - 10 * MIB), join(pool.mount, 'ballast')]);
     await adjusted();
     await assert.rejects(pool.checkReserve(), { code: 'ERR_POOL_FULL' });

@@ -17,6 +17,7 @@ import { WriterGuard } from '../../../src/platform/host/writer-guard.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash, type Disposal } from '../../../src/node/volumes/trash/trash.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
+import { mountSparsePool } from '../../support/sparse-pool.js';
 
 const MIB = 2 ** 20;
 const DELETED: Disposal = { cause: 'deleted', reason: 'ClaimDeleted', claim: { namespace: 'ns', name: 'data' } };
@@ -30,6 +31,7 @@ const run = (program: string, ...args: string[]) => execFileSync(program, args, 
   let directory: string;
   let clock: ManualClock;
   let pool: MachinePool;
+  let removeLoop: (() => Promise<void>) | undefined;
 
   const newTrash = () => new Trash({ ...deps, clock, disk: new PoolTrashDisk(systemCommand, pool) });
   async function volumeWith(name: string, content: string | Buffer, isDirectory = false): Promise<string> {
@@ -48,6 +50,8 @@ const run = (program: string, ...args: string[]) => execFileSync(program, args, 
   afterEach(async () => {
     for (const child of children.splice(0)) if (child.kill('SIGKILL')) await once(child, 'exit');
     await unmountBelow(directory);
+    await removeLoop?.();
+    removeLoop = undefined;
     await rm(directory, { recursive: true, force: true });
   });
 
@@ -135,12 +139,13 @@ const run = (program: string, ...args: string[]) => execFileSync(program, args, 
     return child;
   }
 
-  it('is writable again, with what was synced, once the full disk below it has room', async () => {
+  it('is writable again, with what was synced, once the full disk below its sparse file has room', async () => {
     const [image, root] = [join(directory, 'disk.img'), join(directory, 'disk')];
     run('truncate', '--size', '300M', image);
     run('mkfs.ext4', '-q', '-m', '0', image);
     await mkdir(root);
     run('mount', '-o', 'loop', image, root);
+    removeLoop = await mountSparsePool(root, 1024 * MIB);
     pool = new MachinePool(deps, { root, fileBytes: 1024 * MIB });
     const path = await volumeWith('data', 'synced');
     const subPath = join(directory, 'sub-path');

@@ -88,7 +88,7 @@ export class CopyStore implements CopyOperations {
   private readonly renames: Renames;
 
   constructor(private readonly deps: CopyStoreDeps) {
-    this.subvolumes = new Subvolumes(deps.command, deps.pool.mount);
+    this.subvolumes = new Subvolumes(deps.command, deps.pool.mount, deps.pool);
     this.renames = new Renames(deps.pool.mount, 'linked-renames');
   }
 

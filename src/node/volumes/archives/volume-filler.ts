@@ -130,7 +130,9 @@ export class VolumeFiller {
 
   /** What may still be written to the disk of the volume at `path`. */
   async roomAt(path: string, [share, most]: Filling['spared']): Promise<number> {
-    const { below, ...own } = await this.pool.room(path.startsWith(this.pool.mount) ? 'btrfs' : 'plain');
+    const area = path.startsWith(this.pool.mount) ? 'btrfs' : 'plain';
+    if (area === 'btrfs') await this.pool.makeRoom(MEASURE_BYTES);
+    const { below, ...own } = await this.pool.room(area);
     const spaces = below ? [own, below] : [own];
     return Math.min(...spaces.map(({ freeBytes, totalBytes }) => freeBytes - Math.min(totalBytes * share, most)));
   }

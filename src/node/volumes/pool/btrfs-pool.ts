@@ -19,8 +19,10 @@ import {
   checkVolumeName,
   emptyDirectories,
   inodesOf,
+  isVolumeName,
   PoolError,
   PoolTooSmallError,
+  type PoolSpace,
   type VolumePool,
   type VolumeUse,
 } from './volume-pool.js';
@@ -40,6 +42,7 @@ export class BtrfsPool implements VolumePool {
     private readonly root: string,
     private readonly log: Logger,
     private readonly extents: Extents,
+    private readonly room: PoolSpace,
   ) {}
 
   /** Makes the pool usable: quotas on, remains of interrupted work gone. */
@@ -53,12 +56,14 @@ export class BtrfsPool implements VolumePool {
 
   async create(name: string, bytes: number): Promise<void> {
     if (await this.find(name)) return;
+    await this.room.makeRoom();
     await this.checkRoom(bytes, MIN_FREE_BYTES);
     const path = join(this.root, `${MAKING}${name}`);
     await eraseSubvolume(this.command, path);
     await this.btrfs('subvolume', 'create', path);
     await chmod(path, 0o777);
     await this.publish(path, name, bytes);
+    await this.room.makeRoom();
   }
 
   /** A volume with the content of a snapshot of this file system. There must be none of that name. */
@@ -88,6 +93,15 @@ export class BtrfsPool implements VolumePool {
     const path = await this.need(name);
     await this.checkRoom(bytes);
     await this.limit(path, bytes);
+    await this.room.makeRoom();
+  }
+
+  /** The sizes of all volumes together. */
+  async claimedBytes(): Promise<number> {
+    let bytes = 0;
+    for (const name of (await readdir(this.root)).filter(isVolumeName))
+      bytes += await this.quotaOf(name).claimedBytes(join(this.root, name));
+    return bytes;
   }
 
   /** The part of the free room that is kept for the overhead of the volumes here. */
@@ -97,19 +111,18 @@ export class BtrfsPool implements VolumePool {
 
   /** Throws {@link PoolError} if a new claim would begin in the room that is reserved. */
   async checkReserve(): Promise<void> {
-    const { bavail, bsize } = await statfs(this.root);
-    if (bavail * bsize >= this.reservedBytes) return;
+    if ((await this.room.space()).freeBytes >= this.reservedBytes) return;
     const text = `not enough free space: ${Math.ceil(this.reservedBytes / 2 ** 20)} MiB are reserved for overwrites in other volumes`;
     throw new PoolError('ERR_POOL_FULL', text);
   }
 
   /** Volumes may together be larger than the disk, none alone. Throws {@link PoolError}. */
-  async checkRoom(bytes: number, freeBytes = 0): Promise<void> {
-    const { bavail, bsize, blocks } = await statfs(this.root);
-    if (bytes <= blocks * bsize && bavail * bsize >= Math.min(bytes, freeBytes)) return;
-    const has = `${Math.floor((bavail * bsize) / 2 ** 20)} MiB of ${Math.floor((blocks * bsize) / 2 ** 20)} MiB are free`;
+  async checkRoom(bytes: number, neededBytes = 0): Promise<void> {
+    const { freeBytes, totalBytes } = await this.room.space();
+    if (bytes <= totalBytes && freeBytes >= Math.min(bytes, neededBytes)) return;
+    const has = `${Math.floor(freeBytes / 2 ** 20)} MiB of ${Math.floor(totalBytes / 2 ** 20)} MiB are free`;
     const text = `not enough free space for ${Math.ceil(bytes / 2 ** 20)} MiB: ${has}`;
-    throw bytes > blocks * bsize ? new PoolTooSmallError(text, blocks * bsize) : new PoolError('ERR_POOL_FULL', text);
+    throw bytes > totalBytes ? new PoolTooSmallError(text, totalBytes) : new PoolError('ERR_POOL_FULL', text);
   }
 
   async remove(name: string): Promise<void> {
@@ -130,17 +143,17 @@ export class BtrfsPool implements VolumePool {
     const quota = this.quotaOf(name);
     const found = (orRecent ? quota.last : undefined) ?? (await quota.measure(path));
     const { usedBytes, sizeBytes, quotas } = found;
-    const { blocks, bavail, bsize, ...rest } = await statfs(path);
-    const capacityBytes = sizeBytes || blocks * bsize;
+    const { freeBytes, totalBytes } = await this.room.space();
+    const capacityBytes = sizeBytes || totalBytes;
     const belowLimit = (quotas.own.limit || Infinity) - quotas.own.referenced;
     return {
       usedBytes,
       capacityBytes,
-      availableBytes: Math.max(0, Math.min(capacityBytes - usedBytes, belowLimit, bavail * bsize)),
+      availableBytes: Math.max(0, Math.min(capacityBytes - usedBytes, belowLimit, freeBytes)),
       overheadBytes: overheadOf(found),
-      isReserveShort: this.reservedBytes > bavail * bsize,
+      isReserveShort: this.reservedBytes > freeBytes,
       nestedSubvolumes: quotas.nested.length,
-      inodes: inodesOf(rest),
+      inodes: inodesOf(await statfs(path)),
       isReadOnly: await refusesWrites(path),
     };
   }

@@ -6,6 +6,7 @@ import { stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fallBackOn, unlessMissing } from '../../../base/expected-errors.js';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
+import { uuidAt } from './btrfs-counters.js';
 
 const OPTIONS = { timeoutMs: 60_000 };
 /** Beside the volumes' directory: quotas were off before skein. */
@@ -54,8 +55,7 @@ export async function restoreQuotas(command: Command, volumes: string): Promise<
  * rescan repairs the counts.
  */
 export async function keepQuotasConsistent(command: Command, mount: string): Promise<void> {
-  const { stdout } = await command.run('btrfs', ['filesystem', 'show', '--mounted', mount], OPTIONS);
-  const uuid = /\buuid: ([0-9a-f-]{36})/.exec(stdout)?.[1];
+  const uuid = await uuidAt(command, mount);
   if (uuid === undefined) return;
   const setting = `/sys/fs/btrfs/${uuid}/qgroups/drop_subtree_threshold`;
   await writeFile(setting, MAX_TREE_LEVEL, { flag: 'r+' }).catch(

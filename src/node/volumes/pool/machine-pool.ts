@@ -5,16 +5,16 @@
  * |---|---|
  * | anywhere, and there is a disk for volumes (`volumeDevice`) | subvolumes on it, mounted at `volumes/btrfs` |
  * | on btrfs | subvolumes, in `volumes/btrfs` |
- * | elsewhere, and this is root with btrfs-progs and loop devices | subvolumes in a sparse file, `volumes/pool.img`, mounted at `volumes/btrfs` |
+ * | elsewhere, and this is root with btrfs-progs and loop devices | subvolumes in a file that grows, `volumes/pool.img`, mounted at `volumes/btrfs` |
  * | elsewhere | plain directories, in `volumes/plain`, without limits |
  *
  * Nothing is made before the first volume is, and nothing is unmounted when the agent ends: containers go on with what
  * they have. Volumes that were made as directories stay so when btrfs becomes available.
  */
 import { constants } from 'node:fs';
-import { access, mkdir, readdir, readFile, stat, statfs } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { runOrThrow, type Command } from '../../../platform/host/command.js';
+import { access, mkdir, readdir, readFile, statfs } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import type { Command } from '../../../platform/host/command.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { exists, fallBackOn, ifMissing, unlessMissing } from '../../../base/expected-errors.js';
 import { isMountPoint, refusesWrites } from '../../../platform/host/mounts.js';
@@ -22,19 +22,24 @@ import { exportedVolumes } from '../replicated/volume-users.js';
 import { poolWriters } from '../../../platform/host/writers.js';
 import { eraseDirectory, eraseSubvolume, GOING } from '../trash/erase.js';
 import type { Area, Room, Space } from '../trash/trash-disk.js';
+import { BtrfsCounters, uuidAt } from './btrfs-counters.js';
 import { BtrfsPool } from './btrfs-pool.js';
 import { keepQuotasConsistent } from './btrfs-quotas.js';
 import { DirectoryPool } from './directory-pool.js';
 import { Extents } from './extents.js';
-import { mountDevice, mountFile } from './pool-disk.js';
+import { spaceAt } from './file-blocks.js';
+import { loopsOf, mountDevice, mountFile } from './pool-disk.js';
+import { PoolFile } from './pool-file.js';
 import { deviceAt, mountedVolumes, unmountEverywhere } from './pool-mounts.js';
-import { isVolumeName, PoolError, type VolumePool, type VolumeUse } from './volume-pool.js';
+import { PoolMove } from './pool-move.js';
+import { MIN_POOL_BYTES } from './size-plan.js';
+import { isVolumeName, PoolError, type PoolSpace, type VolumePool, type VolumeUse } from './volume-pool.js';
 import type { VolumeQuota } from './volume-quota.js';
 
 export interface MachinePoolOptions {
   /** The node's data directory. */
   readonly root: string;
-  /** Size of the file that holds volumes, in bytes; 0: half of what is free when it is made. */
+  /** The size that the file for volumes may grow to, in bytes; 0: what the disk has room for. */
   readonly fileBytes: number;
   /** A disk or partition for volumes, in place of a file. */
   readonly device?: string;
@@ -49,22 +54,20 @@ export interface PoolUsers {
 }
 
 const BTRFS_MAGIC = 0x9123683e;
-const MIN_FILE_BYTES = 256 * 2 ** 20;
-const MOUNT_TIMEOUT_MS = 120_000;
-/** The unused space that the file may occupy before it is trimmed: a share of its size, capped at this many bytes. */
-const MAX_UNUSED = 1 / 8;
-const MAX_UNUSED_BYTES = 2 ** 30;
-/** Smaller gaps stay with the file: what is written there again costs the disk below no new extents. */
-const MIN_TRIM = '4M';
 /** One turn of reclaiming moves at most this much, and leaves this much of the pool free. */
 const [MAX_MOVED_BYTES, SPARED_BYTES] = [256 * 2 ** 20, 32 * 2 ** 20];
 
-export class MachinePool implements VolumePool {
+export class MachinePool implements VolumePool, PoolSpace {
   private readonly plain: string;
   /** Where the volumes' btrfs is mounted, when there is one. */
   readonly mount: string;
   readonly extents: Extents;
+  /** Defined while the pool is open, and in its file alone. */
+  poolFile: PoolFile | undefined;
   private readonly file: string;
+  private readonly move: PoolMove | undefined;
+  /** Defined while the pool is open, and has a file. */
+  private counters: BtrfsCounters | undefined;
   /** Settled once it was tried; a pool that could not be opened is tried again. */
   private opened: Promise<VolumePool> | undefined;
   private limited: BtrfsPool | undefined;
@@ -77,6 +80,7 @@ export class MachinePool implements VolumePool {
     this.plain = join(directory, 'plain');
     this.mount = join(directory, 'btrfs');
     this.file = join(directory, 'pool.img');
+    if (options.device !== undefined) this.move = new PoolMove(this.disk, this.file, options.device);
     this.extents = new Extents(deps.command, join(directory, 'extents'));
   }
 
@@ -166,7 +170,7 @@ export class MachinePool implements VolumePool {
     }
   }
 
-  /** Whether the pool is a file of its own that refuses all writes, as it does after the disk below was full. */
+  /** Whether the pool is a file of its own that refuses all writes, as a sparse one does after the disk was full. */
   async isFileReadOnly(): Promise<boolean> {
     return (await refusesWrites(this.mount)) && (await exists(this.file)) && (await isMountPoint(this.mount));
   }
@@ -200,16 +204,11 @@ export class MachinePool implements VolumePool {
     if (await refusesWrites(this.mount)) throw new PoolError('ERR_POOL', 'it is still read-only: see the kernel log');
   }
 
-  /** @param isUrgent also when little would be given back. */
+  /** See {@link PoolFile.giveBack}. */
   async trim(isUrgent = false): Promise<void> {
     await this.finishErasing('plain');
     if (this.limited) await this.finishErasing('btrfs');
-    const file = await stat(this.file).catch(unlessMissing);
-    if (!file || !(await isBtrfs(this.mount).catch(ifMissing(false)))) return;
-    const { blocks, bfree, bsize } = await statfs(this.mount);
-    const unused = file.blocks * 512 - (blocks - bfree) * bsize;
-    if (!isUrgent && unused < Math.min(MAX_UNUSED_BYTES, file.size * MAX_UNUSED)) return;
-    await runOrThrow(this.deps.command, 'fstrim', ['--minimum', MIN_TRIM, this.mount], { timeoutMs: MOUNT_TIMEOUT_MS });
+    await this.poolFile?.giveBack(isUrgent);
   }
 
   /** The btrfs of this machine, made if need be: for what plain directories cannot do. Throws {@link PoolError}. */
@@ -227,10 +226,36 @@ export class MachinePool implements VolumePool {
   }
 
   async room(area: Area): Promise<Room> {
-    const own = await spaceAt(await this.directoryOf(area));
-    if (area === 'plain') return own;
-    const below = (await exists(this.file)) && { below: await spaceAt(this.file) };
-    return { ...own, ...below, reservedBytes: this.limited?.reservedBytes ?? 0 };
+    const directory = await this.directoryOf(area);
+    if (area === 'plain') return spaceAt(directory);
+    const room = await (this.poolFile?.room() ?? spaceAt(directory));
+    return { ...room, reservedBytes: this.limited?.reservedBytes ?? 0 };
+  }
+
+  space(): Promise<Space> {
+    return this.poolFile?.space() ?? spaceAt(this.mount);
+  }
+
+  async makeRoom(comingBytes = 0): Promise<void> {
+    await this.poolFile?.grow({ comingBytes }).catch((error: unknown) => {
+      this.deps.log.warn('failed to grow the volume pool', { error: errorText(error) });
+    });
+  }
+
+  /** Whether {@link moveToDevice} has work to do. */
+  get isMisplaced(): boolean {
+    return this.move !== undefined && this.counters !== undefined;
+  }
+
+  /** Moves an open pool from its file to `volumeDevice`, and returns that. Undefined if there is nothing to move. */
+  async moveToDevice(signal?: AbortSignal): Promise<string | undefined> {
+    const { move, counters } = this;
+    if (!move || !counters) return undefined;
+    await move.begin(counters);
+    this.poolFile = undefined;
+    await move.finish(counters, signal);
+    this.counters = undefined;
+    return this.options.device;
   }
 
   /** Whether there is a btrfs already. */
@@ -282,12 +307,13 @@ export class MachinePool implements VolumePool {
       return this.directories;
     }
     await mkdir(this.mount, { recursive: true, mode: 0o711 });
-    if (await this.isOnDevice()) await mountDevice(this.disk, this.options.device ?? '');
-    else if (!(await isBtrfs(this.mount))) await mountFile(this.disk, this.file, () => this.fileSize());
-    const pool = new BtrfsPool(this.deps.command, this.subvolumes, this.deps.log, this.extents);
+    this.poolFile = this.counters = undefined;
+    if (!(await isMountPoint(this.mount))) await this.mountPool();
+    const pool = new BtrfsPool(this.deps.command, this.subvolumes, this.deps.log, this.extents, this);
     await pool.prepare();
     // This is skipped on a file system that others use too.
     if (await isMountPoint(this.mount)) await keepQuotasConsistent(this.deps.command, this.mount);
+    if ((await exists(this.file)) && (await isMountPoint(this.mount))) await this.openFile(pool);
     this.limited = pool;
     return pool;
   }
@@ -296,23 +322,44 @@ export class MachinePool implements VolumePool {
     return { ...this.deps, mount: this.mount };
   }
 
-  /** Volumes that were made elsewhere before stay there: nothing is mounted over them. */
-  private async isOnDevice(): Promise<boolean> {
+  /** Nothing is mounted over volumes that are in the data directory's own btrfs. */
+  private async mountPool(): Promise<void> {
     const { device } = this.options;
-    if (device === undefined || (await isMountPoint(this.mount))) return false;
-    if (!(await exists(this.file)) && !(await exists(this.subvolumes))) return true;
-    this.deps.log.warn('ignoring volumeDevice: the volume pool already exists elsewhere', {
-      device,
-      directory: this.mount,
-    });
-    return false;
+    const [hasFile, hasSubvolumes] = [await exists(this.file), await exists(this.subvolumes)];
+    if (device !== undefined && !hasFile && !hasSubvolumes) return mountDevice(this.disk, device);
+    if (await isBtrfs(this.mount)) {
+      if (device !== undefined)
+        this.deps.log.warn('ignoring volumeDevice: the volumes are on the btrfs of the data directory', { device });
+    } else if (await this.move?.hasBegun()) await this.move?.mount();
+    else await mountFile(this.disk, this.file, () => this.fileSize());
   }
 
+  /** A file is resized only if it is the one device of the mounted btrfs. */
+  private async openFile(pool: BtrfsPool): Promise<void> {
+    const { command, log } = this.deps;
+    const uuid = await uuidAt(command, this.mount);
+    if (uuid === undefined) return;
+    const counters = new BtrfsCounters(uuid);
+    const [devices, loops] = [counters.devices(), await loopsOf(command, this.file)];
+    const isInFile = devices.length === 1 && loops.some((loop) => basename(loop) === devices[0]);
+    if (isInFile || (await this.move?.hasBegun())) this.counters = counters;
+    if (!isInFile) return;
+    // A pool whose volumes cannot be measured must still grow.
+    const claimedBytes = () =>
+      pool.claimedBytes().catch((error: unknown) => {
+        log.debug('failed to measure the volumes', { error: errorText(error) });
+        return Infinity;
+      });
+    const options = { file: this.file, mount: this.mount, settingBytes: this.options.fileBytes };
+    this.poolFile = await PoolFile.open({ command, log, counters, claimedBytes }, options);
+  }
+
+  /** The length of a new file, which is the capacity that the pool has at least. */
   private async fileSize(): Promise<number> {
     const { bavail, bsize } = await statfs(this.options.root);
     const free = bavail * bsize;
     const bytes = this.options.fileBytes || Math.floor(free / 2 / 2 ** 20) * 2 ** 20;
-    if (bytes >= MIN_FILE_BYTES) return bytes;
+    if (bytes >= MIN_POOL_BYTES) return bytes;
     const text = `only ${Math.floor(free / 2 ** 20)} MiB are free for volumes`;
     throw new PoolError('ERR_POOL_FULL', text);
   }
@@ -334,11 +381,6 @@ export class MachinePool implements VolumePool {
     const { code } = await this.deps.command.run('modprobe', ['btrfs']).catch(ifMissing({ code: 1 }));
     return code === 0 ? undefined : 'the kernel has no btrfs';
   }
-}
-
-async function spaceAt(path: string): Promise<Space> {
-  const { bavail, blocks, bsize } = await statfs(path);
-  return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
 }
 
 const isBtrfs = async (path: string) => (await statfs(path)).type === BTRFS_MAGIC;

@@ -2,12 +2,14 @@
  * What the btrfs of a machine's volumes is on, where the data directory has none: a file, or a disk that is there for
  * volumes alone.
  */
-import { open, readFile, stat } from 'node:fs/promises';
+import { readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { exists, ifMissing } from '../../../base/expected-errors.js';
 import { deviceSource, mountArguments, parseMountOptions } from '../mount-arguments.js';
+import { FileBlocks, spaceAt } from './file-blocks.js';
+import { MARGIN_BYTES, MIN_POOL_BYTES } from './size-plan.js';
 import { PoolError } from './volume-pool.js';
 
 export interface PoolDisk {
@@ -18,6 +20,8 @@ export interface PoolDisk {
 }
 
 const TIMEOUT_MS = 120_000;
+/** A node in a container has device files for the first 64. */
+const FIRST_LOOP = 32;
 const LABEL = 'skein';
 
 const runner =
@@ -28,50 +32,87 @@ const runner =
 const btrfsArguments = (options: string, device: string, target: string) =>
   mountArguments('btrfs', parseMountOptions([options]), deviceSource(device), target);
 
-/** Mounts the file. If it is missing, it is first created with the size given by `bytes`. */
-export async function mountFile({ command, log, mount }: PoolDisk, file: string, bytes: () => Promise<number>) {
-  const run = runner(command);
+/** The loop devices that a file is attached to. */
+export async function loopsOf(command: Command, file: string): Promise<string[]> {
+  const names = await runner(command)('losetup', '--associated', file, '--noheadings', '--output', 'NAME');
+  return names.split('\n').filter((name) => name !== '');
+}
+
+/** Discards stay off for the next user of a loop device, so pools avoid the devices that others get first. */
+async function attach(command: Command, file: string): Promise<string> {
+  for (let number = FIRST_LOOP, attempts = 0; attempts < 3; number++) {
+    if (await exists(`/sys/block/loop${number}/loop`)) continue;
+    if ((await command.run('losetup', [`/dev/loop${number}`, file])).code === 0) return `/dev/loop${number}`;
+    attempts++;
+  }
+  // In a container, a new device does not appear in /dev.
+  return runner(command)('losetup', '--find', '--show', file);
+}
+
+/** Lends a loop device for the file. It stays for as long as `use` has mounted it, and is released afterwards. */
+export async function withLoop(command: Command, file: string, use: (device: string) => Promise<void>): Promise<void> {
+  // One file on two loop devices would be two disks with one identity.
+  const device = (await loopsOf(command, file))[0] ?? (await attach(command, file));
   try {
-    if (!(await exists(file))) {
-      const size = await bytes();
-      const making = `${file}.making`;
-      const handle = await open(making, 'w', 0o600);
-      await handle.truncate(size);
-      await handle.close();
-      // Two copies of each record would be in one file of one disk, and cost every fsync twice.
-      await run(
-        'mkfs.btrfs',
-        '--quiet',
-        '--force',
-        '--metadata',
-        'single',
-        '--label',
-        LABEL,
-        ...(await sectorSize()),
-        making,
-      );
-      await renameForGood(making, file);
-      log.info('created the volume pool file', { file, megabytes: Math.floor(size / 2 ** 20) });
-    }
-    // One file on two loop devices would be two disks with one identity.
-    const present = await run('losetup', '--associated', file, '--noheadings', '--output', 'NAME');
-    const device = present.split('\n')[0] || (await run('losetup', '--find', '--show', file));
-    try {
-      // Gaps that are given back at once must be allocated again by the next write, which costs every fsync a quarter
-      // more. The pool trims.
-      await run('mount', ...btrfsArguments('noatime,nodiscard', device, mount));
-      // What btrfs keeps in memory need not be there a second time. Not every disk below can do that.
-      await command.run('losetup', ['--direct-io=on', device]);
-    } finally {
-      // The loop device stays while it is mounted, and is released automatically afterwards.
-      await command.run('losetup', ['--detach', device]);
-    }
+    await use(device);
+    // What btrfs keeps in memory need not be there a second time. Not every disk below can do that.
+    await command.run('losetup', ['--direct-io=on', device]);
+  } finally {
+    await command.run('losetup', ['--detach', device]);
+  }
+}
+
+/** The file systems, partition tables and the like that a disk or file holds. */
+export async function signaturesOf(command: Command, path: string): Promise<{ type: string; uuid: string }[]> {
+  const lines = (await runner(command)('wipefs', '--noheadings', '--output', 'TYPE,UUID', path)).split('\n');
+  const rows = lines.filter((line) => line !== '').map((line) => line.trim().split(/\s+/));
+  return rows.map(([type = '', uuid = '']) => ({ type, uuid }));
+}
+
+/** Mounts the file. If it is missing, it is first created with the length given by `bytes`. */
+export async function mountFile(disk: PoolDisk, file: string, bytes: () => Promise<number>) {
+  const { command, mount } = disk;
+  try {
+    if (!(await exists(file))) await createFile(disk, file, await bytes());
+    await withLoop(command, file, async (device) => {
+      // A discard would punch a hole into the file.
+      await runner(command)('mount', ...btrfsArguments('noatime,nodiscard', device, mount));
+    });
     await reserveMetadata(command, mount);
   } catch (error) {
     if (error instanceof PoolError) throw error;
     throw new PoolError('ERR_POOL', `cannot mount ${file}: ${errorText(error)}`, { cause: error });
   }
 }
+
+/** The btrfs begins at its smallest size, on blocks that the file owns. */
+async function createFile({ command, log }: PoolDisk, file: string, length: number): Promise<void> {
+  const making = `${file}.making`;
+  const blocks = new FileBlocks(command, making);
+  try {
+    await writeFile(making, '', { mode: 0o600 });
+    await truncate(making, length);
+    const canAllocate = await blocks.canAllocate();
+    if (canAllocate && (await spaceAt(making)).freeBytes < MIN_POOL_BYTES + MARGIN_BYTES) throw noRoom();
+    // Two copies of each record would be in one file of one disk, and cost every fsync twice.
+    const options = ['--quiet', '--force', '--metadata', 'single', '--label', LABEL, ...(await sectorSize())];
+    await runner(command)(
+      'mkfs.btrfs',
+      ...options,
+      '--byte-count',
+      String(canAllocate ? MIN_POOL_BYTES : length),
+      making,
+    );
+    if (canAllocate && !(await blocks.allocate(0, MIN_POOL_BYTES, 0))) throw noRoom();
+    await renameForGood(making, file);
+  } catch (error) {
+    await rm(making, { force: true });
+    throw (error as NodeJS.ErrnoException).code === 'ENOSPC' ? noRoom() : error;
+  }
+  log.info('created the volume pool file', { file });
+}
+
+const noRoom = () => new PoolError('ERR_POOL_FULL', 'the disk has no room for a volume pool');
 
 /** An empty disk gets a file system; one with a btrfs is used as it is, and one with anything else never. */
 export async function mountDevice({ command, log, mount }: PoolDisk, device: string): Promise<void> {
@@ -83,11 +124,10 @@ export async function mountDevice({ command, log, mount }: PoolDisk, device: str
   });
   if (!found.isBlockDevice()) throw refuse('it is not a disk or partition');
   try {
-    const content = new Set((await run('wipefs', '--noheadings', '--output', 'TYPE', device)).split(/\s+/));
-    content.delete('');
-    const [other] = [...content].filter((type) => type !== 'btrfs');
-    if (other !== undefined) throw refuse(`it holds ${other}, which is left alone`);
-    if (content.size === 0) {
+    const content = await signaturesOf(command, device);
+    const other = content.find(({ type }) => type !== 'btrfs');
+    if (other !== undefined) throw refuse(`it holds ${other.type}, which is left alone`);
+    if (content.length === 0) {
       await run('mkfs.btrfs', '--quiet', '--label', LABEL, ...(await sectorSize()), device);
       log.info('created a file system for volumes', { device });
     }

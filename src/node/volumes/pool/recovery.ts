@@ -1,5 +1,5 @@
 /**
- * Makes the pool writable again after the disk below its sparse file was full. btrfs turns read-only at the first
+ * Makes the pool writable again after the disk was full below a file that is sparse. btrfs turns read-only at the first
  * failed write of its own structures, and refuses `remount,rw`. So once there is room, the containers that use its
  * volumes are killed, and the pool is unmounted and mounted again. They then restart as after a power failure: what was
  * synced is there.

@@ -126,9 +126,11 @@ export class PoolScrubDisk implements ScrubDisk {
 
   /** Kernels before 5.14 lack the setting, and sysfs may be read-only. */
   private async throttle(root: string): Promise<void> {
-    const setting = `${(await this.pool.extents.quotas(root)).sysfs}/devinfo/1/scrub_speed_max`;
-    await writeFile(setting, String(SCRUB_BYTES_PER_SECOND), { flag: 'r+' }).catch(
-      fallBackOn(['ENOENT', 'EROFS', 'EACCES', 'EPERM', 'EINVAL'], undefined),
-    );
+    const devices = `${(await this.pool.extents.quotas(root)).sysfs}/devinfo`;
+    for (const id of await readdir(devices).catch(fallBackOn(['ENOENT'], []))) {
+      await writeFile(`${devices}/${id}/scrub_speed_max`, String(SCRUB_BYTES_PER_SECOND), { flag: 'r+' }).catch(
+        fallBackOn(['ENOENT', 'EROFS', 'EACCES', 'EPERM', 'EINVAL'], undefined),
+      );
+    }
   }
 }

@@ -5,6 +5,15 @@
 
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Space } from '../trash/trash-disk.js';
+
+/** The room of a btrfs that may be able to grow. */
+export interface PoolSpace {
+  /** Includes what it can grow by. */
+  space(): Promise<Space>;
+  /** Grows it ahead of its volumes' writes and by `bytes` more, as far as it can. Never rejects. */
+  makeRoom(bytes?: number): Promise<void>;
+}
 
 export interface VolumeUse {
   readonly usedBytes: number;

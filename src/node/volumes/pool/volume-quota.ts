@@ -33,6 +33,7 @@ export class VolumeQuota {
   private sizeBytes: number | undefined;
   /** The limit that the volume had at first. A copy can bring more overhead than the ceiling allows. */
   private inheritedBytes: number | undefined;
+  private firstLimit: number | undefined;
   private readonly turns = new KeyedMutex();
 
   constructor(private readonly deps: VolumeQuotaDeps) {}
@@ -93,6 +94,11 @@ export class VolumeQuota {
     if (chargedBytes === undefined) return undefined;
     const drift = Math.abs(((await chargedTo(quotas)) ?? Infinity) - chargedBytes);
     return drift > Math.min(toleranceOf(sizeBytes), Math.abs(sizeBytes - usedBytes));
+  }
+
+  /** The size, or an estimate from above until the PersistentVolume has been seen. */
+  async claimedBytes(path: string): Promise<number> {
+    return this.sizeBytes ?? (this.firstLimit ??= (await this.deps.extents.quotas(path)).own.limit);
   }
 
   private setSize(bytes: number): number {

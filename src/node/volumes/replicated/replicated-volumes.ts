@@ -255,7 +255,7 @@ export class ReplicatedVolumes implements Receiver {
 
   private async open(): Promise<Snapshots> {
     const { root } = await this.deps.pool.btrfs();
-    const snapshots = new Snapshots(this.deps.command, root, this.takeFrozen);
+    const snapshots = new Snapshots(this.deps.command, root, this.takeFrozen, this.deps.pool);
     await snapshots.prepare();
     // Removes what an interrupted run left behind.
     await snapshots.forgetAll(CLONE);

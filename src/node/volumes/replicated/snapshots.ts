@@ -11,7 +11,7 @@ import type { Command } from '../../../platform/host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import { exists } from '../../../base/expected-errors.js';
-import { checkVolumeName } from '../pool/volume-pool.js';
+import { checkVolumeName, type PoolSpace } from '../pool/volume-pool.js';
 import type { Sender, Untrusted } from '../subvolumes/receiver.js';
 import { Subvolumes } from '../subvolumes/subvolumes.js';
 import { writeBack } from '../write-back.js';
@@ -56,11 +56,12 @@ export class Snapshots {
     private readonly command: Command,
     private readonly root: string,
     private readonly takeFrozen: TakeFrozen = () => Promise.reject(new Error('writers cannot be frozen here')),
+    room?: PoolSpace,
   ) {
     this.renames = new Renames(root);
     this.own = join(root, 'snapshots');
     this.received = join(root, 'copies');
-    this.subvolumes = new Subvolumes(command, root);
+    this.subvolumes = new Subvolumes(command, root, room);
     this.clones = new OutgoingClones(this.subvolumes, root);
   }
 

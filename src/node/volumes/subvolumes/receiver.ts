@@ -15,13 +15,14 @@
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, statfs } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { Transform, type Readable } from 'node:stream';
+import { callbackify } from 'node:util';
 import type { Cancel, Clock } from '../../../base/clock.js';
 import { nativeScript } from '../../../platform/host/native.js';
 import { feed } from '../feed.js';
-import { PoolError } from '../pool/volume-pool.js';
+import { PoolError, type PoolSpace } from '../pool/volume-pool.js';
 import { paced, STALL_MS, TRANSFER_MS } from './pace.js';
 import { checkedStream, pinnedTo, pinnedToVolume, type Pins } from './send-stream.js';
 
@@ -36,6 +37,8 @@ const maxLinkedBytes = (volumeBytes: number) => 4 * volumeBytes + 256 * MIB;
 const [SPARED_SHARE, SPARED_BYTES] = [0.1, 2 ** 30];
 /** Within a cluster, a copy of up to this size is tried even if it takes from that reserve. */
 const SMALL_BYTES = 4 * MIB;
+/** A stream waits for the pool to grow each time that this much has arrived. */
+const GROW_BYTES = 32 * MIB;
 const LINKED_STALL_MS = 600_000;
 const CREATION_POLL_MS = 10;
 
@@ -57,10 +60,12 @@ export type Sender =
 export class Receiver {
   /** The bytes of all streams: those that come at the same time share the room. */
   private bytesReceived = 0;
+  private growAtBytes = GROW_BYTES;
 
   constructor(
     private readonly btrfs: (...args: readonly string[]) => Promise<string>,
     private readonly root: string,
+    private readonly room: PoolSpace,
   ) {}
 
   async receive(path: string, content: Readable, sender: Sender): Promise<void> {
@@ -109,19 +114,23 @@ export class Receiver {
   /** Passes bytes on, and fails before they take the last room from the volumes of this machine. */
   private async meter(sender: Sender): Promise<Transform> {
     // The bytes are counted here, because btrfs does not report what it has not written yet.
-    const { bavail, blocks, bsize } = await statfs(this.root);
-    const limit = this.bytesReceived + bavail * bsize - Math.min(blocks * bsize * SPARED_SHARE, SPARED_BYTES);
+    const { freeBytes, totalBytes } = await this.room.space();
+    const limit = this.bytesReceived + freeBytes - Math.min(totalBytes * SPARED_SHARE, SPARED_BYTES);
     const [small, most] = sender.trust === 'linked' ? [0, maxLinkedBytes(sender.bytes)] : [SMALL_BYTES, Infinity];
     let own = 0;
-    return new Transform({
-      transform: (chunk: Buffer, _encoding, done) => {
-        own += chunk.length;
-        this.bytesReceived += chunk.length;
-        if (own > most) return done(new Error('the copy is refused: it is larger than its claim'));
-        const isFull = own > small && this.bytesReceived > limit;
-        done(isFull ? new PoolError('ERR_POOL_FULL', 'not enough free space for a copy on this machine') : null, chunk);
-      },
-    });
+    const pass = async (chunk: Buffer, _encoding: BufferEncoding) => {
+      own += chunk.length;
+      this.bytesReceived += chunk.length;
+      if (own > most) throw new Error('the copy is refused: it is larger than its claim');
+      if (own > small && this.bytesReceived > limit)
+        throw new PoolError('ERR_POOL_FULL', 'not enough free space for a copy on this machine');
+      if (this.bytesReceived >= this.growAtBytes) {
+        this.growAtBytes = this.bytesReceived + GROW_BYTES;
+        await this.room.makeRoom(2 * GROW_BYTES);
+      }
+      return chunk;
+    };
+    return new Transform({ transform: callbackify(pass) });
   }
 }
 

@@ -12,6 +12,8 @@ import { deferred } from '../../../base/deferred.js';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { clearStaleGroups } from '../pool/btrfs-quotas.js';
 import { writeBack } from '../write-back.js';
+import { fixedSpace } from '../pool/file-blocks.js';
+import type { PoolSpace } from '../pool/volume-pool.js';
 import { Receiver, type Sender } from './receiver.js';
 import { isEmptyStream } from './send-stream.js';
 
@@ -30,8 +32,9 @@ export class Subvolumes {
   constructor(
     private readonly command: Command,
     root: string,
+    room: PoolSpace = fixedSpace(root),
   ) {
-    this.receiver = new Receiver((...args) => this.btrfs(...args), root);
+    this.receiver = new Receiver((...args) => this.btrfs(...args), root, room);
   }
 
   /** Makes a read-only snapshot, of one instant. */

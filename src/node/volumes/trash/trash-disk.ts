@@ -19,7 +19,7 @@ export interface Space {
 }
 
 export interface Room extends Space {
-  /** The space of the disk that holds the pool's sparse file, if there is such a file. */
+  /** The space of the disk that holds the pool's file, if there is one. The pool's free room counts as free. */
   readonly below?: Space;
 }
 

@@ -1,0 +1,35 @@
+/** Pool files on loop devices that pass discards on. Each function returns what removes its device after the unmount. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { eventually } from './eventually.js';
+
+const LOOP_CTL_REMOVE = 0x4c81;
+const REMOVE = `import fcntl, os, sys; fcntl.ioctl(os.open('/dev/loop-control', os.O_RDWR), ${LOOP_CTL_REMOVE}, int(sys.argv[1]))`;
+
+/** A device that a pool has used before has discards turned off for good, so this makes a new one. */
+export function mountOnNewLoop(dataDir: string): () => Promise<void> {
+  let number = 2_000 + (process.pid % 100_000);
+  while (existsSync(`/sys/block/loop${number}`)) number++;
+  const device = `/dev/loop${number}`;
+  execFileSync('losetup', [device, join(dataDir, 'volumes/pool.img')]);
+  execFileSync('mount', ['-o', 'noatime,nodiscard', device, join(dataDir, 'volumes/btrfs')]);
+  execFileSync('losetup', ['--detach', device]);
+  return async () => {
+    // The device stays if another process has been given it meanwhile.
+    await eventually(`${device} is released`, 20_000, () => !execFileSync('losetup', ['-l']).includes(dataDir));
+    spawnSync('python3', ['-c', REMOVE, String(number)]);
+  };
+}
+
+/** A pool as releases before ADR 72 made it: a btrfs that fills the whole length of a sparse file. */
+export async function mountSparsePool(dataDir: string, bytes: number): Promise<() => Promise<void>> {
+  const [file, mount] = [join(dataDir, 'volumes/pool.img'), join(dataDir, 'volumes/btrfs')];
+  await mkdir(mount, { recursive: true });
+  execFileSync('truncate', ['--size', String(bytes), file]);
+  execFileSync('mkfs.btrfs', ['--quiet', '--metadata', 'single', '--label', 'skein', file]);
+  const remove = mountOnNewLoop(dataDir);
+  execFileSync('btrfs', ['balance', 'start', '-musage=1..100', mount], { stdio: 'ignore' });
+  return remove;
+}
