@@ -3,6 +3,10 @@ import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { parseDuration } from '../../src/cli/duration.js';
 import { noHostsReason } from '../e2e/harness/lab.js';
+import { FAULTS as SECOND_FAULTS, type Fault } from './crowd/findings.js';
+import { HOGS, type Resource } from './crowd/hogs.js';
+import { crowdText } from './crowd/report.js';
+import { CrowdRun } from './crowd/run.js';
 import { Database, ENGINES } from './database.js';
 import { lateRounds, resultText, ROUNDS, runRounds, type Round } from './federation/rounds.js';
 import { BACKENDS } from './federation/shop.js';
@@ -17,6 +21,7 @@ const HELP = `usage: scripts/chaos [--for 10m] [--seed N] [--hosts 3] [--faults 
                      [--database file] [--sites] [--out FILE]
        scripts/chaos --federation [--hosts 3] [--faults power,…] [--patience N] [--database postgres] [--out FILE]
        scripts/chaos --patroni [--for 10m] [--seed N] [--faults isolate,…] [--patience N] [--strict] [--out FILE]
+       scripts/chaos --crowd [--resources disk,…] [--faults none,…] [--for 1m] [--patience N] [--database postgres] [--vm] [--out FILE]
 
 Runs a real cluster on hosts of its own (scripts/lab) under faults, while clients write, watch and call a Service through every
 peer, and a database commits rows on a volume with copies; then says what was promised and not kept. Exit code 1 when that is anything.
@@ -48,6 +53,22 @@ ${Object.entries(PATRONI_FAULTS)
   .map(([name, { text, seconds }]) => `  ${name.padEnd(8)} ${text} for ${seconds} s`)
   .join('\n')}
 
+With --crowd, one pod exhausts a resource of a small machine, beside a database (postgres unless told) and two writers that never
+sync. There is one case for each of --resources and --faults, which takes about two minutes. Without a second fault the pod goes
+on for --for. The run fails if two machines write one volume, or if a successful write is missing and no power cut or reported
+failover explains it. Without a second fault, it also fails if the database is disturbed or \`skein status\` does not name the pod.
+
+${Object.entries(HOGS)
+  .map(([name, { text, needsOwnKernel }]) => `  ${name.padEnd(10)} ${text}${needsOwnKernel ? ' (only with --vm)' : ''}`)
+  .join('\n')}
+
+${Object.entries(SECOND_FAULTS)
+  .map(([name, text]) => `  ${name.padEnd(10)} ${text}`)
+  .join('\n')}
+
+The machine is a host of the lab, whose kernel is shared, so limits of the whole kernel are left out. With --vm it is the guest
+of scripts/release-check.d/vm, which gets the release in SKEIN_RELEASE; \`scripts/release-check vm\` runs that.
+
 Needs root, Docker Engine and iptables. SKEIN_E2E_LAB names the lab it makes (chaos); logs of agents
 stay where a promise was broken, or in SKEIN_E2E_LOGS.
 `;
@@ -59,7 +80,7 @@ function stopWith(text: string, code: number): never {
 
 const { values } = parseArgs({
   options: {
-    for: { type: 'string', default: '10m' },
+    for: { type: 'string' },
     seed: { type: 'string' },
     hosts: { type: 'string', default: '3' },
     sites: { type: 'boolean', default: false },
@@ -69,6 +90,9 @@ const { values } = parseArgs({
     database: { type: 'string' },
     federation: { type: 'boolean', default: false },
     patroni: { type: 'boolean', default: false },
+    crowd: { type: 'boolean', default: false },
+    resources: { type: 'string' },
+    vm: { type: 'boolean', default: false },
     strict: { type: 'boolean', default: false },
     out: { type: 'string' },
     help: { type: 'boolean', short: 'h', default: false },
@@ -76,7 +100,7 @@ const { values } = parseArgs({
 });
 if (values.help) stopWith(HELP, 0);
 
-const forMs = parseDuration(values.for);
+const forMs = parseDuration(values.for ?? (values.crowd ? '1m' : '10m'));
 const seed = Number(values.seed ?? Date.now() % 1_000_000);
 const hosts = Number(values.hosts);
 const kinds = values.faults?.split(',');
@@ -87,14 +111,19 @@ const leastHosts = values.federation ? 1 : 2;
 if (!(hosts >= leastHosts && hosts <= 9)) stopWith(`chaos: --hosts must be ${leastHosts} to 9\n`, 2);
 if (values.patroni && (hosts !== 3 || values.federation || values.sites || values.database || lasts))
   stopWith('chaos: --patroni cannot be combined with --hosts, --federation, --sites, --database or --lasts\n', 2);
-const known = Object.keys(values.federation ? ROUNDS : values.patroni ? PATRONI_FAULTS : FAULT_TEXTS);
+if (values.crowd && (hosts !== 3 || values.federation || values.patroni || values.sites || lasts))
+  stopWith('chaos: --crowd cannot be combined with --hosts, --federation, --patroni, --sites or --lasts\n', 2);
+if (!values.crowd && (values.vm || values.resources)) stopWith('chaos: --vm and --resources need --crowd\n', 2);
+const known = Object.keys(
+  values.federation ? ROUNDS : values.patroni ? PATRONI_FAULTS : values.crowd ? SECOND_FAULTS : FAULT_TEXTS,
+);
 const unknown = kinds?.filter((kind) => !known.includes(kind)) ?? [];
 if (unknown.length > 0) stopWith(`chaos: there is no fault ${unknown.join(', ')}\n\n${HELP}`, 2);
 const [least, most] = lasts ?? [DEFAULT_LASTS_MS.least, DEFAULT_LASTS_MS.most];
 if (least === undefined || most === undefined || least > most) stopWith('chaos: --lasts must be such as 3s-12s\n', 2);
 const patience = Number(values.patience);
 if (!(patience > 0)) stopWith('chaos: --patience must be a number greater than 0\n', 2);
-const engine = ENGINES[values.database ?? (values.federation ? 'postgres' : 'file')];
+const engine = ENGINES[values.database ?? (values.federation || values.crowd ? 'postgres' : 'file')];
 if (!engine) stopWith(`chaos: --database must be ${Object.keys(ENGINES).join(' or ')}\n`, 2);
 const reason = noHostsReason();
 if (reason !== undefined) stopWith(`chaos: ${reason}\n`, 2);
@@ -131,6 +160,19 @@ if (values.patroni) {
   const faults = (kinds ?? known) as PatroniFaultName[];
   const { strict } = values;
   await conclude(new PatroniRun({ seed, forMs, faults, patience, strict, log, signal: interrupt.signal }), patroniText);
+}
+
+if (values.crowd) {
+  const { vm } = values;
+  const missing = Database.reason(engine);
+  if (missing !== undefined) stopWith(`chaos: --crowd ${missing}\n`, 2);
+  if (vm && engine !== postgres) stopWith('chaos: --vm needs --database postgres, whose image has Perl\n', 2);
+  const offered = (Object.keys(HOGS) as Resource[]).filter((name) => vm || !HOGS[name].needsOwnKernel);
+  const resources = (values.resources?.split(',') ?? offered) as Resource[];
+  if (resources.some((name) => !offered.includes(name)))
+    stopWith(`chaos: --resources must be some of ${offered.join(',')}${vm ? '' : '; others need --vm'}\n`, 2);
+  const cases = resources.flatMap((resource) => ((kinds ?? known) as Fault[]).map((fault) => ({ resource, fault })));
+  await conclude(new CrowdRun({ cases, engine, vm, forMs, patience, log, signal: interrupt.signal }), crowdText);
 }
 
 const withoutDatabase = Database.reason(engine);

@@ -5,13 +5,13 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import type { Agent } from '../../e2e/harness/agent.js';
 import { Cluster } from '../../e2e/harness/cluster.js';
 import { must, run } from '../../e2e/harness/command.js';
+import { ROOT } from '../../e2e/harness/lab.js';
 import { eventually } from '../../support/eventually.js';
 
-const POWER_CUT = fileURLToPath(new URL('power-cut.py', import.meta.url));
+const POWER_CUT = join(ROOT, 'scripts/lab.d/power-cut.py');
 /** The disk is a sparse file. */
 const DISK_SIZE = '8G';
 const POOL_GIGABYTES = '4';

@@ -1,0 +1,104 @@
+# shellcheck shell=bash
+# For scripts/lab confine: a host with few processes, little memory, one core and a small disk, which a pod can exhaust without harm
+# to the machine. Its engine, its containers and everything that `scripts/lab exec` starts share one cgroup.
+
+CONFINED_TASKS=500 CONFINED_BYTES=$((1536 << 20)) CONFINED_DISK=3G CONFINED_INODES=60000
+
+is_confined() { [ -f "$RUN/h$1/confined" ]; }
+
+# Moves the calling shell into host H's cgroup. Containers are beside `system`, because cgroup v2 allows processes only in leaves.
+enter_limits() {
+  local group
+  is_confined "$1" || return 0
+  while read -r group; do
+    [ -d "$group/system" ] || mkdir "$group/system"
+    echo $BASHPID >"$group/system/cgroup.procs" || die "cannot enter $group"
+  done <"$RUN/h$1/confined"
+}
+
+# Prints the cgroups that it has limited.
+set_limits() {
+  local root=/sys/fs/cgroup own=$CGROUP/h$1
+  if [ -f $root/cgroup.controllers ]; then
+    mkdir -p "$root/$own" &&
+      echo '+cpu +memory +pids' | tee "$root/$CGROUP/cgroup.subtree_control" >"$root/$own/cgroup.subtree_control" &&
+      echo $CONFINED_TASKS >"$root/$own/pids.max" &&
+      echo $CONFINED_BYTES >"$root/$own/memory.max" &&
+      { [ ! -f "$root/$own/memory.swap.max" ] || echo 0 >"$root/$own/memory.swap.max"; } &&
+      echo '100000 100000' >"$root/$own/cpu.max" &&
+      echo "$root/$own"
+  else
+    mkdir -p $root/{pids,memory,cpu}/"$own" &&
+      echo $CONFINED_TASKS >"$root/pids/$own/pids.max" &&
+      echo $CONFINED_BYTES >"$root/memory/$own/memory.limit_in_bytes" &&
+      echo 0 >"$root/memory/$own/memory.swappiness" &&
+      echo 100000 >"$root/cpu/$own/cpu.cfs_quota_us" &&
+      printf '%s\n' $root/{pids,memory,cpu}/"$own"
+  fi
+}
+
+# A cgroup of version 1 throttles neither writeback nor its children, so it cannot stand for a slow disk. QEMU's storage daemon can:
+# it mounts a throttled view of the image over the image itself.
+throttle_disk() {
+  local image=$DATA/h$1.img control=$RUN/h$1.disk
+  command -v qemu-storage-daemon >/dev/null || die "--throttle needs 'qemu-storage-daemon' (Debian: apt install qemu-system-common)"
+  mkfifo "$control.in" "$control.out" &&
+    qemu-storage-daemon --daemonize --pidfile "$control.pid" --chardev "pipe,id=control,path=$control" --monitor chardev=control \
+      --object throttle-group,id=speed --blockdev "file,node-name=image,filename=$image,cache.no-flush=on" \
+      --blockdev throttle,node-name=disk,throttle-group=speed,file=image \
+      --export "fuse,id=disk,node-name=disk,mountpoint=$image,writable=on" &&
+    echo '{"execute":"qmp_capabilities"}' >"$control.in"
+}
+
+mount_disk() { mountpoint -q "$DATA/h$1" || mount -o loop "$DATA/h$1.img" "$DATA/h$1"; }
+
+# Until its loop device is gone, the kernel keeps the old file system with its cache. A pool's loop device holds it for a moment.
+release_disk() {
+  local deadline=$((SECONDS + READY_TIMEOUT_S))
+  while [ -n "$(losetup --associated "$DATA/h$1.img")" ]; do
+    [ $SECONDS -lt $deadline ] || { echo "lab: the disk of host $1 is still in use" >&2; return 1; }
+    umount --recursive "$DATA/h$1" 2>/dev/null || sleep 0.1
+  done
+}
+
+remove_disk() {
+  local pid
+  [ -e "$DATA/h$1.img" ] || return 0
+  release_disk "$1"
+  pid=$(cat "$RUN/h$1.disk.pid" 2>/dev/null) || return 0
+  umount -l "$DATA/h$1.img"
+  ! grep -qsF "$DATA/h$1.img" "/proc/$pid/cmdline" || kill "$pid"
+}
+
+cmd_confine() {
+  need_host "${1:-}"
+  local h=$1 groups
+  ! is_confined "$h" || die "host $h is confined already"
+  kill_host "$h"
+  clear_host "$h"
+  groups=$(set_limits "$h") || die "cannot limit the cgroups of host $h"
+  echo "$groups" >"$RUN/h$h/confined"
+  # No blocks are reserved for root, because pods run as root.
+  mkfs.ext4 -q -F -m 0 -N $CONFINED_INODES "$DATA/h$h.img" $CONFINED_DISK >/dev/null || die "cannot make a disk for host $h"
+  [ "${2:-}" != --throttle ] || throttle_disk "$h" || die "cannot throttle the disk of host $h"
+  cmd_start "$h"
+}
+
+cmd_bandwidth() {
+  need_host "${1:-}"
+  [[ ${2:-} =~ ^[0-9]+$ ]] || die 'bandwidth needs a number of MB/s, or 0'
+  [ -p "$RUN/h$1.disk.in" ] || die "host $1 was not confined with --throttle"
+  printf '{"execute":"qom-set","arguments":{"path":"speed","property":"limits","value":{"bps-total":%d}}}\n' $(($2 * 1000000)) >"$RUN/h$1.disk.in"
+}
+
+# The cable goes first, so that nobody hears how the programs react to the failing disk.
+cmd_power-cut() {
+  need_host "${1:-}"
+  is_confined "$1" || die "host $1 has no disk of its own: see confine"
+  cable "$1" set down
+  python3 "$LAB_D/power-cut.py" "$DATA/h$1" || die "cannot stop the disk of host $1"
+  # A process cannot die while it waits for the disk.
+  [ ! -p "$RUN/h$1.disk.in" ] || cmd_bandwidth "$1" 0
+  kill_host "$1"
+  release_disk "$1"
+}
