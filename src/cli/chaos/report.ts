@@ -43,13 +43,20 @@ export function reportText(report: ChaosReport): string {
     String(failed),
     seconds(wholeMs),
   ]);
-  const header = ['TIME', 'ACTION', 'PEER', 'WRITE GAP', 'FAILED', 'WHOLE AGAIN'];
+  const header = ['TIME', 'FAULT', 'PEER', 'OTHERS WAITED', 'FAILED AT OTHERS', 'RECOVERED AFTER'];
   const longest = Math.max(0, ...blows.map(({ gapMs }) => gapMs));
+  const atOthers = blows.reduce((sum, { failed }) => sum + failed, 0);
+  const faults = many(blows.length, 'fault');
   const lines = [
-    `${many(writes.acknowledged, 'write')} acknowledged, ${writes.failed} failed, ${lost.length} lost; ` +
-      `longest time without one through the other peers: ${seconds(longest)}`,
+    `${many(writes.acknowledged, 'write')} succeeded, and ${lost.length} of them ${lost.length === 1 ? 'was' : 'were'} lost.`,
+    `${many(atOthers, 'write')} failed at the other peers during a fault. Their clients waited at most ${seconds(longest)}.`,
+    `${many(writes.failed - atOthers, 'write')} failed at the peer that was down, as expected, or between faults.`,
     ...lost.map((text) => `Lost: ${text}`),
     ...(notWhole === null ? [] : [`The cluster did not recover: ${notWhole}`]),
+    '',
+    hasPassed(report)
+      ? `PASSED: the cluster recovered from ${faults}, and lost no write that it had acknowledged.`
+      : `FAILED: ${lost.length > 0 ? 'writes that the cluster had acknowledged were lost' : 'not all peers came back'}.`,
   ];
   return `${columns([header, ...rows])}\n${lines.join('\n')}\n`;
 }

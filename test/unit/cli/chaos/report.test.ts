@@ -29,21 +29,27 @@ describe('the report of skein chaos', () => {
         { peer: 'h1', action: 'kill', time: '2026-01-31T12:00:00Z', gapMs: 310, failed: 0, wholeMs: 4_200 },
         { peer: 'h2', action: 'cut', time: '2026-01-31T12:00:30Z', gapMs: 1_250, failed: 2, wholeMs: null },
       ],
-      writes: { acknowledged: 300, failed: 2 },
+      writes: { acknowledged: 300, failed: 175 },
       lost: ['at h1, field h2: nothing is there; acknowledged were h2:7'],
       notWhole: 'h2 did not answer',
     };
     assert.equal(
       reportText(report),
-      `TIME                   ACTION   PEER   WRITE GAP   FAILED   WHOLE AGAIN
-2026-01-31T12:00:00Z   kill     h1     0.31 s      0        4.20 s
-2026-01-31T12:00:30Z   cut      h2     1.25 s      2        never
+      `TIME                   FAULT   PEER   OTHERS WAITED   FAILED AT OTHERS   RECOVERED AFTER
+2026-01-31T12:00:00Z   kill    h1     0.31 s          0                  4.20 s
+2026-01-31T12:00:30Z   cut     h2     1.25 s          2                  never
 
-300 writes acknowledged, 2 failed, 1 lost; longest time without one through the other peers: 1.25 s
+300 writes succeeded, and 1 of them was lost.
+2 writes failed at the other peers during a fault. Their clients waited at most 1.25 s.
+173 writes failed at the peer that was down, as expected, or between faults.
 Lost: at h1, field h2: nothing is there; acknowledged were h2:7
 The cluster did not recover: h2 did not answer
+
+FAILED: writes that the cluster had acknowledged were lost.
 `,
     );
+    assert.match(reportText({ ...report, lost: [] }), /\nFAILED: not all peers came back\.\n$/);
+    assert.match(reportText({ ...report, lost: [], notWhole: null }), /\nPASSED: the cluster recovered from 2 faults/);
     assert.equal(hasPassed(report), false);
     assert.equal(hasPassed({ ...report, lost: [] }), false);
     assert.equal(hasPassed({ ...report, lost: [], notWhole: null }), true);
