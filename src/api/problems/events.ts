@@ -5,7 +5,9 @@
  * therefore have a group of their own.
  */
 import { groupBy } from '../../base/group-by.js';
-import { EVENTS } from '../resource.js';
+import { dns1123Subdomain } from '../names.js';
+import { isReady } from '../readiness.js';
+import { EVENTS, NODES } from '../resource.js';
 import type { Stored } from '../object.js';
 import type { Event } from '../types/core-v1.js';
 import { keyOf, MINUTE_MS, problem, timeOf, type Problem, type World } from './problem.js';
@@ -47,6 +49,16 @@ const NOTICE_MS = 10_000;
 /** The image collector repeats its Event every five minutes while the disk stays above its threshold. */
 const DISK_MS = 12 * MINUTE_MS;
 
+/** Something that happened once is critical for this long, and a warning for as long as its Event is kept. */
+const NEWS_MS = 60 * MINUTE_MS;
+const RETURNED =
+  'It continued from a copy, without the last writes. Unless its former node was removed, they are in the volume ' +
+  'trash there: see `skein volume trash list`.';
+
+/** The name of an Event can be any text, which must not get into a command. */
+const dismissal = ({ metadata: { namespace, name = '' } }: Event) =>
+  dns1123Subdomain(name).length > 0 ? '' : ` Then dismiss this with \`kubectl -n ${namespace} delete event ${name}\`.`;
+
 export const lastSeenMs = ({ lastTimestamp, eventTime, metadata }: Event) =>
   timeOf(lastTimestamp ?? eventTime ?? metadata.creationTimestamp) ?? 0;
 
@@ -82,6 +94,7 @@ export const eventProblems = (world: World): Problem[] =>
 
 function allNotices(world: World): Problem[] {
   const { nowMs } = world;
+  const areAllReady = world.list(NODES).every(isReady);
   return warningsIn(world).flatMap((event) => {
     const { reason = '', message = '', count = 1, metadata, involvedObject } = event;
     const { kind = '', name = '' } = involvedObject;
@@ -103,13 +116,16 @@ function allNotices(world: World): Problem[] {
     if (!notice) return [];
     const [rule, summary, remedy] = notice;
     const occurrence = `${metadata.uid}/${RECURRING.has(reason) ? 1 : count}`;
+    const isPast = !RECURRING.has(reason) && nowMs - lastSeenMs(event) > NEWS_MS;
+    // The Event was written while the former node was away, and says what will happen when it is back.
+    const isBack = isPast && reason === 'VolumeFailedOver' && areAllReady;
     return problem({
       rule,
       about,
-      severity: 'critical',
+      severity: isPast ? 'warning' : 'critical',
       summary,
-      cause: message,
-      remedy,
+      cause: isBack ? RETURNED : message,
+      remedy: `${remedy}${RECURRING.has(reason) ? '' : dismissal(event)}`,
       sinceMs: lastSeenMs(event),
       key: keyOf(rule, { kind: 'Event', namespace, name: occurrence }),
       group: namespace ? `volumes/${namespace}` : 'events',

@@ -48,7 +48,7 @@ const unreachable = (name: string, world: World) =>
     group: 'machines',
     severity: 'critical',
     summary: 'does not answer',
-    cause: 'The machine is off, its agent has stopped, or the network to it is cut. Its pods are replaced elsewhere.',
+    cause: 'The machine is off, its agent has stopped, or the network to it is cut.',
     remedy: `Bring it back. Gone for good: ${removal(name, world)}.`,
   }) as const;
 

@@ -40,6 +40,26 @@ describe('the list of problems', () => {
     assert.equal(found({ nodes: [...nodes, node('b', OLD)] })[0]?.cause, 'It runs 0.2.0 or older on b; 0.3.0 on a.');
   });
 
+  it('lowers a failover to a warning after an hour, and says how to dismiss it', () => {
+    const notice = (minutes: number, name: string, nodes: object[]) => {
+      const event = {
+        metadata: { namespace: 'shop', name },
+        type: 'Warning',
+        involvedObject: { kind: 'PersistentVolumeClaim', namespace: 'shop', name: 'data' },
+        reason: 'VolumeFailedOver',
+        message: 'when it is back',
+        lastTimestamp: new Date(NOW - minutes * 60_000).toISOString(),
+      };
+      return found({ nodes, events: [event] }).find(({ rule }) => rule === 'VolumeFailedOver') ?? assert.fail();
+    };
+    const [up, down] = [[node('a', NEW)], [{ metadata: { name: 'a' } }]];
+    assert.deepEqual([notice(59, 'e', up).severity, notice(61, 'e', up).severity], ['critical', 'warning']);
+    assert.equal(notice(61, 'e', down).cause, 'when it is back');
+    assert.match(notice(61, 'e', up).cause, /they are in the volume trash/);
+    assert.match(notice(1, 'data.1', up).remedy, /`kubectl -n shop delete event data\.1`/);
+    assert.doesNotMatch(notice(1, 'a;b', up).remedy, /kubectl/);
+  });
+
   it('leaves out the faults that a node cannot withdraw after a rollback', () => {
     const rules = (version: string) =>
       found({ nodes: [node('a', version, 'DNSUnavailable', 'NetworkPolicyUnenforced')] }).map(({ rule }) => rule);
