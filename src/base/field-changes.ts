@@ -10,9 +10,17 @@ export interface ShownField {
 
 const MAX_VALUE = 80;
 
-function valueText(value: unknown): string {
-  const text = stringifyJson(value);
-  return text.length <= MAX_VALUE ? text : `${text.slice(0, MAX_VALUE - 1)}…`;
+/** How much of what two long values have in common is shown before their first difference. */
+const CONTEXT = 20;
+
+const cut = (text: string) => (text.length <= MAX_VALUE ? text : `${text.slice(0, MAX_VALUE - 1)}…`);
+const valueText = (value: unknown) => cut(stringifyJson(value));
+
+function changeText(old: string, now: string): string {
+  let same = 0;
+  while (same < old.length && old[same] === now[same]) same++;
+  const isHidden = Math.max(old.length, now.length) > MAX_VALUE && same > MAX_VALUE - CONTEXT;
+  return [old, now].map((text) => cut(isHidden ? `…${text.slice(same - CONTEXT)}` : text)).join(' -> ');
 }
 
 /** `+ path: new`, `- path: old`, `~ path: old -> new`. */
@@ -21,5 +29,5 @@ export function fieldLine(field: ShownField): string {
   const path = field.path || 'the object';
   if (field.old === undefined) return `+ ${path}: ${valueText(field.new)}`;
   if (field.new === undefined) return `- ${path}: ${valueText(field.old)}`;
-  return `~ ${path}: ${valueText(field.old)} -> ${valueText(field.new)}`;
+  return `~ ${path}: ${changeText(stringifyJson(field.old), stringifyJson(field.new))}`;
 }

@@ -127,6 +127,8 @@ export async function readVersions(client: ProjectClient): Promise<Version[]> {
     });
 }
 
+export const hasVersions = async (client: ProjectClient): Promise<boolean> => (await partsOf(client)).length > 0;
+
 export async function forgetVersions(client: ProjectClient): Promise<void> {
   for (const part of await partsOf(client)) await client.discard(part);
 }

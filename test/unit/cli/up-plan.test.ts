@@ -352,6 +352,16 @@ describe('the plan of a Compose command', function () {
     );
   });
 
+  it('does not go back to a first version that never ran', async () => {
+    write({ web: { image: 'slow' } });
+    assert.match((await cli('up --timeout 1m')).err, /The project is left as it is/);
+    write({ web: { image: 'slow', command: ['second'] } });
+    const { out, err } = await cli('up --timeout 1m');
+    assert.match(err, /The project is left as it is/);
+    assert.doesNotMatch(out + err, /Rolling back/);
+    assert.equal((await cli('up --dry-run=server')).out, 'No changes.\n');
+  });
+
   it('starts the earlier version on data that may be migrated only on request', async () => {
     write({ db, web });
     await must('up');
