@@ -31,6 +31,8 @@ const SHARES = {
   list_snapshots: [16, 128],
   /** Events on their way to the thread that holds the connections. */
   watch_frames: [32, 64],
+  /** What all clients hold together, in each thread. It includes their watches, bodies and feeds below. */
+  clients: [128, 256],
   each_watch: [16, 16],
   each_list: [8, 64],
   each_client_bodies: [32, 32],
@@ -49,6 +51,9 @@ const meters = new Map<MemoryPart, () => number>();
 export function setMemoryBudget(bytes: number): void {
   budgetBytes = bytes;
 }
+
+/** For a thread that this one starts. */
+export const memoryBudget = (): number => budgetBytes;
 
 /** In bytes. */
 export function shareOf(part: MemoryPart, memoryBytes = budgetBytes): number {

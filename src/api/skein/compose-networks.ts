@@ -106,12 +106,20 @@ export type NamespaceLookup = (name: string) => KubeObject | undefined;
 export const isSameProject = ({ metadata: one }: KubeObject, { metadata: other }: KubeObject): boolean =>
   one.namespace === other.namespace && one.labels?.[PROJECT_LABEL] === other.labels?.[PROJECT_LABEL];
 
+/** A label can cost a hash, and every DNS query and list of containers asks for many. */
+const labels = new WeakMap<JoinedNetwork, string>();
+
+function labelOf(network: JoinedNetwork): string {
+  const label = labels.get(network) ?? networkLabel(network.name);
+  labels.set(network, label);
+  return label;
+}
+
 /** The shared networks on which a pod meets a Service. */
 export function sharedNetworks(pod: KubeObject, service: KubeObject, namespaceOf: NamespaceLookup): JoinedNetwork[] {
   const [own = '', other = ''] = [pod.metadata.namespace, service.metadata.namespace];
   const parties = own === other ? [pod] : [pod, namespaceOf(own), namespaceOf(other)];
   return (memberOf(service)?.networks ?? []).filter(
-    ({ name, isShared }) =>
-      isShared && parties.every((one) => one?.metadata.labels?.[networkLabel(name)] !== undefined),
+    (network) => network.isShared && parties.every((one) => one?.metadata.labels?.[labelOf(network)] !== undefined),
   );
 }

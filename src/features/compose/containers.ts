@@ -19,6 +19,8 @@ import type { Pod } from '../../api/types/core-v1.js';
 export interface Container extends Description, Replica {
   readonly id: string;
   readonly name: string;
+  /** Its place among the replicas, from 1. The replicas share their `labels`, which therefore lack it. */
+  readonly number: number;
   /** When its service was created. */
   readonly created: string;
   /** Only those that the viewer is on. */
@@ -87,7 +89,7 @@ export function containersFor(viewer: Viewer, world: World): { containers: Conta
         ...description,
         id: (isViewer && viewer.id) || idOf(keyOf(service), replica.address, annotations[DESCRIPTION]),
         name: description.name ?? `${project}-${key}-${index + 1}`,
-        labels: { ...description.labels, 'com.docker.compose.container-number': String(index + 1) },
+        number: index + 1,
         address: replica.address,
         // A proxy skips unhealthy containers, and its own labels often define the passwords of all others.
         isReady: isViewer || replica.isReady,

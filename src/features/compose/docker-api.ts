@@ -1,5 +1,6 @@
 /** The part of the Docker Engine API with which proxies discover containers. Pure. */
 import { isRecord } from '../../base/is-record.js';
+import { ownValue } from '../../base/own-value.js';
 import { sameJson } from '../../base/same-json.js';
 import { idOf, type Container } from './containers.js';
 
@@ -33,6 +34,9 @@ export function parseFilters(text: string | null): Filters | undefined {
   }
 }
 
+const NUMBER_LABEL = 'com.docker.compose.container-number';
+const labelsOf = ({ labels, number }: Container) => ({ ...labels, [NUMBER_LABEL]: String(number) });
+
 const healthOf = ({ isReady }: Container) => (isReady ? 'healthy' : 'unhealthy');
 
 /** A container must have all labels, and one value of each other filter. An unknown filter matches nothing. */
@@ -42,7 +46,8 @@ function passes(container: Container, filters: Filters, action = ''): boolean {
     switch (key) {
       case 'label': {
         const [label = '', ...rest] = value.split('=');
-        return Object.hasOwn(labels, label) && (rest.length === 0 || labels[label] === rest.join('='));
+        const own = label === NUMBER_LABEL ? String(container.number) : ownValue(labels, label);
+        return own !== undefined && (rest.length === 0 || own === rest.join('='));
       }
       case 'id':
       case 'container':
@@ -79,7 +84,7 @@ const summaryOf = (container: Container) => ({
   Command: '',
   Created: Math.floor(Date.parse(container.created) / 1000) || 0,
   Ports: container.ports.map((port) => ({ PrivatePort: Number.parseInt(port, 10), Type: port.split('/')[1] })),
-  Labels: container.labels,
+  Labels: labelsOf(container),
   State: 'running',
   Status: `Up (${healthOf(container)})`,
   HostConfig: hostConfigOf(container),
@@ -100,7 +105,7 @@ function inspectionOf(container: Container) {
       Hostname: container.hostname ?? id.slice(0, 12),
       Image: image,
       Env: container.env,
-      Labels: container.labels,
+      Labels: labelsOf(container),
       ExposedPorts: byPort({}),
     },
     HostConfig: hostConfigOf(container),
@@ -143,8 +148,13 @@ export function replyTo(path: string, filters: Filters, containers: readonly Con
   return found ? ok(found) : failure(404, `network ${key} not found`);
 }
 
-/** The events that lead from one view to the next. */
-export function eventsBetween(before: readonly Container[], now: readonly Container[], filters: Filters, atMs: number) {
+/** The events that lead from one view to the next. Each is made when it is asked for. */
+export function* eventsBetween(
+  before: readonly Container[],
+  now: readonly Container[],
+  filters: Filters,
+  atMs: number,
+) {
   const left = new Map(before.map((one) => [one.id, one]));
   const changes = now.flatMap((container) => {
     const old = left.get(container.id);
@@ -153,17 +163,19 @@ export function eventsBetween(before: readonly Container[], now: readonly Contai
     return old.isReady === container.isReady ? [] : [{ container, action: `health_status: ${healthOf(container)}` }];
   });
   const ends = [...left.values()].flatMap((container) => ['die', 'stop'].map((action) => ({ container, action })));
-  return [...changes, ...ends]
-    .filter(({ container, action }) => passes(container, filters, action))
-    .map(({ container: { id, name, image, labels }, action }) => ({
+  for (const { container, action } of [...changes, ...ends]) {
+    if (!passes(container, filters, action)) continue;
+    const { id, name, image } = container;
+    yield {
       status: action,
       id,
       from: image,
       Type: 'container',
       Action: action,
-      Actor: { ID: id, Attributes: { ...labels, image, name } },
+      Actor: { ID: id, Attributes: Object.assign(labelsOf(container), { image, name }) },
       scope: 'local',
       time: Math.floor(atMs / 1000),
       timeNano: Math.floor(atMs) * 1e6,
-    }));
+    };
+  }
 }

@@ -1,54 +1,112 @@
-/** The HTTP server behind one container's `docker.sock`. Its client gets a bounded share of the agent. */
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+/**
+ * The HTTP server behind one container's `docker.sock`. It does one thing at a time, in its namespace's turns, and its
+ * client gets a bounded share of the agent.
+ */
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Clock } from '../../base/clock.js';
+import { httpListener, type Connection } from '../../platform/net/listeners.js';
 import type { Container } from './containers.js';
 import { API_VERSION, eventsBetween, failure, parseFilters, REFUSAL, replyTo } from './docker-api.js';
 import type { Filters, Reply } from './docker-api.js';
 
-export const LIMITS = { connections: 32, openRequests: 64, streams: 8, unreadBytes: 4 * 2 ** 20 };
-/** After each answer, the server pauses for this many times as long as the answer took. */
+export const LIMITS = { openRequests: 64, streams: 8, unreadBytes: 4 * 2 ** 20 };
+/** After each answer and each round of events, the server pauses for this many times as long as that took. */
 const PAUSE_FACTOR = 9;
 const MAX_PAUSE_MS = 1_000;
+/** The characters of events that are written in one turn, but for the last event. */
+const PIECE_LENGTH = 32 * 1024;
+
+interface Stream {
+  readonly connection: Connection;
+  readonly filters: Filters;
+  /** The view that its client knows. */
+  known: readonly Container[];
+}
+
+/** Returns an empty text at the end. */
+function nextPiece(events: Iterator<object, void>): string {
+  let piece = '';
+  while (piece.length < PIECE_LENGTH) {
+    const next = events.next();
+    if (next.done) break;
+    piece += `${JSON.stringify(next.value)}\n`;
+  }
+  return piece;
+}
 
 export class SocketServer {
-  readonly server = createServer((request, response) => this.accept(request, response));
+  readonly server: Server;
   private readonly open = new Set<ServerResponse>();
-  /** Each stream of events, with the view that its client knows. */
-  private readonly streams = new Map<ServerResponse, { filters: Filters; known: readonly Container[] }>();
+  private readonly streams = new Map<ServerResponse, Stream>();
   private listed: readonly Container[] | undefined;
-  private turn = Promise.resolve();
+  private queue = Promise.resolve();
   private waiting = 0;
+  private isRoundQueued = false;
+  /** The time used since the last pause. */
+  private usedMs = 0;
 
   /** `view` is undefined while it is not known. An empty one would make a proxy drop its routes. */
   constructor(
     private readonly clock: Clock,
     private readonly view: () => readonly Container[] | undefined,
+    namespaceAt?: () => string | undefined,
   ) {
-    this.server.maxConnections = LIMITS.connections;
-    // As in Docker, idle connections stay open. A failed accept costs one connection.
+    this.server = httpListener({ name: 'docker-socket', clock, namespaceAt }, (...call) => this.accept(...call));
+    // As in Docker, idle connections stay open.
     this.server.keepAliveTimeout = 0;
-    this.server.on('error', () => undefined);
     this.server.on('connection', (socket) =>
       socket.once('close', () => this.open.forEach((one) => one.req.socket === socket && this.forget(one))),
     );
   }
 
-  /** Sends the events for what has changed. A client that falls behind is cut off, and lists again. */
+  /** Sends the events for what has changed, soon. A client that falls behind is cut off, and lists again. */
   notify(): void {
-    const now = this.streams.size > 0 ? this.view() : undefined;
-    if (!now) return;
-    for (const [response, stream] of this.streams) {
-      const events = eventsBetween(stream.known, now, stream.filters, this.clock.nowMs());
-      stream.known = now;
-      if (events.length === 0) continue;
-      if (this.isBacklogged()) response.destroy();
-      else response.write(events.map((event) => `${JSON.stringify(event)}\n`).join(''));
-    }
+    if (this.isRoundQueued || this.streams.size === 0) return;
+    this.isRoundQueued = true;
+    this.enqueue(async () => {
+      this.isRoundQueued = false;
+      for (const [response, stream] of this.streams)
+        await this.sendEvents(response, stream).catch(() => response.destroy());
+    });
   }
 
   close(): void {
     this.server.close();
     this.server.closeAllConnections();
+  }
+
+  /** `task` must not reject. */
+  private enqueue(task: () => Promise<unknown>): void {
+    this.queue = this.queue.then(task).then(() => {
+      const pauseMs = Math.min(MAX_PAUSE_MS, 1 + PAUSE_FACTOR * this.usedMs);
+      this.usedMs = 0;
+      return this.clock.sleep(pauseMs);
+    });
+  }
+
+  private inTurn<T>(connection: Connection, work: () => T): Promise<T> {
+    return connection.run(() => {
+      const beganMs = this.clock.monotonicMs();
+      const result = work();
+      this.usedMs += this.clock.monotonicMs() - beganMs;
+      return result;
+    });
+  }
+
+  private async sendEvents(response: ServerResponse, stream: Stream): Promise<void> {
+    const { connection, filters, known } = stream;
+    const now = await this.inTurn(connection, this.view);
+    if (!now || now === known) return;
+    stream.known = now;
+    const events = eventsBetween(known, now, filters, this.clock.nowMs());
+    const step = () => {
+      const piece = this.streams.has(response) ? nextPiece(events) : '';
+      if (piece === '') return false;
+      if (this.isBacklogged()) this.forget(response.destroy());
+      else response.write(piece);
+      return true;
+    };
+    while (await this.inTurn(connection, step));
   }
 
   private isBacklogged(): boolean {
@@ -60,28 +118,32 @@ export class SocketServer {
     this.streams.delete(response);
   }
 
-  private accept(request: IncomingMessage, response: ServerResponse): void {
+  private accept(request: IncomingMessage, response: ServerResponse, connection: Connection): void {
     if (Math.max(this.open.size, this.waiting) >= LIMITS.openRequests) return void request.socket.destroy();
     this.open.add(response.once('close', () => this.forget(response)));
     this.waiting++;
-    this.turn = this.turn.then(() => this.serve(request, response)).catch(() => void request.socket.destroy());
+    this.enqueue(() => {
+      this.waiting--;
+      const serve = () => this.serve(request, response, connection);
+      return this.inTurn(connection, serve).catch(() => request.socket.destroy());
+    });
   }
 
-  private async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    this.waiting--;
+  private serve(request: IncomingMessage, response: ServerResponse, connection: Connection): void {
     if (!this.open.has(response)) return;
-    const beganMs = this.clock.monotonicMs();
     response.setHeader('Api-Version', API_VERSION).setHeader('Content-Type', 'application/json');
-    const reply = this.answer(request, response);
-    if (reply) {
-      response.statusCode = reply.status;
-      response.end(typeof reply.body === 'string' ? reply.body : JSON.stringify(reply.body));
-    }
-    await this.clock.sleep(Math.min(MAX_PAUSE_MS, 1 + PAUSE_FACTOR * (this.clock.monotonicMs() - beganMs)));
+    const reply = this.answer(request, response, connection);
+    if (!reply) return;
+    response.statusCode = reply.status;
+    response.end(typeof reply.body === 'string' ? reply.body : JSON.stringify(reply.body));
   }
 
   /** Undefined once a stream has begun. */
-  private answer({ method, url = '' }: IncomingMessage, response: ServerResponse): Reply | undefined {
+  private answer(
+    { method, url = '' }: IncomingMessage,
+    response: ServerResponse,
+    connection: Connection,
+  ): Reply | undefined {
     if (method !== 'GET' && method !== 'HEAD') return REFUSAL;
     const [path = '', query] = url.replace(/^\/v[\d.]{1,8}(?=\/)/, '').split('?', 2);
     const filters = parseFilters(new URLSearchParams(query).get('filters'));
@@ -94,7 +156,7 @@ export class SocketServer {
     if (this.streams.size >= LIMITS.streams) return failure(429, 'too many streams of events');
     response.flushHeaders();
     // Proxies list first and subscribe afterwards, and would miss what has changed in between.
-    this.streams.set(response, { filters, known: this.listed ?? containers });
+    this.streams.set(response, { connection, filters, known: this.listed ?? containers });
     this.notify();
     return undefined;
   }

@@ -37,7 +37,6 @@ export class DockerSockets {
   private readonly servers = new Map<string, SocketServer>();
   /** Counts the changes of the cluster. */
   private version = 0;
-  private gatherMs = GATHER_MS;
   private cancelGather: Cancel | undefined;
   private cancelSweep: Cancel | undefined;
 
@@ -93,7 +92,8 @@ export class DockerSockets {
     for (const informer of this.informers) await informer.start();
     this.cancelSweep ??= this.deps.clock.interval(SWEEP_MS, () => this.sweep());
     const directory = join(this.deps.directoryOf(uid), container);
-    const served = new SocketServer(this.deps.clock, this.viewOf(uid, container));
+    const namespace = () => this.deps.find(uid)?.pod.metadata.namespace;
+    const served = new SocketServer(this.deps.clock, this.viewOf(uid, container), namespace);
     this.servers.get(directory)?.close();
     this.servers.set(directory, served);
     return { server: served.server, directory };
@@ -130,15 +130,11 @@ export class DockerSockets {
     };
   }
 
-  /** Events take at most a tenth of the agent's time. */
   private changed(): void {
-    const { clock } = this.deps;
     this.version++;
-    this.cancelGather ??= clock.timer(this.gatherMs, () => {
+    this.cancelGather ??= this.deps.clock.timer(GATHER_MS, () => {
       this.cancelGather = undefined;
-      const beganMs = clock.monotonicMs();
       for (const server of this.servers.values()) server.notify();
-      this.gatherMs = Math.min(SWEEP_MS, Math.max(GATHER_MS, 9 * (clock.monotonicMs() - beganMs)));
     });
   }
 

@@ -5,11 +5,18 @@
  */
 import { keyOf, type KubeObject, type Stored } from '../../api/object.js';
 import { PROJECT_ANNOTATION, PROJECT_LABEL } from '../../api/skein/compose-labels.js';
-import { isSameProject, memberOf, networkLabel, sharedNetworks } from '../../api/skein/compose-networks.js';
+import {
+  isNetworkLabel,
+  isSameProject,
+  memberOf,
+  networkLabel,
+  sharedNetworks,
+} from '../../api/skein/compose-networks.js';
 import { composeServiceKeys, replicasOf } from '../../api/skein/compose-replicas.js';
 import { ALL_PORTS, dnsAliasesOf } from '../../api/skein/docker-annotations.js';
 import type { Service } from '../../api/types/core-v1.js';
 import type { EndpointSlice } from '../../api/types/discovery-v1.js';
+import { groupBy } from '../../base/group-by.js';
 import { parseAddress } from '../../base/ip-address.js';
 import type { Lister } from '../../client/informer.js';
 
@@ -23,6 +30,9 @@ export interface NameSources {
   /** Whether the cluster's zone has this fully qualified name. */
   readonly isInZone: (name: string) => boolean;
 }
+
+/** The Services of one namespace that can answer for one name on shared networks. */
+export const MAX_SHARING_A_NAME = 64;
 
 const namesOf = ({ metadata }: Stored<Service>) => [metadata.name, ...dnsAliasesOf(metadata)];
 
@@ -69,6 +79,17 @@ function addressesOf(service: Service, number: number | undefined, isBare: boole
   return ready.length > 0 ? ready.map(({ address }) => address) : stable;
 }
 
+/** Leaves out the namespaces that are on none of the client's networks, without reading their Services' annotations. */
+function withinReach<T extends { service: Service }>(client: KubeObject, all: readonly T[], sources: NameSources): T[] {
+  const joined = Object.keys(client.metadata.labels ?? {}).filter(isNetworkLabel);
+  if (joined.length === 0) return [];
+  return [...groupBy(all, ({ service }) => service.metadata.namespace ?? '')].flatMap(([namespace, own]) => {
+    const labels = sources.namespaces.get('', namespace)?.metadata.labels;
+    const isOn = namespace === client.metadata.namespace || joined.some((label) => labels?.[label] !== undefined);
+    return isOn ? own.slice(0, MAX_SHARING_A_NAME) : [];
+  });
+}
+
 /** Returns no addresses for a query that is left to the zone or the upstream servers. */
 export function containerAddresses(query: string, from: string, domain: string, sources: NameSources): string[] {
   const suffix = `.svc.${domain}`;
@@ -95,6 +116,11 @@ export function containerAddresses(query: string, from: string, domain: string, 
     );
   // As in the zone, a Service's own name hides the aliases of others.
   const named = own.filter(({ service }) => service.metadata.name === name);
-  const found = named.length > 0 ? named : own.length > 0 || isTaken() ? own : candidates.filter(isMet);
+  const found =
+    named.length > 0
+      ? named
+      : own.length > 0 || isTaken()
+        ? own
+        : withinReach(client, candidates, sources).filter(isMet);
   return [...new Set(found.flatMap(({ service, number }) => addressesOf(service, number, isBare, sources)))];
 }

@@ -19,7 +19,7 @@ import { decode, encode, type Answer } from 'dns-packet';
 import { answer, answerRewritten, positive, type ZoneAnswer, type ZoneOptions } from './answer.js';
 import { containerAddresses, SERVICE_INDEXES, SLICE_INDEXES, type NameSources } from './container-names.js';
 import { Forwarder, type Address } from './forwarder.js';
-import { Listener } from './listener.js';
+import { Listener, type Asker } from './listener.js';
 import { decodeQuery, encodeError, encodeReply, RCODE, type Query, type Question, type Reply } from './message.js';
 import { ZoneIndex } from './zone-index.js';
 
@@ -88,7 +88,8 @@ export class DnsServer implements Service {
       maxInFlight: options.maxForwarded ?? 1_000,
     });
     const limits = {
-      maxConnections: options.maxConnections ?? 256,
+      maxConnections: options.maxConnections,
+      namespaceAt: (address: string) => options.podAt?.(address)?.metadata.namespace,
       idleMs: options.idleMs ?? 10_000,
       maxPipelined: 64,
     };
@@ -165,7 +166,7 @@ export class DnsServer implements Service {
     await this.namespaces.stop();
   }
 
-  private async respond(message: Buffer, transport: 'udp' | 'tcp', from: string): Promise<Buffer | undefined> {
+  private async respond(message: Buffer, transport: 'udp' | 'tcp', from: Asker): Promise<Buffer | undefined> {
     const decoded = decodeQuery(message);
     if (decoded.kind === 'drop') return undefined;
     if (decoded.kind === 'refused') {
@@ -183,13 +184,14 @@ export class DnsServer implements Service {
     }
   }
 
-  private async answerQuery(query: Query, message: Buffer, transport: 'udp' | 'tcp', from: string) {
-    const reply = this.answerContainer(query, from) ?? this.answerHere(query.question);
-    if (!reply) return { source: 'upstream', reply: await this.forward(query, message, transport) };
+  private async answerQuery(query: Query, message: Buffer, transport: 'udp' | 'tcp', from: Asker) {
+    const reply = this.answerContainer(query, from.ip) ?? this.answerHere(query.question);
+    if (!reply) return { source: 'upstream', reply: await this.forward(query, message, transport, from) };
     if (!this.services.hasSynced || !this.slices.hasSynced) {
       return { source: 'cluster', reply: encodeError(query, RCODE.SERVFAIL) };
     }
-    const whole = reply.alias === undefined ? this.rotated(reply) : await this.withAlias(query, reply, reply.alias);
+    const whole =
+      reply.alias === undefined ? this.rotated(reply) : await this.withAlias(query, reply, reply.alias, from);
     return { source: 'cluster', reply: encodeReply(query, whole, transport) };
   }
 
@@ -215,17 +217,17 @@ export class DnsServer implements Service {
     return (chosen.length > 0 ? chosen : upstream()).filter((server) => !isOurs(server));
   }
 
-  private async forward(query: Query, message: Buffer, transport: 'udp' | 'tcp'): Promise<Buffer> {
+  private async forward(query: Query, message: Buffer, transport: 'udp' | 'tcp', { caller }: Asker): Promise<Buffer> {
     const servers = this.serversFor(query.question.name);
     if (servers.length === 0) return encodeError(query, RCODE.REFUSED);
-    return (await this.forwarder.ask(servers, message, transport)) ?? encodeError(query, RCODE.SERVFAIL);
+    return (await this.forwarder.ask(servers, message, transport, caller)) ?? encodeError(query, RCODE.SERVFAIL);
   }
 
   /**
    * Follows an ExternalName: within the zone once, else through the resolvers. Askers without a resolver of their own
    * need it.
    */
-  private async withAlias({ question }: Query, reply: ZoneAnswer, alias: string): Promise<Reply> {
+  private async withAlias({ question }: Query, reply: ZoneAnswer, alias: string, { caller }: Asker): Promise<Reply> {
     const within = this.answerHere({ name: alias, type: question.type });
     if (within) return { ...reply, answers: [...reply.answers, ...within.answers] };
     const asked = encode({
@@ -234,9 +236,9 @@ export class DnsServer implements Service {
       questions: [{ name: alias, type: question.type === 'AAAA' ? 'AAAA' : 'A' }],
     });
     const servers = this.serversFor(alias);
-    const short = await this.forwarder.ask(servers, asked, 'udp');
+    const short = await this.forwarder.ask(servers, asked, 'udp', caller);
     const isWhole = short !== undefined && ((short[2] ?? 0) & 0x02) === 0;
-    const resolved = isWhole ? short : await this.forwarder.ask(servers, asked, 'tcp');
+    const resolved = isWhole ? short : await this.forwarder.ask(servers, asked, 'tcp', caller);
     return { ...reply, answers: [...reply.answers, ...addressesIn(resolved, this.zoneOptions.maxAnswers)] };
   }
 

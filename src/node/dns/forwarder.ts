@@ -6,6 +6,7 @@
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
 import type { Clock } from '../../base/clock.js';
+import { FairPool, type Holder } from '../../base/fair-pool.js';
 import { deferred } from '../../base/deferred.js';
 import type { Random } from '../../base/random.js';
 import { FrameReader, framed } from './tcp-frame.js';
@@ -22,8 +23,13 @@ export interface ForwarderOptions {
   readonly maxInFlight: number;
 }
 
+interface Flight extends Holder {
+  isEvicted: boolean;
+  giveUp?: () => void;
+}
+
 export class Forwarder {
-  private inFlight = 0;
+  private readonly inFlight = new FairPool(() => this.options.maxInFlight);
   private readonly open = new Set<() => void>();
 
   constructor(
@@ -32,20 +38,33 @@ export class Forwarder {
   ) {}
 
   /**
-   * Queries the resolvers in turn and returns the first reply; undefined when none replies or too many queries are in
-   * flight.
+   * Queries the resolvers in turn and returns the first reply; undefined when none replies. When too many queries are
+   * in flight, the caller with the most loses its newest.
    */
-  async ask(servers: readonly Address[], query: Buffer, transport: 'udp' | 'tcp'): Promise<Buffer | undefined> {
-    if (this.inFlight >= this.options.maxInFlight) return undefined;
-    this.inFlight += 1;
+  async ask(
+    servers: readonly Address[],
+    query: Buffer,
+    transport: 'udp' | 'tcp',
+    caller = '',
+  ): Promise<Buffer | undefined> {
+    const flight: Flight = {
+      caller,
+      isEvicted: false,
+      size: () => 1,
+      evict() {
+        flight.isEvicted = true;
+        flight.giveUp?.();
+      },
+    };
+    this.inFlight.charge(flight);
     try {
       for (const address of servers) {
-        const reply = await this.askOne(query, transport, address);
+        const reply = flight.isEvicted ? undefined : await this.askOne(query, transport, address, flight);
         if (reply) return reply;
       }
       return undefined;
     } finally {
-      this.inFlight -= 1;
+      this.inFlight.release(flight);
     }
   }
 
@@ -54,7 +73,12 @@ export class Forwarder {
     for (const close of this.open) close();
   }
 
-  private async askOne(query: Buffer, transport: 'udp' | 'tcp', address: Address): Promise<Buffer | undefined> {
+  private async askOne(
+    query: Buffer,
+    transport: 'udp' | 'tcp',
+    address: Address,
+    flight: Flight,
+  ): Promise<Buffer | undefined> {
     const asked = Buffer.from(query);
     asked.writeUInt16BE(this.deps.random.int(65_536), 0);
     const result = deferred<Buffer | undefined>();
@@ -66,7 +90,7 @@ export class Forwarder {
     const exchange = transport === 'udp' ? exchangeUdp : exchangeTcp;
     const close = exchange(asked, address, judge, giveUp);
     const cancel = this.deps.clock.timer(this.options.timeoutMs, giveUp);
-    this.open.add(giveUp);
+    this.open.add((flight.giveUp = giveUp));
     const reply = await result.promise;
     this.open.delete(giveUp);
     cancel();

@@ -1,14 +1,13 @@
 /** One address's UDP and TCP sockets: takes messages, hands them to `respond`, sends what it returns. */
-import { createSocket, type Socket as UdpSocket } from 'node:dgram';
-import { createServer, type Server, type Socket } from 'node:net';
+import type { Socket as UdpSocket } from 'node:dgram';
+import type { Server, Socket } from 'node:net';
 import { once } from 'node:events';
 import type { Clock } from '../../base/clock.js';
+import { tcpListener, udpListener, type Connection, type ListenerSpec } from '../../platform/net/listeners.js';
 import type { Address } from './forwarder.js';
 import { FrameReader, framed } from './tcp-frame.js';
 
-export interface ListenerOptions {
-  /** Most TCP connections at once; further ones are closed. */
-  readonly maxConnections: number;
+export interface ListenerOptions extends Pick<ListenerSpec, 'maxConnections' | 'namespaceAt'> {
   /** The idle timeout of a TCP connection that sends no query, in milliseconds. */
   readonly idleMs: number;
   /** Most questions of one TCP connection that wait for their answer; more close it. */
@@ -25,8 +24,14 @@ const RECEIVE_BUFFER_BYTES = 4 * 2 ** 20;
 /** Replies that may wait for one TCP client, in bytes. */
 const MAX_UNREAD_BYTES = 256 * 1024;
 
+export interface Asker {
+  readonly ip: string;
+  /** The account that pays for the query. */
+  readonly caller: string;
+}
+
 /** Undefined: no reply. A rejection drops the datagram, or closes the TCP connection. */
-export type Respond = (message: Buffer, transport: 'udp' | 'tcp', from: string) => Promise<Buffer | undefined>;
+export type Respond = (message: Buffer, transport: 'udp' | 'tcp', from: Asker) => Promise<Buffer | undefined>;
 
 export class Listener {
   private udp: UdpSocket | undefined;
@@ -48,25 +53,22 @@ export class Listener {
 
   /** Rejects when either socket cannot be bound; nothing is left open then. */
   async open(): Promise<void> {
+    const spec: ListenerSpec = { ...this.options, name: 'dns', clock: this.clock };
     try {
-      const tcp = (this.tcp = createServer((socket) => this.accept(socket)));
+      const tcp = (this.tcp = tcpListener(spec, (socket, connection) => this.accept(socket, connection)));
       tcp.listen(this.wanted.port, this.wanted.ip);
       await once(tcp, 'listening');
       const bound = tcp.address();
       this.port = typeof bound === 'object' && bound ? bound.port : this.wanted.port;
-      const udp = (this.udp = createSocket({
-        type: this.wanted.ip.includes(':') ? 'udp6' : 'udp4',
-        recvBufferSize: RECEIVE_BUFFER_BYTES,
-      }));
+      const type = this.wanted.ip.includes(':') ? 'udp6' : 'udp4';
+      const udp = udpListener(spec, { type, recvBufferSize: RECEIVE_BUFFER_BYTES }, async (message, from, caller) => {
+        const reply = await this.respond(message, 'udp', { ip: from.address, caller });
+        // A reply that cannot be sent is a lost datagram: the asker asks again.
+        if (reply && this.udp === udp) udp.send(reply, from.port, from.address, () => undefined);
+      });
+      this.udp = udp;
       udp.bind(this.port, this.wanted.ip);
       await once(udp, 'listening');
-      // Later errors affect only single datagrams or connections.
-      udp.on('error', () => undefined);
-      tcp.on('error', () => undefined);
-      udp.on('message', (message, { address, port }) => {
-        // Sending throws for a forged source port 0.
-        this.answerDatagram(udp, message, { ip: address, port }).catch(() => undefined);
-      });
     } catch (error) {
       await this.close();
       throw error;
@@ -82,22 +84,12 @@ export class Listener {
     if (tcp?.listening) await new Promise<void>((resolve) => tcp.close(() => resolve()));
   }
 
-  private async answerDatagram(socket: UdpSocket, message: Buffer, from: Address): Promise<void> {
-    const reply = await this.respond(message, 'udp', from.ip);
-    // A reply that cannot be sent is a lost datagram: the asker asks again.
-    if (reply && this.udp === socket) socket.send(reply, from.port, from.ip, () => undefined);
-  }
-
-  private accept(socket: Socket): void {
-    if (this.connections.size >= this.options.maxConnections) {
-      socket.destroy();
-      return;
-    }
+  private accept(socket: Socket, connection: Connection): void {
+    const from = { ip: socket.remoteAddress ?? '', caller: connection.caller };
     this.connections.add(socket);
     const reader = new FrameReader();
     let waiting = 0;
     let cancel = this.clock.timer(this.options.idleMs, () => socket.destroy());
-    socket.on('error', () => undefined);
     socket.on('close', () => {
       cancel();
       this.connections.delete(socket);
@@ -111,13 +103,14 @@ export class Listener {
           socket.destroy();
           return;
         }
-        this.respond(message, 'tcp', socket.remoteAddress ?? '')
+        connection
+          .run(() => (socket.destroyed ? undefined : this.respond(message, 'tcp', from)), message.length)
           .then((reply) => {
             waiting -= 1;
             // A client that asks without reading would make the replies pile up here.
             if (socket.writableLength > MAX_UNREAD_BYTES) socket.destroy();
             else if (reply && socket.writable) socket.write(framed(reply));
-            return undefined;
+            return connection.charge();
           })
           .catch(() => socket.destroy());
       }

@@ -4,9 +4,10 @@
  * ready endpoint of it.
  */
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type Server } from 'node:http';
+import type { IncomingMessage, Server } from 'node:http';
 import { rfc3339, type Clock } from '../../base/clock.js';
 import { errorText } from '../../base/log.js';
+import { httpListener } from '../../platform/net/listeners.js';
 import type { HealthCheck } from './model.js';
 
 export interface HealthServersDeps {
@@ -30,8 +31,6 @@ interface Answer {
   readonly headers?: Readonly<Record<string, number>>;
 }
 
-/** The limit per port. Any client may connect, and the agent needs its file descriptors. */
-const MAX_CONNECTIONS = 256;
 const CONNECTION_TIMEOUT_MS = 5_000;
 
 export class HealthServers {
@@ -73,7 +72,7 @@ export class HealthServers {
   }
 
   private async open(port: number): Promise<void> {
-    const server = createServer((request, response) => {
+    const server = httpListener({ name: 'proxy-health', clock: this.deps.clock }, (request, response) => {
       const { status, body, headers } = port === this.options.port ? this.ofProxy(request) : this.ofService(port);
       response.writeHead(status, {
         'Content-Type': 'application/json',
@@ -83,7 +82,6 @@ export class HealthServers {
       });
       response.end(JSON.stringify(body));
     });
-    server.maxConnections = MAX_CONNECTIONS;
     server.on('connection', (socket) =>
       socket.once(
         'close',
@@ -91,8 +89,6 @@ export class HealthServers {
       ),
     );
     await once(server.listen(port, this.options.host), 'listening');
-    // A failed accept (no file descriptors) costs that connection only.
-    server.on('error', () => undefined);
     this.servers.set(port, server);
   }
 

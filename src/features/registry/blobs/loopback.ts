@@ -5,14 +5,16 @@
  */
 import { timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream/promises';
 import { RegistryError } from '../../../api/registry/errors.js';
 import { parseRegistryPath, REGISTRY_ROOT } from '../../../api/registry/paths.js';
+import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { Random } from '../../../base/random.js';
 import type { Credentials } from '../../../node/images/pull-records.js';
+import { httpListener } from '../../../platform/net/listeners.js';
 import { headersOf, type RegistryReader } from './reader.js';
 
 export class LoopbackRegistry {
@@ -21,15 +23,18 @@ export class LoopbackRegistry {
   private listening: Promise<string> | undefined;
 
   constructor(
-    private readonly deps: { readonly random: Random; readonly log: Logger; readonly reader: RegistryReader },
+    private readonly deps: {
+      readonly clock: Clock;
+      readonly random: Random;
+      readonly log: Logger;
+      readonly reader: RegistryReader;
+    },
     private readonly port: number,
   ) {
     this.credentials = { username: 'skein', password: Buffer.from(deps.random.bytes(24)).toString('hex') };
-    this.server = createServer((request, response) => {
+    this.server = httpListener({ name: 'registry-loopback', clock: deps.clock }, (request, response) => {
       this.answer(request, response).catch((error: unknown) => this.fail(response, error));
     });
-    this.server.maxConnections = 256;
-    // Without a listener, a failed accept would end the agent.
     this.server.on('error', (error) => deps.log.warn("the registry's loopback port failed", { error: error.message }));
   }
 

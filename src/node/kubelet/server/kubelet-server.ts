@@ -2,8 +2,8 @@
  * The kubelet's HTTP endpoints: HTTPS on 10250 for the API server (logs, exec, attach, port-forward, pods, stats),
  * where every request passes `authorize`; and plain, read-only HTTP on 10255.
  */
-import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from 'node:http';
-import { createServer as createSecureServer, type ServerOptions } from 'node:https';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { ServerOptions } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import type { Duplex, Writable } from 'node:stream';
 import type { Cancel } from '../../../base/clock.js';
@@ -11,6 +11,7 @@ import type { Service } from '../../../base/lifecycle.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import { parseRequestTarget } from '../../../platform/net/request-target.js';
 import type { TlsRenewals } from '../../../base/tls.js';
+import { httpListener, httpsListener, type Connection, type HttpHandler } from '../../../platform/net/listeners.js';
 import { followRenewals } from '../../../platform/net/tls-renewals.js';
 import { within, type Span, type Tracer } from '../../../base/tracing.js';
 import type { Stored } from '../../../api/object.js';
@@ -27,7 +28,14 @@ import { attachFromLog, attachToContainer, attachToHeld } from './attach.js';
 import { sendLogs } from './container-logs.js';
 import { sendNodeView, type NodeViewDeps } from './node-views.js';
 import type { FoundPod } from './pod-view.js';
-import { EVERYTHING, visibilityFor, visiblePods, visibleSummary, type ReadOnlyOptions } from './read-only-view.js';
+import {
+  EVERYTHING,
+  holds,
+  visibilityFor,
+  visiblePods,
+  visibleSummary,
+  type ReadOnlyOptions,
+} from './read-only-view.js';
 import { StatsSummary, type SummaryDeps } from './summary.js';
 import { sendSystemLog } from './system-logs.js';
 
@@ -127,7 +135,12 @@ export class KubeletServer implements Service {
 
   async start(): Promise<void> {
     const { host, port, tls, readOnlyPort } = this.options;
-    const secure = createSecureServer(
+    const callers = {
+      clock: this.deps.clock,
+      namespaceAt: (address: string) => this.deps.pods.list().find((pod) => holds(pod, address))?.metadata.namespace,
+    };
+    const secure = httpsListener(
+      { ...callers, name: 'kubelet' },
       { requestCert: true, rejectUnauthorized: false, maxHeaderSize: MAX_HEADER_BYTES, ...TIMEOUTS, ...tls },
       this.listener(true),
     );
@@ -138,7 +151,12 @@ export class KubeletServer implements Service {
     });
     try {
       await this.listen(secure, port, host);
-      if (readOnlyPort !== undefined) await this.listen(createServer(this.listener(false)), readOnlyPort, host);
+      if (readOnlyPort !== undefined)
+        await this.listen(
+          httpListener({ ...callers, name: 'kubelet-read-only' }, this.listener(false)),
+          readOnlyPort,
+          host,
+        );
     } catch (error) {
       await this.stop();
       throw error;
@@ -168,10 +186,10 @@ export class KubeletServer implements Service {
     });
   }
 
-  private listener(secure: boolean): RequestListener {
-    return (request, response) => {
+  private listener(secure: boolean): HttpHandler {
+    return (request, response, connection) => {
       if (secure) this.limitBodyTime(request);
-      this.answer(request, response, secure).catch((error: unknown) => {
+      this.answer(request, response, secure, connection).catch((error: unknown) => {
         this.deps.log.debug('kubelet request failed', { url: request.url, error: errorText(error) });
         if (response.headersSent) response.destroy();
         else text(response, 500, errorText(error));
@@ -207,7 +225,12 @@ export class KubeletServer implements Service {
     return span;
   }
 
-  private async answer(request: IncomingMessage, response: ServerResponse, secure: boolean): Promise<void> {
+  private async answer(
+    request: IncomingMessage,
+    response: ServerResponse,
+    secure: boolean,
+    connection: Connection,
+  ): Promise<void> {
     const url = normalizedUrl(request);
     if (!url) return text(response, 400, 'malformed path\n');
     if (url.pathname === '/healthz') return text(response, 200, 'ok');
@@ -215,10 +238,19 @@ export class KubeletServer implements Service {
     if (allowed !== true) {
       return allowed === false ? text(response, 401, 'Unauthorized') : text(response, 403, allowed);
     }
-    return within(secure ? this.spanOf(request, response) : undefined, () => this.show(url, request, response, secure));
+    const show = () => this.show(url, request, response, secure, connection);
+    if (!secure) return show();
+    // The turn has ended during the authorization.
+    return connection.run(() => (request.socket.destroyed ? undefined : within(this.spanOf(request, response), show)));
   }
 
-  private async show(url: URL, request: IncomingMessage, response: ServerResponse, secure: boolean): Promise<void> {
+  private async show(
+    url: URL,
+    request: IncomingMessage,
+    response: ServerResponse,
+    secure: boolean,
+    connection: Connection,
+  ): Promise<void> {
     const { pods } = this.deps;
     const visibility = secure ? EVERYTHING : visibilityFor(request.socket, pods.list(), this.options);
     if (url.pathname === '/pods' || url.pathname === '/pods/') {
@@ -228,7 +260,7 @@ export class KubeletServer implements Service {
     if (url.pathname === '/stats/summary') {
       this.summary ??= new StatsSummary(this.deps);
       const summary = await this.summary.read(url.searchParams.get('only_cpu_and_memory') === 'true');
-      return json(response, visibleSummary(summary, visibility));
+      return connection.run(() => json(response, visibleSummary(summary, visibility)));
     }
     if (url.pathname === '/spec' || url.pathname === '/spec/')
       return json(response, (await this.deps.machineSpec?.()) ?? {});

@@ -22,7 +22,7 @@ export interface ReadOnlyOptions {
 export const EVERYTHING: PodVisibility = { showsNamespace: () => true, details: true };
 
 /** A finished pod still shows its address, which may belong to another pod by now. */
-const holds = ({ spec, status }: Pod, address: string) =>
+export const holds = ({ spec, status }: Pod, address: string): boolean =>
   spec?.hostNetwork !== true &&
   status?.phase !== 'Succeeded' &&
   status?.phase !== 'Failed' &&

@@ -123,7 +123,7 @@ export class CriRuntime implements R.Runtime {
     if (!this.deps.network) return;
     try {
       await this.sandboxes.adopt();
-      await this.images.endpoint.listen(imagePort);
+      await this.images.endpoint.listen(imagePort, this.deps.clock);
       await cni.ensure();
       await this.waitForNetwork();
     } catch (error) {

@@ -5,12 +5,14 @@
  */
 import { randomUUID, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
+import type { Clock } from '../../../base/clock.js';
 import { errorText } from '../../../base/log.js';
 import { nativeProgram } from '../../../platform/host/native.js';
+import { httpListener } from '../../../platform/net/listeners.js';
 import { digestOf } from '../containerd/content.js';
 import { isDigest, MEDIA, ownPlatform } from '../containerd/manifests.js';
 import { pauseArchive } from '../docker/pause-image.js';
@@ -37,18 +39,16 @@ export class ImageEndpoint {
    * No other port is tried: the runtime's configuration names this one, and any process that holds it could supply the
    * sandbox image.
    */
-  async listen(port: number): Promise<void> {
+  async listen(port: number, clock: Clock): Promise<void> {
     if (this.server) return;
-    const server = createServer((request, response) => {
+    const server = httpListener({ name: 'runtime-images', clock }, (request, response) => {
       this.answer(request, response).catch(() => response.destroy());
     });
-    server.maxConnections = 256;
     await once(server.listen(port, '127.0.0.1'), 'listening').catch((cause: unknown) => {
       const text = `cannot serve images to the runtime (${errorText(cause)}): give another port with --cri-image-port`;
       throw new RuntimeError('ERR_RUNTIME', text, { cause });
     });
-    // A failed accept fails one pull, and must not end the agent.
-    this.server = server.on('error', () => undefined);
+    this.server = server;
   }
 
   close(): void {
