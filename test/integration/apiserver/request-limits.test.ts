@@ -12,6 +12,7 @@ import { CONFIGMAPS, SECRETS } from '../../../src/api/resource.js';
 import type { ClusterRoleBinding, PolicyRule, Role } from '../../../src/api/types/rbac-v1.js';
 import type { PathExtension, Route } from '../../../src/control/apiserver/http/routes.js';
 import { StoreUnavailable } from '../../../src/store/object-store.js';
+import { withCrowd } from '../../support/client-memory.js';
 import { eventually } from '../../support/eventually.js';
 import { startCluster, type TestCluster } from './cluster.js';
 
@@ -116,6 +117,23 @@ describe('requests to the API server', function () {
       20_000,
       async () => (await send('slow', post(REVIEWS, REVIEW.padEnd(60_000)))) === 201,
     );
+  });
+
+  it('lose their body or their unread watch when they hold the most of the memory of all clients', async () => {
+    const data = { text: 'x'.repeat(900_000) };
+    await cluster.client.create(CONFIGMAPS, { metadata: { name: 'large', namespace: 'default' }, data });
+    await withCrowd(50_000, async () => {
+      assert.equal(await send('owner', post(MAPS, ' '.repeat(80_000), 90_000)), 429);
+      assert.equal(await send('other', post(REVIEWS, REVIEW)), 201);
+      const { port } = cluster.server.address;
+      const watcher = connect({ host: '127.0.0.1', port, ca: cluster.ca?.certPem, ...credentials.get('owner') });
+      watcher
+        .on('error', () => undefined)
+        .resume()
+        .write(head(`GET ${MAPS}?watch=1`));
+      await new Promise((resolve) => watcher.once('close', resolve));
+    });
+    await cluster.client.delete(CONFIGMAPS, 'default', 'large');
   });
 
   it('may have only a few thousand YAML tokens in a review', async () => {

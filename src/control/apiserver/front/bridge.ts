@@ -310,6 +310,8 @@ export class Bridge {
   }
 
   private fanOut(): LocalFanOut<ApiResponse> {
-    return new LocalFanOut(this.flushes, (response, frames) => sendWithin(response, frames, this.options.feedBytes));
+    return new LocalFanOut(this.flushes, (response, frames, readers) =>
+      sendWithin(response, frames, this.options.feedBytes, readers),
+    );
   }
 }

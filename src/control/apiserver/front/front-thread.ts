@@ -5,7 +5,7 @@
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { AddressInfo } from 'node:net';
-import { meterMemory, shareOf } from '../../../base/memory-budget.js';
+import { memoryBudget, meterMemory, shareOf } from '../../../base/memory-budget.js';
 import { systemClock, type Cancel, type Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
 import type { TlsMaterial, TlsRenewals } from '../../../base/tls.js';
@@ -24,7 +24,7 @@ import {
 import { BridgedRequest, BridgedResponse, BridgedSocket, type FrontChannel } from './bridged-exchange.js';
 import type { ApiResponse, Connection } from '../http/messages.js';
 
-export interface FrontThreadOptions extends Omit<FrontOptions, 'exchangesBefore'> {
+export interface FrontThreadOptions extends Omit<FrontOptions, 'exchangesBefore' | 'memoryBytes'> {
   readonly renewals?: TlsRenewals;
 }
 
@@ -126,6 +126,7 @@ export class FrontThread implements Front, FrontChannel {
       host,
       tls: this.tls,
       feedBytes,
+      memoryBytes: memoryBudget(),
       exchangesBefore: this.launches++ * EXCHANGES_OF_ONE,
       ...(idleMs === undefined ? {} : { idleMs }),
     };

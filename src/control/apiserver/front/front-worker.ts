@@ -1,6 +1,7 @@
 /** The thread that holds the API server's connections: TLS, HTTP and the sending of frames that many answers share. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../../../base/clock.js';
+import { setMemoryBudget } from '../../../base/memory-budget.js';
 import { errorText } from '../../../base/log.js';
 import { returnFreeMemory } from '../../../platform/host/free-memory.js';
 import type { TlsMaterial } from '../../../base/tls.js';
@@ -12,6 +13,7 @@ import { Bridge } from './bridge.js';
 async function run(): Promise<void> {
   if (!parentPort) throw new Error('the front runs in a thread of its own');
   const options = workerData as FrontOptions;
+  setMemoryBudget(options.memoryBytes);
   const mailbox = new Mailbox<FromFront>(systemClock, parentPort);
   const bridge = new Bridge(systemClock, mailbox, options);
   let renew: (tls: TlsMaterial) => void = () => undefined;

@@ -93,6 +93,8 @@ export interface FrontOptions {
   readonly idleMs?: number;
   /** Bytes that may wait for one reader of a feed before it is cut off. */
   readonly feedBytes: number;
+  /** The memory budget of the process. */
+  readonly memoryBytes: number;
   /** The number before that of its first exchange: no thread gives one that another has given. */
   readonly exchangesBefore: number;
 }

@@ -2,9 +2,10 @@
  * Frames that many answers have in common, given to each of them. What a reader gets is a run of frames up to the
  * newest, so readers that are equally far share even the bytes of it.
  */
-import { isGone, sendPieces } from './exchange.js';
+import { clientMemory, type Holder } from '../../../base/fair-pool.js';
+import { connectionOf, isGone, sendPieces, unreadBytesOf } from './exchange.js';
 import type { Flushable, FlushSchedule } from './flush-schedule.js';
-import type { ApiResponse } from './messages.js';
+import type { ApiRequest, ApiResponse } from './messages.js';
 
 /** One sequence of frames and its readers. Each reader receives data in the order of the calls. */
 export interface FanOut<Reader> {
@@ -17,10 +18,55 @@ export interface FanOut<Reader> {
   leave(reader: Reader): void;
 }
 
+/** Less than this is about what a connection costs anyway, so readers that keep up are not accounted. */
+const UNCOUNTED_BYTES = 64 * 1024;
+
+const cutOff = (response: ApiResponse) => response.destroy(new Error('the watcher has fallen behind'));
+
+class Unread implements Holder {
+  /** The number of readers that share the bytes. */
+  readers = 1;
+
+  constructor(
+    readonly caller: string,
+    private readonly response: ApiResponse,
+  ) {
+    response.once('close', () => clientMemory.release(this));
+  }
+
+  size(): number {
+    return Math.ceil(unreadBytesOf(this.response) / this.readers);
+  }
+
+  evict(): void {
+    cutOff(this.response);
+  }
+}
+
+const unread = new WeakMap<ApiResponse, Unread>();
+
+/** Counts what waits for a reader against the memory of all clients, which may break its answer off. */
+export function chargeUnread(response: ApiResponse, request: ApiRequest | undefined, readers = 1): void {
+  if (isGone(response) || unreadBytesOf(response) <= UNCOUNTED_BYTES) return;
+  const holder =
+    unread.get(response) ?? new Unread(`address ${request && connectionOf(request).remoteAddress}`, response);
+  unread.set(response, holder);
+  holder.readers = readers;
+  clientMemory.charge(holder);
+}
+
 /** Sends pieces of an answer, and breaks it off when more than `limitBytes` wait for its reader then. */
-export function sendWithin(response: ApiResponse, pieces: readonly Buffer[], limitBytes: number): void {
-  if (isGone(response) || sendPieces(response, pieces) <= limitBytes) return;
-  response.destroy(new Error('the watcher has fallen behind'));
+export function sendWithin(
+  response: ApiResponse & { readonly req?: ApiRequest },
+  pieces: readonly Buffer[],
+  limitBytes: number,
+  readers = 1,
+  request = response.req,
+): void {
+  if (isGone(response)) return;
+  const waiting = sendPieces(response, pieces);
+  if (waiting > limitBytes) cutOff(response);
+  else if (waiting > UNCOUNTED_BYTES) chargeUnread(response, request, readers);
 }
 
 /** Readers whose connections this thread holds. They take turns with those of others. */
@@ -37,7 +83,7 @@ export class LocalFanOut<Reader> implements FanOut<Reader>, Flushable {
   /** @param send must not throw. */
   constructor(
     private readonly flushes: FlushSchedule,
-    private readonly send: (reader: Reader, frames: readonly Buffer[]) => void,
+    private readonly send: (reader: Reader, frames: readonly Buffer[], readers: number) => void,
   ) {}
 
   push(frame: Buffer): void {
@@ -54,7 +100,7 @@ export class LocalFanOut<Reader> implements FanOut<Reader>, Flushable {
     const at = this.readers.get(reader);
     if (at === undefined || at === this.head) return;
     this.readers.set(reader, this.head);
-    this.send(reader, this.framesFrom(at));
+    this.send(reader, this.framesFrom(at), this.readers.size);
   }
 
   leave(reader: Reader): void {

@@ -139,7 +139,9 @@ export class Listener implements Front {
   }
 
   fanOut(): FanOut<ApiResponse> {
-    return new LocalFanOut(this.flushes, (response, frames) => sendWithin(response, frames, this.options.feedBytes));
+    return new LocalFanOut(this.flushes, (response, frames, readers) =>
+      sendWithin(response, frames, this.options.feedBytes, readers),
+    );
   }
 
   /**

@@ -3,6 +3,7 @@
  * not block others; a budget for each client bounds memory instead.
  */
 import { Transform, type Readable } from 'node:stream';
+import { clientMemory, type Holder } from '../../../base/fair-pool.js';
 import { meterMemory, shareOf } from '../../../base/memory-budget.js';
 import type { Clock } from '../../../base/clock.js';
 import { ApiError, badRequest, timeout, tooLarge } from '../../../api/errors.js';
@@ -26,8 +27,8 @@ const overBudget = () =>
 
 /** One request's share of its client's budget. */
 export interface BodyReservation {
-  /** False when the budget does not cover these bytes. */
-  grow(bytes: number): boolean;
+  /** False when the budget does not cover these bytes. `evict` is called if other clients need the memory. */
+  grow(bytes: number, evict: () => void): boolean;
   /** May be called more than once. */
   release(): void;
 }
@@ -45,7 +46,8 @@ export class BodyBudget {
   /** The service accounts of a namespace count as one client, because a user who has one can usually create more. */
   forUser({ name, groups }: UserInfo): BodyReservation {
     if (groups.includes(MASTERS_GROUP)) return UNLIMITED;
-    return this.reserve(`user ${/^system:serviceaccount:[^:]+:/.exec(name)?.[0] ?? name}`);
+    const [, namespace] = /^system:serviceaccount:([^:]+):/.exec(name) ?? [];
+    return this.reserve(namespace === undefined ? `user ${name}` : `namespace ${namespace}`);
   }
 
   forAddress(address = ''): BodyReservation {
@@ -54,17 +56,21 @@ export class BodyBudget {
 
   private reserve(client: string): BodyReservation {
     let held = 0;
+    const holder: Holder = { caller: client, size: () => held, evict: () => undefined };
     return {
-      grow: (bytes) => {
+      grow: (bytes, evict) => {
         const total = (this.used.get(client) ?? 0) + bytes;
         if (total > this.limitBytes) return false;
         this.used.set(client, total);
         held += bytes;
+        holder.evict = evict;
+        clientMemory.charge(holder);
         return true;
       },
       release: () => {
         const rest = (this.used.get(client) ?? 0) - held;
         held = 0;
+        clientMemory.release(holder);
         if (rest > 0) this.used.set(client, rest);
         else this.used.delete(client);
       },
@@ -108,11 +114,13 @@ export function receiveBody(
       parts.length = 0;
       reject(error);
     };
+    // A complete body is held by a request that waits for a seat.
+    const evict = () => (request.readableEnded ? response.destroy() : fail(overBudget()));
     const onData = (part: Buffer) => {
       size += part.length;
+      parts.push(part);
       if (size > maxBytes) fail(tooLarge(maxBytes));
-      else if (!reservation.grow(part.length)) fail(overBudget());
-      else parts.push(part);
+      else if (!reservation.grow(part.length, evict)) fail(overBudget());
     };
     const onEnd = () => {
       stop();

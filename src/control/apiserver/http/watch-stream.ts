@@ -19,7 +19,7 @@ import type { Selection } from '../reads/selection.js';
 import { partialOf, tableFor } from '../tables/table.js';
 import { isGone, keepsPieces } from './exchange.js';
 import { observerOf } from './exchange-observer.js';
-import { sendWithin } from './fan-out.js';
+import { chargeUnread, sendWithin } from './fan-out.js';
 import type { Flushable, FlushSchedule } from './flush-schedule.js';
 import type { Representation } from './negotiation.js';
 import { WatchBacklog } from './watch-backlog.js';
@@ -146,6 +146,7 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
       this.timers.push(this.deps.clock.interval(this.limits.bookmarkMs, () => this.bookmark(this.deps.store.revision)));
     }
     response.once('close', () => this.end());
+    chargeUnread(response, this.call.request);
   }
 
   private follow(from: Revision | undefined): void {
@@ -268,7 +269,7 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
   }
 
   private send(pieces: readonly Buffer[]): void {
-    if (!this.ended) sendWithin(this.response, pieces, this.limits.bufferBytes);
+    if (!this.ended) sendWithin(this.response, pieces, this.limits.bufferBytes, 1, this.call.request);
   }
 }
 

@@ -5,6 +5,7 @@
  * A worker gets policies, Services and classes before its own objects, and what a pod refers to before the pod. So no
  * pod starts ahead of its NetworkPolicies or its Secrets.
  */
+import { clientMemory, type Holder } from '../../../base/fair-pool.js';
 import { shareOf } from '../../../base/memory-budget.js';
 import type { KubeObject } from '../../../api/object.js';
 import { CONFIGMAPS, NAMESPACES, NODES, PODS, SECRETS, SERVICES, type ResourceRef } from '../../../api/resource.js';
@@ -43,6 +44,9 @@ export interface FeedSink {
   close(): void;
 }
 
+/** Pieces that many workers get take their memory once. */
+const counted = new WeakSet<Buffer>();
+
 interface Session {
   readonly worker: WorkerName;
   readonly sink: FeedSink;
@@ -53,6 +57,9 @@ interface Session {
   hasIngresses: boolean;
   hasSockets: boolean;
   waitingBytes: number;
+  /** At most so many of them wait for this worker alone. */
+  ownBytes: number;
+  readonly memory: Holder;
   /** How often the worker must hear something, and for about how long it has not. */
   beatMs: number;
   quietMs: number;
@@ -132,6 +139,12 @@ export class FeedHub implements Service {
       hasIngresses: false,
       hasSockets: false,
       waitingBytes: 0,
+      ownBytes: 0,
+      memory: {
+        caller: `worker ${worker.name}`,
+        size: () => Math.min(session.ownBytes, sink.unreadBytes()),
+        evict: () => this.end(session),
+      },
       beatMs: BEAT_MS,
       quietMs: 0,
     };
@@ -307,13 +320,19 @@ export class FeedHub implements Service {
     session.quietMs = 0;
     session.waitingBytes = session.sink.write(pieces);
     // The worker catches up when it connects again.
-    if (session.waitingBytes > shareOf('each_worker_feed')) this.end(session);
+    if (session.waitingBytes > shareOf('each_worker_feed')) return this.end(session);
+    const added = pieces.reduce((sum, piece) => sum + (counted.has(piece) ? 0 : piece.length), 0);
+    session.ownBytes = Math.min(session.ownBytes + added, session.waitingBytes);
+    if (added === 0) return;
+    for (const piece of pieces) counted.add(piece);
+    clientMemory.charge(session.memory);
   }
 
   private end(session: Session): void {
     if (this.sessions.get(session.worker.name) !== session) return;
     this.sessions.delete(session.worker.name);
     this.catchUps.remove(session);
+    clientMemory.release(session.memory);
     this.want(session, new Map());
     session.sink.close();
   }

@@ -16,6 +16,7 @@ import {
 } from '../../../../src/features/workers/peer/catch-up-queue.js';
 import { FeedHub } from '../../../../src/features/workers/peer/feed-hub.js';
 import { clusterWithWorkers, type WorkerCluster } from './setup.js';
+import { withCrowd } from '../../../support/client-memory.js';
 import { stored } from '../../../support/stored.js';
 
 const SERVICE_BYTES = 200_000;
@@ -135,6 +136,20 @@ describe('workers that connect together', () => {
     for (const cancel of leave.slice(0, -1)) cancel();
     await cluster.clock.advance(100);
     assert.deepEqual(served().slice(2 * first), readers.slice(-1));
+  });
+
+  it('count what they share once against the memory of all clients, and are cut off past that', async () => {
+    const [first, second, third] = readers as [Reader, Reader, Reader];
+    await withCrowd(1.5 * SHARED_BYTES, async () => {
+      [first, second].forEach(connect);
+      await cluster.clock.advance(100);
+      assert.deepEqual([served(), first.isClosed, second.isClosed], [[first, second], false, false]);
+    });
+    await withCrowd(SHARED_BYTES / 2, async () => {
+      connect(third);
+      await cluster.clock.advance(100);
+      assert.deepEqual([first.isClosed, third.isClosed], [true, false]);
+    });
   });
 
   it('get nothing if they are removed while they wait', async () => {
