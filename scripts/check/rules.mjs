@@ -6,6 +6,7 @@ import { agentProblems, tableProblems } from './agent.mjs';
 import { commentProblems } from './comments.mjs';
 import { checkErasure } from './erasure.mjs';
 import { errorProblems } from './errors.mjs';
+import { listenerProblems } from './listeners.mjs';
 import { checkRegexes } from './regexes.mjs';
 import { tenantProblems } from './tenants.mjs';
 import { uidProblems } from './uids.mjs';
@@ -94,6 +95,10 @@ report(
 report(
   'features work on one namespace at a time',
   sources.flatMap((file) => tenantProblems(file, readFileSync(file, 'utf8'))),
+);
+report(
+  'listeners come from one factory',
+  sources.flatMap((file) => listenerProblems(file, readFileSync(file, 'utf8'))),
 );
 report(
   'no error is discarded where data is kept',

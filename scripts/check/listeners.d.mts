@@ -1,0 +1,1 @@
+export function listenerProblems(file: string, text: string): string[];
