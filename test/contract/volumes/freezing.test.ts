@@ -11,7 +11,7 @@ import { systemCommand, type Command } from '../../../src/platform/host/command.
 import { watchersOf } from '../../../src/platform/host/guard-directory.js';
 import { refusesWrites, unmountBelow } from '../../../src/platform/host/mounts.js';
 import { takeOverGuard, WriterGuard } from '../../../src/platform/host/writer-guard.js';
-import { mountWriters } from '../../../src/platform/host/writers.js';
+import { directoryWriters, mountWriters } from '../../../src/platform/host/writers.js';
 import { eventually } from '../../support/eventually.js';
 import { canRun, isFrozen } from '../../support/frozen.js';
 
@@ -26,7 +26,11 @@ const VOLUMES = ['data', 'wal'];
   const cleanUps: (() => unknown)[] = [];
   let directory: string;
   let guard: WriterGuard;
-  const writersOf = (volume: string) => mountWriters((point) => point === join(directory, volume));
+  const ODD_DIRECTORY = 'data/my [db]';
+  const writersOf = (volume: string) =>
+    volume === 'directory'
+      ? directoryWriters(join(directory, ODD_DIRECTORY))
+      : mountWriters((point) => point === join(directory, volume));
   const guardFile = (name: string) => join(directory, 'volumes/guard', name);
   const guards = () => watchersOf(guardFile('')).map(({ pid }) => pid);
   const holdAsBefore = async (seconds: number) =>
@@ -244,6 +248,19 @@ const VOLUMES = ['data', 'wal'];
       guard.whileFrozen(['data'], () => writer(HIERARCHIES[0]), 60_000),
       /container started/,
     );
+  });
+
+  it('is frozen for a plain directory if it mounts that or something inside it', async () => {
+    const pids: (number | undefined)[] = [];
+    for (const source of [ODD_DIRECTORY, `${ODD_DIRECTORY}/inner`, `${ODD_DIRECTORY}2`]) {
+      await mkdir(join(directory, source));
+      const script = 'mount --bind "$0" inner-data; echo; exec sleep 600';
+      const child = spawn('unshare', ['--mount', 'sh', '-ec', script, source], { cwd: directory });
+      await once(child.stdout, 'data');
+      pids.push(child.pid);
+    }
+    const look = () => Promise.resolve(pids.map((pid) => isFrozen(pid)));
+    assert.deepEqual(await guard.whileFrozen(['directory'], look, 60_000), [true, true, false]);
   });
 
   it('stays frozen through an upgrade from the last shell guard, whose agent can thaw it after a rollback', async () => {
