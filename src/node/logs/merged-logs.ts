@@ -25,6 +25,9 @@ const MAX_WAITING_CHARS = 8 * 1024 * 1024;
 /** Lines of a source by which it is known again. */
 const REMEMBERED = 1_000;
 
+/** A file's time of change may be this much earlier than the time of its last line. */
+const MTIME_SLACK_MS = 1_000;
+
 /** The lines of one source that were given last. Their order is nearly, but not quite, that of time. */
 class GivenLines {
   private readonly times = new Set<string>();
@@ -34,6 +37,12 @@ class GivenLines {
     if (this.times.size <= REMEMBERED) return;
     const [oldest] = this.times;
     this.times.delete(oldest ?? '');
+  }
+
+  /** Everything before this time has been given. */
+  get completeUntilMs(): number {
+    const [oldest = ''] = this.times;
+    return (this.times.size >= REMEMBERED && Date.parse(oldest) - MTIME_SLACK_MS) || 0;
   }
 
   /** What is older than everything that is remembered was given before it. */
@@ -80,15 +89,20 @@ function chooserOf({ namespace, labelSelector, container }: LogSelection) {
   };
 }
 
-/** Rejects with a 400 for a selector that is none. */
-export async function mergedLogs(folder: string, selection: LogSelection): Promise<AsyncIterable<MergedLine>> {
+/** Rejects with a 400 for a selector that is none. `knownUntilMs` spares reading a source's older files. */
+export async function mergedLogs(
+  folder: string,
+  selection: LogSelection,
+  knownUntilMs: (source: string) => number = () => 0,
+): Promise<AsyncIterable<MergedLine>> {
   const chosen = chooserOf(selection);
   const sources: AsyncIterable<MergedLine>[] = [];
   for (const { folder: logs, pod } of await loggedPods(folder)) {
     if (!chosen.pod(pod)) continue;
     for (const entry of await readdir(logs, { withFileTypes: true })) {
       if (!entry.isDirectory() || !chosen.container(entry.name)) continue;
-      sources.push(linesOf(join(logs, entry.name), sourceOf(pod, entry.name), selection.sinceMs));
+      const source = sourceOf(pod, entry.name);
+      sources.push(linesOf(join(logs, entry.name), source, Math.max(selection.sinceMs, knownUntilMs(source))));
     }
   }
   return mergeByTime(sources);
@@ -133,7 +147,9 @@ export class FollowedLogs {
     while (!this.signal.aborted) {
       if (this.behind) {
         this.behind = false;
-        yield* this.unseen(await mergedLogs(this.folder, this.selection));
+        // Reading all files would take so long that the follower of a flood would be behind again each time.
+        const known = (source: string) => this.given.get(source)?.completeUntilMs ?? 0;
+        yield* this.unseen(await mergedLogs(this.folder, this.selection, known));
       }
       const lines = this.waiting;
       [this.waiting, this.waitingChars] = [[], 0];

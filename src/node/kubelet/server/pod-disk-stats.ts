@@ -1,6 +1,6 @@
 /**
  * The disk usage of pods, for `/stats/summary`. Counting files is slow, so it is done only on request, for one pod at a
- * time, and at most once a minute however often it is requested.
+ * time, and at most once a minute however often it is requested. A pod with very many files is counted less often.
  */
 import { join } from 'node:path';
 import type { Clock } from '../../../base/clock.js';
@@ -13,6 +13,7 @@ import { readFileSystem, type FileSystemStats } from './node-stats.js';
 
 export interface PodDiskStats {
   readonly atMs: number;
+  readonly freshMs: number;
   /** The disk usage by container id. */
   readonly containers: ReadonlyMap<string, ContainerDiskUse>;
   /** Volumes in the pod's directory, by name. */
@@ -32,6 +33,8 @@ interface Deps {
 }
 
 const FRESH_MS = 60_000;
+/** Counting a pod's files may take this share of the time at most. */
+const COUNTING_SHARE = 0.05;
 const DU_TIMEOUT_MS = 60_000;
 
 export class PodDiskCache {
@@ -57,7 +60,8 @@ export class PodDiskCache {
     for (const uid of this.known.keys()) if (!uids.has(uid)) this.known.delete(uid);
     for (const { pod, containers: running } of pods) {
       const before = this.get(pod);
-      if (running.length === 0 || (before && Math.abs(clock.nowMs() - before.atMs) < FRESH_MS)) continue;
+      if (running.length === 0 || (before && Math.abs(clock.nowMs() - before.atMs) < before.freshMs)) continue;
+      const beganMs = clock.monotonicMs();
       // What cannot be counted is left out: the pod may have gone meanwhile.
       const volumes = await this.countVolumes(pod).catch(() => new Map<string, FileSystemStats>());
       const containers = new Map<string, ContainerDiskUse>();
@@ -65,7 +69,8 @@ export class PodDiskCache {
         const use = await runtime.diskUse(id, true).catch(() => undefined);
         if (use) containers.set(id, use);
       }
-      this.known.set(pod.metadata.uid, { atMs: clock.nowMs(), containers, volumes });
+      const freshMs = Math.max(FRESH_MS, (clock.monotonicMs() - beganMs) / COUNTING_SHARE);
+      this.known.set(pod.metadata.uid, { atMs: clock.nowMs(), freshMs, containers, volumes });
     }
   }
 
