@@ -101,6 +101,14 @@ export class ProjectDirectories {
     return inside.flatMap((other) => this.locate(other) ?? []).filter(({ root, subPath }) => !subPath && root !== path);
   }
 
+  /** Whether the path has files by now that are meant for the containers, and not data that they wrote or imported. */
+  hasLateFiles(path: string): boolean {
+    const kind = this.context.files.stat(path)?.kind;
+    if (kind !== 'directory') return kind !== undefined;
+    if (this.written.has(path) || this.mounted.get(path) === true || this.around(path)) return false;
+    return readableSkeleton(this.context, path) === undefined;
+  }
+
   isMounted(path: string): boolean {
     return this.mounted.has(path);
   }
@@ -235,6 +243,11 @@ export function bindMount(draft: Draft, mount: Field, directories: ProjectDirect
         'to exchange files with this machine, mount a path outside the project',
     );
   }
+  if (!subPath && context.claims.existing.has(claimName) && directories.hasLateFiles(path))
+    mount.warnOfData(
+      `${directories.shown(path)} is not mounted, because it was missing or empty before and became the volume ${claimName}; ` +
+        `to use it instead, run skein down, skein delete pvc ${claimName} -n ${context.namespace}, and skein up`,
+    );
   warnOfSharedDirectory(context, mount, root, claimName);
   warnOfOtherDirectory(context, mount, claimName);
   attachLocation(draft, directories.shown(root), location, placement, subPath ? undefined : options);
@@ -243,9 +256,10 @@ export function bindMount(draft: Draft, mount: Field, directories: ProjectDirect
 /** The kubelet makes the directory of a subPath, so a mount at an unused place creates it. */
 const asideOf = (mountPath: string): Placement => ({ mountPath: `/.skein/${shortHash(mountPath)}`, readOnly: true });
 
-function readableSkeleton(context: Context, path: string): string[] {
+/** Undefined for a directory with files. */
+function readableSkeleton(context: Context, path: string): string[] | undefined {
   try {
-    return (context.files.stat(path)?.kind === 'directory' && skeletonOf(context, path)) || [];
+    return context.files.stat(path)?.kind === 'directory' ? skeletonOf(context, path) : [];
   } catch (error) {
     // An imported directory often belongs to a container's user, and the volume has all that is in it.
     if (isRecord(error) && error['code'] === 'EACCES') return [];
@@ -263,7 +277,7 @@ export function addEmptyDirectories(
   const path = mount.get('source').required();
   const location = isOutside(draft.context, mount) ? undefined : directories.locate(path);
   if (!location || !getsEmptyDirectories(draft)) return;
-  for (const leaf of readableSkeleton(draft.context, path)) {
+  for (const leaf of readableSkeleton(draft.context, path) ?? []) {
     const inner = directories.around(leaf);
     if (inner?.claimName !== location.claimName) continue;
     const aside = asideOf(posix.join(placement.mountPath, posix.relative(path, leaf)));

@@ -13,7 +13,7 @@ import {
 } from './binds.js';
 import { donorsOf } from './dependencies.js';
 import { addStandIn, isSocketMount, socketMountsOf } from './docker-socket.js';
-import { definitionOf, present, type Draft } from './draft.js';
+import { definitionOf, present, type Context, type Draft } from './draft.js';
 import { bytesOf, sizeText, type Field } from './field.js';
 import { objectName } from './names.js';
 import { needsParts, projectedFiles, readContent } from './project-files.js';
@@ -46,15 +46,30 @@ function driverSource(draft: Draft, options: Field): Source {
   throw options.error('only NFS, tmpfs and binds of absolute paths can be translated');
 }
 
+const claimNameOf = (key: string, volume: Field) => objectName(volume.get('name').text() ?? key);
+
+/** In Docker, `name: PROJECT_KEY` is the default, so a volume keeps its claim when that is written out or removed. */
+function keptClaimName({ project, claims, root }: Context, key: string, volume: Field): string {
+  const [own, name, usual] = [claimNameOf(key, volume), volume.get('name').text(), `${project.name}_${key}`];
+  const other = objectName(name === undefined ? usual : key);
+  if ((name ?? usual) !== usual || claims.existing.has(own) || !claims.withData.has(other)) return own;
+  const isTaken = root
+    .get('volumes')
+    .entries()
+    .some((entry) => claimNameOf(...entry) === other);
+  return isTaken ? own : other;
+}
+
 function namedSource(draft: Draft, key: string, volume: Field): Source {
-  const claimName = objectName(volume.get('name').text() ?? key);
   if (volume.get('external').flag()) {
+    const claimName = claimNameOf(key, volume);
     draft.context.claims.useExternal(claimName);
     return { persistentVolumeClaim: { claimName } };
   }
   volume.get('driver').choice('local');
   if (volume.get('driver_opts').isSet) return driverSource(draft, volume.get('driver_opts'));
   warnOfSharedVolume(draft.context, key, volume);
+  const claimName = keptClaimName(draft.context, key, volume);
   draft.context.claims.use(
     claimName,
     `the volume ${volume.get('name').text() ?? key}`,

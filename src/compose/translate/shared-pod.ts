@@ -35,7 +35,6 @@ function absorb(host: Draft, guest: Draft): void {
       volumes: [...(pod.volumes ?? []), ...volumes],
       securityContext: Object.keys(securityContext).length > 0 ? securityContext : undefined,
       nodeSelector: pod.nodeSelector ?? other.nodeSelector,
-      shareProcessNamespace: pod.shareProcessNamespace ?? other.shareProcessNamespace,
       terminationGracePeriodSeconds: Math.max(...[pod, other].map((one) => Number(one.terminationGracePeriodSeconds))),
     }),
   );
@@ -57,6 +56,16 @@ function absorb(host: Draft, guest: Draft): void {
 export function joinGuests(host: Draft, dependencies: Dependencies): void {
   if (host.guests.length === 0) return;
   const members = [host, ...host.guests];
+  // An init would take process 1 from all containers of the pod, and some programs insist on being that.
+  const withInit = members.filter(({ pod }) => pod.shareProcessNamespace);
+  const without = members.find((one) => !withInit.includes(one));
+  if (without) {
+    delete host.pod.shareProcessNamespace;
+    for (const { service } of withInit)
+      service
+        .get('init')
+        .warn(`has no effect unless all services that share its network have it, and ${without.key} does not`);
+  }
   for (const guest of host.guests) absorb(host, guest);
   for (const { name, podAnnotations } of members) {
     for (const key of PER_CONTAINER) {

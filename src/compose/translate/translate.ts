@@ -16,6 +16,7 @@ import { dependenciesOf, networkOwnerOf, startOrder, type Condition, type Depend
 import { describeServices } from './descriptions.js';
 import { Discovery } from './discovery.js';
 import { Draft, type Context } from './draft.js';
+import { warnOfDroppedClaims } from './dropped-claims.js';
 import { NEW_PROJECT } from './exposure.js';
 import { Field } from './field.js';
 import { addImage, type ImageWish } from './images.js';
@@ -270,6 +271,10 @@ export function translate(project: Project, files: Files, options: TranslateOpti
       return draft ? [planOf(membersOf(draft), draft, between)] : [];
     }).values(),
   ].flat();
+  const workloads = ordered.flatMap(([key]) =>
+    planned.filter(({ plan }) => plan.name === pods.get(key)?.name).map(({ plan }) => [key, plan.workload] as const),
+  );
+  warnOfDroppedClaims(context, new Map(workloads));
   skipUnused(root);
   refuse(reportLeftovers(root));
 

@@ -36,6 +36,43 @@ const podOn = ({ workload }: Result, name: string, nodeName: string): Json => {
 };
 
 describe("a Compose project's data", () => {
+  const withRows = (rows: string, options = {}) =>
+    translated(
+      `services: {db: {image: db, restart: always, volumes: ["rows:/data"]}}\nvolumes: {rows: ${rows}}`,
+      {},
+      options,
+    );
+  const after = (earlier: Result) => ({ claims: bound(earlier), existing: earlier.objects, foreignClaims: [] });
+  const saying = ({ warnings }: Result, pattern: RegExp) => warnings.filter((one) => pattern.test(one)).length;
+
+  it("stays in its claim when a volume's default name is written out or removed", () => {
+    const [plain, pinned] = [withRows('{}'), withRows('{name: shop_rows}')];
+    assert.equal(claimsOf(withRows('{name: shop_rows}', after(plain)), 'db'), 'rows');
+    assert.equal(claimsOf(withRows('{}', after(pinned)), 'db'), 'shop-rows');
+    const claims = [...bound(plain), ...bound(pinned)];
+    assert.equal(claimsOf(withRows('{name: shop_rows}', { claims }), 'db'), 'shop-rows');
+  });
+
+  it('is not left behind without a warning', () => {
+    const [plain, dropped] = [withRows('{}'), /services\.db: it no longer mounts the volume rows;/];
+    const edits = ['{name: other}', '{name: shop_rows, external: true}', '{name: shop_rows}', '{}'];
+    assert.deepEqual(
+      edits.map((rows) => saying(withRows(rows, after(plain)), dropped)),
+      [1, 1, 0, 0],
+    );
+  });
+
+  it('hides no files that appear later without a warning', () => {
+    const compose = 'services: {app: {image: a, volumes: ["./a.pem:/a.pem:ro", "./conf:/conf:ro", "./data:/data"]}}';
+    const [first, late] = [after(translated(compose)), / is not mounted, because/];
+    const later = translated(compose, { 'a.pem': 'a', 'conf/a': 'a', 'data/imported': 'a' }, first);
+    assert.deepEqual(
+      later.warnings.flatMap((one) => /\S+(?= is not mounted)/.exec(one) ?? []),
+      ['./a.pem', './conf'],
+    );
+    assert.equal(saying(translated(compose, {}, first), late), 0);
+  });
+
   it('has no copy on a cluster of one machine, which `up` mentions when it creates the volume', () => {
     const result = translated(
       'services: {db: {image: db, restart: always, volumes: ["rows:/data"]}}\nvolumes: {rows: }',
