@@ -3,11 +3,15 @@ import { writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { systemClock } from '../../../src/base/clock.js';
 import { silentLogger } from '../../../src/base/log.js';
+import { ProcessLimits } from '../../../src/node/runtime/process-limits.js';
+import { systemCommand } from '../../../src/platform/host/command.js';
 import { CriRuntime, type CriRuntimeOptions } from '../../../src/node/runtime/cri/cri-runtime.js';
 import type { PodNetwork } from '../../../src/node/runtime/runtime.js';
 import { startContainerd, type ContainerdHost } from '../../simulator/containerd-host.js';
 import { examineCri } from '../../../src/installation/cri.js';
 import { freePort } from '../../support/ports.js';
+
+export const POD_PIDS = 500;
 
 /** Only names addresses. They are multicast ones, to which the kernel refuses TCP without sending anything. */
 export class ListedNetwork implements PodNetwork {
@@ -72,7 +76,8 @@ wrapped = { runtime_type = "io.containerd.runc.v2", options = { BinaryName = "${
     }
   };
   await ready();
+  const processLimits = new ProcessLimits({ log: silentLogger, command: systemCommand }, { podPidsLimit: POD_PIDS });
   const make = (change = {}) =>
-    new CriRuntime({ clock: systemClock, log: silentLogger, network }, { ...options, ...change });
+    new CriRuntime({ clock: systemClock, log: silentLogger, network, processLimits }, { ...options, ...change });
   return { ...host, directory, network, options, make, ready };
 }

@@ -13,7 +13,7 @@ import type { ContainerConfig, ExecOptions, Runtime, Sandbox } from '../../../sr
 import { startContainerd } from '../../simulator/containerd-host.js';
 import { busyboxRoot } from '../../simulator/docker-host.js';
 import { eventually } from '../../support/eventually.js';
-import { startCri, type CriHost } from './cri-host.js';
+import { POD_PIDS, startCri, type CriHost } from './cri-host.js';
 import { archiveOf, containerIn, podOf, removeAll, shell, tarOf } from './fixtures.js';
 import { runtimeContract } from './runtime-contract.js';
 
@@ -86,6 +86,14 @@ describe('the cri runtime', function () {
     const { handlers, userNamespaces, imageVolumes } = runtime.features();
     assert.deepEqual([handlers, userNamespaces, imageVolumes], [['runc', 'wrapped'], false, false]);
     assert.ok((await runtime.imageDirectory())?.startsWith(host.directory));
+  });
+
+  it('limits the processes of a container', async () => {
+    const id = await run('counted');
+    assert.equal(
+      await shell(runtime, id, 'cd /sys/fs/cgroup; cat pids.max 2>/dev/null || cat pids/pids.max'),
+      `${POD_PIDS}`,
+    );
   });
 
   it('refuses what it has not declared', async () => {

@@ -35,12 +35,13 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
   let files: FileTable;
   let created: ContainerConfig[];
 
-  async function start(bootId = 'first boot'): Promise<void> {
+  async function start(bootId = 'first boot', groupsPods = false): Promise<void> {
     const deps = { client, runtime, clock, random: seededRandom(2), log: silentLogger };
     const dns = { servers: [], searches: [], options: [] };
     const context = {
       nodeName: 'a',
       bootId,
+      groupsPods,
       hostIps: ['192.0.2.1'],
       clusterDns: { servers: ['10.96.0.10'], domain: 'cluster.local' },
       hostDns: dns,
@@ -338,6 +339,16 @@ describe('kubelet: pod features of Kubernetes 1.36', () => {
       await change({ resources: sized('500m', '128Mi') });
       assert.deepEqual(memory(), [128, 128, 64]);
       assert.deepEqual(pod().status?.resources, sized('500m', '128Mi'));
+    });
+
+    it('are not needed for a cgroup of the pod if the node limits its processes', async () => {
+      await stop();
+      await start('first boot', true);
+      await create({ containers: [container('web', { resources: sized('500m') }), container('log')] });
+      const [sandbox] = (await runtime.list()).sandboxes;
+      const { cpuShares, cpuQuotaUs, memoryLimitBytes } = runtime.limitsOf(sandbox!.id)!;
+      assert.deepEqual([cpuShares, cpuQuotaUs, memoryLimitBytes], [512, 0, 0]);
+      assert.equal(pod().status?.phase, 'Running');
     });
 
     it('cannot be added to a running pod with several containers', async () => {
