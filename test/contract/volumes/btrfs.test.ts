@@ -390,11 +390,11 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     const occupied = async () => (await stat(join(directory, 'volumes/pool.img'))).blocks * 512;
     await pool.makeRoom(800 * MIB);
     execFileSync('fallocate', ['-l', '800M', join(pool.mount, 'large')]);
-    await pool.trim();
+    await pool.poolFile?.shrink();
     assert.ok((await occupied()) > 800 * MIB);
     await rm(join(pool.mount, 'large'));
     execFileSync('btrfs', ['filesystem', 'sync', pool.mount]);
-    await pool.trim();
+    await pool.poolFile?.shrink();
     assert.ok((await occupied()) < 400 * MIB, String(await occupied()));
   });
 

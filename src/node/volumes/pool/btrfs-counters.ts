@@ -40,6 +40,6 @@ export class BtrfsCounters {
   }
 
   private sum(...names: readonly string[]): number {
-    return names.reduce((sum, name) => sum + Number(readFileSync(`${this.directory}/allocation/${name}`, 'latin1')), 0);
+    return names.reduce((sum, name) => sum + Number(readFileSync(`${this.directory}/allocation/${name}`, 'utf8')), 0);
   }
 }

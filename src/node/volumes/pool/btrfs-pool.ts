@@ -56,14 +56,12 @@ export class BtrfsPool implements VolumePool {
 
   async create(name: string, bytes: number): Promise<void> {
     if (await this.find(name)) return;
-    await this.room.makeRoom();
     await this.checkRoom(bytes, MIN_FREE_BYTES);
     const path = join(this.root, `${MAKING}${name}`);
     await eraseSubvolume(this.command, path);
     await this.btrfs('subvolume', 'create', path);
     await chmod(path, 0o777);
     await this.publish(path, name, bytes);
-    await this.room.makeRoom();
   }
 
   /** A volume with the content of a snapshot of this file system. There must be none of that name. */
@@ -81,6 +79,7 @@ export class BtrfsPool implements VolumePool {
     await quota.begin(path, bytes);
     await renameForGood(path, join(this.root, name));
     this.quotas.set(name, quota);
+    await this.room.makeRoom();
   }
 
   async find(name: string): Promise<string | undefined> {

@@ -1,6 +1,6 @@
 /**
- * Watches a pool file: grows it ahead of its writers, converts it if it is sparse, shrinks it when the disk is short of
- * room, and moves it to `volumeDevice`. At rest, a tick reads three counters in the kernel's memory.
+ * Watches a pool file: grows it ahead of its writers, converts it if it is sparse, gives unused room back,
+ * and moves it to `volumeDevice`. At rest, a tick reads three counters in the kernel's memory.
  */
 import type { Cancel, Clock } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -18,25 +18,29 @@ export interface FileKeeperDeps {
 
 /** The time between ticks: while the pool changes, while a writer could fill it within a second, and otherwise. */
 const [BUSY_MS, EXPOSED_MS, REST_MS] = [100, 250, 1_000];
-/** Finds what the counters do not show, such as room that the disk has gained. */
-const REFRESH_MS = 5_000;
+/** Finds what the counters do not show, such as room that a short disk has gained. */
+const [REFRESH_MS, REFRESH_SOON_MS] = [30_000, 5_000];
 /** The pool grows by what its writers add in this time. */
 const BURST_MS = 5_000;
 /** A smaller change of the counters is not worth a look. */
 const NOTICEABLE_BYTES = 4 * 2 ** 20;
 const RETRY_MS = 60_000;
+/** The time between attempts to shrink the pool, and the same on a disk that is short of room. */
+const [SHRINK_MS, SHRINK_SOON_MS] = [600_000, 30_000];
 const REPEAT_MS = 3_600_000;
 
 export class FileKeeper implements Service {
   readonly name = 'volumes/pool-file';
   private readonly stopped = new AbortController();
   private cancel: Cancel | undefined;
+  private cancelTimer: Cancel | undefined;
+  private restsUntilMs = 0;
   private ticking: Promise<void> | undefined;
   private tending: Promise<void> | undefined;
-  private seen = { activity: 0, atMs: -Infinity, pauseMs: REST_MS };
+  private seen = { activity: 0, untilMs: 0, pauseMs: REST_MS };
   private tickedAtMs = -Infinity;
   private tendFromMs = 0;
-  private shrinkFromMs = 0;
+  private shrunkAtMs = -Infinity;
   private readonly saidAtMs = new Map<string, number>();
 
   constructor(
@@ -45,34 +49,40 @@ export class FileKeeper implements Service {
   ) {}
 
   start(): Promise<void> {
-    this.schedule(0);
+    this.cancel = this.deps.clock.interval(REST_MS, () => this.run());
     return Promise.resolve();
   }
 
   async stop(): Promise<void> {
     this.stopped.abort();
     this.cancel?.();
+    this.cancelTimer?.();
     await this.ticking;
     await this.tending;
   }
 
-  private schedule(pauseMs: number): void {
-    if (this.stopped.signal.aborted) return;
-    this.cancel = this.deps.clock.timer(pauseMs, () => {
-      this.ticking = this.tick().then(
-        (nextMs) => this.schedule(nextMs),
-        (error: unknown) => {
-          this.deps.log.warn('failed to grow the volume pool', { error: errorText(error) });
-          this.schedule(REFRESH_MS);
-        },
-      );
-    });
+  private run(): void {
+    this.ticking ??= this.tickAndSchedule().finally(() => (this.ticking = undefined));
+  }
+
+  /** The interval shares its wake-up with other services, so a timer is set only for a shorter pause. */
+  private async tickAndSchedule(): Promise<void> {
+    const { clock, log } = this.deps;
+    this.cancelTimer?.();
+    try {
+      const pauseMs = await this.tick();
+      if (pauseMs < REST_MS && !this.stopped.signal.aborted) this.cancelTimer = clock.timer(pauseMs, () => this.run());
+    } catch (error) {
+      log.warn('failed to grow the volume pool', { error: errorText(error) });
+      this.restsUntilMs = clock.monotonicMs() + REFRESH_SOON_MS;
+    }
   }
 
   /** Returns the time until the next tick. */
   private async tick(): Promise<number> {
     const { pool, clock } = this.deps;
     const file = pool.poolFile;
+    if (clock.monotonicMs() < this.restsUntilMs) return REST_MS;
     if (!file) {
       if (pool.isMisplaced) this.tendIfDue();
       return REST_MS;
@@ -81,12 +91,14 @@ export class FileKeeper implements Service {
     const [addedBytes, sinceTickMs] = [activity - this.seen.activity, Math.max(BUSY_MS, nowMs - this.tickedAtMs)];
     this.tickedAtMs = nowMs;
     const isBusy = Math.abs(addedBytes) >= NOTICEABLE_BYTES;
-    if (!isBusy && nowMs - this.seen.atMs < REFRESH_MS) return this.seen.pauseMs;
-    this.seen = { ...this.seen, activity, atMs: nowMs };
-    if (await pool.isFileReadOnly()) return REFRESH_MS;
+    if (!isBusy && nowMs < this.seen.untilMs) return this.seen.pauseMs;
+    this.seen = { ...this.seen, activity, untilMs: nowMs + REFRESH_SOON_MS };
+    if (await pool.isFileReadOnly()) return REST_MS;
     this.tendIfDue();
     await file.grow({ burstBytes: (addedBytes * BURST_MS) / sinceTickMs });
-    this.seen.pauseMs = isExposed(await file.state()) ? EXPOSED_MS : REST_MS;
+    const state = await file.state();
+    this.seen.pauseMs = isExposed(state) ? EXPOSED_MS : REST_MS;
+    if (!isBusy && !isDiskShort(state)) this.seen.untilMs = nowMs + REFRESH_MS;
     return isBusy ? BUSY_MS : this.seen.pauseMs;
   }
 
@@ -107,7 +119,7 @@ export class FileKeeper implements Service {
         if (!signal.aborted) report(errorText(error));
       }
     };
-    this.tendFromMs = clock.monotonicMs() + REFRESH_MS;
+    this.tendFromMs = clock.monotonicMs() + REFRESH_SOON_MS;
     await attempt(
       async () => {
         const device = await pool.moveToDevice(signal);
@@ -123,9 +135,9 @@ export class FileKeeper implements Service {
     );
     await attempt(
       async () => {
-        if (!isDiskShort(await file.state()) || clock.monotonicMs() < this.shrinkFromMs) return;
-        this.shrinkFromMs = clock.monotonicMs() + RETRY_MS / 2;
-        await file.giveBack(false, signal);
+        const sinceMs = clock.monotonicMs() - this.shrunkAtMs;
+        if (sinceMs < (isDiskShort(await file.state()) ? SHRINK_SOON_MS : SHRINK_MS)) return;
+        await file.shrink(signal).finally(() => (this.shrunkAtMs = clock.monotonicMs()));
       },
       (error) => log.warn('failed to shrink the volume pool', { error }),
     );

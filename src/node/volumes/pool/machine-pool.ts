@@ -204,11 +204,11 @@ export class MachinePool implements VolumePool, PoolSpace {
     if (await refusesWrites(this.mount)) throw new PoolError('ERR_POOL', 'it is still read-only: see the kernel log');
   }
 
-  /** See {@link PoolFile.giveBack}. */
+  /** See {@link PoolFile.trimIfSparse}. */
   async trim(isUrgent = false): Promise<void> {
     await this.finishErasing('plain');
     if (this.limited) await this.finishErasing('btrfs');
-    await this.poolFile?.giveBack(isUrgent);
+    await this.poolFile?.trimIfSparse(isUrgent);
   }
 
   /** The btrfs of this machine, made if need be: for what plain directories cannot do. Throws {@link PoolError}. */

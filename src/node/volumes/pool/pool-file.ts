@@ -56,6 +56,7 @@ export class PoolFile {
   private canAllocate = false;
   /** The file owns every block of the btrfs. */
   private isOwned = false;
+  private isConverting = false;
 
   private constructor(
     private readonly deps: PoolFileDeps,
@@ -122,14 +123,17 @@ export class PoolFile {
     });
   }
 
-  /** Gives unused room back to the disk. @param isUrgent a sparse file is trimmed also when that frees little. */
-  async giveBack(isUrgent = false, signal?: AbortSignal): Promise<void> {
-    if (!this.canAllocate) {
-      const { ownedBytes, usedBytes, lengthBytes } = await this.measure();
-      const isMuch = ownedBytes - usedBytes >= Math.min(MAX_UNUSED_BYTES, lengthBytes * MAX_UNUSED_SHARE);
-      if (isUrgent || isMuch) await this.trim();
-      return;
-    }
+  /** Gives the unused room of a sparse file back to the disk. @param isUrgent also when that is little. */
+  async trimIfSparse(isUrgent: boolean): Promise<void> {
+    if (this.isOwned) return;
+    const { ownedBytes, usedBytes, lengthBytes } = await this.measure();
+    const isMuch = ownedBytes - usedBytes >= Math.min(MAX_UNUSED_BYTES, lengthBytes * MAX_UNUSED_SHARE);
+    // A conversion needs the blocks that it has allocated.
+    if ((isUrgent || isMuch) && !this.isConverting) await this.turns.take('', () => this.trim());
+  }
+
+  /** Gives unused room back to the disk. This moves data, and can take long. */
+  async shrink(signal?: AbortSignal): Promise<void> {
     // The pool cannot grow while it shrinks, so growth gets a turn after each step.
     const step = async () => {
       const state = await this.state();
@@ -153,7 +157,8 @@ export class PoolFile {
     if (!this.canAllocate) throw new PoolError('ERR_POOL', 'the file system below it cannot allocate blocks ahead');
     const found = await this.measure();
     if (this.isOwned && found.ownedBytes >= found.sizeBytes) return;
-    await this.turns.take('', async () => {
+    this.isConverting = true;
+    const converting = this.turns.take('', async () => {
       if (this.deps.counters.devices().length > 1) throw new PoolError('ERR_POOL', 'it has several devices');
       this.isOwned = false;
       await this.releaseEnd(signal);
@@ -165,6 +170,7 @@ export class PoolFile {
       const megabytes = (await this.measure()).sizeBytes / MIB;
       this.deps.log.info('allocated the volume pool file', { file: this.options.file, megabytes });
     });
+    await converting.finally(() => (this.isConverting = false));
   }
 
   /** Releases what an interrupted resize has left beyond the end of the btrfs. */

@@ -108,6 +108,6 @@ export function ownableSize(state: FileState): number {
 export const largestChunkOf = ({ lengthBytes }: FileState): number =>
   Math.max(64 * MIB, Math.min(GIB, roundUp(lengthBytes / 10)));
 
-/** Whether the writers could use up the free room within a second. */
-export const isExposed = ({ sizeBytes, usedBytes, claimedBytes }: FileState): boolean =>
-  sizeBytes - usedBytes < Math.min(claimedBytes, 2 * GIB);
+/** Whether the writers could soon use up the free room, which is the case only on a disk that is nearly full. */
+export const isExposed = (state: FileState): boolean =>
+  state.sizeBytes < largestSize(state) && state.sizeBytes - state.usedBytes < Math.min(state.claimedBytes, 0.75 * GIB);
