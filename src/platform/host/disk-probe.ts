@@ -1,6 +1,7 @@
 /** Notices a disk that hangs or refuses writes, which an idle agent would otherwise not find out. */
-import { rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { constants } from 'node:fs';
+import { open, rm, statfs } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { subscription, type Service } from '../../base/lifecycle.js';
 import { errorText } from '../../base/log.js';
@@ -10,9 +11,24 @@ const HANG_MS = 15_000;
 /** The cause must fit into a heartbeat. */
 const MAX_CAUSE_LENGTH = 120;
 
+/** With less room than this, a write that needs a new block may fail. */
+const LOW_BYTES = 64 * 2 ** 20;
+
+/**
+ * Overwrites one block, which costs the disk a quarter of what a new file does. That would also succeed on a full
+ * disk, so the file is recreated when there is little room.
+ */
 async function writeThrough(file: string): Promise<void> {
-  await writeFile(file, '\n', { flush: true, mode: 0o600 });
-  await rm(file);
+  const { bavail, bsize, files, ffree } = await statfs(dirname(file));
+  const isLow = bavail * bsize < LOW_BYTES || (files > 0 && ffree === 0);
+  if (isLow) await rm(file, { force: true });
+  const handle = await open(file, constants.O_WRONLY | constants.O_CREAT, 0o600);
+  try {
+    await handle.write('\n', 0);
+    await handle.datasync();
+  } finally {
+    await handle.close();
+  }
 }
 
 /** At most one write is in progress, so a hanging disk holds one thread. Stopping does not wait for it. */

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
+import { mkdtemp, open, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { diskProbe } from '../../../../src/platform/host/disk-probe.js';
 import { ManualClock } from '../../../simulator/manual-clock.js';
+import { eventually } from '../../../support/eventually.js';
 
 describe('the disk probe', () => {
   it('reports a write that hangs and its end, begins no second one, and stops without waiting', async () => {
@@ -21,5 +25,24 @@ describe('the disk probe', () => {
     await clock.advance(31_000);
     await probe.stop();
     assert.deepEqual([writes.length, reports, clock.pending], [2, [undefined], 0]);
+  });
+
+  it('overwrites its file in place, because a new file costs several more writes', async () => {
+    const directory = await mkdtemp(join(tmpdir(), 'skein-probe-'));
+    const file = await open(join(directory, 'disk-probe'), 'w+');
+    const clock = new ManualClock();
+    const probe = diskProbe(clock, directory, (cause) => assert.fail(cause));
+    try {
+      await probe.start();
+      await file.write('ab', 0);
+      await clock.advance(0);
+      const read = async () => (await file.read({ position: 0 })).buffer.toString('latin1', 0, 2);
+      await eventually('the probe has written', 20_000, async () => (await read()) === '\nb');
+      assert.equal((await file.stat()).nlink, 1);
+    } finally {
+      await probe.stop();
+      await file.close();
+      await rm(directory, { recursive: true });
+    }
   });
 });
