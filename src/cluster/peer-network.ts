@@ -107,7 +107,11 @@ export function createPeerNetwork(
       const member = membership.members().find(({ id, liveness }) => id === peer && liveness !== 'dead');
       return minorOf(member?.attributes['version']);
     },
-    rttMs: (peer) => membership.shortestRttMs?.(peer as PeerId),
+    rttMs: (peer) => {
+      // Whole milliseconds keep a peer's reports equal at rest, so that the transport need not send them again.
+      const ms = membership.shortestRttMs?.(peer as PeerId);
+      return ms === undefined ? undefined : Math.ceil(ms);
+    },
     busyMs: (peer) => membership.busyMs?.(peer as PeerId) ?? 0,
     onChange: (listener) => membership.onChange(listener),
   };

@@ -56,7 +56,7 @@ export const HEARTBEAT_MS = 250;
 /** Peers that are not watched get one heartbeat in this many, which keeps their round-trip times current. */
 const UNWATCHED_EVERY = 40;
 
-const CHANNEL = 'membership';
+export const MEMBERSHIP_CHANNEL = 'membership';
 const MAX_ATTRIBUTE_BYTES = 4096;
 const WITNESS_ATTRIBUTES = ['address', 'version', 'observed', 'behindNat', 'joinPort', 'tunnel', 'keys'];
 type Attributes = Readonly<Record<string, unknown>>;
@@ -136,7 +136,7 @@ export class Membership implements Service, MembershipView {
     const { clock } = this.deps;
     this.beatMs = clock.monotonicMs() + this.heartbeatMs;
     this.cancels = [
-      this.transport.onMessage(CHANNEL, (from, message) => this.receive(from, message)),
+      this.transport.onMessage(MEMBERSHIP_CHANNEL, (from, message) => this.receive(from, message)),
       this.transport.subscribe({
         onConnected: (peer) => {
           this.delays.set(peer.id, new RoundTripTime());
@@ -283,7 +283,7 @@ export class Membership implements Service, MembershipView {
   }
 
   private send(to: PeerId, message: Message): void {
-    this.transport.send(to, CHANNEL, this.packr.pack(message));
+    this.transport.send(to, MEMBERSHIP_CHANNEL, this.packr.pack(message));
   }
 
   private receive(from: PeerId, bytes: Uint8Array): void {

@@ -4,11 +4,17 @@
  */
 import type { Connection, Stream } from '@libp2p/interface';
 import type { Clock } from '../../base/clock.js';
+import { MEMBERSHIP_CHANNEL } from '../membership.js';
 import type { PeerInfo, PeerPath } from '../transport.js';
 import { announceHalfWindows } from './batched-sends.js';
-import { frame, FrameReader, FrameWriter } from './frames.js';
+import { FrameReader, FrameWriter } from './frames.js';
+import { RecentMessages } from './recent-messages.js';
 
-export const CHANNEL_PROTOCOL = '/skein/channel/1';
+const CHANNEL_PROTOCOL = '/skein/channel/1';
+/** The same, but a message that was sent lately is replaced by a reference to it; see `frames.ts`. */
+const REPEATING_PROTOCOL = '/skein/channel/2';
+/** In the order of preference. Releases up to 0.3 know only the last. */
+export const CHANNEL_PROTOCOLS = [REPEATING_PROTOCOL, CHANNEL_PROTOCOL];
 const MAX_CHANNEL_NAME_BYTES = 256;
 
 export interface ConnectionOptions {
@@ -58,15 +64,16 @@ export class AdmittedConnection {
     const abort = new AbortController();
     const cancel = this.clock.timer(this.options.openTimeoutMs, () => abort.abort(new Error('timed out')));
     try {
-      const stream = await this.connection.newStream(CHANNEL_PROTOCOL, {
+      // An offer that an older peer declines costs a round trip, for which the first heartbeat has no time.
+      const protocols = channel === MEMBERSHIP_CHANNEL ? CHANNEL_PROTOCOL : CHANNEL_PROTOCOLS;
+      const stream = await this.connection.newStream(protocols, {
         signal: abort.signal,
         maxOutboundStreams: 256,
       });
       stream.addEventListener('close', () => {
         if (this.connection.status === 'open') this.onBroken(new Error(`the stream of channel ${channel} ended`));
       });
-      stream.send(frame(Buffer.from(channel)));
-      writer.attach(stream);
+      writer.attach(stream, Buffer.from(channel), stream.protocol === REPEATING_PROTOCOL);
     } finally {
       cancel();
     }
@@ -85,7 +92,8 @@ export function readChannel(
     else if (message.length > MAX_CHANNEL_NAME_BYTES) throw new Error('the name of a channel is too long');
     else channel = Buffer.from(message).toString();
   };
-  readFrames(stream, maxMessageBytes, onFrame, announceHalfWindows(stream));
+  const recent = stream.protocol === REPEATING_PROTOCOL ? new RecentMessages() : undefined;
+  readFrames(stream, maxMessageBytes, onFrame, announceHalfWindows(stream), recent);
 }
 
 /** Calls `onFrame` for every message of a stream; resets the stream when the framing is broken. */
@@ -94,8 +102,9 @@ export function readFrames(
   maxBytes: number,
   onFrame: (message: Uint8Array) => void,
   onBytes?: (count: number) => void,
+  recent?: RecentMessages,
 ): void {
-  const reader = new FrameReader(maxBytes, onFrame);
+  const reader = new FrameReader(maxBytes, onFrame, recent);
   stream.addEventListener('message', (event) => {
     try {
       onBytes?.(event.data.byteLength);

@@ -1,11 +1,16 @@
 /**
  * Messages on a byte stream: a 4-byte big-endian length, then that many bytes. Large messages are handed to the stream
  * in slices, and only while it takes them, so that the streams of other channels get their turn in between.
+ *
+ * If both ends keep {@link RecentMessages}, a length with its highest bit set has no bytes after it, and stands for the
+ * recent message at the place that its other bits give.
  */
 import type { Stream } from '@libp2p/interface';
 import { pooledBuffer } from '../../base/buffer-pool.js';
+import { RecentMessages } from './recent-messages.js';
 
 const HEADER_BYTES = 4;
+const REPEAT = 2 ** 31;
 /** How much is handed to the stream at a time. */
 const SLICE_BYTES = 128 * 1024;
 /** Small messages are joined into one write up to this size. */
@@ -21,6 +26,7 @@ export class FrameReader {
   constructor(
     private readonly maxBytes: number,
     private readonly onFrame: (frame: Uint8Array) => void,
+    private readonly recent?: RecentMessages,
   ) {}
 
   /** Takes the next bytes. Throws when a message is longer than allowed; the stream is then of no use any more. */
@@ -32,10 +38,15 @@ export class FrameReader {
       rest = rest.subarray(missing);
       if (this.inBody) {
         this.expect(false, HEADER_BYTES);
+        this.recent?.add(whole);
         this.onFrame(whole);
         continue;
       }
       const length = new DataView(whole.buffer, whole.byteOffset, HEADER_BYTES).getUint32(0);
+      if (this.recent && length >= REPEAT) {
+        this.onFrame(this.recent.at(length - REPEAT));
+        continue;
+      }
       if (length > this.maxBytes) throw new Error(`a message of ${length} bytes is longer than ${this.maxBytes}`);
       this.expect(true, length);
     }
@@ -71,14 +82,18 @@ export function frame(message: Uint8Array): Uint8Array {
 export class FrameWriter {
   private readonly queue: Uint8Array[] = [];
   private stream: Stream | undefined;
+  private recent: RecentMessages | undefined;
   private pumping = false;
   private due = false;
 
   /** @param onSent called with the bytes of messages (without headers) as they leave the queue. */
   constructor(private readonly onSent: (bytes: number) => void) {}
 
-  /** Starts to send what is queued and what follows. */
-  attach(stream: Stream): void {
+  /** Sends `first`, then what is queued and what follows. `repeats`: the reader keeps the recent messages. */
+  attach(stream: Stream, first: Uint8Array, repeats: boolean): void {
+    if (repeats) this.recent = new RecentMessages();
+    this.recent?.add(first);
+    stream.send(frame(first));
     this.stream = stream;
     stream.addEventListener('drain', () => this.pump());
     this.pump();
@@ -104,7 +119,7 @@ export class FrameWriter {
     this.pumping = true;
     try {
       while (queue.length > 0 && !stream.writableNeedsDrain && stream.writeStatus === 'writable') {
-        const { bytes, left } = nextSlice(queue);
+        const { bytes, left } = nextSlice(queue, this.recent);
         stream.send(bytes);
         if (left > 0) this.onSent(left);
       }
@@ -118,7 +133,7 @@ export class FrameWriter {
 class Remainder extends Uint8Array {}
 
 /** Takes the next write from the queue: several small messages joined, or a slice of a long one. */
-function nextSlice(queue: Uint8Array[]): { bytes: Uint8Array; left: number } {
+function nextSlice(queue: Uint8Array[], recent: RecentMessages | undefined): { bytes: Uint8Array; left: number } {
   const first = queue[0];
   if (!first) return { bytes: new Uint8Array(0), left: 0 };
   if (first instanceof Remainder || first.length + HEADER_BYTES > JOIN_BYTES) return sliceOf(queue, first);
@@ -133,11 +148,15 @@ function nextSlice(queue: Uint8Array[]): { bytes: Uint8Array; left: number } {
   const view = new DataView(bytes.buffer, bytes.byteOffset, total);
   let at = 0;
   for (const message of queue.splice(0, count)) {
-    view.setUint32(at, message.length);
-    bytes.set(message, at + HEADER_BYTES);
-    at += HEADER_BYTES + message.length;
+    const place = recent?.placeOf(message);
+    view.setUint32(at, place === undefined ? message.length : REPEAT + place);
+    at += HEADER_BYTES;
+    if (place !== undefined) continue;
+    recent?.add(message);
+    bytes.set(message, at);
+    at += message.length;
   }
-  return { bytes, left: total - count * HEADER_BYTES };
+  return { bytes: bytes.subarray(0, at), left: total - count * HEADER_BYTES };
 }
 
 function sliceOf(queue: Uint8Array[], message: Uint8Array): { bytes: Uint8Array; left: number } {

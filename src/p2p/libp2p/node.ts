@@ -58,8 +58,8 @@ export function createNode(options: NodeOptions): Promise<Node> {
       // skein does its own redialling, because libp2p gives up after five attempts.
       reconnectRetries: 0,
     },
-    // A fast monitor ends healthy connections of a busy peer; membership watches instead.
-    connectionMonitor: { pingInterval: 30_000, abortConnectionOnPingFailure: false },
+    // Membership watches the connections. The ping service stays, because earlier releases send pings.
+    connectionMonitor: { enabled: false },
     connectionGater: {
       denyDialMultiaddr: () => false,
       denyOutboundEncryptedConnection: (peerId) => options.denied(peerId.toString()),

@@ -27,7 +27,7 @@ import { Gossip, GOSSIP_CHANNEL } from './gossip.js';
 import { peerIdOf, type MeshSecret } from './identity.js';
 import { INSTANCE_CHANNEL, Instances, type SaidInstance } from './instances.js';
 import { MdnsDiscovery } from './mdns-discovery.js';
-import { CHANNEL_PROTOCOL, AdmittedConnection, readChannel } from './admitted-connection.js';
+import { CHANNEL_PROTOCOLS, AdmittedConnection, readChannel } from './admitted-connection.js';
 import { createNode, type Node } from './node.js';
 import { abortConnection, HELLO_PROTOCOL, Handshake } from './handshake.js';
 import type { Refusal } from './refusals.js';
@@ -151,7 +151,7 @@ export class Libp2pTransport implements Transport {
     try {
       await circuits.listen();
       await node.handle(HELLO_PROTOCOL, (stream, connection) => this.reception.answerHello(stream, connection));
-      await node.handle(CHANNEL_PROTOCOL, (stream, connection) => this.acceptChannel(stream, connection), {
+      await node.handle(CHANNEL_PROTOCOLS, (stream, connection) => this.acceptChannel(stream, connection), {
         maxInboundStreams: 256,
         maxOutboundStreams: 256,
       });

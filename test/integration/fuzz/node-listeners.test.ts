@@ -19,7 +19,7 @@ import { parseHostPort, tcpMultiaddr } from '../../../src/p2p/libp2p/address.js'
 import { frame } from '../../../src/p2p/libp2p/frames.js';
 import { GOSSIP_CHANNEL } from '../../../src/p2p/libp2p/gossip.js';
 import { newPeerKey } from '../../../src/p2p/libp2p/identity.js';
-import { CHANNEL_PROTOCOL } from '../../../src/p2p/libp2p/admitted-connection.js';
+import { CHANNEL_PROTOCOLS } from '../../../src/p2p/libp2p/admitted-connection.js';
 import { createNode } from '../../../src/p2p/libp2p/node.js';
 import { HELLO_PROTOCOL } from '../../../src/p2p/libp2p/handshake.js';
 import { MemoryClient } from '../../simulator/memory-client.js';
@@ -184,7 +184,7 @@ describe('listeners of a node, given fuzzed input', function () {
     await stranger.start();
     cleanups.push(() => stranger.stop());
     const address = tcpMultiaddr(parseHostPort(victim.self.addresses[0] ?? '') ?? assert.fail('no address'));
-    const inputs = fc.tuple(fc.constantFrom(HELLO_PROTOCOL, CHANNEL_PROTOCOL), noise, fc.boolean());
+    const inputs = fc.tuple(fc.constantFrom(HELLO_PROTOCOL, ...CHANNEL_PROTOCOLS), noise, fc.boolean());
     await fuzz(60, inputs, async ([protocol, bytes, isFramed]) => {
       // The victim may reset the stream before it is open on this side.
       const stream = await stranger.dialProtocol(address, protocol).catch(() => undefined);
