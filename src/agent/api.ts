@@ -54,7 +54,7 @@ export function createApi(base: AgentBase, config: AgentConfig, parts: ApiParts)
       store: base.tracer ? tracedStore(replica) : replica,
       writes,
       clusterSecret: keyring.secrets,
-      heartbeats: createNodeHeartbeats(mesh.membership, clock),
+      heartbeats: createNodeHeartbeats(mesh.membership, clock, mesh.renewals),
       overload: new OverloadControl({ ...base, load: mesh.load, rolesLagMs }),
       endpointHost: (node, host) => sites.addresses.endpointHost(node, host),
     },

@@ -138,7 +138,7 @@ function roleFactories(
   base: ComponentBase & Pick<ControllerEnvironment, 'majority'>,
   settings: ControlPlaneSettings,
   { identity, keyring, ipv6 }: Authority,
-  { membership, podAnswers }: MeshView,
+  { membership, podAnswers, renewals }: MeshView,
   { watch, delays }: { readonly watch: MachineWatch; readonly delays: EvictionDelays },
   api: RoleApi,
   registry: KindRegistry,
@@ -158,7 +158,7 @@ function roleFactories(
       const nodes = new Informer(environment, NODES);
       const apiEndpoints = createApiEndpoints(membership);
       const controllers = createControllers(environment, {
-        nodeLiveness: createNodeLiveness(membership, watch),
+        nodeLiveness: createNodeLiveness(membership, watch, renewals),
         apiEndpoints: createApiEndpoints(membership, serviceEndpointOf),
         reservedAddresses: () => [clusterCidr, serviceCidr, ...apiEndpoints.current().map(({ ip }) => ip)],
         kubeletNodes: {

@@ -22,6 +22,7 @@ import type { PeerAllowlist } from '../cluster/peer-allowlist.js';
 import { Isolation } from '../cluster/isolation.js';
 import type { PeerAttributes } from '../cluster/liveness.js';
 import type { MachineAddress } from '../platform/host/machine-address.js';
+import { NodeRenewals } from '../cluster/node-renewals.js';
 import { createPodAnswers } from '../cluster/remote-readiness.js';
 
 export function createMesh(
@@ -92,11 +93,13 @@ export function createMesh(
   const ended = new AbortController();
   const end: Service = { name: 'mesh', start: () => Promise.resolve(), stop: () => Promise.resolve(ended.abort()) };
   const disk = diskProbe(base.clock, config.dataDir, (diskFault = '') => describe({ diskFault }));
-  const services = [membership, peerMesh, exchange, transport, disk, end];
+  const renewals = new NodeRenewals(base.clock, peerMesh);
+  const services = [membership, peerMesh, renewals, exchange, transport, disk, end];
   return {
     transport,
     membership,
     peerMesh,
+    renewals,
     load,
     tcpProbe,
     hasLink: () => address.hasLink,

@@ -6,7 +6,7 @@
  * upgrade lacks it. The attribute is announced for one more release, because the release before still looks for it.
  */
 
-/** The attribute of each capability, with what happens while a peer lacks it. All four came with 400d1ee9. */
+/** The attribute of each capability, with what happens while a peer lacks it. The first four came with 400d1ee9. */
 export const CAPABILITIES = {
   /** Writes round or refuse integers beyond 2^53, as that peer would when it reads the log. */
   exactIntegers: 'exactIntegers',
@@ -16,6 +16,8 @@ export const CAPABILITIES = {
   encryptedPaths: 'podNetwork',
   /** A key rotation waits for that peer. The value is its report of the keys that it holds. */
   keyRotation: 'keys',
+  /** Workers write the renewals of their Leases. A peer also withdraws this while a client watches those Leases. */
+  relayedRenewals: 'takesRenewals',
 } as const;
 
 type Attributes = Readonly<Record<string, unknown>>;

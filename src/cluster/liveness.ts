@@ -11,6 +11,7 @@ import { podNetworkAddress } from '../node/network/paths/status.js';
 import { MachineWatch, type TcpProbe, type Silenced } from '../p2p/machine-watch.js';
 import type { Member, MembershipView } from '../p2p/membership-view.js';
 import type { ObjectReader } from '../store/object-store.js';
+import type { NodeRenewals } from './node-renewals.js';
 import type { PathSummary } from './network/path-summary.js';
 import { internalIps } from '../api/cloud-nodes.js';
 import { internalIp } from '../node/network/peers.js';
@@ -85,10 +86,18 @@ function holdersOf(membership: MembershipView): (name: string) => readonly Membe
 /** Finds out what is left of those who are not heard, and of nodes that this peer has never heard. */
 export function createMachineWatch(
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
-  { membership, tcpProbe }: { readonly membership: MembershipView; readonly tcpProbe: TcpProbe },
+  {
+    membership,
+    tcpProbe,
+    renewals,
+  }: {
+    readonly membership: MembershipView;
+    readonly tcpProbe: TcpProbe;
+    readonly renewals?: Pick<NodeRenewals, 'renewedMs'>;
+  },
   reader: Pick<ObjectReader, 'list' | 'get'>,
 ): MachineWatch {
-  const withoutRenewal = nodesWithoutRenewal(clock, reader);
+  const withoutRenewal = nodesWithoutRenewal(clock, reader, renewals);
   const watch = new MachineWatch({
     clock,
     log,
@@ -131,15 +140,17 @@ const OVERDUE_MS = 25_000;
 function nodesWithoutRenewal(
   clock: Clock,
   reader: Pick<ObjectReader, 'get'>,
+  renewals: Pick<NodeRenewals, 'renewedMs'> | undefined,
 ): (nodes: readonly Stored<Node>[]) => Stored<Node>[] {
-  let seen = new Map<string, { readonly version: string | undefined; readonly atMs: number }>();
+  let seen = new Map<string, { readonly version: string; readonly atMs: number }>();
   return (nodes) => {
     const [before, nowMs] = [seen, clock.monotonicMs()];
     seen = new Map();
     return nodes.filter(({ metadata: { name, labels } }) => {
       if (labels?.[KUBELET_LABEL] === undefined) return true;
       const key = { group: LEASES.group, resource: LEASES.resource, namespace: 'kube-node-lease', name };
-      const [version, last] = [reader.get(key)?.metadata.resourceVersion, before.get(name)];
+      const version = `${reader.get(key)?.metadata.resourceVersion} ${renewals?.renewedMs(name)}`;
+      const last = before.get(name);
       const atMs = last && last.version === version ? last.atMs : nowMs;
       seen.set(name, { version, atMs });
       return nowMs - atMs >= OVERDUE_MS;
@@ -178,7 +189,11 @@ function silencedNode(node: Stored<Node>, hasNat: boolean): Silenced {
   return { name: metadata.name, addresses, presumedUp: hasNat };
 }
 
-export function createNodeLiveness(membership: MembershipView, watch: MachineWatch): NodeLiveness {
+export function createNodeLiveness(
+  membership: MembershipView,
+  watch: MachineWatch,
+  renewals?: NodeRenewals,
+): NodeLiveness {
   const holders = holdersOf(membership);
   const alive = (name: string) => {
     const found = holders(name);
@@ -190,6 +205,7 @@ export function createNodeLiveness(membership: MembershipView, watch: MachineWat
     isAlive: alive,
     hasDiskFault,
     traceOf: (name) => watch.traceOf(name),
+    ...(renewals && { renewals }),
     onChange(listener) {
       const unwatch = watch.onChange(listener);
       let known = states();
@@ -212,9 +228,14 @@ export function createNodeLiveness(membership: MembershipView, watch: MachineWat
 /** How often a kubelet of Kubernetes renews its Lease, in milliseconds. Peers hear of each other more often. */
 const RENEWAL_MS = 10_000;
 
-export function createNodeHeartbeats(membership: MembershipView, clock: Clock): NodeHeartbeats {
+export function createNodeHeartbeats(
+  membership: MembershipView,
+  clock: Clock,
+  renewals?: NodeRenewals,
+): NodeHeartbeats {
   const holders = holdersOf(membership);
   return {
+    ...(renewals && { renewals }),
     heardMs(node) {
       const nowMs = clock.nowMs();
       // All peers show the same renewal times for a live peer.

@@ -11,11 +11,14 @@ import type { PeerMesh } from '../p2p/peer-mesh.js';
 import type { Transport } from '../p2p/transport.js';
 import type { Replica } from '../store/replication/replica.js';
 import type { PeerAttributes } from './liveness.js';
+import type { NodeRenewals } from './node-renewals.js';
 
 /** How this peer meets the others. */
 export interface MeshView {
   readonly transport: Transport;
   readonly membership: Membership;
+  /** Absent where workers write all their renewals. */
+  readonly renewals?: NodeRenewals;
   /** Asks a machine, not its agent, for a sign of life. */
   readonly tcpProbe: TcpProbe;
   /** Whether this machine is connected to a network. */
@@ -26,6 +29,7 @@ export interface MeshView {
 
 export interface Mesh extends MeshView {
   readonly transport: Libp2pTransport;
+  readonly renewals: NodeRenewals;
   /** What the pod network and status use of it. */
   readonly peerMesh: PeerMesh;
   /** Sampled and reported with each heartbeat. */

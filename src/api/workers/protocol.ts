@@ -47,6 +47,8 @@ export interface FeedInfo {
   readonly peers: readonly FeedPeer[];
   /** Ids of removed peers whose Nodes still exist: no tunnel is kept to them. */
   readonly removed?: readonly string[];
+  /** The worker may send `renew` instead of writing its Lease. */
+  readonly relaysRenewals?: boolean;
 }
 
 /** A message of the pod network, between any two nodes of which one is a worker. */
@@ -86,6 +88,8 @@ export type FeedMessage =
   | { readonly type: 'synced' }
   /** `everyMs`, from a worker: it needs to hear from its peer only this often. */
   | { readonly type: 'beat'; readonly everyMs?: number }
+  /** From a worker: a renewal of its Lease, which the peer passes to the others. */
+  | { readonly type: 'renew' }
   | ({ readonly type: 'message' } & Envelope);
 
 export interface FeedHello {

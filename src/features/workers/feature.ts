@@ -101,6 +101,9 @@ export function createWorkers(
       fresh: () => api.reads.fresh(undefined),
       hasMajority: () => majorityState(replica.registry, replica.view?.voters ?? []).held,
       forward: (envelope) => void switchboard.forward(envelope),
+      renew: ({ name, id }) => {
+        if (directory.named(name)?.id === id) parts.mesh.renewals.relay(name);
+      },
     });
   }
 

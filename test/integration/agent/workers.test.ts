@@ -94,6 +94,22 @@ describe('a cluster with a worker', function () {
     for (const { dataDir } of [two, worker]) await rm(join(dataDir, 'disk-probe'), { recursive: true });
   });
 
+  it('shows the renewals of its Lease at every peer without writing them, unless they are watched', async () => {
+    const leases = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
+    const apis = [api, await two.open()];
+    const read = () => Promise.all(apis.map((peer) => peer.get(`${leases}/${worker.name}`)));
+    let before = await until('it has a Lease', read);
+    await until('a renewal is not written', async () => {
+      const now = await read();
+      if (now.some(({ metadata }, at) => metadata.resourceVersion !== before[at].metadata.resourceVersion))
+        before = now;
+      return now.every(({ spec }, at) => Date.parse(spec.renewTime) > Date.parse(before[at].spec.renewTime) + 5_000);
+    });
+    const { resourceVersion } = (await api.get(leases)).metadata;
+    const watch = `${leases}?watch=1&resourceVersion=${resourceVersion}&timeoutSeconds=2`;
+    await until('a watch reports a renewal', async () => (await api.send('GET', watch)).text.includes('MODIFIED'));
+  });
+
   it('gives it no key and no other Secret, on any port', async () => {
     const own = join(worker.dataDir, 'worker/own.jsonl');
     await until('its objects are saved', async () => (await readFile(own, 'utf8')).includes(btoa('value-mine')));

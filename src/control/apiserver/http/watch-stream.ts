@@ -145,6 +145,8 @@ class WatchStream implements ChannelReader, Flushable, WatchSink {
     if (bookmarks && this.call.info.view?.remote === undefined) {
       this.timers.push(this.deps.clock.interval(this.limits.bookmarkMs, () => this.bookmark(this.deps.store.revision)));
     }
+    const release = this.deps.reads.watchBegan(this.call.info, this.call.selection);
+    if (release) this.timers.push(release);
     response.once('close', () => this.end());
     chargeUnread(response, this.call.request);
   }

@@ -2,7 +2,7 @@
  * GET and LIST from this peer's replica. Without a version they are consistent: they wait for the sequencer's newest
  * acknowledged revision. Chunked lists continue on the snapshot they began with while it is remembered.
  */
-import type { Clock } from '../../../base/clock.js';
+import type { Cancel, Clock } from '../../../base/clock.js';
 import {
   ApiError,
   badRequest,
@@ -27,7 +27,7 @@ import type { RemoteConversion, StorageView } from '../../../api/conversion/conv
 import type { WebhookConversions } from '../customresources/webhook-conversions.js';
 import type { WriteRequest } from '../writes/write-request.js';
 import { listAt, positionOf } from './rewound-list.js';
-import { isLease, renewed, type NodeHeartbeats } from './node-leases.js';
+import { includesNodeLeases, isLease, renewed, type NodeHeartbeats } from './node-leases.js';
 import { ListSizes } from './list-sizes.js';
 import { ListSnapshots } from './list-snapshots.js';
 import type { Selection } from './selection.js';
@@ -153,6 +153,11 @@ export class ObjectReads {
   /** A revision that is still ahead of this replica afterwards is of another partition, and its watch gets 410. */
   async beforeResuming(revision: Revision): Promise<void> {
     if (revision > this.deps.store.revision) await this.fresh(undefined);
+  }
+
+  /** Must be called for each client's watch. The result, if there is one, must be called when the watch ends. */
+  watchBegan(resource: ResourceRef, { namespace }: Selection): Cancel | undefined {
+    return includesNodeLeases(resource, namespace) ? this.deps.heartbeats?.renewals?.requireWrites() : undefined;
   }
 
   /** Throws a 404. */

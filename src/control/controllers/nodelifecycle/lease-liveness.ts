@@ -1,7 +1,7 @@
 /**
- * Liveness of nodes that are not peers: such a node is alive while it renews its Lease. Renewals are timed by this
- * machine's monotonic clock, so the node's clock does not matter. Once the Lease has expired, the probes of its machine
- * decide as they do for a peer.
+ * Liveness of nodes that are not peers: such a node is alive while it renews its Lease, by a write or through
+ * the peers. Renewals are timed by this machine's monotonic clock, so the node's clock does not matter. Once the Lease
+ * has expired, the probes of its machine decide as they do for a peer.
  */
 import type { Cancel } from '../../../base/clock.js';
 import type { Service } from '../../../base/lifecycle.js';
@@ -28,6 +28,7 @@ export class LeaseLiveness implements NodeLiveness, Service {
   private readonly heartbeats = new Map<string, Heartbeat>();
   private readonly listeners = new Set<(nodeName: string) => void>();
   private stopped = false;
+  private unsubscribe: Cancel | undefined;
 
   /** This must be created before the controllers that query it, so that it is notified of a node first. */
   constructor(
@@ -47,11 +48,15 @@ export class LeaseLiveness implements NodeLiveness, Service {
   }
 
   start(): Promise<void> {
+    this.unsubscribe = this.peers.renewals?.onRenewal((name) => {
+      if (this.heartbeats.has(name)) this.renew(name);
+    });
     return Promise.resolve();
   }
 
   stop(): Promise<void> {
     this.stopped = true;
+    this.unsubscribe?.();
     for (const { cancel } of this.heartbeats.values()) cancel?.();
     return Promise.resolve();
   }

@@ -19,6 +19,8 @@ export interface NodeLiveness {
   traceOf(nodeName: string): NodeTrace | undefined;
   /** Whether a peer says that its disk is full or hangs. It may be unable to write that into its Node. */
   hasDiskFault(nodeName: string): boolean;
+  /** Reports the renewals of Leases that are not written. */
+  readonly renewals?: { onRenewal(listener: (nodeName: string) => void): () => void };
   /** Calls back with the node's name on every change; the result ends that. */
   onChange(listener: (nodeName: string) => void): () => void;
 }

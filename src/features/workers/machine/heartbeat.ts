@@ -14,12 +14,16 @@ import { ensureNodeLease } from '../../../node/kubelet/node-lease.js';
 export interface HeartbeatDeps extends ControllerDeps {
   readonly client: Client;
   readonly isConnected: () => boolean;
+  /** Renews the Lease without a write. Returns false if the peers do not accept that now. */
+  readonly relay?: () => boolean;
   readonly node: () => Stored<Node> | undefined;
   readonly annotations: () => Readonly<Record<string, string>>;
 }
 
 /** The same renewal interval as Kubernetes' kubelet. */
 const RENEW_MS = 10_000;
+/** Peers forget relayed renewals when they all restart, so the stored Lease must not become much older than this. */
+const WRITE_MS = 3_600_000;
 /** Renewals fall on multiples of this wall-clock time, so that the peers commit those of many workers in one batch. */
 const TOGETHER_MS = 1_000;
 /** How often a due renewal checks for a peer. */
@@ -31,6 +35,7 @@ const [LEASE, ANNOTATIONS] = ['lease', 'annotations'];
 export class Heartbeat implements Service {
   readonly name = 'worker-heartbeat';
   private readonly controller: Controller;
+  private writtenMs = -Infinity;
 
   constructor(
     private readonly deps: HeartbeatDeps,
@@ -56,8 +61,12 @@ export class Heartbeat implements Service {
 
   /** Must be called whenever a feed has caught up. */
   connected(): void {
-    this.controller.queue.add(LEASE);
+    this.renewNow();
     this.changed();
+  }
+
+  renewNow(): void {
+    this.controller.queue.add(LEASE);
   }
 
   /** The annotations or the Node may have changed. */
@@ -66,15 +75,22 @@ export class Heartbeat implements Service {
   }
 
   private async renew(node: Stored<Node>) {
+    const { clock, relay } = this.deps;
+    const isRelayed = clock.monotonicMs() - this.writtenMs < WRITE_MS && relay?.();
+    if (!isRelayed) await this.write(node);
+    return { requeueAfterMs: RENEW_MS - (clock.nowMs() % TOGETHER_MS) };
+  }
+
+  private async write(node: Stored<Node>): Promise<void> {
     const { client, clock } = this.deps;
     try {
       const spec = { renewTime: rfc3339Micro(clock.nowMs()) };
       await client.patch(LEASES, 'kube-node-lease', this.nodeName, 'merge', { spec });
     } catch (error) {
       if (!isNotFound(error)) throw error;
-      await ensureNodeLease(client, clock, node);
+      if (!(await ensureNodeLease(client, clock, node))) return;
     }
-    return { requeueAfterMs: RENEW_MS - (clock.nowMs() % TOGETHER_MS) };
+    this.writtenMs = clock.monotonicMs();
   }
 
   private async annotate({ metadata }: Node): Promise<void> {

@@ -131,6 +131,11 @@ export class PeerConnection implements Service {
     return this.write({ type: 'message', ...envelope });
   }
 
+  /** Renews this worker's Lease through the feed. False when that is dropped. */
+  renewLease(): boolean {
+    return this.write({ type: 'renew' });
+  }
+
   /** Must be called when the spread may have become shorter. */
   reconsider(): void {
     if (this.place !== undefined && !this.needsAnother()) this.lookIn(0);

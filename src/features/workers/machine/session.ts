@@ -81,7 +81,11 @@ export class WorkerSession {
       [CA_ANNOTATION]: issuer,
     });
     const isConnected = () => link.server !== undefined;
-    this.heartbeat = new Heartbeat({ ...deps, client, isConnected, node: () => this.node, annotations }, nodeName);
+    const relay = () => this.info?.relaysRenewals === true && link.renewLease();
+    this.heartbeat = new Heartbeat(
+      { ...deps, client, isConnected, relay, node: () => this.node, annotations },
+      nodeName,
+    );
     credentials.onRenewal(() => {
       issuer = issuerHashOf(credentials.identity);
       link.renew();
@@ -129,7 +133,9 @@ export class WorkerSession {
     else if (message.type === 'begin') this.observed = message.observed;
     else if (message.type === 'info') {
       const before = this.info?.tokenKeys;
+      const wasRelayed = this.info?.relaysRenewals === true;
       this.info = message;
+      if (wasRelayed && message.relaysRenewals !== true) this.heartbeat.renewNow();
       if (before && !sameJson(before, message.tokenKeys)) this.tellKeys();
       this.credentials.follow(message);
       this.deps.onPeers?.();

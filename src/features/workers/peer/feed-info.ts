@@ -9,7 +9,7 @@ import type { WorkersParts } from './parts.js';
 const PEER_ATTRIBUTES = ['address', 'kubeletPort', 'version', 'podNetwork', 'tunnel', 'paths', 'displaced'];
 
 export const feedInfo = (
-  { identity, certificates, api, replica, ca }: WorkersParts,
+  { identity, certificates, api, replica, ca, mesh }: WorkersParts,
   peers: readonly MeshPeer[],
   nodes: Lister<Node>,
 ): FeedInfo => ({
@@ -25,6 +25,7 @@ export const feedInfo = (
       : [],
   ),
   removed: replica.list(REVOKED_PEERS).flatMap(({ metadata, node }) => (nodes.get('', node) ? [metadata.name] : [])),
+  relaysRenewals: mesh.renewals.canRelay(replica.view?.members ?? []),
   peers: peers.map(({ id, name, liveness, attributes, observedHosts }) => ({
     id,
     name,

@@ -21,6 +21,7 @@ export interface WorkerHandlersDeps extends WorkerJoinDeps {
   /** Started for the first feed. */
   readonly hub: () => Promise<Pick<FeedHub, 'attach' | 'pace'>>;
   readonly forward: (envelope: Envelope) => void;
+  readonly renew?: (worker: WorkerName) => void;
 }
 
 /** The idle timeout; a worker sends a message every few seconds. */
@@ -81,6 +82,7 @@ export function workerHandlers(deps: WorkerHandlersDeps): WorkerHandlers {
           if (detach) {
             const envelope = parseEnvelope(line);
             if (envelope) deps.forward({ ...envelope, from: worker.id });
+            else if (isRecord(line) && line['type'] === 'renew') deps.renew?.(worker);
             else if (isRecord(line) && typeof line['everyMs'] === 'number')
               (await deps.hub()).pace(worker, line['everyMs']);
             continue;

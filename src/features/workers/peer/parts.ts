@@ -16,7 +16,7 @@ export interface WorkersParts {
   readonly ca: () => ClusterCa;
   readonly rotation: Pick<KeyRotation, 'closedFor'>;
   readonly certificates: Pick<Certificates, 'tls' | 'refresh'>;
-  readonly mesh: Pick<Mesh, 'peerMesh'>;
+  readonly mesh: Pick<Mesh, 'peerMesh' | 'renewals'>;
   readonly replica: Replica;
   readonly api: Pick<ApiPipeline, 'client' | 'reads' | 'workerAuthorizer' | 'serviceAccounts'> & {
     clientOf(user: UserInfo): Client;

@@ -210,6 +210,30 @@ describe("a worker's heartbeat", () => {
     }
   });
 
+  it('writes once an hour while the peers relay renewals, and every 10 s while they do not', async () => {
+    const cluster = await clusterWithWorkers();
+    const { client, clock } = cluster;
+    await cluster.create(NAMESPACES, 'kube-node-lease');
+    const node = await client.get(NODES, '', 'w1');
+    let [isRelayed, relayed, written] = [true, 0, 0];
+    const patch = client.patch.bind(client);
+    client.patch = (...args) => (written++, patch(...args));
+    const relay = () => isRelayed && ++relayed > 0;
+    const deps = { ...cluster, isConnected: () => true, relay, node: () => node, annotations: () => ({}) };
+    const heartbeat = new Heartbeat(deps, 'w1');
+    await heartbeat.start();
+    try {
+      heartbeat.connected();
+      await clock.advance(3_615_000);
+      assert.deepEqual([written, relayed], [2, 360]);
+      isRelayed = false;
+      await clock.advance(60_000);
+      assert.deepEqual([written, relayed], [8, 360]);
+    } finally {
+      await heartbeat.stop();
+    }
+  });
+
   it('goes on once there is a peer again, before the feed has caught up', async () => {
     const cluster = await clusterWithWorkers();
     const { client, clock } = cluster;

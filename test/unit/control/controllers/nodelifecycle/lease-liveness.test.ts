@@ -10,6 +10,7 @@ describe('liveness of a node that is not a peer', () => {
   let liveness: LeaseLiveness;
   let trace: NodeTrace;
   let changes: string[];
+  let relay: (name: string) => void;
 
   const register = async (
     name: string,
@@ -38,6 +39,7 @@ describe('liveness of a node that is not a peer', () => {
       isAlive: () => undefined,
       hasDiskFault: () => false,
       traceOf: () => trace,
+      renewals: { onRenewal: (listener) => ((relay = listener), () => undefined) },
       onChange: () => () => undefined,
     });
     liveness.onChange((name) => changes.push(name));
@@ -56,6 +58,16 @@ describe('liveness of a node that is not a peer', () => {
     assert.deepEqual([liveness.isAlive('a'), changes], [false, ['a']]);
     await renew('a');
     assert.deepEqual([liveness.isAlive('a'), changes], [true, ['a', 'a']]);
+  });
+
+  it('lasts as long after a renewal that was not written', async () => {
+    await register('a', 'True');
+    await h.clock.advance(49_000);
+    for (const name of ['a', 'unknown']) relay(name);
+    await h.clock.advance(49_999);
+    assert.deepEqual([liveness.isAlive('a'), liveness.isAlive('unknown')], [true, undefined]);
+    await h.clock.advance(1);
+    assert.equal(liveness.isAlive('a'), false);
   });
 
   it('counts silence from the expiry while the machine answers', async () => {
