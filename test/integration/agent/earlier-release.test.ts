@@ -1,6 +1,6 @@
 /**
- * What released builds stored, opened by this one. Each folder of `test/fixtures/releases`, and of SKEIN_RELEASE_FIXTURES if that is
- * set, has an agent's data directory and the objects that were in it.
+ * What released builds stored, opened by this one. Each folder of `test/fixtures/releases` has an agent's data directory and the
+ * objects that were in it.
  */
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
@@ -23,14 +23,8 @@ import { must } from '../../e2e/harness/command.js';
 import { commandLine, MAIN } from '../../e2e/harness/program.js';
 import { eventually } from '../../support/eventually.js';
 
-const FOLDERS = [
-  fileURLToPath(new URL('../../fixtures/releases/', import.meta.url)),
-  process.env['SKEIN_RELEASE_FIXTURES'],
-];
-/** By name: a release that is in both folders is opened once. */
-const FIXTURES = new Map(
-  FOLDERS.flatMap((folder) => (folder ? readdirSync(folder).map((name) => [name, join(folder, name)] as const) : [])),
-);
+const FOLDER = fileURLToPath(new URL('../../fixtures/releases/', import.meta.url));
+const FIXTURES = new Map(readdirSync(FOLDER).map((name) => [name, join(FOLDER, name)]));
 /** On addresses of its own, so that other tests may have the default ports. */
 const ADDRESS = '127.81.0.1';
 
