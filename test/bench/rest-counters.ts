@@ -1,5 +1,5 @@
 /** What machines write, send and compute while they are left alone, from the kernel's counters. */
-import { readdir, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../e2e/harness/command.js';
@@ -19,15 +19,12 @@ export interface Cost {
   readonly flushes: number;
   /** Gigabytes a month, sent and received, with Ethernet headers. */
   readonly traffic: number;
-  /** Percent of one core. */
+  /** Percent of one core, without the programs that the processes run. */
   readonly cpu: number;
-  /** The same, with all programs that the processes run. */
-  readonly cpuOfAll: number;
 }
 
 const DAY_MS = 86_400_000;
 const SECTOR_BYTES = 512;
-const TICK_MS = 10;
 const sum = (values: readonly (string | number | undefined)[]) =>
   values.reduce<number>((total, value) => total + Number(value), 0);
 
@@ -43,20 +40,6 @@ export async function mountOwnDisk(directory: string): Promise<string> {
   return (await must('findmnt', ['--noheadings', '--output', 'SOURCE', directory])).trim();
 }
 
-/** A descendant that ends meanwhile counts at its parent. */
-async function cpuMsWithDescendants(pid: number): Promise<number> {
-  const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
-  // Fields 14 to 17 are the times of the process and of its finished children.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const threads = await readdir(`/proc/${pid}/task`);
-  const lists = await Promise.all(
-    threads.map((id) => readFile(`/proc/${pid}/task/${id}/children`, 'utf8').catch(() => '')),
-  );
-  const children = lists.join('').split(' ').filter(Boolean).map(Number);
-  const theirs = await Promise.all(children.map((child) => cpuMsWithDescendants(child).catch(() => 0)));
-  return sum(fields.slice(11, 15)) * TICK_MS + sum(theirs);
-}
-
 /** The fields are those of the kernel's Documentation/block/stat.rst and of proc_net(5). */
 async function count({ device, pids }: Machine) {
   const disk = (await readFile(`/sys/block/${basename(device)}/stat`, 'utf8')).trim().split(/ +/);
@@ -67,7 +50,6 @@ async function count({ device, pids }: Machine) {
     flushes: Number(disk[15]),
     traffic: sum([link[0], link[8]]),
     cpuMs: await cpuMsOf(pids),
-    cpuOfAllMs: sum(await Promise.all(pids.map(cpuMsWithDescendants))),
   };
 }
 
@@ -81,6 +63,5 @@ export async function costOf(machine: Machine, windowMs: number): Promise<Cost> 
     flushes: rate('flushes') * DAY_MS,
     traffic: (rate('traffic') * 30 * DAY_MS) / 1e9,
     cpu: rate('cpuMs') * 100,
-    cpuOfAll: rate('cpuOfAllMs') * 100,
   };
 }

@@ -42,7 +42,6 @@ const COLUMNS = [
   { key: 'flushes', what: 'flushes a day', unit: '', digits: 0 },
   { key: 'traffic', what: 'sent and received a month', unit: 'GB', digits: 1 },
   { key: 'cpu', what: 'CPU, share of one core', unit: '%', digits: 2 },
-  { key: 'cpuOfAll', what: 'the same with the programs that it runs', unit: '%', digits: 2 },
 ] as const;
 
 const WRITE = ['sh', '-c', 'while :; do date | dd of=/data/date conv=notrunc,fsync 2>/dev/null; sleep 5; done'];
