@@ -79,6 +79,7 @@ ${BENCHES.map(({ name, about }) => `  ${name.padEnd(14)} ${about}`).join('\n')}
 Benchmarks on hosts need root, Docker and no registry; etcd is measured where it is installed (Debian: etcd-server).
 SKEIN_E2E_LAB names the lab they make (bench).
 The benchmarks rest-* wait for SKEIN_BENCH_SETTLE_SECONDS (40), and then count for SKEIN_BENCH_REST_SECONDS (60).
+Only 300 s or more include the status that each node writes every 5 minutes.
 `;
 
 const { values, positionals } = parseArgs({
