@@ -65,19 +65,18 @@ export class Probes {
   /** Samples a container's cgroup until the hog is stopped or the power is cut. Resolves, once that has begun, with the samples to come. */
   async watch(containerId: string, clock: MachineClock): Promise<() => Promise<Sample[]>> {
     const { shell } = this.machine;
-    const find = (name: string) => `find /sys/fs/cgroup -path '*${containerId}*' -name ${name} 2>/dev/null | head -n 1`;
-    const file = await this.in(
-      shell,
-      `touch go; mkfifo nap; { ${find('freezer.state')}; ${find('cgroup.events')}; } | head -n 1`,
-    );
-    if (file === '') throw new Error(`container ${containerId} has no cgroup`);
+    // A machine can have the freezers of both versions of cgroups.
+    const find = `find /sys/fs/cgroup -path '*${containerId}*' '(' -name freezer.state -o -name cgroup.freeze ')' -printf '%p '`;
+    const files = await this.in(shell, `touch go; mkfifo nap; ${find} 2>/dev/null || true`);
+    if (files === '') throw new Error(`container ${containerId} has no cgroup`);
     // The loop starts no process.
-    const output = shell.run(`cd ${this.directory}; exec 9<>nap; file='${file}'
+    const output = shell.run(`cd ${this.directory}; exec 9<>nap
       while [ -e go ]; do
-        read -r up _ </proc/uptime; text='' state=runs
-        read -r -d '' text <"$file"
-        read -r _ <"\${file%/*}/cgroup.procs" || state=gone
-        case $text in FROZEN* | FREEZING* | *'frozen 1'*) state=frozen ;; esac
+        read -r up _ </proc/uptime; state=gone
+        for file in ${files}; do
+          read -r word <"$file" && read -r _ <"\${file%/*}/cgroup.procs" || continue
+          case $word in 1 | FROZEN | FREEZING) state=frozen; break ;; *) state=runs ;; esac
+        done
         echo "$up $state"; read -r -t 0.2 _ <&9
       done`);
     return async () =>

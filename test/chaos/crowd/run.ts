@@ -129,6 +129,8 @@ export class CrowdRun {
         async () =>
           rows.length > 0 && (await onMachine('local')).length > 0 && (await onMachine('replicated')).length > 0,
       );
+      // Otherwise a failover could leave all of them behind, and none would have to be there.
+      if (one.fault !== 'none') await workloads.copiedPast(Date.now() + clock.aheadMs + clock.errorMs);
       const sampled = await probes.watch(containerOf(before).containerID.replace(/.*\//, ''), clock);
       await this.exhaust(name, hog);
       if (one.fault === 'none') namedMs = await this.endure(name, hog);

@@ -1,6 +1,8 @@
 /** The database and the two writers on a crowded machine, as the cluster's API shows them. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { writeLeaseName } from '../../../src/api/storage/claims.js';
+import { copiedAtOf } from '../../../src/api/storage/lease-notes.js';
 import { Api, type Json } from '../../e2e/harness/api.js';
 import { run } from '../../e2e/harness/command.js';
 import { kubectl } from '../../e2e/harness/kubectl.js';
@@ -113,6 +115,17 @@ export class Workloads {
     await this.ready('local-0', node);
     for (const set of this.replicated) await this.copied(set, this.machine.standby.name);
     await this.until('the database commits', () => this.engine.commit(this.place, ++this.lastRow));
+  }
+
+  /** Waits until the copies have all that was written before this time of the crowded machine. */
+  async copiedPast(ms: number): Promise<void> {
+    for (const set of this.replicated) {
+      await this.until(`the copy of ${set} has the first writes`, async () => {
+        const name = writeLeaseName((await this.claim(set)).spec.volumeName);
+        const lease = await this.api.get(`/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/${name}`);
+        return (copiedAtOf(lease).get(this.machine.standby.name) ?? 0) > ms;
+      });
+    }
   }
 
   /** Commits rows into `committed` until the signal aborts. */
