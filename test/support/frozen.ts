@@ -10,6 +10,8 @@ function read(path: string): string {
 }
 
 const SIGKILL_BIT = 0x100n;
+const SIGSTOP_BIT = 0x40000n;
+const pendingIn = (status: string) => BigInt(`0x${/^ShdPnd:\t(\w+)/m.exec(status)?.[1] ?? 0}`);
 
 /** False for a process that is frozen, killed or gone. A frozen one is thawed after its SIGKILL, hence this order. */
 export function canRun(pid: number): boolean {
@@ -20,10 +22,13 @@ export function canRun(pid: number): boolean {
 
 /** Whether the kernel has frozen the process with its cgroup, or stopped it. */
 export function isFrozen(pid: number | undefined): boolean {
+  const status = read(`/proc/${pid}/status`);
   const groups = read(`/proc/${pid}/cgroup`);
   const [v1, v2] = [/:freezer:(.*)/.exec(groups)?.[1], /^0::(.*)/m.exec(groups)?.[1]];
   return (
-    read(`/proc/${pid}/status`).includes('State:\tT') ||
+    status.includes('State:\tT') ||
+    // A parent waits in vfork(2) for its stopped child, and stops before it returns from there.
+    (status.includes('State:\tD') && (pendingIn(status) & SIGSTOP_BIT) !== 0n) ||
     read(`/sys/fs/cgroup/freezer${v1}/freezer.state`).startsWith('FROZEN') ||
     ['', '/unified'].some((root) => read(`/sys/fs/cgroup${root}${v2}/cgroup.events`).includes('frozen 1'))
   );

@@ -251,7 +251,7 @@ static void fence(struct task *task, long overdue) {
   } else if (!task->is_killing && !task->finished) {
     long found = kill_latecomers(pattern);
     /* On shared storage, the file locks of a frozen writer would block the next one for ever. */
-    task->is_killing = each_listed(freeze) || (overdue >= ABANDONED && (!task->has_subvolume || found == 0));
+    task->is_killing = each_listed(freeze_cgroup) || (overdue >= ABANDONED && (!task->has_subvolume || found == 0));
   }
   if (task->is_killing) {
     /* The volume is sealed before the subject is forgotten. */
@@ -264,7 +264,9 @@ static void fence(struct task *task, long overdue) {
 
 static void resume(struct task *task, int is_held) {
   task->since = task->is_killing = 0;
-  int is_marked = has(subject, ".lapsed") || has(subject, ".frozen") || has(subject, ".paused") || has(subject, ".thawing");
+  int is_marked = has(subject, ".lapsed") || has(subject, ".paused") || has(subject, ".thawing");
+  /* Mounts whose writers were killed stay read-only until an agent sets a new deadline. */
+  is_marked |= task->kind != WATCH && has(subject, ".frozen");
   if (task->kind == WATCH && !is_marked) return (void)(task->is_over = !is_held);
   if (!is_marked && !task->has_subvolume) return finish(task, 0, "");
   if (task->finished != UNSEAL) return start_job(task, UNSEAL);
@@ -380,11 +382,21 @@ static void take_request(char *line) {
   if (kind != INSTANT) task->answer_by = now() + number_in(line);
 }
 
+/* A node's volumes usually share one deadline, and no freeze may wait for the searches of the others. */
+static void freeze_all_ready(void) {
+  long time = 0;
+  for (struct task *task = tasks; task; task = task->next) {
+    if (!task->ready.count || task->is_over || task->number * 1000 > (time ? time : (time = uptime()))) continue;
+    subject = task->job.name, cause = ".hold";
+    if (load(task, ".hold") && task->number * 1000 <= time) freeze_ready(&task->ready);
+  }
+}
+
 /* Makes the steps that are due, and returns the time of the next one. */
 static long step_all(void) {
   long next = NEVER;
   for (struct task **link = &tasks, *task; (task = *link);) {
-    if (now() >= task->step_at) step(task);
+    if (now() >= task->step_at) freeze_all_ready(), step(task);
     if (now() >= task->answer_by) answer(task->id, -ETIME, ""), task->id = 0, task->answer_by = NEVER;
     if (task->is_over && !task->worker) {
       *link = task->next;

@@ -180,6 +180,18 @@ static const char *handle_of(const char *pid) {
   return pid;
 }
 
+/* A process lives on after its first thread has exited, but only its other threads then show its mounts. */
+static const char *live_thread_of(const char *pid) {
+  static struct entries threads;
+  char link[32];
+  if (call(SYS_readlinkat, proc, (long)of_process(pid, "/ns/mnt"), (long)link, sizeof link) != -ENOENT) return pid;
+  const char *thread;
+  begin_entries(&threads, open_at(proc, of_process(pid, "/task"), O_RDONLY | O_DIRECTORY));
+  while ((thread = next_entry(&threads)) && (number_in(thread) == 0 || same(thread, pid))) continue;
+  close_file(threads.directory);
+  return thread ? thread : pid;
+}
+
 /* Calls `visit` for each user. Returns their number, or -1 if one may have been missed. */
 static long each_user(char *pattern, void (*visit)(const char *pid, const char *handle)) {
   static struct entries entries;
@@ -191,7 +203,10 @@ static long each_user(char *pattern, void (*visit)(const char *pid, const char *
   if (!after(pattern, "cgroup ") && !read_host(pattern)) return -1;
   unsigned long own_view = view_of("self");
   begin_entries(&entries, proc);
-  for (const char *pid, *handle; (pid = next_entry(&entries));)
-    if (number_in(pid) > 0 && is_user(pid, pattern, own_view) && (handle = handle_of(pid))) count++, visit(pid, handle);
+  for (const char *pid, *handle; (pid = next_entry(&entries));) {
+    if (number_in(pid) == 0) continue;
+    pid = live_thread_of(pid);
+    if (is_user(pid, pattern, own_view) && (handle = handle_of(pid))) count++, visit(pid, handle);
+  }
   return is_incomplete || entries.end < 0 ? -1 : count;
 }

@@ -35,6 +35,9 @@ static int freeze(const char *handle) {
   return result < 0 && result != -ESRCH && result != -ENOENT && result != -ENODEV;
 }
 
+/* A process id in the listing may belong to another process by now. */
+static int freeze_cgroup(const char *handle) { return is_cgroup(handle) && freeze(handle); }
+
 static int thaw(const char *handle) {
   if (is_cgroup(handle)) write_file(handle, 0, is_version_2(handle) ? "0" : "THAWED");
   else signal_process(handle, SIGCONT);
@@ -143,9 +146,10 @@ static void note_end(void) {
   call(SYS_utimensat, AT_FDCWD, (long)file_of(subject, ".ended"), 0, 0);
 }
 
-/* Writers in the listing are spared. */
+/* Writers in the listing are spared, and stopped again if somebody has continued them. */
 static void kill_one(const char *pid, const char *handle) {
-  if (has_line(listing, handle) || is_released()) return;
+  if (is_released()) return;
+  if (has_line(listing, handle)) return (void)(is_cgroup(handle) || freeze(handle));
   if (!changes++) note_end();
   signal_process(pid, SIGKILL);
 }

@@ -22,7 +22,8 @@ import { basename, dirname, join } from 'node:path';
 import type { Command } from './command.js';
 
 export const GUARD_PROGRAM = 'skein-guard';
-const STATE_SUFFIXES = ['.paused', '.thawing', '.frozen', '.lapsed', '.ended', '.hold'];
+/** In the order of copying: the guard thaws writers that have no deadline. */
+const STATE_SUFFIXES = ['.frozen', '.ended', '.hold', '.paused', '.thawing', '.lapsed'];
 /** A file takes one page, and only used pages count. */
 const MOUNT_OPTIONS = 'size=256m,mode=700,nosuid,nodev';
 

@@ -284,6 +284,33 @@ const VOLUMES = ['data', 'wal'];
     assert.equal(await guard.endedAtMs('data'), 0);
   });
 
+  it('leaves its mounts read-only after it was killed, until the next deadline', async () => {
+    const { exit } = await writer(HIERARCHIES[0]);
+    await guard.hold('data', 60_000);
+    await Promise.all([guard.end('data'), exit]);
+    // By the time that another volume has been fenced, the guard has looked at this one again.
+    await guard.hold('wal', 3_000);
+    await eventually('the other fence', WAIT_MS, () => refusesWrites(join(directory, 'wal')));
+    assert.ok(await refusesWrites(join(directory, 'data')));
+    await guard.hold('data', 60_000);
+    assert.ok(!(await refusesWrites(join(directory, 'data'))));
+  });
+
+  it('is found although its first thread has exited', async () => {
+    const program = `import ctypes, threading, time
+threading.Thread(target=time.sleep, args=(600,)).start()
+ctypes.CDLL(None).pthread_exit(None)`;
+    const script = 'mount --bind data inner-data; exec python3 -c "$0"';
+    const child = spawn('unshare', ['--mount', 'sh', '-ec', script, program], { cwd: directory, stdio: 'ignore' });
+    cleanUps.push(() => child.kill('SIGKILL'));
+    const exit = once(child, 'exit');
+    await eventually('the exit', WAIT_MS, () =>
+      readFileSync(`/proc/${child.pid}/status`, 'utf8').includes('State:\tZ'),
+    );
+    await guard.end('data');
+    assert.deepEqual(await exit, [null, 'SIGKILL']);
+  });
+
   it('is not frozen when a renewal has come first', async () => {
     const { pid } = await writer(HIERARCHIES[0]);
     await Promise.all([guard.hold('data', 60_000), guard.pause('data')]);
