@@ -3,10 +3,17 @@
  * The store is assumed to give compare-and-set. The model has two halves, which are checked separately to keep them small.
  *
  * WRITERS has time, delayed and lost requests, reboots, a clone and the two-peer rule. It asserts that there is one writer, and
- * that a writer which was frozen at its deadline never continues after another machine has had the Lease.
+ * that a writer which was frozen at its deadline never continues after another machine has had the Lease. With QUIET, a
+ * holder may keep the Lease by reads (liveness.ts), and others must challenge it first. Every machine can reboot at any time, which
+ * includes a restart of the whole cluster.
  *
  * check: pass -DWRITERS -DCLONE
  * check: pass -DWRITERS -DTWO_PEERS
+ * check: pass -DWRITERS -DQUIET -DCLONE
+ * check: fail -DWRITERS -DQUIET -DNO_CHALLENGE           a quiet Lease is taken because of its age
+ * check: fail -DWRITERS -DQUIET -DIGNORE_CHALLENGE       a proof counts although the Lease has changed
+ * check: fail -DWRITERS -DQUIET -DCOUNT_FROM_ANSWER      the same fault as below, for proofs too
+ * check: fail -DWRITERS -DQUIET -DCLONE -DQUIET_RECEIPT  a new boot counts its uptime although the Lease is quiet
  * check: fail -DWRITERS -DNO_COMPARE                     a write does not name the version that it is based on
  * check: fail -DWRITERS -DCOUNT_FROM_ANSWER              the holder's deadline starts with the answer, not the request
  * check: fail -DWRITERS -DKEEP_FROZEN                    a new term thaws the writers of an earlier one
@@ -45,11 +52,11 @@
 #define NODE(m) ((m) % 2)
 #define MACHINES 3
 
-mtype = { none, sent, committed };
+mtype = { none, sent, committed, asked, proven };
 
 /* The Lease. `author` is the machine whose current boot wrote it, and `idle` is the age of this version. */
 byte holder = NOBODY, author = NOBODY, idle;
-bool marked;
+bool marked, quiet, challenged;
 
 typedef Machine {
   bool on;
@@ -62,6 +69,7 @@ typedef Machine {
   bool receipt;       /* its disk has the renewTime of the newest version */
   mtype request = none;
   bool marks;         /* the request has the mark */
+  bool rests;         /* the request makes the Lease quiet */
   byte age;           /* of the request */
   bool orphaned;      /* the request is from an earlier boot */
 }
@@ -95,19 +103,36 @@ hidden byte k;
 #define IS_CURRENT me.current
 #endif
 
+/* A challenge is followed by 10 s, of which the model uses 8. */
+#ifdef NO_CHALLENGE
+#define HAS_EXPIRED (idle >= TAKE)
+#else
+#define HAS_EXPIRED (!quiet && idle >= TAKE || challenged && idle >= STOP)
+#endif
+#ifdef QUIET_RECEIPT
+#define COUNTS_UPTIME HAS_RECEIPT
+#else
+#define COUNTS_UPTIME (HAS_RECEIPT && !quiet)
+#endif
+#ifdef IGNORE_CHALLENGE
+#define IS_UNCHANGED IS_MINE
+#else
+#define IS_UNCHANGED (me.current && !challenged)
+#endif
+
 #define MAY_TAKE (holder == NOBODY || \
-  (holder == NODE(_pid) && !IS_MINE && (idle >= TAKE || (HAS_RECEIPT && me.uptime >= TAKE))) || \
-  (holder != NODE(_pid) && !IS_MARKED && idle >= TAKE))
+  (holder == NODE(_pid) && !IS_MINE && (HAS_EXPIRED || (COUNTS_UPTIME && me.uptime >= TAKE))) || \
+  (holder != NODE(_pid) && !IS_MARKED && HAS_EXPIRED))
 
 inline stopWriters() { me.holds = false; me.unfenced = false; me.left = 0; me.stale = false }
 
 inline endRequest() {
-  me.request = none; me.marks = false; me.age = 0; me.orphaned = false;
+  me.request = none; me.marks = false; me.rests = false; me.age = 0; me.orphaned = false;
   clonedRequest = clonedRequest && _pid != 0
 }
 
 inline newVersion() {
-  idle = 0;
+  idle = 0; quiet = false; challenged = false;
   for (k : 0 .. MACHINES - 1) { m[k].current = false; m[k].receipt = false; m[k].stale = m[k].stale || (k != _pid && m[k].holds) }
 }
 
@@ -131,6 +156,25 @@ end:
        fi;
 #endif
        me.request = sent }
+#ifdef QUIET
+  /* A renewal that makes the Lease quiet. */
+  :: d_step { IS_READY && me.holds -> me.request = sent; me.rests = true }
+  /* A proof is a read, which happens at some time between its request and its answer. */
+  :: d_step { IS_READY && me.holds -> me.request = asked }
+  :: d_step { me.request == asked && !me.orphaned && quiet && IS_UNCHANGED -> me.request = proven }
+  :: d_step { me.request == proven && !me.orphaned ->
+#ifdef COUNT_FROM_ANSWER
+       me.left = STOP;
+#else
+       me.left = STOP - me.age;
+#endif
+       endRequest() }
+  /* A challenge is a new version with the same renewTime. */
+  :: d_step { IS_READY && !IS_MINE && quiet && !challenged ->
+       challenged = true; idle = 0;
+       for (k : 0 .. MACHINES - 1) { m[k].current = false }
+       skip }
+#endif
 #ifdef TWO_PEERS
   /* A renewal with the mark. The holder's count of the peers may be wrong, so it may send one at any time. */
   :: d_step { IS_READY && me.holds ->
@@ -141,7 +185,7 @@ end:
 #endif
   :: d_step { me.request == sent && IS_CURRENT ->
        newVersion();
-       holder = NODE(_pid); author = (me.orphaned -> NOBODY : _pid); marked = me.marks;
+       holder = NODE(_pid); author = (me.orphaned -> NOBODY : _pid); marked = me.marks; quiet = me.rests;
        me.receipt = true; m[2].receipt = m[2].receipt || (_pid == 0 && clonedRequest);
        me.current = !me.orphaned; me.request = committed }
   :: d_step { me.request == committed && !me.orphaned ->
@@ -153,7 +197,7 @@ end:
 #endif
        endRequest() }
   /* The request or its answer is lost, or the answer is a conflict. */
-  :: d_step { me.request != none -> me.current = me.current && me.request == sent && !me.orphaned; endRequest() }
+  :: d_step { me.request != none -> me.current = me.current && me.request != committed && !me.orphaned; endRequest() }
   /* It reads the Lease. */
   :: d_step { IS_READY && IS_MINE -> me.holds = true; me.current = true }
 #ifdef THAW_ON_READ
