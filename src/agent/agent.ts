@@ -6,7 +6,7 @@
  * identity -> mesh (membership, transport) -> replica -> API server -> roles (by the view), node
  * ```
  */
-import { majorityState } from '../cluster/majority-state.js';
+import { majorityState, majorityView } from '../cluster/majority-state.js';
 import '../base/polyfill.js';
 import { lookup } from 'node:dns/promises';
 import { hostname } from 'node:os';
@@ -199,6 +199,7 @@ function nodeSettingsOf(peer: Peer, features: PeerFeatures, ipv6: ClusterIpv6Set
     ...features.node,
     registeredPeers: () => registeredNames(peer.replica.registry, peer.mesh.transport),
     hasMajority: () => majorityState(peer.replica.registry, peer.replica.view?.voters ?? []).held,
+    majorityView: () => majorityView(peer.replica.registry, peer.replica.view),
     handlers: features.nodeHandlers,
     access: peer.api,
   };

@@ -1,4 +1,5 @@
 /** The settings about the machine and the cluster that a node's components receive. */
+import type { MajorityView } from '../node/volumes/replicated/liveness.js';
 import type { KernelEvents } from '../node/network/kernel-events.js';
 import type { PathMesh } from '../node/network/paths/mesh.js';
 import type { Certificates } from '../security/identity/certificates.js';
@@ -30,6 +31,8 @@ export interface NodeSettings {
   readonly registeredPeers?: () => readonly string[] | undefined;
   /** Whether this peer is in a majority now. A worker does not know. */
   readonly hasMajority?: () => boolean;
+  /** The majority that this peer is in now. */
+  readonly majorityView?: () => MajorityView | undefined;
   /** True once the local copy of the cluster's state is as new as the group's. */
   readonly isCurrent: () => boolean;
   readonly registry: { readonly images: ClusterImages };

@@ -47,8 +47,15 @@ const nodeFeatures = ({ config, serviceCidr }: NodeSettings, network: NodeNetwor
   createNodeReboots(config),
 ];
 
+/** A worker knows nothing of the peers. */
+const peersOf = ({ registeredPeers, hasMajority, majorityView }: NodeSettings) => ({
+  registeredPeers: registeredPeers ?? (() => undefined),
+  hasMajority: hasMajority ?? (() => true),
+  majorityView: majorityView ?? (() => undefined),
+});
+
 export async function createNode(base: NodeDeps, settings: NodeSettings): Promise<LocalNode> {
-  const { config, nodeName, roles, registeredPeers = () => undefined, hasMajority = () => true } = settings;
+  const { config, nodeName, roles } = settings;
   const { addresses: hosts, servers } = settings.sites;
   const facts = await readMachineFacts(config.dataDir);
   const nodes = new Informer(base, NODES);
@@ -71,7 +78,7 @@ export async function createNode(base: NodeDeps, settings: NodeSettings): Promis
     network &&
     createPolicies({ ...deps, ...settings, nodes, network, calls: servers.calls, runtime: engine }, nodeName);
   const volumes = createNodeVolumes(
-    { ...deps, nodes, calls: servers.calls, registeredPeers, hasMajority },
+    { ...deps, ...peersOf(settings), nodes, calls: servers.calls },
     { ...config, nodeName },
   );
   // The features are inside the wait for policies, so that a permit to start is checked last.

@@ -1,4 +1,5 @@
 /** Whether this partition holds a majority of the registered peers, for warnings, status and refusals. */
+import type { View } from '../store/replication/view.js';
 import { holdsMajority, type PeerRegistry } from '../store/replication/peer-registry.js';
 
 export interface MajorityState {
@@ -17,6 +18,16 @@ export const withoutMajority = ({ present, registered }: MajorityState): string 
   `this part of the cluster has ${present} of ${registered} registered peers, which is not a majority`;
 
 /** Returns the warning that writes carry on a side without a majority. */
+/** The view, if it has a majority of the registered peers. */
+export function majorityView(registry: PeerRegistry | undefined, view: View | undefined) {
+  if (!registry || !view || !majorityState(registry, view.voters).held) return undefined;
+  return {
+    id: `${view.epoch.n} ${view.epoch.leader} ${view.version}`,
+    members: registry.peers.flatMap(({ id, name }) => (view.members.includes(id) ? name : [])),
+    confirmsReads: view.strict === true,
+  };
+}
+
 export const readOnlyWarning = (state: ReturnType<typeof majorityState>): string | undefined =>
   state.held
     ? undefined

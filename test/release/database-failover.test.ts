@@ -3,7 +3,7 @@
  * the tests named "in time" in its step `timing`, and the others in `volumes`.
  */
 import assert from 'node:assert/strict';
-import { LEAST_SNAPSHOT } from '../../src/node/volumes/replicated/lease-plan.js';
+import { leastOf } from '../../src/node/volumes/replicated/lease-plan.js';
 import { postgres } from '../chaos/postgres.js';
 import type { Json } from '../e2e/harness/api.js';
 import { useCluster } from '../e2e/harness/cluster.js';
@@ -75,7 +75,11 @@ for (const hasWitness of [false, true])
         saidMs = 1000 * Number(/at most (\d+) s behind/.exec((await copied()).message)?.[1]);
         beganMs = performance.now();
         await strike();
-        await until('the database has moved', async () => ![host, NaN].includes(await writer()));
+        // The pods of an agent that was stopped are replaced only after two minutes.
+        await waiter(240_000, { pollMs: 200 })(
+          'the database has moved',
+          async () => ![host, NaN].includes(await writer()),
+        );
         await commitsUntil(performance.now() + 3_000);
       } finally {
         ending.abort();
@@ -109,6 +113,28 @@ for (const hasWitness of [false, true])
       const { missing } = await suffer(host, () => cluster.kubectlMust(safe, drain, { timeoutMs: 90_000 }));
       await cluster.kubectlMust(safe, ['uncordon', `h${host}`]);
       assert.deepEqual(missing, []);
+    });
+
+    it('loses no row when its agent is stopped', async () => {
+      const host = await healthy();
+      const { missing } = await suffer(host, () => cluster.agent(host).stop());
+      await cluster.agent(host).start();
+      assert.deepEqual(missing, []);
+    });
+
+    it('loses no row when all machines lose power and its own boots last', async () => {
+      const [host, row] = [await healthy(), ++lastRow];
+      await until('a row is committed', () => postgres.commit(place(), row));
+      await Promise.all([1, 2, 3].map((one) => cluster.agent(one).kill()));
+      for (const one of [1, 2, 3]) await lab.run('reboot', one);
+      await postgres.prepare?.(cluster);
+      await Promise.all([1, 2, 3].filter((one) => one !== host).map((one) => cluster.agent(one).start()));
+      await until('an Event says what the pod waits for', async () =>
+        (await get(`${NAMESPACE}/events`)).items.some(({ message }: Json) => message.includes('has just started')),
+      );
+      await cluster.agent(host).start();
+      await healthy();
+      assert.ok((await postgres.rows(place())).includes(row));
     });
 
     it('continues in time when its machine is killed', () =>
@@ -146,9 +172,7 @@ for (const hasWitness of [false, true])
         await until('the copy counts as outdated', async () => {
           const { items } = await get('/apis/coordination.k8s.io/v1/namespaces/kube-system/leases');
           // Only a snapshot of the next term, which no machine has, may take over.
-          return items.some(
-            ({ metadata, spec }: Json) => metadata.annotations?.[LEAST_SNAPSHOT] === `${spec.leaseTransitions + 1}.0`,
-          );
+          return items.some((lease: Json) => leastOf(lease)?.term === lease.spec.leaseTransitions + 1);
         });
         await lab.cut(host);
         await lab.heal(other);

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
+import { uptime } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { VOLUME_FENCE_MS } from '../../src/node/volumes/replicated/lease-plan.js';
@@ -90,15 +91,17 @@ describe('a starved machine', function () {
     );
   });
 
-  /** The longest time between two renewals of the volume's Lease within `forMs`, as another machine sees them. */
+  /** The longest time between two renewals of the volume's Lease within `forMs`, by the guard's deadline, which is rounded down to a second. */
   async function longestGapMs(forMs: number): Promise<number> {
     const untilMs = Date.now() + forMs;
     let longest = 0;
     for (; Date.now() < untilMs; await sleep(250)) {
       const leases = await api.list('/apis/coordination.k8s.io/v1/namespaces/kube-system/leases');
-      const { spec } = leases.find(({ metadata }) => metadata.name.startsWith('volume-'))!;
+      const { metadata, spec } = leases.find(({ metadata }) => metadata.name.startsWith('volume-'))!;
       assert.equal(spec.holderIdentity, 'h1');
-      longest = Math.max(longest, Date.now() - Date.parse(spec.renewTime));
+      const file = `${cluster.agent(1).dataDir}/volumes/guard/${metadata.name.replace('volume-', '')}.hold`;
+      const leftMs = (Number.parseInt(await readFile(file, 'utf8'), 10) - uptime()) * 1000;
+      longest = Math.max(longest, VOLUME_FENCE_MS - leftMs);
     }
     return longest;
   }

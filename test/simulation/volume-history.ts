@@ -114,6 +114,22 @@ class History {
       image.isRotten = image.snapshots.size > 0;
       this.later(() => machine.agent?.integrity.scrub(volumeNames));
     },
+    stop: (machine) => {
+      void machine.stopAgent();
+      this.later(() => {
+        machine.killAgent();
+        machine.startAgent();
+      });
+    },
+    blackout: () => {
+      for (const one of this.world.machines) this.switchOff(one, false);
+    },
+    // The pod writes nothing, so the holder does not write the Lease either.
+    rest: () => {
+      this.world.isIdle = true;
+      this.later(() => (this.world.isIdle = false), this.world.random.int(150_000));
+    },
+    'written renewals': (machine) => void (machine.confirmsReads = !machine.confirmsReads),
     'give up': () => this.giveUp(),
     // The machine is cut off before it hears of the new peer.
     join: (machine) => {
@@ -139,6 +155,7 @@ class History {
     const favoured = Array.from({ length: 4 }, () => kinds[random.int(kinds.length)] ?? '');
     if (world.peers.length === 2) favoured[0] = 'join';
     if (volumes) favoured[1] = 'torn move';
+    if (random.int(3) === 0) favoured.push('rest');
     await clock.run(random.int(15_000));
     for (let step = 0; step < 7 && world.problems.length === 0; step++) {
       for (const one of world.machines)

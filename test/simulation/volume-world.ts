@@ -64,6 +64,7 @@ export class World implements VolumeWorld {
   /** The pod's affinity excludes this node. */
   shunned: string | undefined;
   isScaledUp = true;
+  isIdle = false;
   /** The scheduler avoids this node if it can. */
   drained: string | undefined;
   /** The first write after the last failover. */
@@ -177,6 +178,10 @@ export class World implements VolumeWorld {
 
   hasMajority(machine: VolumeMachine): boolean {
     return !machine.isCutOff && this.isQuorate;
+  }
+
+  members(): string[] {
+    return this.connected().map(({ name }) => name);
   }
 
   isCurrent(machine: VolumeMachine): boolean {

@@ -30,10 +30,14 @@ export interface VolumeWorld {
   readonly clock: SimClock;
   readonly random: Random;
   readonly api: MemoryClient;
+  /** The pod writes nothing. */
+  readonly isIdle: boolean;
   /** The pod's volumes in the order of mounting: {@link SIM_VOLUME}, and perhaps a second. */
   readonly volumeNames: readonly string[];
   logOf(machine: VolumeMachine): Logger;
   hasMajority(machine: VolumeMachine): boolean;
+  /** The names of the machines that reach each other. */
+  members(): readonly string[];
   /** Whether its store has the newest state: it is in the majority, or there is none. */
   isCurrent(machine: VolumeMachine): boolean;
   /** The machine that answers under that name. */
@@ -72,6 +76,8 @@ export class VolumeMachine {
   isUnreadable = false;
   /** The pool has no room for copies. */
   isCrowded = false;
+  /** False stands for a worker, or a cluster that has older releases: its Leases are renewed by writes. */
+  confirmsReads = true;
   /** What the machine last heard from the cluster. */
   wantsPod = false;
   peers: readonly string[] = [];
@@ -140,6 +146,13 @@ export class VolumeMachine {
     this.isStarting = false;
   }
 
+  /** An orderly stop. The container runs on. */
+  async stopAgent(): Promise<void> {
+    const { agent } = this;
+    await agent?.lastCopies.stop();
+    if (this.agent === agent) this.killAgent();
+  }
+
   startAgent(): void {
     if (this.agent || !this.isOn) return;
     const { world, image } = this;
@@ -182,6 +195,10 @@ export class VolumeMachine {
         receipts: memoryReceipts(image.receipts),
         instance: { id: this.bootId, uptimeMs: () => world.clock.monotonicMs() - this.bootedMs },
         hasMajority: () => world.hasMajority(this),
+        majorityView: () =>
+          world.hasMajority(this)
+            ? { id: world.members().join(), members: world.members(), confirmsReads: this.confirmsReads }
+            : undefined,
         registeredPeers: () => this.peers,
         events: { event: (_object, _type, reason) => world.onEvent(this, reason), flush: () => Promise.resolve() },
         used: () => Promise.resolve(this.isPodHere ? [world.volumeNames] : []),
@@ -235,7 +252,7 @@ export class VolumeMachine {
   /** One second of the container and the kubelet. */
   tick(): void {
     const { agent, world } = this;
-    for (const image of this.canWrite ? world.volumeNames.map((name) => this.imageOf(name)) : [])
+    for (const image of this.canWrite && !world.isIdle ? world.volumeNames.map((name) => this.imageOf(name)) : [])
       image.volume = written(image.volume, `${this.label}@${world.clock.monotonicMs()}`);
     if (!agent || !this.isAwake || this.isStarting) return;
     this.isPodHere = this.wantsPod;
@@ -344,7 +361,8 @@ export class VolumeMachine {
       list: (...args) =>
         Promise.resolve()
           .then(caughtUp)
-          .then(() => api.list(...args)),
+          .then(() => api.list(...args))
+          .then((list) => clock.sleep(this.delayMs()).then(() => list)),
       async *watch(resource, options) {
         for await (const event of api.watch(resource, options)) {
           await caughtUp();

@@ -62,6 +62,14 @@ export const NODE_METHODS = {
     ownConnection: true,
   },
 
+  /** Succeeds on a node that knows quiet volume Leases. Earlier releases do not have it. */
+  'volumes.protocol': {
+    callers: 'peers',
+    route: 'GET /skein/v1/volume-protocol',
+    parameters: {},
+    result: {},
+    deadline: USUAL,
+  },
   /** Lists the numbers of the complete snapshots of a volume. */
   'volumes.list': {
     ...COPY,

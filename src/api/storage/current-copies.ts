@@ -7,7 +7,7 @@ import type { Lease } from '../types/coordination-v1.js';
 import type { PersistentVolume } from '../types/core-v1.js';
 import { annotationOf, COPIES, nodesOfVolume, SKEIN_DRIVER, soundHomesOf } from './claims.js';
 import { reportsOf, type HolderReport } from './holder-reports.js';
-import { copiedAtOf } from './lease-notes.js';
+import { copiedAtOf, isUnchanged } from './lease-notes.js';
 import { isBeingReclaimed } from './reclaim.js';
 
 /** On the write Lease of a volume that was released: the node that held it. */
@@ -36,6 +36,8 @@ export interface CopyState {
   readonly reports: ReadonlyMap<string, HolderReport>;
   /** By node, the instant that its copy has. Empty after a handover, and with a writer of an earlier release. */
   readonly copiedAtMs: ReadonlyMap<string, number>;
+  /** Nothing was written since those instants, so a current copy is as good as new whatever its age. */
+  readonly isIdle: boolean;
 }
 
 /**
@@ -61,6 +63,7 @@ export function copyStateOf(
     isWriterSound: sound.includes(writer) || !homes.includes(writer),
     reports: reportsOf(volume),
     copiedAtMs: copiedAtOf(lease),
+    isIdle: isUnchanged(lease),
     outdated: others.filter((home) => !current.includes(home)),
   };
 }

@@ -1,4 +1,4 @@
-/** What the holder of a volume's write Lease tells others in its annotations, with each renewal. Pure. */
+/** What the holder of a volume's write Lease tells others in its annotations, and how it is read. Pure. */
 import { rfc3339 } from '../../base/rfc3339.js';
 import type { DeepReadonly } from '../object.js';
 import type { Lease } from '../types/coordination-v1.js';
@@ -9,6 +9,8 @@ export const GROUP = 'volumes.skein.dev/group';
 export const FOLLOWERS = 'volumes.skein.dev/followers';
 /** `NODE=TIME` for each copy: it has all that was written before then. */
 export const COPIED_AT = 'volumes.skein.dev/copied-at';
+/** Nothing was written to the volume after the times in {@link COPIED_AT}, when its holder last looked. */
+export const UNCHANGED = 'volumes.skein.dev/unchanged';
 /** A sentence on what the failover that began this tenure left behind. */
 export const LEFT_BEHIND = 'volumes.skein.dev/left-behind';
 /** Set by the user to name the node whose data is no longer waited for. */
@@ -16,7 +18,10 @@ export const GIVE_UP = 'volumes.skein.dev/give-up';
 
 /** An empty value removes a note. */
 export type LeaseNotes = Partial<
-  Record<typeof GROUP | typeof FOLLOWERS | typeof COPIED_AT | typeof LEFT_BEHIND | typeof GIVE_UP, string>
+  Record<
+    typeof GROUP | typeof FOLLOWERS | typeof COPIED_AT | typeof UNCHANGED | typeof LEFT_BEHIND | typeof GIVE_UP,
+    string
+  >
 >;
 
 export const MAX_GROUP = 32;
@@ -36,9 +41,13 @@ export function copiedAtOf(lease: Noted): ReadonlyMap<string, number> {
   return new Map(times.filter(([, ms]) => !Number.isNaN(ms)));
 }
 
+export const isUnchanged = (lease: Noted): boolean => lease?.metadata.annotations?.[UNCHANGED] === 'true';
+
 export const copiedAtText = (times: Iterable<readonly [string, number]>): string =>
   [...times].map(([node, ms]) => `${node}=${rfc3339(ms)}`).join();
 
 /** Names the writes that a copy of that instant lacks. */
-export const writesSince = (writer: string, copiedAtMs: number | undefined): string =>
-  `what node ${writer} wrote after ${copiedAtMs === undefined ? 'the last copy' : rfc3339(copiedAtMs)}`;
+export function writesSince(writer: string, copiedAtMs: number | undefined, wasIdle = false): string {
+  const writes = `what node ${writer} wrote after ${copiedAtMs === undefined ? 'the last copy' : rfc3339(copiedAtMs)}`;
+  return wasIdle ? `${writes} (nothing, except perhaps in its last seconds)` : writes;
+}

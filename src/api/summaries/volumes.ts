@@ -75,8 +75,8 @@ function stateOf({ metadata, status }: PersistentVolumeClaim, copies: CopyState 
   return { state: 'Bound', tone: 'good' };
 }
 
-const copiesIn = ({ current, outdated, copiedAtMs }: CopyState): Copy[] => [
-  ...current.map((node) => ({ node, isCurrent: true, copiedAtMs: copiedAtMs.get(node) })),
+const copiesIn = ({ current, outdated, copiedAtMs, isIdle }: CopyState): Copy[] => [
+  ...current.map((node) => ({ node, isCurrent: true, copiedAtMs: isIdle ? undefined : copiedAtMs.get(node) })),
   ...outdated.map((node) => ({ node, isCurrent: false, copiedAtMs: copiedAtMs.get(node) })),
 ];
 

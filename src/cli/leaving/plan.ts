@@ -76,7 +76,7 @@ export function planDeparture(cluster: ClusterVolumes, { node, obstacle, isErase
     else if (hasCopy && !isRunning && !isErased) {
       for (const copy of state.current)
         warnings.push(
-          `${describeVolume(volume)}: its copy on ${copy} lacks ${writesSince(node, state.copiedAtMs.get(copy))}. That is lost unless the disk of ${node} is kept`,
+          `${describeVolume(volume)}: its copy on ${copy} lacks ${writesSince(node, state.copiedAtMs.get(copy), state.isIdle)}. That is lost unless the disk of ${node} is kept`,
         );
     } else if (obstacle !== undefined)
       lose(`${hasCopy ? 'its copies lack the last writes' : 'it has no current copy'}, and ${obstacle}`);

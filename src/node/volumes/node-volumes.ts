@@ -39,6 +39,8 @@ import { PoolTrashDisk } from './trash/pool-trash-disk.js';
 import { DAY_MS } from './trash/trash.js';
 import { VolumeUsage } from './usage.js';
 import { lazyHandlers, type NodeCalls, type NodeHandlers } from '../../client/node-calls/calls.js';
+import type { MajorityView } from './replicated/liveness.js';
+import { isServiceRestarting } from '../../platform/host/service-restart.js';
 import { lazyNfsSharing } from './nfs/lazy-sharing.js';
 
 export interface NodeVolumes {
@@ -78,6 +80,7 @@ export interface NodeVolumesDeps extends ComponentBase {
   readonly calls: NodeCalls;
   readonly registeredPeers: () => readonly string[] | undefined;
   readonly hasMajority: () => boolean;
+  readonly majorityView?: () => MajorityView | undefined;
 }
 
 export interface NodeVolumesSettings {
@@ -101,7 +104,13 @@ export function createNodeVolumes(deps: NodeVolumesDeps, settings: NodeVolumesSe
     return mountWriters(await paths.isPlaceOf({ driver: csi.driver, handle: csi.volumeHandle, name }));
   };
   const replicated: ReplicatedVolumes = new ReplicatedVolumes(
-    { ...known, sharedWriters, leaveAlone: (volume) => space.leaveAlone(volume), instance: readMachineInstance() },
+    {
+      ...known,
+      sharedWriters,
+      leaveAlone: (volume) => space.leaveAlone(volume),
+      instance: readMachineInstance(),
+      isRestarting: () => isServiceRestarting(known.command, process.env),
+    },
     nodeName,
     dataDir,
   );

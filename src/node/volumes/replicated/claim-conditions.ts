@@ -14,7 +14,7 @@ import type { EventRecorder } from '../../../client/event-recorder.js';
 import type { Lister } from '../../../client/informer.js';
 import { settingsOf } from './copy-homes.js';
 import { durationText, shownSeconds } from './lag.js';
-import { renewedAtOf } from './lease-plan.js';
+import { isUnfenced, silentSinceOf, VOLUME_FENCE_MS } from './lease-plan.js';
 import type { VolumePods } from './volume-pods.js';
 
 export interface ClaimConditionsDeps {
@@ -43,7 +43,7 @@ export class ClaimConditions {
   ) {}
 
   /** For the writer. */
-  async tellLag(known: Stored<PersistentVolume>, behindMs: number | undefined): Promise<void> {
+  async tellLag(known: Stored<PersistentVolume>, behindMs: number | undefined, mayFailOver: boolean): Promise<void> {
     const { nodes, users, volumes } = this.deps;
     const volume = volumes.get('', known.metadata.name) ?? known;
     const { syncMs, copies } = settingsOf(volume);
@@ -61,7 +61,8 @@ export class ClaimConditions {
     const shown = /at most (\d+) s behind/.exec(before?.message ?? '')?.[1];
     const behind = durationText(shownSeconds(behindMs, shown === undefined ? undefined : Number(shown)));
     const canFollow = sound.flatMap((home) => nodes.get('', home) ?? []).some((home) => users.suit(volume, home));
-    const message = `written on node ${this.node}, copied to ${sound.join(', ')}, at most ${behind} behind${canFollow ? '' : ', but its pod may not run there'}`;
+    const cutOff = mayFailOver ? ` (${VOLUME_FENCE_MS / 1000} s more if ${this.node} is cut off)` : '';
+    const message = `written on node ${this.node}, copied to ${sound.join(', ')}, at most ${behind} behind${canFollow ? cutOff : ', but its pod may not run there'}`;
     const self = nodes.get('', this.node);
     // Whoever names the node expects no failover, only a copy.
     if (canFollow || (self && users.arePinnedTo(volume, self)))
@@ -70,15 +71,20 @@ export class ClaimConditions {
   }
 
   /** For every holder. The first ready copy speaks for a writer that cannot take back what it said. */
-  async tellLosses(volume: PersistentVolume, lease: Lease, { writer, isHeld, copiedAtMs }: CopyState): Promise<void> {
+  async tellLosses(
+    volume: PersistentVolume,
+    lease: Lease,
+    { writer, isHeld, copiedAtMs, isIdle }: CopyState,
+  ): Promise<void> {
     const { clock, nodes } = this.deps;
     const left = lease.metadata.annotations?.[LEFT_BEHIND];
     if (writer === this.node && left)
       return this.set(volume, FAILED_OVER, { status: 'True', reason: 'WritesLeftBehind', message: left });
     const ready = nodesOfVolume(volume).filter((home) => isReady(nodes.get('', home)));
-    if (!isHeld || ready.includes(writer) || ready[0] !== this.node || clock.nowMs() - renewedAtOf(lease) < SILENT_MS)
-      return;
-    const message = `node ${writer} is not ready, and the copy on ${this.node} lacks ${writesSince(writer, copiedAtMs.get(this.node))}`;
+    // Nobody challenges an unfenced Lease.
+    const isSilent = isUnfenced(lease) || clock.nowMs() - silentSinceOf(lease) >= SILENT_MS;
+    if (!isHeld || ready.includes(writer) || ready[0] !== this.node || !isSilent) return;
+    const message = `node ${writer} is not ready, and the copy on ${this.node} lacks ${writesSince(writer, copiedAtMs.get(this.node), isIdle)}`;
     await this.set(volume, COPIED, { status: 'False', reason: 'WriterNotReady', message });
   }
 

@@ -43,10 +43,19 @@ export interface Progress extends Original {
   pausedUntilMs: number;
   /** The newest that some other machine has. */
   copied: LastCopy | undefined;
-  /** By node, the instant that its copy has. */
+  /** By node, the instant that its copy has, by the wall clock. */
   readonly instants: Map<string, number>;
-  /** Set while nothing is written: the snapshot that the copies have, where they are, and since when. */
-  quiet: { readonly number: SnapshotNumber; readonly targets: readonly string[]; readonly sinceMs: number } | undefined;
+  quiet: Quiet | undefined;
+}
+
+/** Nothing was written since this snapshot, which these machines have. */
+interface Quiet {
+  readonly number: SnapshotNumber;
+  readonly targets: readonly string[];
+  /** By the wall clock. */
+  readonly takenAtMs: number;
+  /** When the machines last said that they have it. */
+  askedMs: number;
 }
 
 export interface Round {
@@ -59,6 +68,8 @@ export interface Round {
   /** Whether a pod has got a further volume beside the members meanwhile. */
   readonly hasGrown: () => Promise<boolean>;
   readonly beforeRelease: (volume: string) => void;
+  /** Called before the write that records the snapshots, so that it can carry what else has changed. */
+  readonly beforeRecord: () => void;
 }
 
 interface Taken extends Member, Original {
@@ -71,6 +82,11 @@ interface Taken extends Member, Original {
 const QUIET_BYTES = 256;
 /** The retry delay after a copy that reached no machine. */
 const RETRY_MS = 1_000;
+
+/**
+ * The rounds of all volumes with one interval begin together, so that they share the commits of the pool and the store.
+ */
+const nextRoundMs = (nowMs: number, syncMs: number) => (Math.floor(nowMs / syncMs) + 1) * syncMs;
 
 export class CopyRounds {
   constructor(
@@ -87,7 +103,8 @@ export class CopyRounds {
     const { clock, homes, isHere, leases, sender } = this.deps;
     const { members, leaving } = round;
     const began = clock.monotonicMs();
-    for (const one of members) one.nextMs = began + settingsOf(one.object).syncMs;
+    const takenAtMs = clock.nowMs();
+    for (const one of members) one.nextMs = nextRoundMs(began, settingsOf(one.object).syncMs);
     const plan = homes.plan(members);
     const [isLast, awaited] = [leaving.length > 0, this.awaited(plan, members)];
     const targets = sender.free(members, leaving.length === members.length ? awaited : plan.targets);
@@ -103,8 +120,10 @@ export class CopyRounds {
     if (!members.every(({ volume }) => leases.isRenewed(volume))) return;
     const isSplitting = members.some(({ volume, group }) => group.length > round.groupOf(volume).length);
     if (!isLast && !isSplitting && (await this.renewQuiet(members, plan, began))) return;
+    for (const one of members) one.quiet = undefined;
     const parts = await this.take(round);
     if (!parts) return;
+    round.beforeRecord();
     // A machine that has lost a Lease sends nothing, and a disk that is rolled back later is known by the snapshot that
     // it lacks.
     const recorded = await Promise.all(parts.map(({ volume, number }) => leases.record(volume, number)));
@@ -125,7 +144,7 @@ export class CopyRounds {
     // Until all members are noted, they may have no listed copy in common. So none waits for another.
     const notes = outcomes.map(async ({ part, following, others }) => {
       const { state, number } = part;
-      state.quiet = isQuiet ? { number, targets: reached, sinceMs: began } : undefined;
+      state.quiet = isQuiet ? { number, targets: reached, takenAtMs, askedMs: began } : undefined;
       if (reached.length === 0) state.nextMs = Math.min(state.nextMs, clock.monotonicMs() + RETRY_MS);
       // Where the copies are is for the next holder to say.
       if (isHolder()) await homes.note(state.object, others, isLast || reached.length > 0 ? reached : following);
@@ -166,9 +185,12 @@ export class CopyRounds {
     const snapshots = await this.deps.snapshots();
     for (const one of members) {
       const { quiet } = one;
-      if (!quiet || now - quiet.sinceMs >= RECHECK_MS) return false;
+      if (!quiet) return false;
       if (targets.some((target) => !quiet.targets.includes(target) || lacksCopy(one, target))) return false;
       if (await snapshots.hasChanged(one.volume, quiet.number)) return false;
+      if (now - quiet.askedMs < RECHECK_MS) continue;
+      if (!(await this.deps.sender.allHave({ volume: one.volume, number: quiet.number }, quiet.targets))) return false;
+      quiet.askedMs = now;
     }
     for (const one of members) {
       if (!one.quiet) continue;
@@ -220,8 +242,9 @@ export class CopyRounds {
   }
 
   private noteCopy(state: Progress, target: string, takenMs: number): void {
-    state.instants.set(target, takenMs);
+    const { clock } = this.deps;
+    state.instants.set(target, clock.nowMs() - (clock.monotonicMs() - takenMs));
     if (state.copied && state.copied.takenMs >= takenMs) return;
-    state.copied = { takenMs, tookMs: this.deps.clock.monotonicMs() - takenMs };
+    state.copied = { takenMs, tookMs: clock.monotonicMs() - takenMs };
   }
 }

@@ -62,8 +62,9 @@ const GIVE_UP_MS = 15_000;
  * ones.
  */
 const OTHERS_MS = 2_000;
-/** Machines are asked this often even if nothing was written: those of earlier releases do not report a lost copy. */
+/** Machines are asked this often even if nothing was written: one whose disk was rolled back does not know that. */
 export const RECHECK_MS = 60_000;
+const ASK_MS = 5_000;
 /** The retry delay for a machine that is out of space. */
 const NO_ROOM_MS = 30_000;
 
@@ -89,6 +90,16 @@ export class CopySender {
     const busy = group.flatMap(({ volume }) => this.of(volume)).map(({ target }) => target);
     const rests = (target: string) => group.some(({ tracker }) => tracker.rests(target, this.deps.clock.monotonicMs()));
     return targets.filter((target) => !busy.includes(target) && !rests(target));
+  }
+
+  /** Whether each machine says that the snapshot is its newest. */
+  async allHave({ volume, number }: Member, targets: readonly string[]): Promise<boolean> {
+    const { clock, transport } = this.deps;
+    const ask = (target: string) => withTimeout(clock, ASK_MS, (signal) => transport.list(target, volume, signal));
+    return (await Promise.allSettled(targets.map(ask))).every((answer) => {
+      const newest = answer.status === 'fulfilled' ? newestOf(answer.value) : undefined;
+      return newest !== undefined && compareNumbers(newest, number) === 0;
+    });
   }
 
   /** Snapshots of the volume that are being read. */

@@ -2,7 +2,7 @@
  * What the machine that has a volume knows of its copies: what arrived where, and who takes none. Times are monotonic.
  */
 import { REPLACE_MS, type Refusals } from './copy-plan.js';
-import { oldestOf, type SnapshotNumber } from './snapshot-number.js';
+import { newestOf, oldestOf, type SnapshotNumber } from './snapshot-number.js';
 
 /** A copy that is overdue by this many milliseconds does not replace the volume automatically. */
 export const OUTDATED_MS = 60_000;
@@ -32,6 +32,11 @@ export class CopyTracker {
 
   newestAt(node: string): SnapshotNumber | undefined {
     return this.copies.get(node)?.number;
+  }
+
+  /** The newest snapshot that any machine has got. */
+  newest(): SnapshotNumber | undefined {
+    return newestOf([...this.copies.values()].map(({ number }) => number));
   }
 
   /** Whether the last copy that ended there did arrive, however late. */

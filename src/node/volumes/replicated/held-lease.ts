@@ -1,6 +1,6 @@
 /**
- * Manages one Lease while this agent holds it: renews it and records snapshots in it. The volume's writers are frozen
- * while it is expired, and killed when it is lost.
+ * Manages one Lease while this agent holds it: records snapshots in it, and renews it by a proof (`liveness.ts`) or, if
+ * something has changed, by a write. The volume's writers are frozen while it is expired, and killed when it is lost.
  */
 import type { Clock } from '../../../base/clock.js';
 import { errorText, type Logger } from '../../../base/log.js';
@@ -8,10 +8,13 @@ import type { LeaseNotes } from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
 import {
+  changeOf,
+  isChallenged,
   isRolledBack,
   isUnfenced as hasUnfencedMark,
   leastOf,
   lineageOf,
+  needsChallenge,
   releasedLease,
   VOLUME_RENEW_MS,
   VOLUME_FENCE_MS,
@@ -20,6 +23,7 @@ import {
 } from './lease-plan.js';
 import { isRefusal, type LeaseWriter } from './lease-writer.js';
 import { continued, withHead, type Lineage } from './lineage.js';
+import type { Liveness } from './liveness.js';
 import { compareNumbers, newestOf, type SnapshotNumber } from './snapshot-number.js';
 
 export type OnDisk = Pick<Local, 'hasVolume' | 'snapshots' | 'lineage' | 'isReadOnly' | 'isShared' | 'isDevice'>;
@@ -32,6 +36,9 @@ export interface HeldLeaseDeps {
   readonly saveLineage: (volume: string, lineage: Lineage) => Promise<void>;
   /** Whether every majority of the registered peers includes this machine. */
   readonly isInEveryMajority: () => boolean;
+  /** Whether the Lease may be kept by proofs. Never, unless given. */
+  readonly mayBeQuiet?: (volume: string) => boolean;
+  readonly liveness?: Pick<Liveness, 'prove'>;
   /** Kills what writes to the volume here; resolves when it is dead. */
   readonly stopWriters: (volume: string) => Promise<void>;
   /** Freezes what writes to the volume here, until `onRenewed`. */
@@ -54,6 +61,13 @@ interface Deps extends HeldLeaseDeps {
   readonly isSelfRemoved: () => boolean;
 }
 
+/**
+ * After a challenge the Lease is renewed by writes for this long, so that the other node need not ask again and again.
+ */
+const ANSWERING_MS = 30_000;
+/** The progress of copies waits this long for the next snapshot's write, which usually comes after 5 s. */
+const PROGRESS_MS = 7_000;
+
 export class HeldLease {
   /** What `WriteLeases.grants` was when a pod last got the volume. */
   grant = 0;
@@ -71,6 +85,11 @@ export class HeldLease {
    * how long writers may continue.
    */
   private renewedMs: number | undefined;
+  /** When the latest write was answered with success; undefined while one may still take effect. */
+  private writtenMs: number | undefined;
+  private challengedMs = -Infinity;
+  /** The agent stops, and no renewal thaws the writers any more. */
+  private isFrozenForGood = false;
   /** Undefined until the disk was compared with the Lease. Renewals do not wait for that. */
   private found: { readonly isShared: boolean } | undefined;
   private checking: Promise<void> | undefined;
@@ -153,7 +172,14 @@ export class HeldLease {
     if (this.isUnfenced) void this.fenceIfReplaceable();
     if (this.isRenewing || (renewedMs !== undefined && clock.monotonicMs() - renewedMs < VOLUME_RENEW_MS)) return;
     this.isRenewing = true;
-    void this.tryToRenew().finally(() => (this.isRenewing = false));
+    void this.tryToRenew(true).finally(() => (this.isRenewing = false));
+  }
+
+  /** Freezes the writers for as long as this agent lives. */
+  async freeze(): Promise<void> {
+    this.isFrozenForGood = true;
+    await this.deps.onRenewed(this.volume, 0);
+    await this.deps.pauseWriters(this.volume);
   }
 
   /** Gives an unfenced volume a deadline if this machine is no longer in every majority, as when it was removed. */
@@ -180,9 +206,13 @@ export class HeldLease {
   /** Resolves when no older snapshot can take over any more. */
   async insist(number: SnapshotNumber): Promise<void> {
     this.floor = number;
-    await this.inTurn(() => this.renew());
-    const least = leastOf(this.lease);
-    if (!least || compareNumbers(least, number) < 0) throw new Error('its Lease was changed meanwhile');
+    // The first write fails if another client has annotated the Lease.
+    for (let tries = 0; tries < 2; tries++) {
+      await this.inTurn(() => this.renew());
+      const least = leastOf(this.lease);
+      if (least && compareNumbers(least, number) >= 0) return;
+    }
+    throw new Error('its Lease was changed meanwhile');
   }
 
   release(final: SnapshotNumber | undefined, isComplete: boolean): Promise<void> {
@@ -191,6 +221,7 @@ export class HeldLease {
       if (this.isOver || (final && final.term < this.wantedTerm)) return;
       const wasReleasing = this.isReleasing;
       this.isReleasing = true;
+      this.writtenMs = undefined;
       try {
         if (!(await this.deps.writer.release(this.volume, releasedLease(this.lease, final, isComplete)))) return;
       } catch (error) {
@@ -268,15 +299,49 @@ export class HeldLease {
   }
 
   /** False when the API did not answer. */
-  private async tryToRenew(): Promise<boolean> {
+  private async tryToRenew(mayProve = false): Promise<boolean> {
     try {
-      await this.inTurn(() => this.renew());
+      await this.inTurn(async () => void ((mayProve && (await this.prove())) || (await this.renew())));
       return true;
     } catch (error) {
       this.lastFailure = errorText((error instanceof Error && error.cause) || error);
       this.deps.log.debug('failed to renew a volume lease', { volume: this.volume, error: errorText(error) });
       return false;
     }
+  }
+
+  /** What the next write would say. */
+  private terms() {
+    const { clock, isInEveryMajority, mayBeQuiet } = this.deps;
+    // A driver's volume is detached from a node whose Lease has run out, so its writers always stop.
+    const isUnfenced = isInEveryMajority() && (this.found ? !this.found.isShared : this.isUnfenced);
+    const isAnswering = clock.monotonicMs() - this.challengedMs < ANSWERING_MS;
+    return {
+      term: Math.max(this.term, this.wantedTerm),
+      lineage: this.lineage,
+      least: newestOf([this.least, this.floor].filter((one) => one !== undefined)),
+      notes: this.notes,
+      isUnfenced,
+      isQuiet: this.found?.isShared === false && !isAnswering && mayBeQuiet?.(this.volume) === true,
+    };
+  }
+
+  /** Renews without a write, if the Lease is quiet and there is nothing to change in it. Returns whether it did. */
+  private async prove(): Promise<boolean> {
+    const { clock, liveness } = this.deps;
+    const { lease, writtenMs, renewedMs = -Infinity } = this;
+    if (this.isOver || writtenMs === undefined || !needsChallenge(lease)) return false;
+    const terms = this.terms();
+    const change = changeOf(lease, terms);
+    const canWait = change === 'progress' && clock.monotonicMs() - writtenMs < PROGRESS_MS;
+    if (!terms.isQuiet || terms.isUnfenced !== this.isUnfenced || !(change === 'none' || canWait)) return false;
+    const proof = await liveness?.prove(this.volume, Math.max(writtenMs, renewedMs + 1));
+    // A store that was restored from a backup can reuse a version.
+    const versionOf = (one: Lease | undefined) => `${one?.metadata.resourceVersion} ${one?.spec?.renewTime}`;
+    if (!proof?.lease || this.isOver || versionOf(proof.lease) !== versionOf(lease) || !needsChallenge(proof.lease))
+      return false;
+    await this.renewed(proof.askedMs);
+    return true;
   }
 
   private async renew(mayRepeat = true): Promise<void> {
@@ -288,28 +353,24 @@ export class HeldLease {
       const { lineage = [], snapshots } = await local(volume);
       this.lineage = continued(lineage, newestOf(snapshots.filter((one) => one.term < term)), term, termId());
     }
-    // A driver's volume is detached from a node whose Lease has run out, so its writers always stop.
-    const isUnfenced = isInEveryMajority() && (this.found ? !this.found.isShared : this.isUnfenced);
+    const { isUnfenced } = this.terms();
     if (!isUnfenced) await this.armGuard();
     const askedMs = clock.monotonicMs();
-    const written = await writer.hold(volume, this.lease, {
-      term,
-      lineage: this.lineage,
-      least: newestOf([this.least, this.floor].filter((one) => one !== undefined)),
-      notes: this.notes,
-      isUnfenced,
-    });
+    this.writtenMs = undefined;
+    const written = await writer.hold(volume, this.lease, { ...this.terms(), term, isUnfenced });
     if (this.isOver) return;
     if (written) {
       this.lease = written;
+      this.writtenMs = clock.monotonicMs();
       this.isUnfenced = isUnfenced && isInEveryMajority();
       return this.renewed(askedMs);
     }
     const lease = await writer.read(volume);
     if (!lease || (await writer.authorOf(volume, lease)) !== 'self') return this.lose(lease);
     this.lease = lease;
+    if (isChallenged(lease)) this.challengedMs = clock.monotonicMs();
     // The version changes in a partition, and frozen writers should not wait for the next check.
-    if (this.isPaused && mayRepeat) await this.renew(false);
+    if ((this.isPaused || isChallenged(lease)) && mayRepeat) await this.renew(false);
   }
 
   /** Must run before any write that removes the "unfenced" mark: from then on, other nodes may time out the Lease. */
@@ -334,7 +395,7 @@ export class HeldLease {
     const { volume, term } = this;
     const leftMs = this.isUnfenced ? Infinity : VOLUME_FENCE_MS - (clock.monotonicMs() - askedMs);
     // The callback runs first, so that any writer from now on is certain to be fenced.
-    if (leftMs > 0) await onRenewed(volume, leftMs);
+    if (leftMs > 0 && !this.isFrozenForGood) await onRenewed(volume, leftMs);
     this.renewedMs = askedMs;
     this.isReleasing = this.isReported = this.isPaused = false;
     this.lastFailure = 'no answer';

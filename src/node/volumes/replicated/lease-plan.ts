@@ -24,6 +24,8 @@ import {
   copiedAtOf,
   FOLLOWERS,
   GROUP,
+  isUnchanged,
+  UNCHANGED,
   writesSince,
   type LeaseNotes,
 } from '../../../api/storage/lease-notes.js';
@@ -36,6 +38,8 @@ const PREFIX = 'volume-';
 export const VOLUME_RENEW_MS = 2_000;
 export const VOLUME_FENCE_MS = 8_000;
 export const VOLUME_TAKEOVER_MS = 12_000;
+/** A quiet Lease may be taken this long after a challenge. Its holder's last proof is from before the challenge. */
+export const VOLUME_CHALLENGE_MS = 10_000;
 /** Nobody can renew without a majority. Once there is one again, the holder gets this long to rejoin and renew. */
 export const VOLUME_GRACE_MS = 8_000;
 
@@ -56,6 +60,13 @@ export const INSTANCE = 'volumes.skein.dev/instance';
  * either.
  */
 export const UNFENCED = 'volumes.skein.dev/unfenced';
+/**
+ * `<renewTime> <least snapshot>`. The holder does not renew the Lease by writes (see `liveness.ts`). It counts only
+ * beside that `renewTime`, and keeps older releases from taking over in the same way as {@link UNFENCED}.
+ */
+export const QUIET = 'volumes.skein.dev/quiet';
+/** The time at which another node or boot asked the holder of a quiet Lease to renew it by a write. */
+export const CHALLENGED = 'volumes.skein.dev/challenged';
 /**
  * The volume was given back because its pool failed, and the last holder has writes that {@link FINAL_SNAPSHOT} lacks.
  */
@@ -90,6 +101,27 @@ export function instanceOf(lease: Lease): string | undefined {
 export const isUnfenced = (lease: Lease): boolean =>
   instanceOf(lease) !== undefined && noteOf(lease, UNFENCED) !== undefined;
 
+export const isQuiet = (lease: Lease): boolean =>
+  Boolean(lease.spec?.holderIdentity) && Date.parse(noteOf(lease, QUIET)?.split(' ')[0] ?? '') === renewedAtOf(lease);
+
+export const isChallenged = (lease: Lease): boolean => isQuiet(lease) && noteOf(lease, CHALLENGED) !== undefined;
+
+/** The age of such a Lease says nothing about its holder. */
+export const needsChallenge = (lease: Lease): boolean => isQuiet(lease) && !isChallenged(lease);
+
+/** Since when the holder has given no sign of life, by some machine's clock. NaN if it is not known to be silent. */
+export const silentSinceOf = (lease: Lease): number =>
+  isQuiet(lease) ? Date.parse(noteOf(lease, CHALLENGED) ?? '') : renewedAtOf(lease);
+
+/**
+ * How far a Lease is on its way to {@link VOLUME_TAKEOVER_MS}.
+ * @param ageMs for how long this version has been seen.
+ */
+export function idleMsOf(lease: Lease, ageMs: number): number {
+  if (!isQuiet(lease)) return ageMs;
+  return isChallenged(lease) ? ageMs + VOLUME_TAKEOVER_MS - VOLUME_CHALLENGE_MS : 0;
+}
+
 export const isIncomplete = (lease: Lease): boolean =>
   !lease.spec?.holderIdentity && noteOf(lease, INCOMPLETE) !== undefined;
 
@@ -100,6 +132,7 @@ export const wasGivenUp = (lease: Lease | undefined): boolean =>
 /** The oldest snapshot from which another machine may go on. */
 export function leastOf(lease: Lease): SnapshotNumber | undefined {
   if (!lease.spec?.holderIdentity) return finalSnapshotOf(lease);
+  if (isQuiet(lease)) return parseNumber(noteOf(lease, QUIET)?.split(' ')[1]);
   return parseNumber(noteOf(lease, isUnfenced(lease) ? UNFENCED : LEAST_SNAPSHOT));
 }
 
@@ -134,6 +167,8 @@ export interface Local {
   readonly isOtherInstance?: boolean;
   /** For how long this node has been awake and in a majority without a break. */
   readonly connectedMs?: number;
+  /** For how much longer the holder is expected to boot, after it went down together with this node. */
+  readonly bootingMs?: number;
   /** No ready machine has a newer snapshot than this one. */
   readonly hasAskedCopies?: boolean;
 }
@@ -182,6 +217,8 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
     const graceMs = local.isLastGone ? 0 : VOLUME_GRACE_MS - (local.connectedMs ?? Infinity);
     const leftMs = Math.max(VOLUME_TAKEOVER_MS - idleMs, graceMs);
     if (leftMs > 0) return wait(why, leftMs);
+    if (!local.isShared && !local.isLastGone && !local.isLastRemoved && (local.bootingMs ?? 0) > 0)
+      return wait(`the cluster has just started, and node ${last} has the newest data: it gets some minutes to boot`);
   }
   if (local.isShared) return AS_IT_IS;
   const newest = newestOf(local.snapshots);
@@ -235,23 +272,24 @@ export interface Tenure {
   readonly lineage: Lineage;
   readonly least: SnapshotNumber | undefined;
   readonly isUnfenced: boolean;
+  readonly isQuiet?: boolean;
   readonly notes?: LeaseNotes;
   readonly owner: OwnerReference | undefined;
 }
 
 export function heldLease(lease: Lease, tenure: Tenure): Lease {
   const { node, instance, renewTime, term, lineage, least, owner, notes = {} } = tenure;
-  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE];
+  const own = [LEAST_SNAPSHOT, LINEAGE, UNFENCED, INCOMPLETE, QUIET, CHALLENGED];
   const kept = Object.entries({ ...lease.metadata.annotations, ...notes }).filter(
     ([name, value]) => !own.includes(name) && (value !== '' || !(name in notes)),
   );
   const annotations: Record<string, string> = { ...Object.fromEntries(kept), [INSTANCE]: `${instance} ${renewTime}` };
   if (lineage.length > 0) annotations[LINEAGE] = lineageText(lineage);
   if (least) annotations[LEAST_SNAPSHOT] = numberText(least);
-  if (tenure.isUnfenced) {
-    annotations[UNFENCED] = least ? numberText(least) : '';
-    annotations[LEAST_SNAPSHOT] = numberText({ term: term + 1, count: 0 });
-  }
+  const leastText = least ? numberText(least) : '';
+  if (tenure.isUnfenced) annotations[UNFENCED] = leastText;
+  if (tenure.isQuiet) annotations[QUIET] = `${renewTime} ${leastText}`;
+  if (tenure.isUnfenced || tenure.isQuiet) annotations[LEAST_SNAPSHOT] = numberText({ term: term + 1, count: 0 });
   return {
     ...lease,
     metadata: { ...lease.metadata, annotations, ...(owner ? { ownerReferences: [owner] } : {}) },
@@ -266,9 +304,35 @@ export function heldLease(lease: Lease, tenure: Tenure): Lease {
   };
 }
 
+/**
+ * What a write would change in a quiet Lease. Progress of the copies can wait for the next snapshot's write: without
+ * it, the Lease only understates what they have.
+ */
+export function changeOf(
+  lease: Lease,
+  {
+    term,
+    lineage,
+    least,
+    isUnfenced: unfenced,
+    notes = {},
+  }: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'notes'>,
+): 'none' | 'progress' | 'other' {
+  const changed = Object.entries(notes).flatMap(([name, value]) => ((noteOf(lease, name) ?? '') === value ? [] : name));
+  const before = leastOf(lease);
+  const isSameLeast = least && before ? compareNumbers(least, before) === 0 : least === before;
+  const isLaterLeast = Boolean(least?.count && before?.count) && least?.term === before?.term;
+  const isSame =
+    term === termOf(lease) && unfenced === isUnfenced(lease) && lineageText(lineage) === lineageText(lineageOf(lease));
+  const isFirstCopy = changed.includes(COPIED_AT) && copiedAtOf(lease).size === 0;
+  if (!isSame || !(isSameLeast || isLaterLeast) || isFirstCopy || changed.some((name) => name !== COPIED_AT))
+    return 'other';
+  return isSameLeast && changed.length === 0 ? 'none' : 'progress';
+}
+
 export function releasedLease(lease: Lease, final: SnapshotNumber | undefined, isComplete = true): Lease {
   const lineage = lineageOf(lease);
-  const notes = isComplete && final ? [GROUP] : [GROUP, FOLLOWERS, COPIED_AT];
+  const notes = isComplete && final ? [GROUP] : [GROUP, FOLLOWERS, COPIED_AT, UNCHANGED];
   const annotations = {
     ...Object.fromEntries(Object.entries(lease.metadata.annotations ?? {}).filter(([name]) => notes.includes(name))),
     [LAST_HOLDER]: lastHolderOf(lease) ?? '',
@@ -282,7 +346,8 @@ export function releasedLease(lease: Lease, final: SnapshotNumber | undefined, i
 /** Tells users which writes a failover to this node leaves behind. */
 export function leftBehind(lease: Lease, node: string): string {
   const last = lastHolderOf(lease) ?? '';
-  const writes = writesSince(last, copiedAtOf(lease).get(node));
-  const seen = `Node ${last} last renewed its Lease at ${rfc3339(renewedAtOf(lease) || 0)}`;
+  const writes = writesSince(last, copiedAtOf(lease).get(node), isUnchanged(lease));
+  const at = rfc3339(silentSinceOf(lease) || renewedAtOf(lease) || 0);
+  const seen = `Node ${last} ${isChallenged(lease) ? 'was found silent' : 'last renewed its Lease'} at ${at}`;
   return `Node ${node} continues from its copy, without ${writes}. ${seen}, and moves those writes to its volume trash when it is back.`;
 }

@@ -4,8 +4,9 @@ import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Informer } from '../../../client/informer.js';
 import type { Survey } from './groups.js';
 import type { HeldLeaseDeps } from './held-lease.js';
-import { lastHolderOf, LEASE_NAMESPACE, leaseNameOf, type Local } from './lease-plan.js';
+import { idleMsOf, isQuiet, lastHolderOf, LEASE_NAMESPACE, leaseNameOf, type Local } from './lease-plan.js';
 import type { LeaseWriter, LeaseWriterDeps } from './lease-writer.js';
+import type { Liveness } from './liveness.js';
 
 export interface LeaseSurveyorDeps extends Pick<HeldLeaseDeps, 'clock' | 'local'>, Pick<LeaseWriterDeps, 'instance'> {
   /** The informer of all Leases in kube-system. */
@@ -16,6 +17,9 @@ export interface LeaseSurveyorDeps extends Pick<HeldLeaseDeps, 'clock' | 'local'
   readonly isRemoved: (node: string) => boolean;
   /** Whether this node is in a majority of the peers. True where that is not known. */
   readonly hasMajority: () => boolean;
+  /** Whether this node is the only registered peer. */
+  readonly isAlone?: () => boolean;
+  readonly liveness?: Pick<Liveness, 'bootingMs' | 'heard' | 'look' | 'prove'>;
 }
 
 /** A shorter time without a majority, such as an election, leaves a holder enough time to renew. */
@@ -58,7 +62,7 @@ export class LeaseSurveyor {
   }
 
   async survey(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Survey> {
-    const { clock, instance, isGone, isRemoved } = this.deps;
+    const { instance, isAlone, isGone, isRemoved, liveness } = this.deps;
     const author = await this.writer.authorOf(volume, lease);
     const last = lastHolderOf(lease) ?? this.node;
     const local: Local = {
@@ -69,10 +73,18 @@ export class LeaseSurveyor {
       isOtherInstance: author !== 'self',
       hasAskedCopies,
       connectedMs: this.connectedMs(),
+      bootingMs: liveness?.bootingMs(last) ?? 0,
     };
-    const seenMs = lease ? this.see(volume, lease) : clock.monotonicMs();
-    const idleMs = Math.max(clock.monotonicMs() - seenMs, author === 'earlier-boot' ? instance.uptimeMs() : 0);
-    return { volume, lease, local, idleMs };
+    if (!lease) return { volume, lease, local, idleMs: 0 };
+    // The disk's other user may keep a quiet Lease without changing it. The clone of an only peer has its own store.
+    const isDown = author === 'earlier-boot' && (!isQuiet(lease) || isAlone?.() === true);
+    return { volume, lease, local, idleMs: Math.max(this.idleMs(volume, lease), isDown ? instance.uptimeMs() : 0) };
+  }
+
+  /** See {@link idleMsOf}. */
+  idleMs(volume: string, lease: Lease): number {
+    const seenMs = this.see(volume, lease);
+    return idleMsOf(lease, this.deps.clock.monotonicMs() - seenMs);
   }
 
   /** When this version of the Lease was first seen here. */

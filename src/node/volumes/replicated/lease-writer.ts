@@ -9,6 +9,7 @@ import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Client } from '../../../client/client.js';
 import { VolumeError } from '../volume-error.js';
 import {
+  CHALLENGED,
   heldLease,
   instanceOf,
   isUnfenced,
@@ -78,7 +79,7 @@ export class LeaseWriter {
   async hold(
     volume: string,
     lease: Lease | undefined,
-    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'notes'>,
+    terms: Pick<Tenure, 'term' | 'lineage' | 'least' | 'isUnfenced' | 'isQuiet' | 'notes'>,
   ): Promise<Lease | undefined> {
     const { client, clock, instance, ownerOf } = this.deps;
     const renewTime = rfc3339Micro(clock.nowMs());
@@ -104,6 +105,15 @@ export class LeaseWriter {
     }
     await this.receipts.confirmed(volume, atMs, terms.isUnfenced);
     return written;
+  }
+
+  /** Asks the holder of a quiet Lease for a renewal. Does nothing if the Lease has changed. */
+  async challenge(volume: string, { metadata: { resourceVersion } }: Lease): Promise<void> {
+    const { client, clock, log } = this.deps;
+    const metadata = { resourceVersion, annotations: { [CHALLENGED]: rfc3339Micro(clock.nowMs()) } };
+    await client.patch(LEASES, LEASE_NAMESPACE, leaseNameOf(volume), 'merge', { metadata }).catch((error: unknown) => {
+      if (!isOutrun(error)) log.debug('failed to challenge a volume lease', { volume, error: errorText(error) });
+    });
   }
 
   /** False when the Lease has changed or is gone. */

@@ -1,4 +1,6 @@
-/** Finds out whether this machine's pool has failed, by writing to it. At most one write is under way. */
+/**
+ * Finds out whether this machine's pool has failed, by waiting for its pending writes. At most one check is under way.
+ */
 import { errorText, type Logger } from '../../../base/log.js';
 import type { ReplicaDisk } from './replica-disk.js';
 

@@ -27,6 +27,7 @@ import type { LocalReplica } from './local-replica.js';
 import { CHECK_MS, type PoolHealth } from './pool-health.js';
 import { planForFormerHolder, planRepair, type Repair } from './repair-plan.js';
 import type { ReplicaDisk } from './replica-disk.js';
+import type { Replicator } from './replicator.js';
 import { newestOf, type SnapshotNumber } from './snapshot-number.js';
 import type { VolumePods } from './volume-pods.js';
 import type { WriteLeases } from './write-leases.js';
@@ -43,9 +44,12 @@ export interface RedundancyDeps {
   readonly integrity: Pick<PoolIntegrity, 'of' | 'verify'>;
   readonly health: PoolHealth;
   readonly users: VolumePods;
+  readonly replicator: Pick<Replicator, 'hasCopiedWithin'>;
   readonly conditions: Pick<ClaimConditions, 'tellLosses'>;
   readonly leases: Pick<WriteLeases, 'leaseOf' | 'abandon' | 'pursue' | 'yieldToLeader'>;
   readonly replica: Pick<LocalReplica, 'setAsideDamaged'>;
+  /** Whether there was a node of that name, and is none any more. */
+  readonly isGone: (node: string) => boolean;
   /** Sends SIGKILL to the writers of a volume. It does not touch the pool, nor wait for them to exit. */
   readonly killWriters: (volume: string) => Promise<void>;
 }
@@ -95,7 +99,8 @@ export class Redundancy implements Service {
     const isInUse = ({ lease, volume }: Holding) =>
       lease.spec?.holderIdentity === this.node || users.of(volume).length > 0;
     if (holdings.length === 0 && !health.failure) return;
-    const checked = health.check(holdings.some(isInUse));
+    // Each probe costs a busy pool a commit.
+    const checked = health.check(holdings.some(isInUse) && !this.deps.replicator.hasCopiedWithin(1.5 * CHECK_MS));
     for (const one of holdings) {
       // Work that began before the pool failed may never end.
       this.begin(health.failure ? 'leave' : 'repair', one.name, async () => {
@@ -175,7 +180,8 @@ export class Redundancy implements Service {
     const state = await this.report(holding, hasFailed ? 'PoolFailed' : await this.faultOf(holding, newest));
     const pods = { hasPods: users.of(volume).length > 0, canPodsMove: () => users.canMove(volume) };
     const own = { node: this.node, newest, isWriterVerified: this.isWriterVerified(name, state) };
-    const repair = planRepair({ ...holding, state, nodes: nodes.list(), ...own, ...pods });
+    const isWriterGone = this.deps.isGone(state.writer);
+    const repair = planRepair({ ...holding, state, nodes: nodes.list(), isWriterGone, ...own, ...pods });
     await this.executeWhenDue(repair, { ...holding, state });
   }
 

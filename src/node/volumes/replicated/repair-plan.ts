@@ -9,6 +9,7 @@
  * | a copy is damaged | the writer reads all of its own data. If that is sound, the copy goes to the trash, and is missing from then on |
  * | a copy is missing | the writer sends all of the volume |
  * | the last writer of an unused volume cannot send | a copy adopts the volume, and sends it |
+ * | the Node of the last writer was deleted | the same, also if the writer never released the volume |
  * | a pod waits at a copy that does not catch up, or that has moved away | it is evicted |
  */
 import type { Stored } from '../../../api/object.js';
@@ -31,6 +32,8 @@ export interface Situation {
   readonly newest: SnapshotNumber | undefined;
   /** Whether the writer has reported a verification since this machine found its own damage. */
   readonly isWriterVerified: boolean;
+  /** Whether the writer is no node of this cluster any more. */
+  readonly isWriterGone?: boolean;
   /** Whether pods of this node use the volume, and whether they would continue on a sound node. */
   readonly hasPods: boolean;
   readonly canPodsMove: () => boolean;
@@ -83,6 +86,7 @@ function planForCopy(situation: Situation): Repair | undefined {
     const mustReturn = hasPods && writers === 'Damaged' && isWriterReady;
     return mustReturn || canPodsMove() ? { type: 'evict', afterMs: STRANDED_MS } : undefined;
   }
+  if (situation.isWriterGone && newest && state.current[0] === node) return { type: 'adopt', afterMs: SETTLE_MS };
   const final = state.isHeld || isIncomplete(lease) ? undefined : finalSnapshotOf(lease);
   if (!final || !newest || compareNumbers(final, newest) !== 0 || state.current[0] !== node) return undefined;
   if (writers === 'Damaged') return { type: 'adopt', afterMs: 0 };

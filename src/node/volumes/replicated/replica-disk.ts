@@ -29,7 +29,7 @@ export interface ReplicaDisk {
   isAllIn(volume: string, snapshot: SnapshotNumber): Promise<boolean>;
   /** Whether the whole pool refuses writes. */
   isReadOnly(): Promise<boolean>;
-  /** Throws if the pool cannot be read. With `writes`, it waits until a write has succeeded or failed. */
+  /** Throws if the pool cannot be read. With `writes`, it waits until all pending writes have succeeded or failed. */
   probe(writes: boolean): Promise<void>;
   lineageOf(volume: string): Promise<Lineage>;
   /** Atomic and durable. */
@@ -96,9 +96,9 @@ export class PoolReplicaDisk implements ReplicaDisk {
       if (error.code === 'ENOENT' || error.code === 'EIO') throw error;
       note(error);
     });
-    // Another process writes, because a thread that hangs would keep this agent from exiting.
-    const args = ['if=/dev/zero', `of=${join(pool.mount, 'probe')}`, 'bs=1', 'count=1', 'conv=notrunc,fsync'];
-    if (writes) await command.run('dd', args, { timeoutMs: PROBE_MS }).catch(note);
+    // A pool with nothing to write is left alone. Another process waits, because a thread that hangs would keep this
+    // agent from exiting.
+    if (writes) await command.run('sync', ['-f', pool.mount], { timeoutMs: PROBE_MS }).catch(note);
   }
 
   async lineageOf(volume: string): Promise<Lineage> {

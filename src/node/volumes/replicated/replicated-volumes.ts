@@ -41,7 +41,7 @@ import type { WriteLeases } from './write-leases.js';
 import { directoryWriters, poolWriters } from '../../../platform/host/writers.js';
 import type { NodeCalls } from '../../../client/node-calls/calls.js';
 
-export interface ReplicatedVolumesDeps extends Pick<ReplicationDeps, 'leaveAlone'> {
+export interface ReplicatedVolumesDeps extends Pick<ReplicationDeps, 'leaveAlone' | 'majorityView' | 'isRestarting'> {
   readonly client: Client;
   readonly clock: Clock;
   readonly log: Logger;

@@ -5,7 +5,8 @@
 import type { Service } from '../../../base/lifecycle.js';
 import type { MachineInstance } from '../../../platform/host/machine-instance.js';
 import { LEASES, PODS } from '../../../api/resource.js';
-import { SKEIN_DRIVER } from '../../../api/storage/claims.js';
+import { isReady } from '../../../api/readiness.js';
+import { nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import type { Node, PersistentVolume } from '../../../api/types/core-v1.js';
 import type { Random } from '../../../base/random.js';
@@ -17,7 +18,9 @@ import { warnClaim } from './claim-events.js';
 import type { WriterGuard } from '../../../platform/host/writer-guard.js';
 import { mayBeCutShort } from './departures.js';
 import type { OnDisk } from './held-lease.js';
-import { LEASE_NAMESPACE } from './lease-plan.js';
+import { LastCopies, type LastCopiesDeps } from './last-copies.js';
+import { isUnfenced, LEASE_NAMESPACE } from './lease-plan.js';
+import { Liveness, type LivenessDeps } from './liveness.js';
 import { LocalReplica } from './local-replica.js';
 import { lostVolumes } from './lost-volumes.js';
 import { MovedCopies } from './moved-copies.js';
@@ -27,12 +30,14 @@ import { Redundancy, type RedundancyDeps } from './redundancy.js';
 import type { ReplicaDisk } from './replica-disk.js';
 import { Replicator, type ReplicatorDeps } from './replicator.js';
 import { VolumePods } from './volume-pods.js';
-import { WriteLeases } from './write-leases.js';
+import { WriteLeases, type WriteLeasesDeps } from './write-leases.js';
 
 export interface ReplicationDeps
   extends
     Omit<ReplicatorDeps, 'leases' | 'snapshots' | 'isHere' | 'onLag'>,
     Pick<RedundancyDeps, 'integrity' | 'killWriters'>,
+    Pick<LivenessDeps, 'majorityView'>,
+    Pick<LastCopiesDeps, 'isRestarting'>,
     Pick<ClaimConditionsDeps, 'claims'> {
   readonly random: Random;
   readonly events: EventRecorder;
@@ -54,6 +59,8 @@ export interface Replication {
   readonly informer: Informer<Lease>;
   readonly leases: WriteLeases;
   readonly replica: LocalReplica;
+  /** The one of the services that stops first. */
+  readonly lastCopies: Service;
   readonly replicator: Pick<Replicator, 'copyNow' | 'isCatchingUp' | 'undelivered'>;
 }
 
@@ -73,6 +80,8 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
 
   // This node is in the cache as soon as any node is.
   const isGone = (name: string) => nodes.get('', node) !== undefined && nodes.get('', name) === undefined;
+  // A worker does not know the registered peers.
+  const isRemoved = (name: string) => (registeredPeers() ? registeredPeers()?.includes(name) === false : isGone(name));
 
   async function local(name: string): Promise<OnDisk> {
     await volumes.synced;
@@ -90,9 +99,23 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
     };
   }
 
+  const homesOf = (name: string) => [volumes.get('', name) ?? []].flat().flatMap(nodesOfVolume);
+  const liveness = new Liveness(
+    { ...deps, askProtocol: (other, signal) => deps.transport.askProtocol(other, signal) },
+    node,
+  );
   const leases: WriteLeases = new WriteLeases(
     {
       ...deps,
+      ...fencing(deps, node),
+      liveness,
+      mayBeQuiet: (name) => liveness.mayBeQuiet(homesOf(name)),
+      isHolderLost: (name, lease) => {
+        const holder = lease.spec?.holderIdentity;
+        if (!holder || holder === node || isReady(nodes.get('', holder))) return false;
+        return homesOf(name).includes(node) && (!isUnfenced(lease) || isRemoved(holder));
+      },
+      isAlone: () => registeredPeers()?.join() === node,
       leases: informer,
       local,
       stopWriters,
@@ -108,26 +131,11 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
         return volume !== undefined && (settingsOf(volume).isManual || mayBeCutShort(deps, node, volume));
       },
       isGone,
-      // A worker does not know the registered peers.
-      isRemoved: (name) => (registeredPeers() ? registeredPeers()?.includes(name) === false : isGone(name)),
+      isRemoved,
       isInEveryMajority: () => {
         const peers = registeredPeers() ?? [];
         return peers.includes(node) && peers.length <= 2;
       },
-      pauseWriters: (volume) => guard.pause(volume),
-      pausedVolumes: () => guard.paused(),
-      onPaused: (volume, why) => {
-        const text = `Node ${node} froze the containers that use volume ${volume}, because ${why}.`;
-        warnClaim(deps.events, volumes.get('', volume), 'VolumeFenced', text);
-      },
-      onFenced: (volume, why) => {
-        const text = `Node ${node} stopped the containers that use volume ${volume}, because ${why}.`;
-        warnClaim(deps.events, volumes.get('', volume), 'VolumeFenced', text);
-      },
-      onFailedOver: (volume, _, text) => warnClaim(deps.events, volumes.get('', volume), 'VolumeFailedOver', text),
-      onRenewed: (volume, forMs) => guard.hold(volume, forMs),
-      ensureDeadline: (volume, forMs) => guard.ensureDeadline(volume, forMs),
-      onReleased: (volume) => guard.release(volume),
     },
     node,
   );
@@ -139,13 +147,36 @@ export function createReplication(deps: ReplicationDeps, node: string): Replicat
       isHere: (volume) => disk.hasVolume(volume),
       isStalled: () => health.isStalled,
       suitsPods: (volume, other) => users.suit(volume, other),
-      onLag: (volume, behindMs) => conditions.tellLag(volume, behindMs),
+      onLag: (volume, behindMs) => conditions.tellLag(volume, behindMs, (registeredPeers()?.length ?? Infinity) > 2),
     },
     node,
   );
   const lost = lostVolumes({ ...deps, informer, leases, replica, local, health }, node);
-  const redundancy = new Redundancy({ ...deps, informer, leases, replica, health, users, conditions }, node);
+  const redundancy = new Redundancy(
+    { ...deps, informer, leases, replica, health, users, conditions, replicator, isGone },
+    node,
+  );
   const moved = new MovedCopies({ ...deps, leases, replica }, node);
-  const services = [leases, replicator, lost, redundancy, moved, pods, informer];
-  return { services, informer, leases, replica, replicator };
+  const lastCopies = new LastCopies({ ...deps, leases, replicator }, node);
+  const services = [leases, replicator, lost, redundancy, moved, pods, informer, lastCopies];
+  return { services, informer, leases, replica, replicator, lastCopies };
 }
+
+/** Connects the Leases to the guard, and to the Events of the claims. */
+const fencing = ({ events, guard, volumes }: ReplicationDeps, node: string) =>
+  ({
+    pauseWriters: (volume) => guard.pause(volume),
+    pausedVolumes: () => guard.paused(),
+    onPaused: (volume, why) => {
+      const text = `Node ${node} froze the containers that use volume ${volume}, because ${why}.`;
+      warnClaim(events, volumes.get('', volume), 'VolumeFenced', text);
+    },
+    onFenced: (volume, why) => {
+      const text = `Node ${node} stopped the containers that use volume ${volume}, because ${why}.`;
+      warnClaim(events, volumes.get('', volume), 'VolumeFenced', text);
+    },
+    onFailedOver: (volume, _, text) => warnClaim(events, volumes.get('', volume), 'VolumeFailedOver', text),
+    onRenewed: (volume, forMs) => guard.hold(volume, forMs),
+    ensureDeadline: (volume, forMs) => guard.ensureDeadline(volume, forMs),
+    onReleased: (volume) => guard.release(volume),
+  }) satisfies Partial<WriteLeasesDeps>;

@@ -8,7 +8,7 @@ import { errorText } from '../../../base/log.js';
 import type { Labels, Metrics } from '../../../base/metrics.js';
 import type { Stored } from '../../../api/object.js';
 import { isSharedOverNfs, nodesOfVolume, SKEIN_DRIVER } from '../../../api/storage/claims.js';
-import { COPIED_AT, copiedAtOf, copiedAtText, FOLLOWERS } from '../../../api/storage/lease-notes.js';
+import { COPIED_AT, copiedAtOf, copiedAtText, FOLLOWERS, UNCHANGED } from '../../../api/storage/lease-notes.js';
 import { isBeingReclaimed } from '../../../api/storage/reclaim.js';
 import type { PersistentVolume } from '../../../api/types/core-v1.js';
 import { CopyHomes, settingsOf, type CopyHomesDeps } from './copy-homes.js';
@@ -20,6 +20,7 @@ import { FinalCopies, type FinalCopiesDeps } from './final-copies.js';
 import { leaderOf, siblingsOf } from './groups.js';
 import { mostBehindMs } from './lag.js';
 import { isIncomplete, lastHolderOf, termOf, wasGivenUp } from './lease-plan.js';
+import type { SnapshotNumber } from './snapshot-number.js';
 import type { WriteLeases } from './write-leases.js';
 import { joined } from '../../../api/storage/claim-groups.js';
 
@@ -50,6 +51,8 @@ interface Held extends Progress {
 /** A first copy that takes longer is missed. */
 const FIRST_COPY_MS = 10_000;
 const TICK_MS = 500;
+/** A volume that could not be compared for this long beyond its interval no longer counts as idle. */
+const IDLE_MARGIN_MS = 5_000;
 
 export class Replicator implements Service {
   readonly name = 'volumes/replicator';
@@ -102,6 +105,22 @@ export class Replicator implements Service {
     return () => this.copyState(name, sinceMs);
   }
 
+  /** The newest snapshot of a volume that another machine has. */
+  newestCopy(name: string): SnapshotNumber | undefined {
+    return this.held.get(name)?.tracker.newest();
+  }
+
+  /** Tells the Leases and the claims how far the copies have come. */
+  reportAll(): void {
+    for (const state of this.held.values()) this.report(state);
+  }
+
+  /** Whether a round that began within this time has succeeded, for which the pool had to complete its writes. */
+  hasCopiedWithin(ms: number): boolean {
+    const sinceMs = this.deps.clock.monotonicMs() - ms;
+    return [...this.held.values()].some(({ copied }) => copied !== undefined && copied.takenMs >= sinceMs);
+  }
+
   /** Whether a transfer is under way that should have ended by now. */
   isCatchingUp(name: string): boolean {
     const state = this.held.get(name);
@@ -136,7 +155,7 @@ export class Replicator implements Service {
       if (this.held.size === 0 || !this.deps.nodes.get('', this.node)) return;
       const { grants } = this.deps.leases;
       const uses = await this.deps.used();
-      for (const state of this.held.values()) this.report(state);
+      this.reportAll();
       this.startRounds(uses, grants);
     } catch (error) {
       this.deps.log.warn('failed to reconcile volume replication', { error: errorText(error) });
@@ -185,7 +204,8 @@ export class Replicator implements Service {
       }
       const hasGrown = () => this.hasGrown(members.map(({ volume }) => volume));
       const beforeRelease = (volume: string) => this.membersOf([volume]).forEach((one) => void this.tell(one));
-      void this.run({ members, leaving, grants, groupOf, hasGrown, beforeRelease }).finally(() => {
+      const beforeRecord = () => members.forEach((one) => this.report(one));
+      void this.run({ members, leaving, grants, groupOf, hasGrown, beforeRelease, beforeRecord }).finally(() => {
         for (const one of members) this.busy.delete(one.volume);
       });
     }
@@ -254,10 +274,16 @@ export class Replicator implements Service {
     else if (least && !isStalled?.()) leases.demand(volume, least);
     void this.tell(state);
     if (!copied) return;
-    const instants = new Map(copiedAtOf(leases.leaseOf(volume)));
-    for (const [node, takenMs] of state.instants) instants.set(node, clock.nowMs() - (now - takenMs));
+    const instants = new Map([...copiedAtOf(leases.leaseOf(volume)), ...state.instants]);
     const others = nodesOfVolume(object).filter((home) => home !== this.node);
-    leases.note(volume, { [COPIED_AT]: copiedAtText([...instants].filter(([node]) => others.includes(node))) });
+    // The Lease of an idle volume says so once, and keeps the time of the last snapshot.
+    const { quiet } = state;
+    const isIdle = quiet !== undefined && now - copied.takenMs < 2 * syncMs + IDLE_MARGIN_MS;
+    if (isIdle) for (const node of quiet.targets) instants.set(node, quiet.takenAtMs);
+    leases.note(volume, {
+      [COPIED_AT]: copiedAtText([...instants].filter(([node]) => others.includes(node))),
+      [UNCHANGED]: isIdle && others.every((node) => quiet.targets.includes(node)) ? 'true' : '',
+    });
     const { namespace = '', name = '' } = object.spec?.claimRef ?? {};
     state.shownAs ??= { namespace, persistentvolumeclaim: name };
     this.lag.set((now - copied.takenMs) / 1000, state.shownAs);

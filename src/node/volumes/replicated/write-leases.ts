@@ -8,7 +8,14 @@ import type { Service } from '../../../base/lifecycle.js';
 import { errorText } from '../../../base/log.js';
 import { safeSuffix, type Random } from '../../../base/random.js';
 import { KeyedMutex } from '../../../base/keyed-mutex.js';
-import { COPIED_AT, FOLLOWERS, GIVE_UP, LEFT_BEHIND, type LeaseNotes } from '../../../api/storage/lease-notes.js';
+import {
+  COPIED_AT,
+  FOLLOWERS,
+  GIVE_UP,
+  LEFT_BEHIND,
+  UNCHANGED,
+  type LeaseNotes,
+} from '../../../api/storage/lease-notes.js';
 import type { Lease } from '../../../api/types/coordination-v1.js';
 import { VolumeBusyError } from '../mounts/payloads.js';
 import { VolumeError } from '../volume-error.js';
@@ -17,12 +24,14 @@ import { HeldLease, type HeldLeaseDeps } from './held-lease.js';
 import {
   finalSnapshotOf,
   isIncomplete,
+  isQuiet,
   lastHolderOf,
   LEASE_NAMESPACE,
   leaseNameOf,
   leastAfterTaking,
   leastOf,
   leftBehind,
+  needsChallenge,
   planAcquisition,
   releasedLease,
   VOLUME_TAKEOVER_MS,
@@ -38,7 +47,9 @@ import { continued } from './lineage.js';
 import { orAfter } from './patience.js';
 import { newestOf, type SnapshotNumber } from './snapshot-number.js';
 
-export interface WriteLeasesDeps extends LeaseWriterDeps, HeldLeaseDeps, LeaseSurveyorDeps {
+export interface WriteLeasesDeps extends LeaseWriterDeps, Omit<HeldLeaseDeps, 'liveness'>, LeaseSurveyorDeps {
+  /** Whether this node has a copy of the volume, and the Lease's holder is not ready. */
+  readonly isHolderLost?: (volume: string, lease: Lease) => boolean;
   readonly random: Random;
   /** The volumes that have frozen writers here. */
   readonly pausedVolumes: () => Promise<readonly string[]>;
@@ -72,6 +83,7 @@ export class WriteLeases implements Service {
   private readonly turns = new KeyedMutex();
   private readonly writer: LeaseWriter;
   private readonly surveyor: LeaseSurveyor;
+  private readonly challenging = new Set<string>();
   private granted = 0;
   /** Volumes that a pod or a load has had since this agent started. */
   private readonly used = new Set<string>();
@@ -89,9 +101,11 @@ export class WriteLeases implements Service {
   start(): Promise<void> {
     const { clock, leases } = this.deps;
     leases.addHandler({
-      onUpsert: (lease) => {
+      onUpsert: (lease, previous) => {
         const volume = volumeOfLease(lease.metadata.name);
         if (volume === undefined) return;
+        if (previous && previous.spec?.renewTime !== lease.spec?.renewTime && !isQuiet(lease))
+          this.deps.liveness?.heard(lease.spec?.holderIdentity ?? '');
         this.surveyor.see(volume, lease);
         // After a restart, the Leases that were held stay held.
         if (!this.held.has(volume)) {
@@ -116,7 +130,9 @@ export class WriteLeases implements Service {
     this.cancels.push(
       clock.interval(CHECK_MS, () => {
         this.surveyor.connectedMs();
+        this.deps.liveness?.look();
         this.held.forEach((held) => held.check());
+        this.challengeLostHolders();
       }),
       clock.interval(SWEEP_MS, () => {
         this.sweeping ??= this.endAbandoned()
@@ -125,6 +141,21 @@ export class WriteLeases implements Service {
       }),
     );
     return Promise.resolve();
+  }
+
+  /** The wait for a quiet Lease begins when its holder is lost, not only when a pod asks for the volume. */
+  private challengeLostHolders(): void {
+    const { hasMajority, isHolderLost, leases } = this.deps;
+    for (const lease of leases.list()) {
+      const volume = volumeOfLease(lease.metadata.name);
+      if (volume !== undefined && isHolderLost?.(volume, lease) && hasMajority()) this.challenge(volume, lease);
+    }
+  }
+
+  private challenge(volume: string, lease: Lease | undefined): void {
+    if (!lease || !needsChallenge(lease) || this.held.has(volume) || this.challenging.has(volume)) return;
+    this.challenging.add(volume);
+    void this.writer.challenge(volume, lease).finally(() => this.challenging.delete(volume));
   }
 
   /** Kills frozen writers that no renewal will thaw: their Lease was deleted, or taken while no agent ran here. */
@@ -261,7 +292,10 @@ export class WriteLeases implements Service {
   private async approach(volume: string, lease: Lease | undefined, hasAskedCopies: boolean): Promise<Step> {
     const outages = this.surveyor.outages();
     const own = await this.surveyor.survey(volume, lease, hasAskedCopies);
-    const { step, first, followers, stale = [] } = planTogether(own, await this.surveyor.surveyGroup(lease));
+    const others = await this.surveyor.surveyGroup(lease);
+    const { step, first, followers, stale = [] } = planTogether(own, others);
+    for (const one of step.type === 'wait' ? [own, ...others] : [])
+      if (one.local.isOtherInstance) this.challenge(one.volume, one.lease);
     if (first !== undefined) return { ...step, first };
     if (step.type === 'held' && lease) await (await this.adopt(volume, lease))?.confirm();
     if (step.type !== 'take') return step;
@@ -311,7 +345,7 @@ export class WriteLeases implements Service {
     const demanded = !local.isShared && this.deps.mayBeCutShort?.(volume) ? { term: term + 1, count: 0 } : least;
     const isReturn = (lastHolderOf(lease) ?? this.node) === this.node;
     const left = lease && !isReturn && least?.term === term ? leftBehind(lease, this.node) : '';
-    const moved = isReturn ? {} : { [COPIED_AT]: '', [LEFT_BEHIND]: left };
+    const moved = isReturn ? {} : { [COPIED_AT]: '', [UNCHANGED]: '', [LEFT_BEHIND]: left };
     const notes = { [FOLLOWERS]: followers.join(), [GIVE_UP]: '', ...moved };
     const written = await this.writer.hold(volume, lease, { term, lineage, least: demanded, isUnfenced: false, notes });
     if (written) await this.track(volume, written).taken(askedMs, local.isShared === true);
@@ -370,6 +404,11 @@ export class WriteLeases implements Service {
     const held = this.held.get(volume);
     if (!held) throw new VolumeError(`the write lease of volume ${volume} was lost`);
     await held.insist(least);
+  }
+
+  /** Freezes the volume's writers for as long as this agent lives. */
+  async freeze(volume: string): Promise<void> {
+    await this.held.get(volume)?.freeze();
   }
 
   /** Changes annotations of the Lease with its next renewal. */
@@ -478,7 +517,8 @@ export class WriteLeases implements Service {
     const least = lease?.spec?.holderIdentity === this.node ? leastOf(lease) : undefined;
     if (!lease || !least?.count || held?.least?.count === 0) return false;
     // The Lease of an earlier boot may as well be that of a clone.
-    if (!held && this.deps.clock.monotonicMs() - this.surveyor.see(volume, lease) < VOLUME_TAKEOVER_MS) return false;
+    this.challenge(volume, lease);
+    if (!held && this.surveyor.idleMs(volume, lease) < VOLUME_TAKEOVER_MS) return false;
     if (!held) return stopWriters(volume).then(() => this.writer.release(volume, releasedLease(lease, least, false)));
     await held.abandon(() => stopWriters(volume));
     return !this.held.has(volume);

@@ -14,6 +14,7 @@ import { clearStaleGroups } from '../pool/btrfs-quotas.js';
 import { writeBack } from '../write-back.js';
 import { fixedSpace } from '../pool/file-blocks.js';
 import type { PoolSpace } from '../pool/volume-pool.js';
+import { IdlePool } from './idle-pool.js';
 import { Receiver, type Sender } from './receiver.js';
 import { isEmptyStream } from './send-stream.js';
 
@@ -26,6 +27,7 @@ const SMALL_BYTES = 8 * 2 ** 20;
 
 export class Subvolumes {
   private readonly receiver: Receiver;
+  private readonly idle: IdlePool;
   private deleted = 0;
 
   /** @param root is where the btrfs is mounted. */
@@ -35,6 +37,7 @@ export class Subvolumes {
     room: PoolSpace = fixedSpace(root),
   ) {
     this.receiver = new Receiver((...args) => this.btrfs(...args), root, room);
+    this.idle = new IdlePool(command, root);
   }
 
   /** Makes a read-only snapshot, of one instant. */
@@ -47,11 +50,11 @@ export class Subvolumes {
    * and which rise with every snapshot. Nothing may be erased on its word: see {@link isSame}.
    */
   async differs(volume: string, snapshot: string): Promise<boolean> {
-    // Unlike `btrfs filesystem sync`, this waits for every dirty page. Where there is none, it costs nothing.
-    await writeBack(this.command, volume);
-    const [now, then] = [await this.show(volume), await this.show(snapshot)];
-    const isOfVolume = now.has('UUID') && then.get('Parent UUID') === now.get('UUID');
-    return !(isOfVolume && Number(now.get('Generation')) <= Number(then.get('Gen at creation')));
+    return !(await this.idle.stillHolds(`${volume}\n${snapshot}`, async () => {
+      const [now, then] = [await this.show(volume), await this.show(snapshot)];
+      const isOfVolume = now.has('UUID') && then.get('Parent UUID') === now.get('UUID');
+      return isOfVolume && Number(now.get('Generation')) <= Number(then.get('Gen at creation'));
+    }));
   }
 
   /** Whether the kernel finds no difference between the trees of two snapshots. */

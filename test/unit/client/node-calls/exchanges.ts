@@ -37,6 +37,7 @@ const framed = (path: string, json: string, data = '') => ({
 
 export const EXCHANGES: { readonly [Name in MethodName]: Exchange<Name> } = {
   'kubelet.health': { parameters: {}, request: { line: 'GET /healthz' }, ...succeeds(200) },
+  'volumes.protocol': { parameters: {}, request: { line: 'GET /skein/v1/volume-protocol' }, ...succeeds(200) },
   'volumes.list': {
     parameters: { volume: 'data' },
     request: { line: 'GET /skein/v1/volumes/data' },

@@ -184,10 +184,13 @@ describe('copies of volumes', () => {
     other = node('True');
     await pass(1_000);
     assert.deepEqual(arrived, [1]);
-    await pass(4_000);
-    assert.deepEqual(arrived, [1]);
-    await pass(1_500);
+    // Rounds begin at the multiples of their interval.
+    await pass(2_500);
     assert.deepEqual(arrived, [1, 2]);
+    await pass(4_000);
+    assert.deepEqual(arrived, [1, 2]);
+    await pass(1_000);
+    assert.deepEqual(arrived, [1, 2, 3]);
   });
 
   it('end at a worker that the pod has left, even if no other machine takes them', async () => {
@@ -197,7 +200,7 @@ describe('copies of volumes', () => {
     assert.deepEqual([arrived, notes()?.[COPIES]], [[], 'a']);
   });
 
-  it('are as good as new while nothing is written, which is not believed for ever', async () => {
+  it('are as good as new while nothing is written, as long as the other machine has them', async () => {
     other = node('True');
     isWritten = false;
     await pass(50_000);
@@ -208,10 +211,12 @@ describe('copies of volumes', () => {
     isWritten = false;
     await pass(5_500);
     const { length } = arrived;
-    await pass(50_000);
+    await pass(130_000);
     assert.equal(arrived.length, length);
-    await pass(15_000);
-    assert.equal(arrived.length, length + 1);
+    // Its disk is rolled back.
+    arrived.pop();
+    await pass(65_000);
+    assert.equal(arrived.at(-1), length + 1);
   });
 
   it('are sent again soon when one did not arrive', async () => {
