@@ -74,6 +74,8 @@ export async function takeOverGuard(dataDir: string): Promise<void> {
   guard.disconnect();
 }
 
+export type GuardProgram = Pick<GuardProcess, 'start' | 'ask'>;
+
 interface Held {
   /** By this agent's monotonic clock. */
   untilMs: number;
@@ -84,7 +86,7 @@ interface Held {
 
 export class WriterGuard {
   private readonly directory: string;
-  private readonly process: GuardProcess;
+  private readonly process: GuardProgram;
   /** Taking, renewing and giving back may overlap, and have one file. */
   private readonly turns = new KeyedMutex();
   /** The deadlines that this agent has set. */
@@ -97,6 +99,8 @@ export class WriterGuard {
     private readonly deps: {
       readonly command: Command;
       readonly monotonicMs: () => number;
+      /** Reaches the guard of a directory; a {@link GuardProcess} unless given. */
+      readonly guardOf?: (directory: string) => GuardProgram;
       /** Returns what identifies the writers of a subject; undefined while no process can have it. */
       readonly writersOf: (subject: string) => Promise<string | undefined> | string | undefined;
       /** The btrfs subvolume that is the subject; undefined for others. It may wait for a disk. */
@@ -105,7 +109,7 @@ export class WriterGuard {
     dataDir: string,
   ) {
     this.directory = directoryIn(dataDir);
-    this.process = new GuardProcess(deps.command, this.directory);
+    this.process = deps.guardOf?.(this.directory) ?? new GuardProcess(deps.command, this.directory);
   }
 
   /**

@@ -34,6 +34,7 @@ import { recordUse } from '../../../src/node/volumes/replicated/volume-users.js'
 import { snapshotter } from '../../../src/node/volumes/snapshots/snapshotter.js';
 import { PoolTrashDisk } from '../../../src/node/volumes/trash/pool-trash-disk.js';
 import { Trash } from '../../../src/node/volumes/trash/trash.js';
+import { GuardProcess } from '../../../src/platform/host/guard-process.js';
 import { ManualClock } from '../../simulator/manual-clock.js';
 import { timeout } from '../../../src/api/errors.js';
 import { MemoryClient } from '../../simulator/memory-client.js';
@@ -45,7 +46,7 @@ import { intercepted } from './intercepted-client.js';
 import { SimIntegrity } from '../../simulator/sim-integrity.js';
 
 const MIB = 2 ** 20;
-const CHANGES_NOTHING = /--version|quota enable|subvolume show|rootid/;
+const CHANGES_NOTHING = /--version|quota enable|subvolume show|filesystem show|rootid/;
 const poolAt = (root: string, command: Command) =>
   new MachinePool({ command, log: silentLogger }, { root, fileBytes: 256 * MIB });
 
@@ -189,6 +190,13 @@ async function createAgent(site: Site, node: string, root: string) {
       claims: h.informers.of(PERSISTENTVOLUMECLAIMS),
       contents: h.informers.of(VOLUMESNAPSHOTCONTENTS),
       calls: site.calls,
+      guardOf: (directory) => {
+        const guard = new GuardProcess(systemCommand, directory);
+        return {
+          start: () => mortal(undefined, () => guard.start()),
+          ask: (verb, ...fields) => mortal(`guard ${verb}`, () => guard.ask(verb, ...fields)),
+        };
+      },
       integrity: new SimIntegrity(site.clock, () => []),
       instance: { id: `${node}-${site.boots.get(node) ?? 0}`, uptimeMs: () => 0 },
       registeredPeers: () => undefined,

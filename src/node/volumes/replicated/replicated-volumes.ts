@@ -23,7 +23,7 @@ import type { MachinePool } from '../pool/machine-pool.js';
 import { HeldInstants } from '../snapshots/held-instants.js';
 import { UserSnapshots } from '../snapshots/user-snapshots.js';
 import type { Disposal } from '../trash/trash.js';
-import { WriterGuard } from '../../../platform/host/writer-guard.js';
+import { WriterGuard, type GuardProgram } from '../../../platform/host/writer-guard.js';
 import { ArchiveData } from './archive-data.js';
 import { Freezes } from './freezes.js';
 import type { SnapshotSet } from './groups.js';
@@ -47,6 +47,7 @@ export interface ReplicatedVolumesDeps extends Pick<ReplicationDeps, 'leaveAlone
   readonly log: Logger;
   readonly metrics: Metrics;
   readonly command: Command;
+  readonly guardOf?: (directory: string) => GuardProgram;
   readonly pool: MachinePool;
   readonly random: Random;
   readonly trash: PoolReplicaDiskDeps['trash'];
