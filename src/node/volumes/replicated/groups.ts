@@ -76,6 +76,7 @@ export interface GroupStep {
 const planAlone = ({ lease, local, idleMs }: Survey) => planAcquisition(lease, local, idleMs);
 /** What only the last holder has was given up when the leader was taken. */
 const planAsFollower = (one: Survey) => planAlone({ ...one, local: { ...one.local, isLastGone: true } });
+const hasNoSnapshot = ({ local }: Survey) => local.snapshots.length === 0;
 const waitFor = (volume: string, why: string, forMs?: number): Claimed => ({
   type: 'wait',
   why: `it fails over together with volume ${volume}: ${why}`,
@@ -118,6 +119,9 @@ function planParty(own: Survey, step: Claimed, party: readonly Survey[], unfinis
   for (const one of party) {
     const theirs = unfinished.includes(one) ? planAsFollower(one) : planAlone(one);
     if (theirs.type === 'wait') return { step: waitFor(one.volume, theirs.why, theirs.forMs) };
+    // Volumes from before their first snapshot are of one instant only with each other.
+    if (hasNoSnapshot(own) && hasNoSnapshot(one) && theirs.type === 'take') continue;
+    if (hasNoSnapshot(own)) return { step: waitFor(one.volume, 'this disk is older than their first copy') };
     if (theirs.type === 'held' || !theirs.from)
       return { step: waitFor(one.volume, 'its last writes are being set aside') };
   }

@@ -222,6 +222,8 @@ function planFor(lease: Lease | undefined, local: Local, idleMs: number): Claime
   }
   if (local.isShared) return AS_IT_IS;
   const newest = newestOf(local.snapshots);
+  // A disk from before the first snapshot may be all that is left.
+  if (!newest && local.hasVolume && wasGivenUp(lease)) return AS_IT_IS;
   if (!newest) return wait(`this machine has no copy of the volume, node ${last} had it last`);
   const isForeign = isOfOtherTerm(lineageOf(lease), positionOf(local.lineage ?? [], newest));
   if (local.isLastGone || (isAtLeast(newest, leastOf(lease)) && !isForeign)) return { type: 'take', from: newest };
