@@ -1,7 +1,7 @@
 /** A pool file on a small ext4 of the test's own, which stands for the system disk. Needs root, btrfs-progs and loop devices. */
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
-import { statfsSync, statSync } from 'node:fs';
+import { statfsSync, statSync, symlinkSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger as log } from '../../../src/base/log.js';
@@ -71,8 +71,10 @@ import {
     assert.equal(statfsSync(root).ffree, 0);
     const keeper = keeperOf(pool);
     for (let index = 0; index < 10; index++) {
-      await keeper.until('the pool has grown', () => freeAt(mount()) > 270 * MIB);
-      take(at(`part${index}`), 260 * MIB);
+      await keeper.until(
+        'the pool has room',
+        () => spawnSync('fallocate', ['-l', '260M', at(`part${index}`)]).status === 0,
+      );
       run('sync', '-f', mount());
     }
     await keeper.stop();
@@ -83,9 +85,11 @@ import {
     for (let index = 0; index < 10; index++) await rm(at(`part${index}`));
     run('btrfs', 'filesystem', 'sync', mount());
     await pool.poolFile?.shrink();
-    assert.ok(owned() < 1_600 * MIB && owned() >= size(), `${owned() / MIB} MiB`);
+    assert.ok(freeAt(mount()) < 1_400 * MIB && owned() < size() + MIB && owned() >= size(), `${owned() / MIB} MiB`);
     take(join(root, '0'), freeAt(root) - 100 * MIB);
-    await keeperOf(pool).until('the short disk has got room', () => freeAt(root) > 600 * MIB);
+    const next = keeperOf(pool);
+    await next.until('the short disk has got room', () => freeAt(root) > 600 * MIB);
+    await next.stop();
     reboot();
     await newPool().btrfs();
     assert.ok(ROWS.equals(await readFile(at('last'))));
@@ -99,6 +103,20 @@ import {
     await assert.rejects(pool.resize('data', 600 * MIB), { poolBytes: 400 * MIB });
     await newPool(700 * MIB).resize('data', 600 * MIB);
     assert.equal(size(), 700 * MIB);
+  });
+
+  it('can create files when it has grown to its limit and data has claimed all chunks', async () => {
+    await disk(3_000);
+    const pool = newPool(1_400 * MIB);
+    await pool.create('data', 1_400 * MIB);
+    const metadata = () => Number(/Metadata, single: total=(\d+)/.exec(run('btrfs', 'fi', 'df', '-b', mount()))?.[1]);
+    const keeper = keeperOf(pool);
+    await keeper.until('metadata has more room', () => metadata() > 100 * MIB);
+    await keeper.stop();
+    await pool.makeRoom(1_400 * MIB);
+    take(join(mount(), 'other'), freeAt(mount()) - MIB);
+    // Each of these takes 4 KiB of metadata, and together they are more than a new pool has room for.
+    for (let count = 0; count < 9_000; count++) symlinkSync('x'.repeat(3_900), at(`link${count}`));
   });
 
   it('grows for a copy that arrives', async () => {
@@ -161,9 +179,10 @@ import {
       assert.ok(ROWS.equals(await readFile(at('rows'))));
     });
 
-    it('is left as it is on a full disk, and converted once there is room', async () => {
+    it('is left as it is on a nearly full disk, and converted once there is room', async () => {
       await sparsePool(900);
-      fillDisk();
+      // With no room at all, a commit in the background could turn the sparse pool read-only.
+      take(join(root, 'ballast'), freeAt(root) - 16 * MIB);
       const pool = newPool();
       await pool.btrfs();
       const { said, until } = keeperOf(pool);

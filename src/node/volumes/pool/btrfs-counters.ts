@@ -39,6 +39,10 @@ export class BtrfsCounters {
     return RESERVED_BYTES + this.sum('data/disk_total', 'metadata/disk_total', 'system/disk_total');
   }
 
+  metadataBytes(): number {
+    return this.sum('metadata/disk_total');
+  }
+
   private sum(...names: readonly string[]): number {
     return names.reduce((sum, name) => sum + Number(readFileSync(`${this.directory}/allocation/${name}`, 'utf8')), 0);
   }

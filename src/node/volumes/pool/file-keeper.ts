@@ -135,11 +135,12 @@ export class FileKeeper implements Service {
     );
     await attempt(
       async () => {
+        await file.reserveMetadata(signal);
         const sinceMs = clock.monotonicMs() - this.shrunkAtMs;
         if (sinceMs < (isDiskShort(await file.state()) ? SHRINK_SOON_MS : SHRINK_MS)) return;
         await file.shrink(signal).finally(() => (this.shrunkAtMs = clock.monotonicMs()));
       },
-      (error) => log.warn('failed to shrink the volume pool', { error }),
+      (error) => log.warn('failed to rearrange the volume pool', { error }),
     );
   }
 

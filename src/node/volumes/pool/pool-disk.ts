@@ -2,11 +2,11 @@
  * What the btrfs of a machine's volumes is on, where the data directory has none: a file, or a disk that is there for
  * volumes alone.
  */
-import { readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
+import { open, readFile, rm, stat, truncate, writeFile } from 'node:fs/promises';
 import { runOrThrow, type Command } from '../../../platform/host/command.js';
 import { renameForGood } from '../../../base/directories.js';
 import { errorText, type Logger } from '../../../base/log.js';
-import { exists, ifMissing } from '../../../base/expected-errors.js';
+import { exists, fallBackOn, ifMissing } from '../../../base/expected-errors.js';
 import { deviceSource, mountArguments, parseMountOptions } from '../mount-arguments.js';
 import { FileBlocks, spaceAt } from './file-blocks.js';
 import { MARGIN_BYTES, MIN_POOL_BYTES } from './size-plan.js';
@@ -52,7 +52,19 @@ async function attach(command: Command, file: string): Promise<string> {
 /** Lends a loop device for the file. It stays for as long as `use` has mounted it, and is released afterwards. */
 export async function withLoop(command: Command, file: string, use: (device: string) => Promise<void>): Promise<void> {
   // One file on two loop devices would be two disks with one identity.
-  const device = (await loopsOf(command, file))[0] ?? (await attach(command, file));
+  const [present] = await loopsOf(command, file);
+  // A device that was unmounted a moment ago is released when it is last closed, so it is held open and checked again.
+  const held =
+    present === undefined ? undefined : await open(present).catch(fallBackOn(['ENXIO', 'ENOENT'], undefined));
+  try {
+    const isKept = present !== undefined && held !== undefined && (await loopsOf(command, file)).includes(present);
+    await lend(command, isKept ? present : await attach(command, file), use);
+  } finally {
+    await held?.close();
+  }
+}
+
+async function lend(command: Command, device: string, use: (device: string) => Promise<void>): Promise<void> {
   try {
     await use(device);
     // What btrfs keeps in memory need not be there a second time. Not every disk below can do that.

@@ -16,6 +16,7 @@ import { FileBlocks, spaceAt } from './file-blocks.js';
 import {
   capacityOf,
   grownSize,
+  lacksMetadata,
   largestChunkOf,
   largestSize,
   MARGIN_BYTES,
@@ -57,6 +58,8 @@ export class PoolFile {
   /** The file owns every block of the btrfs. */
   private isOwned = false;
   private isConverting = false;
+  /** The size at which {@link reserveMetadata} last acted. */
+  private reservedAtBytes = 0;
 
   private constructor(
     private readonly deps: PoolFileDeps,
@@ -123,6 +126,16 @@ export class PoolFile {
     });
   }
 
+  /** Gives a pool that has grown the room for metadata that one created at this size would have. */
+  async reserveMetadata(signal?: AbortSignal): Promise<void> {
+    const state = await this.measure();
+    if (!this.isOwned || state.sizeBytes === this.reservedAtBytes) return;
+    if (!lacksMetadata(state, this.deps.counters.metadataBytes())) return;
+    this.reservedAtBytes = state.sizeBytes;
+    // The filter leaves out the system chunk.
+    await this.turns.take('', () => this.btrfs(['balance', 'start', '--force', '-m', '-susage=0'], signal));
+  }
+
   /** Gives the unused room of a sparse file back to the disk. @param isUrgent also when that is little. */
   async trimIfSparse(isUrgent: boolean): Promise<void> {
     if (this.isOwned) return;
@@ -135,16 +148,16 @@ export class PoolFile {
   /** Gives unused room back to the disk. This moves data, and can take long. */
   async shrink(signal?: AbortSignal): Promise<void> {
     // The pool cannot grow while it shrinks, so growth gets a turn after each step.
-    const step = async () => {
+    const step = async (hasBegun: boolean) => {
       const state = await this.state();
-      const size = shrunkSize(state);
+      const size = shrunkSize(state, hasBegun);
       if (size === undefined || this.deps.counters.devices().length > 1) return false;
       const withoutChunks = state.chunkBytes + size - state.usedBytes;
       return this.compactTo(Math.max(size, Math.min(withoutChunks, state.sizeBytes - largestChunkOf(state))), signal);
     };
     for (let last = Infinity; this.isOwned;) {
       const { sizeBytes } = await this.measure();
-      if (sizeBytes >= last || !(await this.turns.take('', step))) return;
+      if (sizeBytes >= last || !(await this.turns.take('', () => step(last < Infinity)))) return;
       last = sizeBytes;
     }
   }

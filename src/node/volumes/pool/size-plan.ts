@@ -89,11 +89,11 @@ export function grownSize(now: FileState, { burstBytes = 0, comingBytes = 0 }: D
 }
 
 /** The size to shrink to, or undefined if that would give back little, or what the next growth would take again. */
-export function shrunkSize(state: FileState): number | undefined {
+export function shrunkSize(state: FileState, hasBegun = false): number | undefined {
   const ahead = aheadOf(state);
   const size = comfortableOf(state, ahead);
   const worthwhile = isDiskShort(state) ? unchunkedOf(ahead) + MARGIN_BYTES : Math.max(ahead, MIN_POOL_BYTES);
-  return state.sizeBytes - size > worthwhile ? size : undefined;
+  return state.sizeBytes - size > (hasBegun ? MARGIN_BYTES : worthwhile) ? size : undefined;
 }
 
 /** The size at which a sparse pool can own all its blocks. If the disk has the room, no chunk needs to be dissolved. */
@@ -111,3 +111,12 @@ export const largestChunkOf = ({ lengthBytes }: FileState): number =>
 /** Whether the writers could soon use up the free room, which is the case only on a disk that is nearly full. */
 export const isExposed = (state: FileState): boolean =>
   state.sizeBytes < largestSize(state) && state.sizeBytes - state.usedBytes < Math.min(state.claimedBytes, 0.75 * GIB);
+
+/**
+ * A pool that began small has a small chunk of metadata. Once it cannot grow and data has claimed all other chunks, no
+ * file could be created although there is room. So the chunk is replaced while there is room for one of the usual size.
+ */
+export function lacksMetadata({ sizeBytes, chunkBytes }: FileState, metadataBytes: number): boolean {
+  const usual = Math.min(METADATA_CHUNK_BYTES, sizeBytes / 10);
+  return metadataBytes < usual / 2 && sizeBytes - chunkBytes >= usual;
+}
