@@ -80,7 +80,8 @@ export class PodLogs implements Service {
       clock.interval(SWEEP_MS, () => void this.sweep().catch((error: unknown) => this.complain(error))),
     ];
     const { containers } = await runtime.list();
-    for (const container of containers) await this.follow(container);
+    // The kubelet runs already, and may remove a container meanwhile. That must not end the agent's start.
+    for (const container of containers) await this.follow(container).catch((error: unknown) => this.complain(error));
   }
 
   async stop(): Promise<void> {

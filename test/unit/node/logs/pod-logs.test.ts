@@ -53,7 +53,10 @@ describe('logs for collectors', () => {
       tell = listener;
       return () => undefined;
     },
-    logFile: (id: string) => Promise.resolve(join(root, 'engine', id)),
+    logFile: (id: string) =>
+      id.startsWith('removed')
+        ? Promise.reject(new Error(`No such container: ${id}`))
+        : Promise.resolve(join(root, 'engine', id)),
   } as unknown as Runtime;
 
   const start = async (change: Partial<PodLogsOptions> = {}) => {
@@ -111,6 +114,14 @@ describe('logs for collectors', () => {
       pollMs: 20,
       failOnError: true,
     });
+
+  it('start although a container is removed meanwhile', async () => {
+    await (await start()).stop();
+    await run('removed');
+    await say((await run('web')).id, 'one\n');
+    await start();
+    await eventually('the other log is copied', 5_000, async () => (await kept('web')).endsWith('one\n'));
+  });
 
   it('keeps them in CRI format, with a link by the name that collectors read', async () => {
     await start();
