@@ -95,6 +95,7 @@ async function disksOf(proc: string, directories: readonly string[]): Promise<Se
   const mounts = mountsIn(join(proc, 'self/mountinfo'));
   const isIn = (path: string, folder: string) => `${path}/`.startsWith(join(folder, '/'));
   const resolved = (path: string) => realpath(path).catch(() => '');
+  const sys = join(proc, '../sys');
   const names = new Set<string>();
   for (const directory of await Promise.all(directories.map(resolved))) {
     if (directory === '') continue;
@@ -105,12 +106,19 @@ async function disksOf(proc: string, directories: readonly string[]): Promise<Se
       if (!source.startsWith('/dev/')) continue;
       // btrfs shows a device number of its own.
       const path =
-        (await resolved(`/sys/dev/block/${device}`)) ||
-        (await resolved(join('/sys/class/block', (await resolved(source)).slice('/dev/'.length))));
+        (await resolved(join(sys, 'dev/block', device))) ||
+        (await resolved(join(sys, 'class/block', (await resolved(source)).slice('/dev/'.length))));
       for (const name of path.split('/').slice(-2)) names.add(name);
     }
   }
   return names;
+}
+
+/** What a container has written to the page cache, and the disk has not taken yet. */
+function pendingBytes(cgroups: Cgroups, container: Container): number {
+  const folder = cgroups.of(container, 'memory');
+  const stat = folder === undefined ? '' : kernelText(join(folder, 'memory.stat'));
+  return sum(['total_dirty', 'total_writeback', 'file_dirty', 'file_writeback'].map((name) => fieldOf(stat, name)));
 }
 
 /** cgroup v1 does not count buffered writes, and the counters of processes lose those that have exited. */
@@ -122,6 +130,8 @@ async function trafficOf(cgroups: Cgroups, container: Container): Promise<number
     const text = await readFile(join(cgroups.proc, String(pid), 'io'), 'latin1').catch(() => '');
     total += sum([fieldOf(text, 'read_bytes:'), fieldOf(text, 'write_bytes:')]);
   }
+  // A process counts a write when the cache takes it, which can be a minute before a slow disk does.
+  total -= pendingBytes(cgroups, container);
   const disks = (await readCgroup(container.pid, { proc: cgroups.proc }))?.disks ?? [];
   return Math.max(total, ...disks.map(({ readBytes, writtenBytes }) => readBytes + writtenBytes));
 }

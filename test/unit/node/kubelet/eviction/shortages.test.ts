@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, linkSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, linkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Pod } from '../../../../../src/api/types/core-v1.js';
@@ -8,7 +8,7 @@ import { Cgroups } from '../../../../../src/node/kubelet/eviction/cgroups.js';
 import { readMachine } from '../../../../../src/node/kubelet/eviction/machine-readings.js';
 import { oomGauge } from '../../../../../src/node/kubelet/eviction/oom-gauge.js';
 import type { MeteredPod } from '../../../../../src/node/kubelet/eviction/pod-meter.js';
-import { cpuGauge, logGauge } from '../../../../../src/node/kubelet/eviction/rate-gauges.js';
+import { bandwidthGauge, cpuGauge, logGauge } from '../../../../../src/node/kubelet/eviction/rate-gauges.js';
 import { ShortageReport } from '../../../../../src/node/kubelet/eviction/shortage-report.js';
 import { ShortageWatch, type Gauge } from '../../../../../src/node/kubelet/eviction/shortage-watch.js';
 import { conntrackGauge, openFilesGauge, processGauge } from '../../../../../src/node/kubelet/eviction/table-gauges.js';
@@ -144,6 +144,23 @@ for (const version of [1, 2]) {
       const found = await busy('hog', 1.8);
       assert.equal(found[2], undefined);
       assert.match(found[3] ?? '', /^Pod shop.hog used most of the CPU time, 1.8 cores/);
+    });
+
+    it('names a pod whose writes the disk is still taking from the cache', async () => {
+      const check = watching(bandwidthGauge(cgroups, () => Promise.resolve([root])));
+      put('sys/block/sda/dev', '8:0');
+      mkdirSync(join(root, 'sys/dev/block'), { recursive: true });
+      symlinkSync('../../block/sda', join(root, 'sys/dev/block/8:0'));
+      appendFileSync(join(root, 'proc/self/mountinfo'), '20 1 8:0 / / rw - ext4 /dev/sda rw\n');
+      put('proc/2/io', `read_bytes: 0\nwrite_bytes: ${500 * MI}`);
+      let cause;
+      for (let n = 1; n <= 4; n++) {
+        // In each round, the disk is always busy and takes 100 MiB in 100 slow requests.
+        put('proc/diskstats', `8 0 sda 0 0 0 0 ${100 * n} 0 ${(100 * n * MI) / 512} 0 1 ${10_000 * n} ${50_000 * n}`);
+        put(`${groupOf('hog')}/memory.stat`, `${either('total', 'file')}_dirty ${(500 - 100 * n) * MI}`);
+        cause = await check();
+      }
+      assert.match(cause ?? '', /shop\/hog read and wrote 10 MiB a second/);
     });
 
     it('names a pod for open files, and ends the report after the shortage', async () => {
