@@ -26,7 +26,6 @@ printf '[Manager]\\nDefaultTasksMax=infinity\\n' >/etc/systemd/system.conf.d/cro
 echo nf_conntrack >/etc/modules-load.d/crowd.conf
 printf '[Service]\\nExecStart=perl -MIO::Socket::INET -e "%s"\\n[Install]\\nWantedBy=multi-user.target\\n' \\
   '$$s = IO::Socket::INET->new(LocalPort => ${SINK_PORT}, Listen => 4096); $$s->accept while 1' >/etc/systemd/system/sink.service
-mkfs.ext4 -q -m 0 -N 20000 /dev/vdb
 mkdir -m 700 /var/lib/skein
 echo '/dev/vdb /var/lib/skein ext4 defaults 0 0' >>/etc/fstab
 mount /var/lib/skein && chmod 700 /var/lib/skein && rmdir /var/lib/skein/lost+found
@@ -57,7 +56,7 @@ export class VmMachine implements Machine {
     await localShell.must(
       `ip address flush tap0 && ip link set tap0 master ${bridge} && ip address add 10.214.0.1/24 dev ${bridge}`,
     );
-    await guest.must(`[ -e /etc/sysctl.d/99-crowd.conf ] || { ${prepare(address)}\n}`);
+    await guest.must(prepare(address));
     log('the guest gets its images');
     await importImage('busybox', 'cat');
     // Half of the image is PostgreSQL's just-in-time compiler, and the guest takes minutes for that.

@@ -114,6 +114,8 @@ export class Workloads {
     }
     await this.ready('local-0', node);
     for (const set of this.replicated) await this.copied(set, this.machine.standby.name);
+    // This dismisses the problems of earlier cases, which would fill the list of `skein status`.
+    await this.until('the Events are deleted', () => this.api.call('DELETE', `${CORE}/events`));
     await this.until('the database commits', () => this.engine.commit(this.place, ++this.lastRow));
   }
 
