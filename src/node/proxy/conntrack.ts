@@ -7,7 +7,7 @@ import { runOrThrow, type Command } from '../../platform/host/command.js';
 import type { IpAddress } from '../../base/ip-address.js';
 import { errorText, type Logger } from '../../base/log.js';
 import { Ledger, type Budget } from '../../api/skein/namespace-budget.js';
-import { serviceKeyOfPort, type HostPortState, type ServicePortState } from './model.js';
+import { serviceKeyOfPort, type EndpointState, type HostPortState, type ServicePortState } from './model.js';
 
 /** What flows may lead to. */
 export interface FlowTargets {
@@ -65,30 +65,50 @@ function staleHostPorts(before: readonly HostPortState[], after: readonly HostPo
   return calls;
 }
 
+/** The endpoints behind a port's cluster IP. */
+const insideOf = (port: ServicePortState | undefined) =>
+  port?.internalLocal ? [...port.local, ...(port.fallbacks ?? [])] : (port?.cluster ?? []);
+
+/** The endpoints behind its other addresses. Under the policy Local, pods still reach all of them there. */
+const outsideOf = (port: ServicePortState | undefined) =>
+  port?.externalLocal ? [...port.cluster, ...port.local] : (port?.cluster ?? []);
+
+const outsideSelectorsOf = ({ externalIps, loadBalancerIps, nodePort }: ServicePortState): Argument[][] => [
+  ...[...externalIps, ...loadBalancerIps].map((address): Argument[] => ['--orig-dst', address]),
+  ...(nodePort > 0 ? [['--orig-port-dst', nodePort] satisfies Argument[]] : []),
+];
+
+/** The addresses of the endpoints that are no longer in use. */
+function departed(before: readonly EndpointState[], after: readonly EndpointState[]): Set<IpAddress> {
+  const usable = new Set(after.map(({ ip, port }) => `${ip}:${port}`));
+  return new Set(before.filter(({ ip, port }) => !usable.has(`${ip}:${port}`)).map(({ ip }) => ip));
+}
+
 function staleServices(
   before: ReadonlyMap<string, ServicePortState>,
   after: ReadonlyMap<string, ServicePortState>,
 ): string[][] {
   const calls: string[][] = [];
   const add = collector(calls);
-  const addresses = (port: ServicePortState) => [port.clusterIp, ...port.externalIps, ...port.loadBalancerIps];
   for (const [key, old] of before) {
     const now = after.get(key);
     if (old.protocol !== 'UDP' || old === now) continue;
-    const usable = new Set(now?.cluster.map(({ ip, port }) => `${ip}:${port}`));
-    for (const { ip, port } of old.cluster) {
-      if (usable.has(`${ip}:${port}`)) continue;
-      const owner = serviceKeyOfPort(old);
-      if (!addresses(old).every((address) => add(owner, '--orig-dst', address, '--reply-src', ip))) break;
-      if (old.nodePort > 0) add(owner, '--orig-port-dst', old.nodePort, '--reply-src', ip);
+    const [inside, outside] = [departed(insideOf(old), insideOf(now)), departed(outsideOf(old), outsideOf(now))];
+    for (const ip of new Set([...inside, ...outside])) {
+      const selectors = outside.has(ip) ? outsideSelectorsOf(old) : [];
+      if (inside.has(ip)) selectors.unshift(['--orig-dst', old.clusterIp]);
+      if (!selectors.every((selector) => add(serviceKeyOfPort(old), ...selector, '--reply-src', ip))) break;
     }
   }
   for (const [key, now] of after) {
     const old = before.get(key);
-    if (now.protocol !== 'UDP' || old === now || now.cluster.length === 0 || (old && old.cluster.length > 0)) continue;
+    if (now.protocol !== 'UDP' || old === now) continue;
     // Flows from before there was an endpoint are not translated.
-    for (const address of addresses(now)) add(serviceKeyOfPort(now), '--orig-dst', address);
-    if (now.nodePort > 0) add(serviceKeyOfPort(now), '--orig-port-dst', now.nodePort);
+    const owner = serviceKeyOfPort(now);
+    if (insideOf(old).length === 0 && insideOf(now).length > 0) add(owner, '--orig-dst', now.clusterIp);
+    const isFirstHere = old?.externalLocal === true && old.local.length === 0 && now.local.length > 0;
+    if (isFirstHere || (outsideOf(old).length === 0 && outsideOf(now).length > 0))
+      for (const selector of outsideSelectorsOf(now)) add(owner, ...selector);
   }
   return calls;
 }

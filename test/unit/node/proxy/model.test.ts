@@ -330,6 +330,17 @@ describe('flows to forget', () => {
     assert.deepEqual(flows([], [udp(A)]), ['-D -p udp --orig-dst 10.96.0.10']);
   });
 
+  it('are those to local endpoints under the policy Local', () => {
+    const inside = (...local: (typeof A)[]) =>
+      servicePort({ ...udp(endpoint('10.244.1.2', 53)), internalLocal: true, local });
+    assert.deepEqual(flows([inside(A)], [inside(B)]), ['-D -p udp --orig-dst 10.96.0.10 --reply-src 10.244.0.2']);
+    assert.deepEqual(flows([inside()], [inside(A)]), ['-D -p udp --orig-dst 10.96.0.10']);
+    // A is terminating, so only this node still uses it.
+    const outside = (...local: (typeof A)[]) => servicePort({ ...udp(B), nodePort: 30053, externalLocal: true, local });
+    assert.deepEqual(flows([outside(A)], [outside()]), ['-D -p udp --orig-port-dst 30053 --reply-src 10.244.0.2']);
+    assert.deepEqual(flows([outside()], [outside(A)]), ['-D -p udp --orig-port-dst 30053']);
+  });
+
   it('are those of a UDP host port whose pod is another one, or the first', () => {
     const served = (podIp?: string) => {
       const port = { pod: 'a/dns', protocol: 'UDP' as const, hostIp: '' as const, hostPort: 53, containerPort: 5353 };
