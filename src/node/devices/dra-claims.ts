@@ -24,7 +24,7 @@ import { Turns } from './turns.js';
 interface Deps {
   readonly client: Pick<Client, 'get'>;
   readonly ledger: Ledger;
-  readonly drivers: Pick<DraDrivers, 'prepare' | 'unprepare'>;
+  readonly drivers: Pick<DraDrivers, 'has' | 'prepare' | 'unprepare'>;
   readonly bootId: string;
 }
 
@@ -104,7 +104,7 @@ export class DraClaims {
   }
 
   private async take(pod: Stored<Pod>, name: string, isGenerated: boolean): Promise<HeldClaim> {
-    const { client, ledger } = this.deps;
+    const { client, drivers, ledger } = this.deps;
     const { namespace, uid: podUid } = pod.metadata;
     const claim = await client.get(RESOURCECLAIMS, namespace, name);
     const foreign = isGenerated ? foreignClaimText(pod, claim) : undefined;
@@ -122,6 +122,9 @@ export class DraClaims {
     );
     const known = ledger.claims.find((one) => one.uid === uid);
     if (known && !sameJson(known.devices, devices)) throw new Error('its earlier allocation is still in use');
+    // Only its driver can release a recorded claim, so a driver that never comes would keep the pod from being deleted.
+    const absent = known ? undefined : devices.find(({ driver }) => !drivers.has(driver));
+    if (absent) throw new Error(`DRA driver ${absent.driver} is not registered`);
     const exclusive = new Set(devices.filter(({ isShared }) => !isShared).map(deviceIdOf));
     for (const other of ledger.claims) {
       const device = other.devices.find((one) => !one.isShared && exclusive.has(deviceIdOf(one)));

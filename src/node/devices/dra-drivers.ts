@@ -95,6 +95,10 @@ export class DraDrivers implements PluginHandler {
     await Promise.all(this.watches);
   }
 
+  has(driver: string): boolean {
+    return this.instanceOf(driver) !== undefined;
+  }
+
   async prepare(driver: string, claim: HeldClaim): Promise<PreparedDevice[]> {
     const { devices } = await this.ask<{ devices: Omit<PreparedDevice, 'driver'>[] }>(driver, 'prepare', claim);
     return devices.map((device) => ({ ...device, driver }));

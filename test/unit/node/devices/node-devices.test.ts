@@ -401,6 +401,13 @@ describe('the devices of a node', function () {
       assert.deepEqual(driver.calls, ['prepare shared', 'unprepare shared']);
     });
 
+    it('do not keep a pod whose driver never registered from being deleted', async () => {
+      seedClaim('shared', 'p');
+      await assert.rejects(devices.prepare(claiming('p')), /is not registered/);
+      await devices.release('p');
+      assert.deepEqual(devices.holders(), []);
+    });
+
     it('show the health that the driver reports', async () => {
       const driver = await startDriver();
       seedClaim('shared', 'p');
