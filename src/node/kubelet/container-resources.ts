@@ -61,7 +61,10 @@ function oomScore(pod: Pod, spec: Container, capacityBytes: number): number {
   // What the pod requests beyond its containers is shared among them.
   const all = resizableContainers(pod);
   const rest = bytes(pod.spec?.resources?.requests?.['memory']) - all.reduce((sum, one) => sum + requestOf(one), 0);
-  const asked = requestOf(spec) + Math.max(0, rest) / all.length;
-  const score = Math.floor(1000 - (1000 * asked) / Math.max(1, capacityBytes));
+  // A sidecar is not killed before the containers that it serves.
+  const isSidecar = spec.restartPolicy === 'Always' && pod.spec?.initContainers?.some(({ name }) => name === spec.name);
+  const least = isSidecar ? Math.min(...(pod.spec?.containers ?? [spec]).map(requestOf)) : 0;
+  const asked = Math.max(requestOf(spec), least) + Math.max(0, rest) / all.length;
+  const score = 1000 - Math.floor((1000 * asked) / Math.max(1, capacityBytes));
   return Math.min(999, Math.max(1000 + GUARANTEED_OOM_SCORE, score));
 }
