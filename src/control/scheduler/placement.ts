@@ -66,7 +66,7 @@ export class Placer {
     const kept = nominated === undefined ? undefined : state.node(nominated);
     if (kept && search.accepts(kept)) return { ok: true, node: kept };
     const fit = search.narrow ? search.among(search.narrow) : this.rotate(search, state.nodes);
-    if (fit.length === 0) return { ok: false, search };
+    if (fit.length === 0 || search.barred !== undefined) return { ok: false, search };
     return { ok: true, node: this.best(pod, fit) };
   }
 

@@ -19,7 +19,6 @@ export class Search {
   readonly narrow: ReadonlySet<string> | undefined;
   /** Names of the filters that refused some node. */
   readonly refusing = new Set<string>();
-  private readonly barred: string | undefined;
   /** Nodes that could become fit by removing other pods. */
   readonly resolvable: NodeInfo[] = [];
 
@@ -33,8 +32,12 @@ export class Search {
       if (!filter) continue;
       this.prepared.push({ name: each.name, filter });
       this.narrow ??= filter.only;
-      this.barred ??= filter.barred;
     }
+  }
+
+  /** Why the pod may go to no node, not even to one that passed the filters earlier. */
+  get barred(): string | undefined {
+    return this.prepared.find(({ filter }) => filter.barred !== undefined)?.filter.barred;
   }
 
   /** Whether the pod may go there; a refusal is noted. */

@@ -93,6 +93,20 @@ describe('dynamic resource allocation', function () {
     await cluster.stop();
   });
 
+  for (const [sound, faulty] of ['ab', 'ba']) {
+    it(`allocates nothing on ${sound} while a selector fails on ${faulty}`, async () => {
+      await publish(faulty ?? '', { name: 'plain' });
+      await publish(sound ?? '', { name: 'x', attributes: { fast: { bool: true } } });
+      const selectors = [{ cel: { expression: `device.attributes["${DRIVER}"].fast` } }];
+      const requests = [{ name: 'gpu', exactly: { deviceClassName: 'gpu', selectors } }];
+      await create(RESOURCECLAIMS, 'picky', { spec: { devices: { requests } } });
+      await createPod('p', { resourceClaimName: 'picky' });
+      await waits('p', 'available: claim default/picky, request gpu: CEL runtime error: no such key');
+      await cluster.client.delete(RESOURCESLICES, '', faulty ?? '');
+      assert.equal(await nodeOf('p'), sound);
+    });
+  }
+
   it('sends pods to their devices, no two to the same, and passes a device on when its pod has ended', async () => {
     await publish('b', { name: 'x' }, { name: 'y' });
     await Promise.all(['p', 'q'].map((name) => createPod(name, TEMPLATE)));

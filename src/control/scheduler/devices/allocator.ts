@@ -10,6 +10,7 @@ import {
   AllocationError,
   GAVE_UP,
   requestsOf,
+  SelectorError,
   spend,
   type AllocationContext,
   type Alternative,
@@ -24,7 +25,8 @@ export interface Pick extends Candidate {
 }
 
 export type Outcome =
-  { readonly ok: true; readonly picks: readonly Pick[] } | { readonly ok: false; readonly reason: string };
+  | { readonly ok: true; readonly picks: readonly Pick[] }
+  | { readonly ok: false; readonly reason: string; readonly barsAllNodes?: true };
 
 /** The step limit per node, so that one difficult node leaves steps for the others. */
 const MAX_NODE_STEPS = 100_000;
@@ -42,6 +44,7 @@ export function allocate(
     if (hasEnoughDevices(requests) && search.solve(0)) return { ok: true, picks: search.picks };
     return { ok: false, reason: 'cannot allocate all claims' };
   } catch (error) {
+    if (error instanceof SelectorError) return { ok: false, reason: error.message, barsAllNodes: true };
     if (error instanceof AllocationError) return { ok: false, reason: error.message };
     throw error;
   }

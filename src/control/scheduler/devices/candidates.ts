@@ -43,6 +43,9 @@ export class AllocationError extends Error {
   readonly code = 'ERR_ALLOCATION';
 }
 
+/** A selector is wrong. As in Kubernetes, the pod then goes to no node, even if another one has a matching device. */
+export class SelectorError extends AllocationError {}
+
 /** Steps that parsing one quantity counts as. */
 const QUANTITY_STEPS = 4;
 
@@ -76,7 +79,7 @@ function alternativeOf(
   context: AllocationContext,
 ): Alternative {
   const { matcher, usage, celBudget } = context;
-  const fail = (why: string) => new AllocationError(`claim ${keyOf(claim)}, request ${name}: ${why}`);
+  const fail = (why: string, Kind = AllocationError) => new Kind(`claim ${keyOf(claim)}, request ${name}: ${why}`);
   const deviceClass = context.classOf(request.deviceClassName);
   if (!deviceClass) throw fail(`device class ${request.deviceClassName} does not exist`);
   const selectors = [...(deviceClass.spec?.selectors ?? []), ...(request.selectors ?? [])];
@@ -85,7 +88,8 @@ function alternativeOf(
     selectors.every(({ cel }) => {
       spend(context, 1);
       const verdict = matcher.matches(cel?.expression ?? '', device, celBudget);
-      if (typeof verdict === 'string') throw fail(verdict);
+      // A spent budget is not the selector's fault, so the nodes that were found until then still count.
+      if (typeof verdict === 'string') throw fail(verdict, celBudget.spent ? AllocationError : SelectorError);
       return verdict;
     });
   const isFree = ({ id, spec }: PoolDevice) =>

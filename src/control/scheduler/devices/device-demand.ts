@@ -28,8 +28,8 @@ export class DeviceDemand {
   readonly open: ResourceClaim[] = [];
   /** Allocated claims that stand in the pod's way, here or there. */
   readonly obstacles = new Set<ResourceClaim>();
-  /** Why no node can help. */
-  readonly barred: string | undefined;
+  /** Why no node can help. The search of one node may find this out. */
+  barred: string | undefined;
   private readonly offers = new Map<NodeInfo, NodeOffer>();
   private readonly context: AllocationContext;
 
@@ -49,6 +49,7 @@ export class DeviceDemand {
   offerOf(node: NodeInfo): NodeOffer {
     let offer = this.offers.get(node);
     if (!offer) this.offers.set(node, (offer = this.search(node)));
+    if (!offer.ok && offer.barsAllNodes) this.barred ??= offer.reason;
     return offer;
   }
 

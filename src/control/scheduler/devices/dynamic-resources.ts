@@ -44,7 +44,12 @@ export class DynamicResources {
         const offer = demand.offerOf(node);
         return offer.ok ? OK : refuse(offer.reason, false);
       };
-      return demand.barred === undefined ? { check } : { check, barred: demand.barred };
+      return {
+        check,
+        get barred() {
+          return demand.barred;
+        },
+      };
     },
   };
 

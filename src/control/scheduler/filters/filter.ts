@@ -41,7 +41,7 @@ export interface PreparedFilter {
   readonly only?: ReadonlySet<string>;
   /**
    * Why the pod fits on no node, whatever the nodes are like (a failed PreFilter upstream). It is reported once, not
-   * per node.
+   * per node. Checking a node may set it.
    */
-  readonly barred?: string;
+  readonly barred?: string | undefined;
 }
