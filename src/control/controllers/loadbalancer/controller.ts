@@ -177,7 +177,8 @@ function assignmentWriter(deps: SharedDeps, retry: () => void) {
 
   async function putStatus(service: Stored<Service>, assignment: Assignment | undefined): Promise<void> {
     if (!assignment) return;
-    say(service, assignment.shadowing ? 'PortsShadowed' : 'AddressNotAssigned', assignment.problem ?? '');
+    if (assignment.waiting !== undefined) say(service, 'WaitingForAddress', assignment.waiting, 'Normal');
+    else say(service, assignment.shadowing ? 'PortsShadowed' : 'AddressNotAssigned', assignment.problem ?? '');
     const before = (service.status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip);
     const { conditions: old = [], ...rest } = service.status ?? {};
     const conditions = withPorts(service, assignment.ports, deps.clock.nowMs());
@@ -192,13 +193,18 @@ function assignmentWriter(deps: SharedDeps, retry: () => void) {
     }
   }
 
-  /** Records a warning Event, unless it repeats the last one. */
-  function say(object: Stored<Service> | Stored<ConfigMap>, reason: string, problem: string): void {
+  /** Records an Event, unless it repeats the last one. */
+  function say(
+    object: Stored<Service> | Stored<ConfigMap>,
+    reason: string,
+    problem: string,
+    type: 'Normal' | 'Warning' = 'Warning',
+  ): void {
     const key = object.metadata.uid;
     if (problem === '') lastWarnings.delete(key);
     if (problem === '' || lastWarnings.get(key) === problem) return;
     lastWarnings.set(key, problem);
-    events.event(object, 'Warning', reason, problem);
+    events.event(object, type, reason, problem);
   }
 
   return { putMap, putStatus, say, forget: ({ metadata }: Stored<Service>) => lastWarnings.delete(metadata.uid) };

@@ -52,6 +52,8 @@ export interface Assignment {
   /** Why there are none or too few, or whom they are in the way of. */
   readonly problem?: string;
   readonly shadowing?: boolean;
+  /** Why there are none for now, although nothing is wrong with the Service. */
+  readonly waiting?: string;
   /** The ports of the nodes that are this Service's, also while it has no address. */
   readonly ports?: readonly string[];
 }
@@ -176,6 +178,12 @@ function onNodesOf(service: Service, { nodes, endpoints }: Situation, taken: Tak
     return refused(`no ready node has an ${familiesOf(service).join(' or ')} address`);
   const ports = nodePortsOf(service);
   taken.addOnNodes(service, ports);
+  if (ips.length === 0) {
+    const why = isLocal
+      ? 'no ready node has a ready pod, which the external traffic policy Local needs'
+      : 'no node is ready';
+    return { ips, ports, waiting: why };
+  }
   return { ips, ports, ...(problem ? { problem, shadowing: true } : {}) };
 }
 

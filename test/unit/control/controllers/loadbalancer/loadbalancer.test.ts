@@ -348,6 +348,12 @@ describe('load balancer controller', () => {
         }),
       );
 
+    it('and says why it has no address before its first pod is ready', async () => {
+      await addProxy();
+      const said = h.client.all(EVENTS).map(({ type, reason, message }) => `${type} ${reason}: ${message}`);
+      assert.match(said.join('\n'), /^Normal WaitingForAddress: no ready node has a ready pod.*$/);
+    });
+
     it('while its pod restarts beside an Ingress', async () => {
       await addProxy();
       await startProxy();
