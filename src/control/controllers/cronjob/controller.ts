@@ -3,6 +3,9 @@
  *
  * Guarantee: a run has one Job however many controllers begin it, since the Job's name is that of the run's minute.
  * Runs that were missed are not made up for: only the newest is begun, if its starting deadline allows.
+ *
+ * `lastScheduleTime` never moves back, so a clock that is behind and is then corrected repeats no run. While that time
+ * is more than a day ahead, runs are counted from a time that is kept only in memory.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { rfc3339 } from '../../../base/clock.js';
@@ -19,7 +22,7 @@ import { MAJORITY_RETRY_MS } from '../majority.js';
 import { BY_CONTROLLER } from '../informer-set.js';
 import { endOf } from '../job/conditions.js';
 import { SeenWrites } from '../seen-writes.js';
-import { anchored, dueRun, jobName, jobOf, surplusJobs, type Due } from './plan.js';
+import { dueRun, isFarAhead, jobName, jobOf, surplusJobs, type Due } from './plan.js';
 import { scheduleOf, type Schedule } from './times.js';
 
 export interface CronJobOptions {
@@ -36,11 +39,18 @@ export function cronJobController(deps: SharedDeps, options: CronJobOptions = {}
   return new CronJobReconciler(deps, options).controller;
 }
 
+/** Replaces a recorded time that is far ahead: when that was noticed, or the last run since. */
+interface Interim {
+  sinceMs: number;
+}
+
 class CronJobReconciler {
   readonly controller: Controller;
   private readonly cronJobs: Informer<CronJob>;
   private readonly jobs: Informer<Job>;
   private readonly writes: SeenWrites<Stored<CronJob>>;
+  /** By uid. */
+  private readonly interims = new Map<string, Interim>();
 
   constructor(
     private readonly deps: SharedDeps,
@@ -57,7 +67,10 @@ class CronJobReconciler {
     });
     this.cronJobs.addHandler({
       onUpsert: (cronJob) => this.controller.queue.add(keyOf(cronJob)),
-      onDelete: (cronJob) => this.writes.forget(keyOf(cronJob)),
+      onDelete: (cronJob) => {
+        this.writes.forget(keyOf(cronJob));
+        this.interims.delete(cronJob.metadata.uid);
+      },
     });
     const wakeOwner = (job: Job) => {
       const owner = controllerOf(job);
@@ -72,7 +85,12 @@ class CronJobReconciler {
     if (!cronJob) return;
     // An old status would begin a run a second time, when its Job is gone already.
     if (!this.writes.allSeen(key)) return { requeueAfterMs: UNSEEN_MS };
-    const run = new Run(this.deps, cronJob, this.jobs.byIndex(BY_CONTROLLER, cronJob.metadata.uid));
+    const run = new Run(
+      this.deps,
+      cronJob,
+      this.jobs.byIndex(BY_CONTROLLER, cronJob.metadata.uid),
+      this.interimOf(cronJob),
+    );
     try {
       const isPruned = await run.removeOldJobs();
       await run.followJobs();
@@ -83,6 +101,15 @@ class CronJobReconciler {
       const written = await run.writeStatus();
       if (written) this.writes.wrote(key, written);
     }
+  }
+
+  private interimOf(cronJob: Stored<CronJob>): Interim | undefined {
+    const { uid } = cronJob.metadata;
+    const nowMs = this.deps.clock.nowMs();
+    const known = this.interims.get(uid);
+    if (!isFarAhead(cronJob, nowMs)) this.interims.delete(uid);
+    else if (!known || known.sinceMs > nowMs) this.interims.set(uid, { sinceMs: nowMs });
+    return this.interims.get(uid);
   }
 }
 
@@ -95,8 +122,9 @@ class Run {
     private readonly deps: SharedDeps,
     private readonly cronJob: Stored<CronJob>,
     jobs: readonly Stored<Job>[],
+    private readonly interim: Interim | undefined,
   ) {
-    this.status = structuredClone(anchored(cronJob, deps.clock.nowMs()).status as CronJobStatus | undefined) ?? {};
+    this.status = structuredClone(cronJob.status as CronJobStatus | undefined) ?? {};
     this.jobs = jobs;
   }
 
@@ -199,7 +227,8 @@ class Run {
       return undefined;
     }
     try {
-      return dueRun({ ...this.cronJob, status: this.status }, schedule, this.nowMs);
+      const status = this.interim ? { lastScheduleTime: rfc3339(this.interim.sinceMs) } : this.status;
+      return dueRun({ ...this.cronJob, status }, schedule, this.nowMs);
     } catch (error) {
       this.event('Warning', 'InvalidSchedule', `invalid schedule: ${text} : ${errorText(error)}`);
       return undefined;
@@ -221,7 +250,8 @@ class Run {
       // The Job is not ours, or is ours and already known: its creator has recorded it.
       if (!job || controllerOf(job)?.uid !== this.cronJob.metadata.uid || this.isActive(job.metadata.uid)) return;
     }
-    this.status.lastScheduleTime = rfc3339(scheduledMs);
+    if (this.interim) this.interim.sinceMs = scheduledMs;
+    else this.status.lastScheduleTime = rfc3339(scheduledMs);
     const { namespace, name, uid, resourceVersion } = job.metadata;
     const reference = { apiVersion: apiVersionOf(JOBS), kind: JOBS.kind, namespace, name, uid, resourceVersion };
     if (!endOf(job)) this.status.active = [...(this.status.active ?? []), reference];

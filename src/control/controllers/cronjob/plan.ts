@@ -1,5 +1,5 @@
 /** Which run of a CronJob is due, and which finished Jobs of it are too many. Pure. */
-import { isTakenBack, rfc3339 } from '../../../base/clock.js';
+import { rfc3339 } from '../../../base/clock.js';
 import type { DeepReadonly, Stored } from '../../../api/object.js';
 import { CRONJOBS, JOBS, apiVersionOf } from '../../../api/resource.js';
 import type { CronJob, Job } from '../../../api/types/batch-v1.js';
@@ -22,15 +22,12 @@ export interface Due {
   readonly nextInMs: number | undefined;
 }
 
-/**
- * The CronJob with a last run at this moment instead of one, or a creation, that is still to come: its clock has been
- * set back since, and the runs until then are not to be left out.
- */
-export function anchored(cronJob: DeepReadonly<CronJob>, nowMs: number): DeepReadonly<CronJob> {
-  const { metadata, status } = cronJob;
-  const since = status?.lastScheduleTime ?? metadata.creationTimestamp;
-  if (since === undefined || !isTakenBack(Date.parse(since), nowMs)) return cronJob;
-  return { ...cronJob, status: { ...status, lastScheduleTime: rfc3339(nowMs) } };
+/** A CronJob waits this long at most for the clock to reach its last run again. */
+const LONGEST_SETBACK_MS = 24 * 3_600_000;
+
+/** Whether the last run, or the creation, is so far ahead that waiting for it would stop the CronJob. */
+export function isFarAhead({ metadata, status }: DeepReadonly<CronJob>, nowMs: number): boolean {
+  return Date.parse(status?.lastScheduleTime ?? metadata.creationTimestamp ?? '') - nowMs > LONGEST_SETBACK_MS;
 }
 
 /** Throws for a schedule that makes no sense. */

@@ -164,15 +164,37 @@ describe('CronJob controller', () => {
     assert.deepEqual(jobs(), []);
   });
 
-  it('goes on at the next minute when the clock is set back by hours', async () => {
-    await create();
-    await h.clock.advance(3 * MINUTE_MS);
-    const before = jobs().length;
-    assert.ok(before > 0);
-    await h.clock.step(-2 * 60 * MINUTE_MS);
-    await h.clock.advance(2 * MINUTE_MS);
-    const now = h.clock.nowMs();
-    assert.ok(Math.abs(Date.parse((await cronJob()).status?.lastScheduleTime ?? '') - now) < 2 * MINUTE_MS);
+  for (const minutes of [60, 400 * 24 * 60]) {
+    it(`repeats no run when the clock is ${minutes} minutes behind for a while`, async () => {
+      await h.clock.step(Date.parse('2026-01-02T02:59:00Z') - h.clock.nowMs());
+      await create({ schedule: '0 3 * * *', successfulJobsHistoryLimit: 0 });
+      await h.clock.advance(10 * MINUTE_MS);
+      await end(jobs()[0] as Job);
+      for (const direction of [-1, 1]) {
+        await h.clock.step(direction * (minutes + 20) * MINUTE_MS);
+        await h.client.update(CRONJOBS, {
+          ...(await cronJob()),
+          metadata: { ...(await cronJob()).metadata, labels: { step: `${direction}` } },
+        });
+        await h.clock.advance(8 * MINUTE_MS);
+        assert.deepEqual([jobs(), (await cronJob()).status?.lastScheduleTime], [[], '2026-01-02T03:00:00Z']);
+      }
+    });
+  }
+
+  it('goes on, once for each run, when its last run is more than a day ahead', async () => {
+    await create({ successfulJobsHistoryLimit: 0 });
+    await h.clock.advance(MINUTE_MS + 1_000);
+    const recorded = (await cronJob()).status?.lastScheduleTime;
+    await h.clock.step(-48 * 60 * MINUTE_MS);
+    await end(jobs()[0] as Job);
+    for (let run = 0; run < 2; run++) {
+      await h.clock.advance(MINUTE_MS);
+      assert.equal(jobs().length, 1);
+      await end(jobs()[0] as Job);
+      assert.deepEqual(jobs(), []);
+    }
+    assert.equal((await cronJob()).status?.lastScheduleTime, recorded);
   });
 
   it('begins what became due when the clock is set on', async () => {
