@@ -85,7 +85,10 @@ export async function changeKubeconfig(file: string, change: (content: Content) 
       throw new Error('it is not a kubeconfig');
     }
     await makeDirectories(dirname(place), 0o700);
-    await writeFile(`${place}.skein`, stringify(change({ ...content }), { lineWidth: 0 }), { mode: 0o600 });
+    await writeFile(`${place}.skein`, stringify(change({ ...content }), { lineWidth: 0 }), {
+      mode: 0o600,
+      flush: true,
+    });
     await chmod(`${place}.skein`, 0o600);
     await rename(`${place}.skein`, place);
   } catch (cause) {

@@ -31,7 +31,7 @@ export async function applyAction(command: Command, action: Action): Promise<voi
     case 'write': {
       const part = `${action.path}.${randomBytes(4).toString('hex')}`;
       await mkdir(dirname(action.path), { recursive: true });
-      await writeFile(part, action.text, { mode: action.mode });
+      await writeFile(part, action.text, { mode: action.mode, flush: true });
       await rename(part, action.path);
       return;
     }

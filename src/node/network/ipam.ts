@@ -33,6 +33,11 @@ export class AddressPool {
       const ip = parseIp(name);
       if (ip === undefined) continue;
       const owner = (await readFile(join(this.directory, name), 'utf8')).trim();
+      // Only a power cut leaves a claim empty, and no sandbox survives that.
+      if (owner === '') {
+        await rm(join(this.directory, name), { force: true });
+        continue;
+      }
       this.owners.set(ip, owner);
       this.bySandbox.set(owner, ip);
     }

@@ -9,7 +9,8 @@ import { errorText, type Logger } from '../../base/log.js';
 import type { Runtime } from './runtime.js';
 import { endPods } from './leftover-pods.js';
 
-type Name = 'docker' | 'containerd' | 'cri' | 'process' | 'fake';
+const NAMES = ['docker', 'containerd', 'cri', 'process', 'fake'] as const;
+type Name = (typeof NAMES)[number];
 
 const FILE = 'name';
 
@@ -35,7 +36,7 @@ export function leaveFormerRuntime(
       }
       if (former === present) return;
       await mkdir(directory, { recursive: true });
-      await writeFile(join(directory, FILE), present);
+      await writeFile(join(directory, FILE), present, { flush: true });
     },
     stop: () => Promise.resolve(),
   };
@@ -44,7 +45,8 @@ export function leaveFormerRuntime(
 /** Before the name was recorded, the runtime was Docker or one meant for testing. */
 async function formerIn(directory: string): Promise<Name | undefined> {
   const name = await readFile(join(directory, FILE), 'utf8').catch(() => undefined);
-  if (name !== undefined) return name as Name;
+  // A power cut can leave the file empty.
+  if (name !== undefined) return NAMES.find((one) => one === name);
   const has = (entry: string) =>
     stat(join(directory, entry)).then(
       () => true,

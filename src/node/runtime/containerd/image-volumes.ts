@@ -47,7 +47,8 @@ export async function volumesIn(folder: string): Promise<OwnVolume[]> {
     if (error.code === 'ENOENT') return '[]';
     throw error;
   });
-  return (JSON.parse(list) as string[]).map((containerPath, at) => ({
+  // A power cut can leave the list empty.
+  return (JSON.parse(list || '[]') as string[]).map((containerPath, at) => ({
     containerPath,
     hostPath: directoryOf(folder, at),
   }));

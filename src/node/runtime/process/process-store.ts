@@ -82,12 +82,12 @@ export class ProcessStore {
   }
 }
 
-/** Undefined for a missing file; written atomically, so never half a file. */
+/** Undefined for a file that is missing, or that a power cut left incomplete. */
 async function readJson<T>(path: string): Promise<T | undefined> {
   try {
     return JSON.parse(await readFile(path, 'utf8')) as T;
   } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
+    if (error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
   }
 }

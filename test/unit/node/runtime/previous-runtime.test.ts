@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '../../../../src/base/log.js';
@@ -32,6 +32,12 @@ describe('a machine that is told to use another runtime', () => {
     assert.deepEqual(await startWith('containerd'), ['docker:s']);
     assert.deepEqual(await startWith('containerd'), []);
     assert.equal(await readFile(join(directory, 'name'), 'utf8'), 'containerd');
+  });
+
+  it('replaces a record that a power cut left empty', async () => {
+    await writeFile(join(directory, 'name'), '');
+    assert.deepEqual(await startWith('docker'), []);
+    assert.equal(await readFile(join(directory, 'name'), 'utf8'), 'docker');
   });
 
   it('knows Docker by what earlier releases left, and asks again when it was away', async () => {
