@@ -38,8 +38,8 @@ export class Forwarder {
   ) {}
 
   /**
-   * Queries the resolvers in turn and returns the first reply; undefined when none replies. When too many queries are
-   * in flight, the caller with the most loses its newest.
+   * Queries the resolvers in turn and returns the first reply that is not SERVFAIL or REFUSED, or else the last reply;
+   * undefined when none replies. When too many queries are in flight, the caller with the most loses its newest.
    */
   async ask(
     servers: readonly Address[],
@@ -58,11 +58,13 @@ export class Forwarder {
     };
     this.inFlight.charge(flight);
     try {
+      let failure: Buffer | undefined;
       for (const address of servers) {
         const reply = flight.isEvicted ? undefined : await this.askOne(query, transport, address, flight);
-        if (reply) return reply;
+        if (reply && !isFailure(reply)) return reply;
+        failure = reply ?? failure;
       }
-      return undefined;
+      return failure;
     } finally {
       this.inFlight.release(flight);
     }
@@ -101,6 +103,9 @@ export class Forwarder {
     return out;
   }
 }
+
+const [SERVFAIL, REFUSED] = [2, 5];
+const isFailure = (reply: Buffer) => [SERVFAIL, REFUSED].includes(reply.readUInt8(3) & 0x0f);
 
 /** Whether this is a response to that very question. */
 function answers(reply: Buffer, query: Buffer): boolean {

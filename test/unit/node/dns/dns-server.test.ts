@@ -305,6 +305,26 @@ describe('the DNS server', () => {
     assert.deepEqual([reply.rcode, upstreamSeen], ['NOERROR', ['example.org']]);
   });
 
+  for (const [code, rcode, isFinal] of [
+    [2, 'SERVFAIL', false],
+    [5, 'REFUSED', false],
+    [3, 'NXDOMAIN', true],
+  ] as const) {
+    it(`asks ${isFinal ? 'no further' : 'the next'} resolver after ${rcode}`, async () => {
+      const first = clientSocket();
+      first.on('message', (message, from) => {
+        message.writeUInt16BE(0x8180 + code, 2);
+        first.send(message, from.port, from.address);
+      });
+      first.bind(0, '127.0.0.1');
+      await once(first, 'listening');
+      deadPorts = [first.address().port];
+      assert.equal((await ask('example.org', 'A')).rcode, isFinal ? rcode : 'NOERROR');
+      upstreamSilent = true;
+      assert.equal((await ask('example.com', 'A')).rcode, rcode);
+    });
+  }
+
   it('cuts a long answer short over UDP and gives all of it over TCP', async () => {
     const endpoints = Array.from({ length: 60 }, (_, i) => ({ addresses: [`10.244.2.${i + 1}`] }));
     client.seed(SERVICES, service('many', { clusterIP: 'None' }));
