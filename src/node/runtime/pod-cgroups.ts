@@ -22,8 +22,17 @@ const nameOf = (uid: string): string => `pod${uid.replace(/[^A-Za-z0-9]/g, '_')}
 export const podCgroupOf = (uid: string, bySystemd: boolean): string =>
   bySystemd ? `kubepods-${nameOf(uid)}.slice` : `kubepods/${nameOf(uid)}`;
 
-/** The kubelet's conversion of cgroup v1's shares. */
-const weightOf = (shares: number): number => 1 + Math.floor(((shares - 2) * 9999) / 262_142);
+/** How older OCI runtimes convert cgroup v1's shares to a weight. */
+const linearWeight = (shares: number): number => 1 + Math.floor(((shares - 2) * 9999) / 262_142);
+
+/** How newer ones do: a curve on which the least, the default and the greatest values of both ranges meet. */
+function curvedWeight(shares: number): number {
+  const log = Math.log2(shares);
+  return Math.ceil(10 ** (((log - 1) * (log + 126)) / 612));
+}
+
+/** The first version of each OCI runtime that uses the curve. */
+const CURVE_SINCE = { runc: '1.3.2', crun: '1.23' };
 
 export class PodCgroups {
   constructor(
@@ -38,11 +47,11 @@ export class PodCgroups {
     await mkdir(this.directory, { recursive: true });
     await writeFile(join(this.directory, sandbox.id), JSON.stringify(location));
     const { slice, directories } = location;
-    const isV2 = directories['cpu'] === undefined;
+    const weight = directories['cpu'] === undefined ? await this.weightOf(limits.cpuShares) : undefined;
     if (slice !== undefined) {
       // systemd would overwrite the files at its next reload.
-      await runOrThrow(this.command, 'systemctl', ['set-property', '--runtime', slice, ...properties(limits, isV2)]);
-    } else if (isV2) await writeV2(directories[''] ?? '', limits);
+      await runOrThrow(this.command, 'systemctl', ['set-property', '--runtime', slice, ...properties(limits, weight)]);
+    } else if (weight !== undefined) await writeV2(directories[''] ?? '', limits, weight);
     else await writeV1(directories, limits);
   }
 
@@ -59,6 +68,18 @@ export class PodCgroups {
     }
     for (const directory of Object.values(directories)) await rmdir(directory).catch(() => undefined);
     await rm(path, { force: true });
+  }
+
+  /** The pod competes with containers, so its shares are converted as the machine's OCI runtime converts theirs. */
+  private async weightOf(shares: number): Promise<number> {
+    for (const [program, since] of Object.entries(CURVE_SINCE)) {
+      // error-exempt: the program is not installed.
+      const result = await this.command.run(program, ['--version']).catch(() => undefined);
+      const version = /version (\d[\d.]*)/.exec(result?.stdout ?? '')?.[1];
+      if (version === undefined) continue;
+      return version.localeCompare(since, 'en', { numeric: true }) >= 0 ? curvedWeight(shares) : linearWeight(shares);
+    }
+    return linearWeight(shares);
   }
 
   private async locate(uid: string, pid: number): Promise<Location> {
@@ -85,9 +106,13 @@ export class PodCgroups {
   }
 }
 
-function properties({ cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes }: CgroupLimits, isV2: boolean): string[] {
+function properties(
+  { cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes }: CgroupLimits,
+  weight: number | undefined,
+): string[] {
+  const isV2 = weight !== undefined;
   return [
-    isV2 ? `CPUWeight=${weightOf(cpuShares)}` : `CPUShares=${cpuShares}`,
+    isV2 ? `CPUWeight=${weight}` : `CPUShares=${cpuShares}`,
     // The quota is in whole percents, as runc sets a container's: on cgroup v1 no child may have more than its parent.
     `CPUQuota=${cpuQuotaUs > 0 ? `${Math.ceil((cpuQuotaUs * 100) / cpuPeriodUs)}%` : ''}`,
     `${isV2 ? 'MemoryMax' : 'MemoryLimit'}=${memoryLimitBytes || 'infinity'}`,
@@ -97,8 +122,8 @@ function properties({ cpuShares, cpuQuotaUs, cpuPeriodUs, memoryLimitBytes }: Cg
 const write = (directory: string, file: string, value: string | number): Promise<void> =>
   writeFile(join(directory, file), String(value), { flag: constants.O_WRONLY | constants.O_TRUNC });
 
-async function writeV2(directory: string, limits: CgroupLimits): Promise<void> {
-  await write(directory, 'cpu.weight', weightOf(limits.cpuShares));
+async function writeV2(directory: string, limits: CgroupLimits, weight: number): Promise<void> {
+  await write(directory, 'cpu.weight', weight);
   await write(directory, 'cpu.max', `${limits.cpuQuotaUs || 'max'} ${limits.cpuPeriodUs}`);
   // Without the memory controller the containers get a warning.
   if (existsSync(join(directory, 'memory.max'))) await write(directory, 'memory.max', limits.memoryLimitBytes || 'max');

@@ -10,13 +10,17 @@ describe('the cgroup of a pod on cgroup v2', () => {
   const sandbox = { id: 's', uid: 'a-b', pid: 7 };
   let root: string;
   let commands: string[];
+  let runtime: string;
   let cgroups: PodCgroups;
 
   beforeEach(async () => {
     root = await mkdtemp(join(tmpdir(), 'cgroups-'));
     await mkdir(join(root, '7'));
     commands = [];
+    runtime = 'runc version 1.1.5+ds1';
     const run = (program: string, args: readonly string[]) => {
+      if (args[0] === '--version')
+        return Promise.resolve({ code: 0, stdout: runtime.startsWith(program) ? runtime : '', stderr: '' });
       commands.push([program, ...args].join(' '));
       return Promise.resolve({ code: 0, stdout: '', stderr: '' });
     };
@@ -43,6 +47,25 @@ describe('the cgroup of a pod on cgroup v2', () => {
     for (const file of files) await writeFile(file, '');
     await cgroups.limit(sandbox, limits);
     assert.deepEqual(await Promise.all(files.map((file) => readFile(file, 'utf8'))), ['39', '50000 100000', 'max']);
+  });
+
+  it('weighs as much as the OCI runtime makes a container with the same request weigh', async () => {
+    await runsIn('/kubepods.slice/kubepods-poda_b.slice/skein-s.scope');
+    for (const [version, wanted] of Object.entries({
+      'runc version 1.3.1': [1, 4, 39, 10_000],
+      'runc version 1.3.2+ds1': [1, 17, 100, 10_000],
+      'runc version 1.10.0': [1, 17, 100, 10_000],
+      'crun version 1.21': [1, 4, 39, 10_000],
+      'crun version 1.23.1': [1, 17, 100, 10_000],
+    })) {
+      [runtime, commands] = [version, []];
+      for (const cpuShares of [2, 102, 1024, 262_144]) await cgroups.limit(sandbox, { ...limits, cpuShares });
+      assert.deepEqual(
+        commands.map((line) => Number(/CPUWeight=(\d+)/.exec(line)?.[1])),
+        wanted,
+        version,
+      );
+    }
   });
 
   it("is never another pod's or the machine's", async () => {
