@@ -71,6 +71,18 @@ const able = process.getuid?.() === 0 && existsSync('/sbin/mkfs.btrfs') && exist
     await rm(root, { recursive: true, force: true });
   });
 
+  it('passes the speed limit to a program that would otherwise lift it', async () => {
+    const started: string[] = [];
+    for (const help of ['-c ioprio_class', '--limit SIZE']) {
+      const run: Command['run'] = (_program, args) => {
+        if (args.includes('-B')) started.push(args.slice(6, -1).join(' '));
+        return Promise.resolve({ code: 0, stdout: help, stderr: '' });
+      };
+      await new PoolScrubDisk({ run }, pool).scrub(new AbortController().signal);
+    }
+    assert.deepEqual(started, ['', `--limit ${64 * MIB}`]);
+  });
+
   it('finds on schedule which volumes and copies are damaged, and remembers it until the damage is gone', async () => {
     await pass(SCRUB_DELAY_MS);
     assert.deepEqual(scrubber.of('copied'), { verifiedAtMs: clock.nowMs(), damaged: [] });

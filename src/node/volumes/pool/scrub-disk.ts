@@ -54,7 +54,7 @@ export class PoolScrubDisk implements ScrubDisk {
     // The settings of a file system that others use too are left alone.
     if (await isMountPoint(root)) await this.throttle(root);
     // Without -f, the status file of a scrub that a power failure ended would keep all later ones from starting.
-    const args = ['scrub', 'start', '-B', '-f', '-c', IDLE_CLASS, root];
+    const args = ['scrub', 'start', '-B', '-f', '-c', IDLE_CLASS, ...(await this.limitArguments()), root];
     // The kernel goes on when the program is killed.
     // error-exempt: the agent is stopping, and a scrub that goes on does no harm.
     const cancel = () => void this.command.run('btrfs', ['scrub', 'cancel', root]).catch(() => undefined);
@@ -122,6 +122,12 @@ export class PoolScrubDisk implements ScrubDisk {
 
   private async namesIn(folder: string): Promise<string[]> {
     return (await readdir(join(this.pool.mount, folder)).catch(unlessMissing)) ?? [];
+  }
+
+  /** From version 6.13 on, btrfs-progs replaces the kernel's limit with this option, which is unlimited by default. */
+  private async limitArguments(): Promise<string[]> {
+    const { stdout, stderr } = await this.command.run('btrfs', ['scrub', 'start', '--help']);
+    return `${stdout}${stderr}`.includes('--limit') ? ['--limit', String(SCRUB_BYTES_PER_SECOND)] : [];
   }
 
   /** Kernels before 5.14 lack the setting, and sysfs may be read-only. */
