@@ -2,8 +2,10 @@
  * Directories where users say. Node's own `mkdir` with `recursive` never ends, and takes a whole CPU, where nothing can
  * be made, as below `/proc`: what a directory is missing for is then not its parent.
  */
-import { mkdir, open, rename, stat } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { mkdir, mkdtemp, open, rename, stat } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fallBackOn } from './expected-errors.js';
 
 /** Makes a directory with all above it, as `mkdir -p` does; one that is there stays as it is. */
 export async function makeDirectories(path: string, mode = 0o777): Promise<void> {
@@ -11,6 +13,13 @@ export async function makeDirectories(path: string, mode = 0o777): Promise<void>
   await makeDirectories(dirname(path), mode);
   if (await madeOne(path, mode)) return;
   throw Object.assign(new Error(`no directory can be made in ${dirname(path)}`), { code: 'ENOTSUP', path });
+}
+
+/** Makes a temporary directory for large files. `/tmp` is often in memory, so `/var/tmp` takes its place. */
+export async function makeLargeTemporary(prefix: string, usual = tmpdir()): Promise<string> {
+  const unusable = fallBackOn(['ENOENT', 'EACCES', 'EPERM', 'EROFS', 'ENOSPC'], undefined);
+  const onDisk = usual === '/tmp' ? await mkdtemp(join('/var/tmp', prefix)).catch(unusable) : undefined;
+  return onDisk ?? mkdtemp(join(usual, prefix));
 }
 
 /** Renames within a directory, so that a power failure does not undo it. The contents must already be on disk. */

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { readFile, rm, stat } from 'node:fs/promises';
-import { join, posix } from 'node:path';
+import { dirname, join, posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createGzip } from 'node:zlib';
@@ -25,7 +25,10 @@ export interface PreparedImage {
   readonly blobs: readonly BlobFile[];
 }
 
+export class NoRoomError extends CliError {}
+
 const invalid = (why: string) => new CliError(`this is not an archive of one image, as docker save writes it: ${why}`);
+const isFull = (error: unknown) => ['ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '');
 const isGzip = (head: Buffer) => head[0] === 0x1f && head[1] === 0x8b;
 const isZstd = (head: Buffer) => head.length >= 4 && head.readUInt32LE() === 0xfd2fb528;
 
@@ -58,7 +61,7 @@ async function unpack(archive: Readable, directory: string): Promise<(name: unkn
     }
   })();
   const failure = (await Promise.allSettled([reading, feeding])).find((one) => one.status === 'rejected');
-  if (failure) throw invalid(errorText(failure.reason));
+  if (failure) throw isFull(failure.reason) ? failure.reason : invalid(errorText(failure.reason));
   return (name) => {
     const key = posix.normalize(String(name));
     const path = files.get(links.get(key) ?? key);
@@ -95,6 +98,15 @@ async function readIndex(path: string): Promise<{ readonly config: unknown; read
 }
 
 export async function prepareImage(archive: Readable, directory: string): Promise<PreparedImage> {
+  try {
+    return await convert(archive, directory);
+  } catch (cause) {
+    if (!isFull(cause)) throw cause;
+    throw new NoRoomError(`${dirname(directory)} has no room for the image: free some, or set TMPDIR`, 1, { cause });
+  }
+}
+
+async function convert(archive: Readable, directory: string): Promise<PreparedImage> {
   const fileOf = await unpack(archive, directory);
   const index = await readIndex(fileOf('manifest.json'));
   const config = { ...(await describe(fileOf(index.config))), mediaType: 'application/vnd.oci.image.config.v1+json' };

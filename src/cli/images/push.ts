@@ -3,10 +3,9 @@ import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rm } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
+import { makeLargeTemporary } from '../../base/directories.js';
 import { ApiError } from '../../api/errors.js';
 import { OCI_MANIFEST } from '../../api/registry/manifest.js';
 import { CLUSTER_REGISTRY, type Repository } from '../../api/registry/names.js';
@@ -14,7 +13,7 @@ import { REGISTRY_ROOT } from '../../api/registry/paths.js';
 import type { HttpConnection } from '../../client/http-connection.js';
 import type { CliContext } from '../context.js';
 import { CliError, systemText } from '../failure.js';
-import { prepareImage, type PreparedImage } from './archive.js';
+import { NoRoomError, prepareImage, type PreparedImage } from './archive.js';
 
 export interface PushTarget {
   readonly repository: Repository;
@@ -40,6 +39,8 @@ async function prepareFromDocker(name: string, directory: string, env: CliContex
   let errors = '';
   docker.stderr.setEncoding('utf8').on('data', (text: string) => (errors = (errors + text).slice(-2000)));
   const [prepared, closed] = await Promise.allSettled([prepareImage(docker.stdout, directory), once(docker, 'close')]);
+  // A lack of room also ends docker, whose message would hide the cause.
+  if (prepared.status === 'rejected' && prepared.reason instanceof NoRoomError) throw prepared.reason;
   if (closed.status === 'fulfilled' && closed.value[0] !== 0 && errors !== '')
     throw new CliError(`docker save: ${errors.trim()}`);
   if (prepared.status === 'rejected') throw prepared.reason;
@@ -102,7 +103,7 @@ export async function pushImage(
       throw new CliError('this peer has no registry: upgrade it first', 1, { cause });
     throw cause;
   });
-  const directory = await mkdtemp(join(tmpdir(), 'skein-push-'));
+  const directory = await makeLargeTemporary('skein-push-');
   try {
     const image = await ('docker' in source
       ? prepareFromDocker(source.docker, directory, env)

@@ -8,6 +8,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { makeLargeTemporary } from '../../base/directories.js';
 import { runOrThrow, type Command } from '../../platform/host/command.js';
 import { OWN_ROOT } from '../program.js';
 import type { ClusterDescription } from './kind-config.js';
@@ -137,7 +138,7 @@ export class LocalClusters {
     if (nodes.length === 0) throw new ClusterError(`there is no cluster "${cluster}"`);
     const archives = what.filter((one) => existsSync(one));
     const images = what.filter((one) => !archives.includes(one));
-    const folder = await mkdtemp(join(tmpdir(), 'skein-images-'));
+    const folder = await makeLargeTemporary('skein-images-');
     try {
       if (images.length > 0) {
         const file = join(folder, 'images.tar');
